@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -26,7 +27,7 @@ func TestAdviceOnSecurity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := &app{App: &App{Stdin: strings.NewReader(strings.Repeat("backup", 1<<20)), Stdout: output.Guard(out), Stderr: output.Guard(out)}}
+		a := &app{App: &cli.App{Stdin: strings.NewReader(strings.Repeat("backup", 1<<20)), Stdout: output.Guard(out), Stderr: output.Guard(out)}}
 		code = a.main(args)
 		b, err := os.ReadFile(path)
 		if err := errors.Join(err, out.Close()); err != nil {
@@ -35,7 +36,7 @@ func TestAdviceOnSecurity(t *testing.T) {
 		return code, string(b)
 	}
 	secret := filepath.Join(dir, "cluster.secret")
-	if code, text := run("secret", secret); code != ExitOK {
+	if code, text := run("secret", secret); code != cli.ExitOK {
 		t.Fatal(text)
 	}
 	token := filepath.Join(dir, "token")
@@ -47,7 +48,7 @@ func TestAdviceOnSecurity(t *testing.T) {
 		"write https, or leave out --secret-file":  {"status", "--node", plain.URL, "--secret-file", secret},
 		"Add --ca with the cluster's certificates": {"status", "--node", secured.URL, "--token-file", token},
 	} {
-		if code, got := run(args...); code == ExitOK || !strings.Contains(got, want) || strings.Contains(got, "Config.") {
+		if code, got := run(args...); code == cli.ExitOK || !strings.Contains(got, want) || strings.Contains(got, "Config.") {
 			t.Errorf("%q: exit code %d, %s", args, code, got)
 		}
 	}
@@ -62,7 +63,7 @@ func TestAdviceOnSecurity(t *testing.T) {
 		} {
 			_, addr, _ := strings.Cut(tt.url, "://")
 			args := slices.Concat(command, []string{addr}, tt.flags)
-			if code, got := run(args...); code == ExitOK || !strings.Contains(got, tt.want) {
+			if code, got := run(args...); code == cli.ExitOK || !strings.Contains(got, tt.want) {
 				t.Errorf("%s with %s: exit code %d, %s", command[0], tt.name, code, got)
 			}
 		}

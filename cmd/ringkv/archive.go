@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/app/archive"
 	"github.com/ringkv/ringkv/internal/app/archive/target"
 )
@@ -29,8 +30,8 @@ that changed. Each file is a restore point: a consistent snapshot of the whole
 cluster. "ringkv restore TARGET --at TIME" restores one of them.
 
 ` + targetHelp,
-		Example: Examples("ringkv archive run /mnt/safe/ringkv", "ringkv archive status /mnt/safe/ringkv", "ringkv restore /mnt/safe/ringkv --at latest"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv archive run /mnt/safe/ringkv", "ringkv archive status /mnt/safe/ringkv", "ringkv restore /mnt/safe/ringkv --at latest"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.SuggestionsMinimumDistance = 2 // changed letters
@@ -44,7 +45,7 @@ type archiveFlags struct{ keyFile, at string }
 
 func (f *archiveFlags) addKeyFile(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "file with the age identity that encrypts the archive, from age-keygen")
-	FileFlags(cmd, "key-file")
+	cli.FileFlags(cmd, "key-file")
 }
 
 func (f *archiveFlags) addAt(cmd *cobra.Command) {
@@ -54,7 +55,7 @@ func (f *archiveFlags) addAt(cmd *cobra.Command) {
 // archiveTarget returns the target that an argument names, and the key of --key-file, which may be nil.
 func (a *app) archiveTarget(cmd *cobra.Command, name string, f *archiveFlags) (t archive.Target, key *archive.Key, err error) {
 	if t, err = target.Parse(name, a.Getenv); err != nil {
-		return nil, nil, UsageError(cmd, err)
+		return nil, nil, cli.UsageError(cmd, err)
 	}
 	if !cmd.Flags().Changed("key-file") {
 		return t, nil, nil
@@ -88,17 +89,17 @@ it deletes them only if the target is full. The target records --keep, and later
 starts without that flag use the recorded value.
 
 ` + targetHelp,
-		Example: Examples("ringkv archive run /mnt/safe/ringkv --node db1:8080,db2:8080,db3:8080",
+		Example: cli.Examples("ringkv archive run /mnt/safe/ringkv --node db1:8080,db2:8080,db3:8080",
 			"ringkv archive run 's3://backups/ringkv?region=eu-west-1' --key-file archive.key"),
-		Args:              cobra.MatchAll(UsageArgs(cobra.ExactArgs(1)), refuseDataDir),
-		ValidArgsFunction: CompleteFiles,
+		Args:              cobra.MatchAll(cli.UsageArgs(cobra.ExactArgs(1)), refuseDataDir),
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.KeepIsDefault = !cmd.Flags().Changed("keep")
 			if !cmd.Flags().Changed("max-lag") {
 				s.MaxLag = max(s.MaxLag, 2*s.Interval)
 			}
 			if err := s.Check(); err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			t, key, err := a.archiveTarget(cmd, args[0], &f)
 			if err != nil {
@@ -124,7 +125,7 @@ func refuseDataDir(cmd *cobra.Command, args []string) error {
 	_, noNode := os.Stat(filepath.Join(dir, "node.json"))
 	_, noArchive := os.Stat(filepath.Join(dir, "archive.json"))
 	if dir != "" && noNode == nil && noArchive != nil {
-		return UsageError(cmd, fmt.Errorf("%s is the data directory of a node: give the archive a directory of its own", dir))
+		return cli.UsageError(cmd, fmt.Errorf("%s is the data directory of a node: give the archive a directory of its own", dir))
 	}
 	return nil
 }
@@ -147,8 +148,8 @@ func (a *app) archiveForgetCommand() *cobra.Command {
 		Long: `Make the cluster forget an archive. This clears its warning and its metric. NAME
 is the --name of its archiver. Stop the archiver first, or it reports the
 archive again. The files of the archive are not changed.`,
-		Example: Examples("ringkv archive forget default"),
-		Args:    UsageArgs(cobra.ExactArgs(1)),
+		Example: cli.Examples("ringkv archive forget default"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			return c.ForgetArchive(ctx, args[0])
 		}),

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/app/archive"
 )
@@ -40,20 +41,20 @@ Exit code 4 at a gap in the archive, unless --initial is given. With --follow,
 Ctrl-C and SIGTERM end the command with 0.
 
 ` + targetHelp,
-		Example: Examples("ringkv archive changes /mnt/safe/ringkv --prefix acct/ --initial --follow",
+		Example: cli.Examples("ringkv archive changes /mnt/safe/ringkv --prefix acct/ --initial --follow",
 			"ringkv archive changes /mnt/safe/ringkv --since 2030-01-31T12:00:00Z"),
-		Args:              UsageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: CompleteFiles,
+		Args:              cli.UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case f.since != "" && f.After != "":
-				return UsageError(cmd, errors.New("--since excludes --after: give one of them"))
+				return cli.UsageError(cmd, errors.New("--since excludes --after: give one of them"))
 			case f.until != "" && f.Follow:
-				return UsageError(cmd, errors.New("--until excludes --follow: give one of them"))
+				return cli.UsageError(cmd, errors.New("--until excludes --follow: give one of them"))
 			}
 			a.NotePattern(f.Prefix)
 			err := a.readFeed(cmd, args[0], &f, archive.Changes, appendChange)
-			if f.Follow && Interrupted(cmd.Context(), err) {
+			if f.Follow && cli.Interrupted(cmd.Context(), err) {
 				return nil
 			}
 			return err
@@ -105,7 +106,7 @@ type feedFunc func(context.Context, archive.Target, *archive.Key, archive.Query,
 func (a *app) readFeed(cmd *cobra.Command, name string, f *feedFlags, read feedFunc, format func([]byte, *archive.Event) []byte) error {
 	q, err := f.query()
 	if err != nil {
-		return UsageError(cmd, err)
+		return cli.UsageError(cmd, err)
 	}
 	t, key, err := a.archiveTarget(cmd, name, &f.archiveFlags)
 	if err != nil {
@@ -122,13 +123,13 @@ func (a *app) readFeed(cmd *cobra.Command, name string, f *feedFlags, read feedF
 	err = read(cmd.Context(), t, key, q, p.print)
 	switch {
 	case errors.Is(err, archive.ErrBadCursor), errors.Is(err, archive.ErrBadRange):
-		return UsageError(cmd, err)
+		return cli.UsageError(cmd, err)
 	case !errors.As(err, new(*archive.GapError)):
 		return err
 	case !q.Initial:
 		err = fmt.Errorf("%w\nAdd --initial to continue with a reset and all keys", err)
 	}
-	return &CodedError{Code: ExitCondition, Err: err}
+	return &cli.CodedError{Code: cli.ExitCondition, Err: err}
 }
 
 // feedPrinter writes whole lines, so that progress and warnings never stand inside one.
@@ -137,7 +138,7 @@ type feedPrinter struct {
 	onTerminal bool
 	eachLine   bool
 	format     func([]byte, *archive.Event) []byte
-	progress   *Progress
+	progress   *cli.Progress
 	lines      []byte // not written yet
 }
 

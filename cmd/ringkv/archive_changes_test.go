@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/test/archivetest"
 	"github.com/ringkv/ringkv/internal/test/s3test"
@@ -69,7 +70,7 @@ type feedRun struct {
 func (a *testArchive) start(command string, args ...string) *feedRun {
 	ctx, cancel := context.WithCancel(a.t.Context())
 	r := &feedRun{t: a.t, interrupt: cancel, ended: make(chan struct{})}
-	program := &app{App: &App{Stdout: &r.stdout, Stderr: &r.stderr, Env: s3test.Env()}}
+	program := &app{App: &cli.App{Stdout: &r.stdout, Stderr: &r.stderr, Env: s3test.Env()}}
 	if a.KeyFile != "" {
 		args = append([]string{"--key-file", a.KeyFile}, args...)
 	}
@@ -126,7 +127,7 @@ func (a *testArchive) hasPoints(output, want string) {
 }
 
 func (a *testArchive) cursorAt(number string) string {
-	return cursorMember.FindStringSubmatch(a.start("changes", "--since", number, "--until", number, "--initial").exits(ExitOK))[1]
+	return cursorMember.FindStringSubmatch(a.start("changes", "--since", number, "--until", number, "--initial").exits(cli.ExitOK))[1]
 }
 
 // addGap adds a full backup with number 7, which no changes lead to, and a file with number 8.
@@ -149,7 +150,7 @@ const bothSides = "gap between 2030-01-31T00:00:06.000Z (number 6) and 2030-01-3
 // feedCases hold the output and the exit codes of docs/history.md.
 var feedCases = map[string]func(a *testArchive){
 	"lines": func(a *testArchive) {
-		a.hasOutput(a.start("changes", "--since", "2030-01-31T00:00:03Z", "--until", "5", "--initial").exits(ExitOK),
+		a.hasOutput(a.start("changes", "--since", "2030-01-31T00:00:03Z", "--until", "5", "--initial").exits(cli.ExitOK),
 			`{"event":"reset"}`,
 			`{"event":"put","key":"a","value":"2","version":3}`,
 			`{"event":"put","key":"b","value_b64":"/w==","version":2}`,
@@ -157,59 +158,59 @@ var feedCases = map[string]func(a *testArchive){
 			`{"event":"delete","key":"a"}`,
 			`{"event":"put","key":"ab","value":"","version":5}`,
 			`{"event":"commit","time":"2030-01-31T00:00:04.000Z","number":5,"cursor":"…"}`)
-		a.hasPoints(a.start("changes").exits(ExitOK), "")
-		a.hasPoints(a.start("changes", "--after", a.cursorAt("3"), "--initial").exits(ExitOK), "5 6")
-		a.hasPoints(a.start("changes", "--after", a.cursorAt("5"), "--until", "3").exits(ExitOK), "")
-		a.hasOutput(a.start("changes", "--since", "5", "--prefix", "b").exits(ExitOK),
+		a.hasPoints(a.start("changes").exits(cli.ExitOK), "")
+		a.hasPoints(a.start("changes", "--after", a.cursorAt("3"), "--initial").exits(cli.ExitOK), "5 6")
+		a.hasPoints(a.start("changes", "--after", a.cursorAt("5"), "--until", "3").exits(cli.ExitOK), "")
+		a.hasOutput(a.start("changes", "--since", "5", "--prefix", "b").exits(cli.ExitOK),
 			`{"event":"commit","time":"2030-01-31T00:00:06.000Z","number":6,"cursor":"…"}`)
 	},
 	"rows": func(a *testArchive) {
-		a.hasOutput(a.start("history", "a", "--initial").exits(ExitOK),
+		a.hasOutput(a.start("history", "a", "--initial").exits(cli.ExitOK),
 			"TIME                      NUMBER        VERSION     VALUE",
 			"2030-01-31T00:00:00.000Z  2             1           1",
 			"2030-01-31T00:00:02.000Z  3             3           2",
 			"2030-01-31T00:00:04.000Z  5             removed",
 			"2030-01-31T00:00:06.000Z  6             6           3")
-		a.hasOutput(a.start("history", "a", "--until", "5", "--json").exits(ExitOK),
+		a.hasOutput(a.start("history", "a", "--until", "5", "--json").exits(cli.ExitOK),
 			`{"event":"put","key":"a","value":"2","version":3,"time":"2030-01-31T00:00:02.000Z","number":3,"maybe_older":true}`,
 			`{"event":"delete","key":"a","time":"2030-01-31T00:00:04.000Z","number":5}`)
 	},
 	"no row": func(a *testArchive) {
-		a.start("history", "b").exits(ExitNotFound, "--initial")
-		a.start("history", "c", "--initial").exits(ExitNotFound, `"c"`)
+		a.start("history", "b").exits(cli.ExitNotFound, "--initial")
+		a.start("history", "c", "--initial").exits(cli.ExitNotFound, `"c"`)
 	},
 	"wrong usage": func(a *testArchive) {
-		a.start("changes", "--until", "5", "--follow").exits(ExitUsage, "--until excludes --follow")
-		a.start("changes", "--since", "5", "--after", a.cursorAt("3")).exits(ExitUsage, "--since excludes --after")
-		a.start("changes", "--since", "5", "--until", "3").exits(ExitUsage, "earlier --since")
-		a.start("changes", "--since", "2030-01-31").exits(ExitUsage, "--since", "time of day")
-		a.start("history", "a", "--until", "noon").exits(ExitUsage, "--until")
-		a.start("history", strings.Repeat("k", 1025)).exits(ExitUsage, "1024")
-		a.start("changes", "--since", "4").exits(ExitError, "--since", "no file has the number 4")
+		a.start("changes", "--until", "5", "--follow").exits(cli.ExitUsage, "--until excludes --follow")
+		a.start("changes", "--since", "5", "--after", a.cursorAt("3")).exits(cli.ExitUsage, "--since excludes --after")
+		a.start("changes", "--since", "5", "--until", "3").exits(cli.ExitUsage, "earlier --since")
+		a.start("changes", "--since", "2030-01-31").exits(cli.ExitUsage, "--since", "time of day")
+		a.start("history", "a", "--until", "noon").exits(cli.ExitUsage, "--until")
+		a.start("history", strings.Repeat("k", 1025)).exits(cli.ExitUsage, "1024")
+		a.start("changes", "--since", "4").exits(cli.ExitError, "--since", "no file has the number 4")
 	},
 	"gap": func(a *testArchive) {
 		a.addGap()
-		a.hasPoints(a.start("changes", "--since", "3").exits(ExitCondition, bothSides, "--initial"), "5 6")
-		a.hasPoints(a.start("changes", "--since", "3", "--until", "7").exits(ExitCondition, bothSides), "5 6")
-		a.hasPoints(a.start("changes", "--since", "3", "--until", "6").exits(ExitOK), "5 6")
-		a.hasPoints(a.start("changes", "--since", "5", "--initial").exits(ExitOK, bothSides), "reset 5 6 reset 7 8")
-		a.hasOutput(a.start("history", "a", "--since", "6").exits(ExitOK),
+		a.hasPoints(a.start("changes", "--since", "3").exits(cli.ExitCondition, bothSides, "--initial"), "5 6")
+		a.hasPoints(a.start("changes", "--since", "3", "--until", "7").exits(cli.ExitCondition, bothSides), "5 6")
+		a.hasPoints(a.start("changes", "--since", "3", "--until", "6").exits(cli.ExitOK), "5 6")
+		a.hasPoints(a.start("changes", "--since", "5", "--initial").exits(cli.ExitOK, bothSides), "reset 5 6 reset 7 8")
+		a.hasOutput(a.start("history", "a", "--since", "6").exits(cli.ExitOK),
 			"TIME                      NUMBER        VERSION     VALUE",
 			"2030-01-31T00:00:06.000Z  6             gap         changes are missing until 2030-01-31T00:00:08.000Z",
 			"2030-01-31T00:00:10.000Z  8             8 (may be older)  5")
-		a.hasOutput(a.start("history", "a", "--since", "6", "--until", "7", "--json").exits(ExitOK),
+		a.hasOutput(a.start("history", "a", "--since", "6", "--until", "7", "--json").exits(cli.ExitOK),
 			`{"event":"gap","from":"2030-01-31T00:00:06.000Z","to":"2030-01-31T00:00:08.000Z"}`)
 	},
 	"no gap yet": func(a *testArchive) {
 		a.Put("a", "4")
 		a.Full()
-		a.hasPoints(a.start("changes", "--since", "3").exits(ExitOK), "5 6")
+		a.hasPoints(a.start("changes", "--since", "3").exits(cli.ExitOK), "5 6")
 	},
 	"missing file": func(a *testArchive) {
 		a.Remove(a.names[2])
-		a.hasPoints(a.start("changes", "--since", "2").exits(ExitCondition, "(number 3)", "(number 6)"), "3")
-		a.hasPoints(a.start("changes", "--since", "2", "--initial").exits(ExitCondition, "full backup"), "reset 2 3")
-		a.start("changes", "--since", "6").exits(ExitError, a.names[3])
+		a.hasPoints(a.start("changes", "--since", "2").exits(cli.ExitCondition, "(number 3)", "(number 6)"), "3")
+		a.hasPoints(a.start("changes", "--since", "2", "--initial").exits(cli.ExitCondition, "full backup"), "reset 2 3")
+		a.start("changes", "--since", "6").exits(cli.ExitError, a.names[3])
 	},
 	"pruned cursor": func(a *testArchive) {
 		cursor := a.cursorAt("6")
@@ -217,53 +218,53 @@ var feedCases = map[string]func(a *testArchive){
 		for _, name := range a.names {
 			a.Remove(name)
 		}
-		a.start("changes", "--after", cursor).exits(ExitCondition, bothSides, "pruned")
-		a.start("changes", "--after", cursor, "--follow").exits(ExitCondition, bothSides, "pruned")
-		a.hasPoints(a.start("changes", "--after", cursor, "--initial").exits(ExitOK), "reset 7 8")
+		a.start("changes", "--after", cursor).exits(cli.ExitCondition, bothSides, "pruned")
+		a.start("changes", "--after", cursor, "--follow").exits(cli.ExitCondition, bothSides, "pruned")
+		a.hasPoints(a.start("changes", "--after", cursor, "--initial").exits(cli.ExitOK), "reset 7 8")
 	},
 	"foreign cursor": func(a *testArchive) {
 		cursor := a.cursorAt("3")
-		a.start("changes", "--after", cursor, "--prefix", "a", "--initial").exits(ExitUsage, "another --prefix")
-		a.start("changes", "--after", newTestArchive(a.t, nil, "other").cursorAt("3"), "--initial").exits(ExitUsage, `cluster "other"`)
+		a.start("changes", "--after", cursor, "--prefix", "a", "--initial").exits(cli.ExitUsage, "another --prefix")
+		a.start("changes", "--after", newTestArchive(a.t, nil, "other").cursorAt("3"), "--initial").exits(cli.ExitUsage, `cluster "other"`)
 		for _, garbled := range []string{cursor[:len(cursor)-1], cursor[:20] + "__" + cursor[22:], "81702", "\x1b"} {
-			a.start("changes", "--after", garbled).exits(ExitUsage, "cursor of a commit line")
+			a.start("changes", "--after", garbled).exits(cli.ExitUsage, "cursor of a commit line")
 		}
 	},
 	"damage": func(a *testArchive) {
 		content := a.Remove(a.names[2])
 		a.Store(a.names[2], content[:len(content)-1])
-		a.start("history", "a").exits(ExitError, a.names[2])
-		a.start("changes", "--since", "3", "--follow").exits(ExitError, a.names[2])
-		if out := a.start("changes", "--since", "3").exits(ExitError, a.names[2]); out != "" {
+		a.start("history", "a").exits(cli.ExitError, a.names[2])
+		a.start("changes", "--since", "3", "--follow").exits(cli.ExitError, a.names[2])
+		if out := a.start("changes", "--since", "3").exits(cli.ExitError, a.names[2]); out != "" {
 			a.t.Errorf("lines of a damaged file: %s", out)
 		}
 		a.Store(strings.Replace(a.names[2], "04.000Z", "05.000Z", 1), content) // as from a second archiver
-		a.hasPoints(a.start("changes", "--since", "3").exits(ExitOK, a.names[2]), "5 6")
+		a.hasPoints(a.start("changes", "--since", "3").exits(cli.ExitOK, a.names[2]), "5 6")
 	},
 	"wrong key": func(a *testArchive) {
 		other := archivetest.New(a.t, a.t.TempDir(), "shop", true)
-		a.start("changes", "--key-file", other.KeyFile, "--follow").exits(ExitError, "wrong key")
+		a.start("changes", "--key-file", other.KeyFile, "--follow").exits(cli.ExitError, "wrong key")
 		a.Store(a.names[2], other.Encrypt(a.Remove(a.names[2])))
-		a.start("changes", "--since", "3").exits(ExitError, a.names[2], "encrypted")
+		a.start("changes", "--since", "3").exits(cli.ExitError, a.names[2], "encrypted")
 	},
 	"newer format": func(a *testArchive) {
 		header := []byte(`{"format":3,"id":1}`)
 		block := binary.BigEndian.AppendUint32([]byte{1}, uint32(len(header)))
 		block = binary.BigEndian.AppendUint32(block, codec.UpdateChecksum(codec.Checksum(block), header))
 		a.Store(a.names[2], a.Encrypt(slices.Concat([]byte("ringkv backup\n"), block, header)))
-		a.start("changes", "--since", "3").exits(ExitError, a.names[2], "newer build")
+		a.start("changes", "--since", "3").exits(cli.ExitError, a.names[2], "newer build")
 	},
 	"ended": func(a *testArchive) {
 		cursor := a.cursorAt("6")
 		a.Store("ended.json", []byte(`{"last_number":5}`))
 		a.addGap()
-		a.hasPoints(a.start("changes", "--since", "2", "--initial").exits(ExitError, "has ended"), "reset 2 3 5")
-		a.hasPoints(a.start("changes", "--since", "2", "--follow").exits(ExitError, "has ended"), "3 5")
-		a.hasPoints(a.start("changes", "--since", "2", "--until", "5").exits(ExitOK), "3 5")
-		a.hasPoints(a.start("history", "a", "--since", "2", "--json").exits(ExitError, "has ended"), "3 5")
-		a.start("changes", "--after", cursor).exits(ExitError, "after the end")
+		a.hasPoints(a.start("changes", "--since", "2", "--initial").exits(cli.ExitError, "has ended"), "reset 2 3 5")
+		a.hasPoints(a.start("changes", "--since", "2", "--follow").exits(cli.ExitError, "has ended"), "3 5")
+		a.hasPoints(a.start("changes", "--since", "2", "--until", "5").exits(cli.ExitOK), "3 5")
+		a.hasPoints(a.start("history", "a", "--since", "2", "--json").exits(cli.ExitError, "has ended"), "3 5")
+		a.start("changes", "--after", cursor).exits(cli.ExitError, "after the end")
 		a.Store("ended.json", []byte(`{"last_`))
-		a.hasPoints(a.start("changes", "--since", "2").exits(ExitError, "ended.json"), "")
+		a.hasPoints(a.start("changes", "--since", "2").exits(cli.ExitError, "ended.json"), "")
 	},
 }
 
@@ -273,10 +274,10 @@ var followCases = map[string]func(a *testArchive){
 		strict, initial := a.start("changes", "--since", "5", "--follow"), a.start("changes", "--initial", "--follow")
 		initial.await(&initial.stdout, `"number":6`)
 		a.addGap()
-		a.hasPoints(strict.exits(ExitCondition, bothSides), "6")
+		a.hasPoints(strict.exits(cli.ExitCondition, bothSides), "6")
 		initial.await(&initial.stdout, `"number":8`)
 		initial.interrupt()
-		a.hasPoints(initial.exits(ExitOK), "reset 6 reset 7 8")
+		a.hasPoints(initial.exits(cli.ExitOK), "reset 6 reset 7 8")
 	},
 	"late file": func(a *testArchive) {
 		a.Store("max-lag-1h0m0s-from-000000000002-20300131T000000.000Z", nil)
@@ -289,7 +290,7 @@ var followCases = map[string]func(a *testArchive){
 		a.Changes()
 		r.await(&r.stdout, `"number":7`)
 		a.Store("ended.json", []byte(`{"last_number":7}`))
-		a.hasPoints(r.exits(ExitError, "has ended"), "3 5 6 7")
+		a.hasPoints(r.exits(cli.ExitError, "has ended"), "3 5 6 7")
 	},
 	"stopped archiver whose clock went back": func(a *testArchive) {
 		r := a.start("changes", "--follow")
@@ -299,7 +300,7 @@ var followCases = map[string]func(a *testArchive){
 		a.Changes()
 		r.await(&r.stdout, `"number":7`)
 		r.interrupt()
-		r.exits(ExitOK)
+		r.exits(cli.ExitOK)
 	},
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/app/archive"
 )
 
@@ -33,10 +34,10 @@ By default that is an hour before --until, or the start of its span if later.
 Exit code 3 if there is no row.
 
 ` + targetHelp,
-		Example: Examples("ringkv archive history /mnt/safe/ringkv config --initial",
+		Example: cli.Examples("ringkv archive history /mnt/safe/ringkv config --initial",
 			"ringkv archive history /mnt/safe/ringkv config --since 2030-01-31T12:00:00Z"),
-		Args:              UsageArgs(cobra.ExactArgs(2)),
-		ValidArgsFunction: CompleteFiles,
+		Args:              cli.UsageArgs(cobra.ExactArgs(2)),
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.history(cmd, args[0], args[1], &f) },
 	}
 	f.add(cmd, "an hour before --until")
@@ -47,7 +48,7 @@ Exit code 3 if there is no row.
 
 func (a *app) history(cmd *cobra.Command, name, key string, f *feedFlags) error {
 	if len(key) > api.MaxKeyBytes {
-		return UsageError(cmd, fmt.Errorf("KEY is %d bytes long: the limit is %d", len(key), api.MaxKeyBytes))
+		return cli.UsageError(cmd, fmt.Errorf("KEY is %d bytes long: the limit is %d", len(key), api.MaxKeyBytes))
 	}
 	f.Prefix, f.eachLine = key, true
 	rows := 0
@@ -87,7 +88,7 @@ func appendHistoryRow(dst []byte, e *archive.Event) []byte {
 	if e.Kind == archive.Delete {
 		return bytes.TrimRight(dst, " ")
 	}
-	return AppendPlain(dst, string(e.Item.Value))
+	return cli.AppendPlain(dst, string(e.Item.Value))
 }
 
 func appendHistoryJSON(dst []byte, e *archive.Event) []byte {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/app/archive"
 )
 
@@ -32,9 +33,9 @@ func (a *app) archiveStatusCommand() *cobra.Command {
 		Short: "Show the times that an archive can restore",
 		Long: `Show the time windows that an archive can restore. The command reads only the
 names of the files, so it needs neither a cluster nor the key.`,
-		Example:           Examples("ringkv archive status /mnt/safe/ringkv"),
-		Args:              UsageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: CompleteFiles,
+		Example:           cli.Examples("ringkv archive status /mnt/safe/ringkv"),
+		Args:              cli.UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.listArchive(cmd, args[0], &f)
 			if err != nil {
@@ -80,12 +81,12 @@ func (a *app) warnOfDamagedEnd(c *archive.Catalog) {
 func describeArchive(c *archive.Catalog) string {
 	text := "nothing can be restored: no full backup is complete\n"
 	if spans := c.Spans(); len(spans) > 0 {
-		text = Table("FROM\tTO\tLENGTH\n", spans, func(s *archive.Span) string {
+		text = cli.Table("FROM\tTO\tLENGTH\n", spans, func(s *archive.Span) string {
 			return fmt.Sprintf("%s\t%s\t%v", archive.FormatTime(s.From), archive.FormatTime(s.To), s.To.Sub(s.From).Round(time.Second))
 		})
 	}
 	t := c.Totals()
-	text += fmt.Sprintf("full backups: %d, files of changes: %d, size: %s\n", t.Full, t.Changes, Size(t.Bytes))
+	text += fmt.Sprintf("full backups: %d, files of changes: %d, size: %s\n", t.Full, t.Changes, cli.Size(t.Bytes))
 	if t.Unrestorable > 0 {
 		text += fmt.Sprintf("files that cannot be restored, because one before them is missing or not complete: %d\n", t.Unrestorable)
 	}
@@ -118,9 +119,9 @@ func (a *app) archiveVerifyCommand() *cobra.Command {
 on each full backup. The command fails if a file is damaged, or if the latest
 restore point cannot be restored. It needs no cluster. The archiver may keep
 running.`,
-		Example:           Examples("ringkv archive verify /mnt/safe/ringkv"),
-		Args:              UsageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: CompleteFiles,
+		Example:           cli.Examples("ringkv archive verify /mnt/safe/ringkv"),
+		Args:              cli.UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opened, err := a.openArchive(cmd, args[0], &f)
 			if err != nil {
@@ -151,7 +152,7 @@ func firstErrors(all []error) error {
 }
 
 // archiveProgress counts the bytes that are read from an archive.
-type archiveProgress struct{ *Progress }
+type archiveProgress struct{ *cli.Progress }
 
 func (a *app) newArchiveProgress(what string, total int64) archiveProgress {
 	p := a.NewProgress(what)
@@ -164,11 +165,11 @@ func (p archiveProgress) read(bytes int) { p.Add(bytes, p.Total) }
 // openMoment selects the moment of --at, and names it on out.
 func (a *app) openMoment(cmd *cobra.Command, name string, f *archiveFlags, out io.Writer) (*archive.Moment, error) {
 	if strings.TrimSpace(f.at) == "" {
-		return nil, UsageError(cmd, errors.New(`--at is missing: an archive has many restore points. Add --at latest, or a time that "ringkv archive status" shows`))
+		return nil, cli.UsageError(cmd, errors.New(`--at is missing: an archive has many restore points. Add --at latest, or a time that "ringkv archive status" shows`))
 	}
 	when, err := archive.ParseWhen(f.at)
 	if err != nil {
-		return nil, UsageError(cmd, fmt.Errorf("--at %q: %w", f.at, err))
+		return nil, cli.UsageError(cmd, fmt.Errorf("--at %q: %w", f.at, err))
 	}
 	opened, err := a.openArchive(cmd, name, f)
 	if err != nil {
@@ -235,9 +236,9 @@ func (a *app) archiveExtractCommand() *cobra.Command {
 result is an ordinary backup, and is not encrypted. This needs no cluster.
 
 FILE is replaced only when the backup is complete.`,
-		Example:           Examples("ringkv archive extract /mnt/safe/ringkv noon.backup --at 2030-01-31T12:00:00Z"),
-		Args:              UsageArgs(cobra.ExactArgs(2)),
-		ValidArgsFunction: CompleteFiles,
+		Example:           cli.Examples("ringkv archive extract /mnt/safe/ringkv noon.backup --at 2030-01-31T12:00:00Z"),
+		Args:              cli.UsageArgs(cobra.ExactArgs(2)),
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.extract(cmd, args[0], args[1], &f) },
 	}
 	f.addAt(cmd)
@@ -246,11 +247,11 @@ FILE is replaced only when the backup is complete.`,
 }
 
 func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) error {
-	piped, notes := name == Stream || a.IsStdout(name), a.Stdout
+	piped, notes := name == cli.Stream || a.IsStdout(name), a.Stdout
 	if piped {
 		notes = a.Stderr
-	} else if IsInside(name, from) {
-		return UsageError(cmd, fmt.Errorf("%s is inside the archive: name a file outside %s", name, from))
+	} else if cli.IsInside(name, from) {
+		return cli.UsageError(cmd, fmt.Errorf("%s is inside the archive: name a file outside %s", name, from))
 	}
 	m, err := a.openMoment(cmd, from, f, notes)
 	if err != nil {
@@ -275,11 +276,11 @@ func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) er
 	needsCheck := err == nil && !info.Mode().IsRegular()
 	if !needsCheck {
 		m.SkipCheck()
-		err = ToFile(cmd.Context(), name, write)
+		err = cli.ToFile(cmd.Context(), name, write)
 		needsCheck = errors.As(err, new(*archive.FileError))
 	}
 	if needsCheck {
-		err = ToFile(cmd.Context(), name, checkAndWrite)
+		err = cli.ToFile(cmd.Context(), name, checkAndWrite)
 	}
 	if err != nil {
 		return fmt.Errorf("no backup was written: %w", err)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // The newest file is a damaged copy of the full backup, a second later.
@@ -19,7 +21,7 @@ func TestExtractLeavesOutADamagedFile(t *testing.T) {
 	run := func(code int, args ...string) (stdout, stderr string) {
 		t.Helper()
 		var out, notes strings.Builder
-		a := &app{App: &App{Stdout: &out, Stderr: &notes}}
+		a := &app{App: &cli.App{Stdout: &out, Stderr: &notes}}
 		if got := a.main(append([]string{"archive"}, args...)); got != code {
 			t.Fatalf("%v: exit code %d\n%s", args, got, &notes)
 		}
@@ -51,7 +53,7 @@ func TestFailedLiveRestoreOfLatestNamesItsMoment(t *testing.T) {
 	defer node.Close()
 	for _, keys := range []string{"--all-keys", "--prefix=shop/"} {
 		var stderr strings.Builder
-		a := &app{App: &App{Stdout: io.Discard, Stderr: &stderr}}
+		a := &app{App: &cli.App{Stdout: io.Discard, Stderr: &stderr}}
 		code := a.main([]string{"restore", "testdata/archive", "--at", "latest", keys, "--node", node.URL})
 		if code == 0 || !strings.Contains(stderr.String(), "--at 2026-12-27T05:05:13.348Z") {
 			t.Errorf("%s: exit code %d\n%s", keys, code, &stderr)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) backupCommand() *cobra.Command {
@@ -25,12 +26,12 @@ snapshot of the whole cluster. Clients can read and write while it is taken.
 FILE is replaced only when the backup is complete. Symbolic links are followed.
 If the command fails while it writes to standard output, a pipe or a device, do
 not use what was written. Output for a slow reader is buffered in TMPDIR.`,
-		Example: Examples("ringkv backup ringkv.backup", "ringkv backup - | ssh safe 'cat > ringkv.backup'", "ringkv backup verify ringkv.backup"),
-		Args:    UsageArgs(cobra.ExactArgs(1)),
+		Example: cli.Examples("ringkv backup ringkv.backup", "ringkv backup - | ssh safe 'cat > ringkv.backup'", "ringkv backup verify ringkv.backup"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			return a.backup(ctx, c, prefix, args[0])
 		}),
-		ValidArgsFunction: CompleteFiles,
+		ValidArgsFunction: cli.CompleteFiles,
 	})
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this prefix, without idempotency keys and access tokens")
 	cmd.AddCommand(a.verifyCommand())
@@ -42,9 +43,9 @@ func (a *app) verifyCommand() *cobra.Command {
 		Use:               "verify FILE|-",
 		Short:             "Check that a backup is complete and undamaged",
 		Long:              "Read a whole backup, and check that it is complete and undamaged. This needs no cluster.",
-		Example:           Examples("ringkv backup verify ringkv.backup"),
-		Args:              UsageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: CompleteFiles,
+		Example:           cli.Examples("ringkv backup verify ringkv.backup"),
+		Args:              cli.UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if isArchive(args[0]) {
 				return errors.New(`a directory or a bucket is no backup file: check an archive with "ringkv archive verify TARGET"`)
@@ -75,11 +76,11 @@ func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string)
 		_, m, err = a.checkBackup(io.TeeReader(in, out), "written")
 		return cutStream(err)
 	}
-	write := func(out io.Writer) error { return WithBacklog(ctx, out, 0, fetch) }
-	if name == Stream || a.IsStdout(name) {
+	write := func(out io.Writer) error { return cli.WithBacklog(ctx, out, 0, fetch) }
+	if name == cli.Stream || a.IsStdout(name) {
 		return write(a.Stdout)
 	}
-	if err := ToFile(ctx, name, write); err != nil {
+	if err := cli.ToFile(ctx, name, write); err != nil {
 		return fmt.Errorf("no backup was written: %w", err)
 	}
 	return a.Printf("%s: %s\n", name, contents(m.Keys, m.Bytes))
@@ -100,4 +101,6 @@ func (a *app) checkBackup(r io.Reader, done string) (backupfile.Header, backupfi
 	return backupfile.Verify(r, func(h *backupfile.Header, bytes int) { p.Add(bytes, int64(h.Bytes)) })
 }
 
-func contents(keys, bytes uint64) string { return fmt.Sprintf("%d keys, %s", keys, Size(int64(bytes))) }
+func contents(keys, bytes uint64) string {
+	return fmt.Sprintf("%d keys, %s", keys, cli.Size(int64(bytes)))
+}

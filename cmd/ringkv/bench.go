@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/bench"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -76,13 +77,13 @@ func (a *app) benchCommand() *cobra.Command {
 		Use:   "bench [WORKLOAD…]",
 		Short: "Measure throughput and latency",
 		Long:  benchLong,
-		Example: Examples("ringkv bench --local", "ringkv bench put --clients 64 --value-size 256 --duration 30s", "ringkv bench get --json",
+		Example: cli.Examples("ringkv bench --local", "ringkv bench put --clients 64 --value-size 256 --duration 30s", "ringkv bench get --json",
 			"ringkv bench put txn1 txn2 txn-add --clients 1", "ringkv bench txn-add --hot 2",
 			"ringkv bench txn-add --local --count 1000000 --idle 16m --every 1m",
 			"ringkv bench get put --local --secured --rounds 5 --duration 5s"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.finish(args, a.Nodes); err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			if f.local {
 				return a.benchLocal(cmd.Context(), &f)
@@ -120,7 +121,7 @@ func (a *app) benchCommand() *cobra.Command {
 	fs.IntVar(&f.rounds, "rounds", 0, "with --secured: number of rounds to compare with a cluster without TLS (default: do not compare)")
 	fs.Int64Var(&f.copying, "copy-bytes-per-second", 0, "with --local: rate limit for receiving raft snapshots (default: that of serve)")
 	fs.StringVar(&f.dir, "dir", "", "with --local: empty data directory, which is kept (default: a temporary directory)")
-	FileFlags(cmd, "dir")
+	cli.FileFlags(cmd, "dir")
 	fs.DurationVar(&f.idle, "idle", 5*time.Second, "with --local: how long to measure the idle nodes")
 	return cmd
 }
@@ -158,7 +159,7 @@ func (f *benchFlags) finish(args, nodes []string) (err error) {
 	case f.rounds > 0 && slices.Contains(f.cfg.Workloads, "expire"):
 		return errors.New("--rounds excludes the workload expire, whose keys expire only once")
 	}
-	if f.cfg.TxnOptions, err = ProtocolOption(f.protocol); err != nil {
+	if f.cfg.TxnOptions, err = cli.ProtocolOption(f.protocol); err != nil {
 		return err
 	}
 	if f.once {
@@ -189,7 +190,7 @@ func (a *app) bench(ctx context.Context, f *benchFlags) (err error) {
 
 // benchPartitions returns the number of partitions of the cluster of cfg.Nodes.
 func (a *app) benchPartitions(ctx context.Context, cfg *bench.Config) (int, error) {
-	c, err := client.New(client.Config{Nodes: cfg.Nodes, Direct: true, MaxAttempts: Attempts, TLS: cfg.TLS, Token: cfg.Token})
+	c, err := client.New(client.Config{Nodes: cfg.Nodes, Direct: true, MaxAttempts: cli.Attempts, TLS: cfg.TLS, Token: cfg.Token})
 	if err != nil {
 		return 0, err
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/secret"
 )
 
@@ -15,13 +16,13 @@ func (a *app) caCommand() *cobra.Command {
 		Long: `Print, in PEM, the certificate authority that signs the HTTPS certificates of
 the nodes. It is derived from the cluster's secret. It is not secret itself:
 give it to all programs that use the cluster.`,
-		Example: Examples("ringkv ca --secret-file cluster.secret > ca.pem",
+		Example: cli.Examples("ringkv ca --secret-file cluster.secret > ca.pem",
 			`curl --cacert ca.pem --connect-to ::db1:8080 -H @<(echo "Authorization: Bearer $TOKEN") https://ringkv.internal/v1/kv/greeting`),
-		Args: UsageArgs(cobra.NoArgs),
+		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			path := a.SecretPath()
 			if path == "" {
-				return UsageError(cmd, errors.New("--secret-file is missing"))
+				return cli.UsageError(cmd, errors.New("--secret-file is missing"))
 			}
 			secrets, err := secret.Read(path)
 			if err != nil {
@@ -32,6 +33,6 @@ give it to all programs that use the cluster.`,
 		},
 	}
 	cmd.Flags().StringVar(&a.SecretFile, "secret-file", "", "file with the cluster's secret (env RINGKV_SECRET_FILE)")
-	FileFlags(cmd, "secret-file")
+	cli.FileFlags(cmd, "secret-file")
 	return cmd
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) checkCommand() *cobra.Command {
@@ -16,9 +18,9 @@ output says what to do.
 
 Nothing is written to the directory. The command works on a copy, which needs as
 much free space as the data. Running nodes verify their data every day.`,
-		Example:           Examples("ringkv check /var/lib/ringkv"),
-		Args:              UsageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: CompleteFiles,
+		Example:           cli.Examples("ringkv check /var/lib/ringkv"),
+		Args:              cli.UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.check(cmd.Context(), args[0], temp) },
 	}
 	tempFlag(cmd, &temp)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // The default addresses of a node.
@@ -53,7 +54,7 @@ type Config struct {
 	httpsConfig
 	redisConfig
 
-	Build    BuildVersion      // of this program
+	Build    cli.BuildVersion  // of this program
 	Settings map[string]string // all flags with their values, for bug reports
 	Tail     *logTail          // the end of the log, for bug reports
 

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/textfile"
 )
 
@@ -136,7 +137,7 @@ func withoutAlias(node *yaml.Node) *yaml.Node {
 // that is a number. 1.000 is not, because it may mean a thousand.
 func scalarText(node *yaml.Node, flag *pflag.Flag) string {
 	_, fraction, _ := strings.Cut(node.Value, ".")
-	if !IsInteger(flag) || node.ShortTag() != "!!float" || fraction == "000" {
+	if !cli.IsInteger(flag) || node.ShortTag() != "!!float" || fraction == "000" {
 		return node.Value
 	}
 	if n, err := strconv.ParseFloat(node.Value, 64); err == nil {

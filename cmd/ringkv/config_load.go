@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // configFlag is the flag that names the configuration file. It cannot be set in that file.
@@ -47,7 +49,7 @@ func fillFlags(fs *pflag.FlagSet, path string, environ []string) error {
 func loadEnv(fs *pflag.FlagSet, environ []string) map[string]setting {
 	vars := make(map[string]setting)
 	fs.VisitAll(func(f *pflag.Flag) {
-		name := Variable(f.Name)
+		name := cli.Variable(f.Name)
 		for _, entry := range environ {
 			if text, ok := strings.CutPrefix(entry, name+"="); ok && text != "" && f.Name != "help" {
 				vars[f.Name] = setting{text, name}
@@ -61,8 +63,8 @@ func loadEnv(fs *pflag.FlagSet, environ []string) map[string]setting {
 func parseAsTyped(fs *pflag.FlagSet) {
 	fs.VisitAll(func(f *pflag.Flag) {
 		switch {
-		case IsInteger(f):
-			f.Value = IntegerValue{Value: f.Value}
+		case cli.IsInteger(f):
+			f.Value = cli.IntegerValue{Value: f.Value}
 		case f.Value.Type() == "bool":
 			f.Value = switchValue{f.Value}
 		}

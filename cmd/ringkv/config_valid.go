@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 const (
@@ -155,7 +156,7 @@ func LocalAddr(addr string) string {
 }
 
 func (c *Config) checkJoin() error {
-	c.Join = SplitList(strings.Join(c.Join, ","))
+	c.Join = cli.SplitList(strings.Join(c.Join, ","))
 	for _, addr := range c.Join {
 		host, err := checkHostPort("--join", addr)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) countCommand() *cobra.Command {
@@ -15,8 +16,8 @@ func (a *app) countCommand() *cobra.Command {
 		Short: "Count keys",
 		Long: `Print the number of keys with a prefix, or of all keys. The count may omit keys
 that are written while the command runs.`,
-		Example: Examples("ringkv count", "ringkv count user/"),
-		Args:    UsageArgs(cobra.MaximumNArgs(1)),
+		Example: cli.Examples("ringkv count", "ringkv count user/"),
+		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 				n, err := c.Count(ctx, strings.Join(args, ""))
@@ -27,7 +28,7 @@ that are written while the command runs.`,
 			})
 		},
 	})
-	cmd.Flags().Lookup("timeout").Usage = ListingTimeout
+	cmd.Flags().Lookup("timeout").Usage = cli.ListingTimeout
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	a.AcceptPrefix(cmd, true)
 	return cmd

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -36,18 +37,18 @@ time limit, unless --timeout is given.
 
 Exit code 4 if a condition fails, 5 if it is unknown whether the key was
 deleted.`,
-		Example: Examples("ringkv delete greeting", "ringkv delete greeting --if-match 17", "ringkv delete --prefix session/"),
-		Args:    UsageArgs(cobra.MaximumNArgs(1)),
+		Example: cli.Examples("ringkv delete greeting", "ringkv delete greeting --if-match 17", "ringkv delete --prefix session/"),
+		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			condition, err := cond.option()
 			if err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			switch all := cmd.Flags().Changed("prefix"); {
 			case all == (len(args) == 1):
-				return UsageError(cmd, errors.New("want either KEY or --prefix PREFIX"))
+				return cli.UsageError(cmd, errors.New("want either KEY or --prefix PREFIX"))
 			case all && condition != nil:
-				return UsageError(cmd, errors.New("--prefix excludes --if-match and --if-exists"))
+				return cli.UsageError(cmd, errors.New("--prefix excludes --if-match and --if-exists"))
 			case all:
 				a.NotePattern(prefix)
 				return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error { return a.deletePrefix(ctx, c, prefix, yes) })
@@ -113,8 +114,8 @@ func (a *app) delete(ctx context.Context, c *client.Client, key string, cond *cl
 		return err
 	}
 	return a.PrintJSON(struct {
-		KeyField
+		cli.KeyField
 		Exists  bool `json:"exists"`  // always false
 		Existed bool `json:"existed"` // true too if the node did not report it
-	}{KeyOf(key), false, !absent})
+	}{cli.KeyOf(key), false, !absent})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/demo"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -41,8 +42,8 @@ func (a *app) demoCommand() *cobra.Command {
 		Use:     "demo",
 		Short:   "Run example transactions and check their results",
 		Long:    demoLong,
-		Example: Examples("ringkv demo bank", "ringkv demo shop --clients 64", "ringkv demo delivery --count 5000 --keep --json"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv demo bank", "ringkv demo shop --clients 64", "ringkv demo delivery --count 5000 --keep --json"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(
@@ -79,15 +80,15 @@ func (a *app) businessCommand(name, short, size, long string) *cobra.Command {
 		Use:     name,
 		Short:   short,
 		Long:    long,
-		Example: Examples("ringkv demo "+name, "ringkv demo "+name+" --node 10.0.0.7:8080 --clients 32 --duration 1m"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv demo "+name, "ringkv demo "+name+" --node 10.0.0.7:8080 --clients 32 --duration 1m"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			opts, err := ProtocolOption(f.protocol)
+			opts, err := cli.ProtocolOption(f.protocol)
 			if err == nil {
 				err = f.check(cmd)
 			}
 			if err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			f.cfg.Options = opts
 			return a.demo(cmd.Context(), &f)

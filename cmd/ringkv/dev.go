@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
@@ -50,18 +51,18 @@ their logs.
 
 With --secure, the cluster uses TLS and requires credentials, as it should on a
 network. Both are derived from a new secret. dev prints commands that use them.`,
-		Example: Examples("ringkv dev", "ringkv dev --secure", "ringkv dev --nodes 5 --dir ./dev-data"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv dev", "ringkv dev --secure", "ringkv dev --nodes 5 --dir ./dev-data"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(); err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			return a.dev(cmd.Context(), &f)
 		},
 	}
 	cmd.Flags().IntVar(&f.nodes, "nodes", 3, "number of nodes")
 	cmd.Flags().StringVar(&f.dir, "dir", "", "data directory, which is kept (default: a temporary directory)")
-	FileFlags(cmd, "dir")
+	cli.FileFlags(cmd, "dir")
 	cmd.Flags().BoolVar(&f.secure, "secure", false, "create a secret, and run the nodes with --secret-file")
 	cmd.Flags().BoolVar(&f.restart, "restart", true, "restart nodes that exit")
 	cmd.Flags().IntVar(&f.httpPort, "http-port", 8081, "HTTP port of the first node; the others use the next ports")
@@ -97,8 +98,8 @@ func (a *app) localCluster(nodes []localcluster.Node, tlsConfig *tls.Config, out
 	}
 	console := output.NewConsole(out, a.UseColour(out), names...)
 	return localcluster.New(localcluster.Config{
-		Nodes: nodes, Console: console, Env: WithoutSettings(a.Env), TLS: tlsConfig, Restart: restart,
-		StopTimeout: StopGrace + 5*time.Second, LeftCode: ExitLeft,
+		Nodes: nodes, Console: console, Env: cli.WithoutSettings(a.Env), TLS: tlsConfig, Restart: restart,
+		StopTimeout: StopGrace + 5*time.Second, LeftCode: cli.ExitLeft,
 	})
 }
 
@@ -136,7 +137,7 @@ func (a *app) dev(ctx context.Context, f *devFlags) (err error) {
 	readyCtx, cancelReady := context.WithTimeout(ctx, f.readyWithin)
 	defer cancelReady()
 	if err := cluster.Start(ctx, readyCtx); err != nil {
-		if Interrupted(ctx, ctx.Err()) {
+		if cli.Interrupted(ctx, ctx.Err()) {
 			return nil
 		}
 		return err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -55,8 +56,8 @@ If the cluster is slow, run the command with --profile during the slowdown. The
 file then shows where the nodes spend CPU time.
 
 In a secured cluster this needs the permission "admin".`,
-		Example: Examples("ringkv doctor", "ringkv doctor --profile 10s", "ringkv doctor report.tar.gz --node 10.0.0.7:8080 --secret-file cluster.secret"),
-		Args:    UsageArgs(cobra.MaximumNArgs(1)),
+		Example: cli.Examples("ringkv doctor", "ringkv doctor --profile 10s", "ringkv doctor report.tar.gz --node 10.0.0.7:8080 --secret-file cluster.secret"),
+		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := "ringkv-doctor-" + time.Now().Format("20060102-150405") + ".tar.gz"
 			if len(args) > 0 {
@@ -66,24 +67,24 @@ In a secured cluster this needs the permission "admin".`,
 		},
 	})
 	cmd.Flags().DurationVar(&profile, "profile", 0, fmt.Sprintf("also profile the CPU time of all nodes for this long, 1s to %ds", api.MaxProfileSeconds))
-	cmd.ValidArgsFunction = CompleteFiles
+	cmd.ValidArgsFunction = cli.CompleteFiles
 	return cmd
 }
 
 func (a *app) doctor(cmd *cobra.Command, path string, profile time.Duration) error {
-	timeout, err := TimeoutOf(cmd)
+	timeout, err := cli.TimeoutOf(cmd)
 	if err != nil {
 		return err
 	}
 	if profile != 0 && (profile < time.Second || profile > api.MaxProfileSeconds*time.Second) {
-		return UsageError(cmd, fmt.Errorf("--profile %v: must be from 1s to %ds", profile, api.MaxProfileSeconds))
+		return cli.UsageError(cmd, fmt.Errorf("--profile %v: must be from 1s to %ds", profile, api.MaxProfileSeconds))
 	}
 	if _, err := os.Lstat(path); err == nil && path != "-" {
-		return UsageError(cmd, fmt.Errorf("%s exists: name a new file", path))
+		return cli.UsageError(cmd, fmt.Errorf("%s exists: name a new file", path))
 	}
 	tlsConfig, token, err := a.Credentials()
 	if err != nil {
-		return UsageError(cmd, err)
+		return cli.UsageError(cmd, err)
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), timeout+profile)
 	defer cancel()
@@ -103,7 +104,7 @@ func (a *app) doctor(cmd *cobra.Command, path string, profile time.Duration) err
 		}
 		return printReport(a.Stderr, r, "The file")
 	}
-	if err := ReplaceFile(path, r.write); err != nil {
+	if err := cli.ReplaceFile(path, r.write); err != nil {
 		return err
 	}
 	return printReport(a.Stdout, r, path)
@@ -146,7 +147,7 @@ func (r *report) members(ctx context.Context, addrs []string) ([]reportNode, err
 
 // printReport says what a file has, so that people can decide whether to send it.
 func printReport(out io.Writer, r *report, file string) error {
-	collected := Table("NODE\tCOLLECTED\n", r.nodes, func(n *reportNode) string {
+	collected := cli.Table("NODE\tCOLLECTED\n", r.nodes, func(n *reportNode) string {
 		return orDash(n.name) + "\t" + output.Escape(strings.Join(slices.Concat(n.has, n.missing), ", "))
 	})
 	_, err := fmt.Fprintf(out, `%s

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // maxReportFile limits one file of a report, in bytes.
@@ -146,7 +147,7 @@ func (r *report) collectNode(ctx context.Context, n *reportNode) {
 		n.missing = append(n.missing, "no version, settings, log and goroutines: "+reasonOf(err))
 		return
 	}
-	n.has = append(n.has, "version", "settings", fmt.Sprintf("log (%s)", Counted(len(d.Log), "line")), "goroutines")
+	n.has = append(n.has, "version", "settings", fmt.Sprintf("log (%s)", cli.Counted(len(d.Log), "line")), "goroutines")
 	r.addDiagnostics(dir, &d)
 }
 
@@ -163,7 +164,7 @@ func (r *report) addDiagnostics(dir string, d *api.Diagnostics) {
 func reasonOf(err error) string {
 	var problem *api.Problem
 	switch {
-	case errors.As(err, &problem) && LacksRoute(err):
+	case errors.As(err, &problem) && cli.LacksRoute(err):
 		return "its build is older and has none"
 	case errors.As(err, &problem):
 		return problem.Detail

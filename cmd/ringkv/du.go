@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) duCommand() *cobra.Command {
@@ -27,11 +28,11 @@ disk also holds logs, idempotency keys and deleted values.
 The command lists all keys with the prefix, so the nodes read all data under it.
 The token needs the permission to read the prefix. The result may omit keys that
 are written while the command runs.`,
-		Example: Examples("ringkv du", "ringkv du shop/ --limit 50", "ringkv du session: --json"),
-		Args:    UsageArgs(cobra.MaximumNArgs(1)),
+		Example: cli.Examples("ringkv du", "ringkv du shop/ --limit 50", "ringkv du session: --json"),
+		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
-				return UsageError(cmd, fmt.Errorf("--limit %d: want 1 or more", limit))
+				return cli.UsageError(cmd, fmt.Errorf("--limit %d: want 1 or more", limit))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return a.du(ctx, c, &partCounter{prefix: strings.Join(args, ""), limit: limit})
@@ -75,7 +76,7 @@ func (a *app) countParts(ctx context.Context, c *client.Client, counter *partCou
 func duTable(parts []keyPart, others otherParts, total keyUsage) string {
 	var rows []keyPart
 	for _, p := range parts {
-		rows = append(rows, keyPart{string(AppendPlain(nil, p.name)), p.keyUsage})
+		rows = append(rows, keyPart{string(cli.AppendPlain(nil, p.name)), p.keyUsage})
 	}
 	if others.Parts == 1 {
 		rows = append(rows, keyPart{"(1 other part)", others.keyUsage})
@@ -83,8 +84,8 @@ func duTable(parts []keyPart, others otherParts, total keyUsage) string {
 		rows = append(rows, keyPart{fmt.Sprintf("(%d other parts)", others.Parts), others.keyUsage})
 	}
 	rows = append(rows, keyPart{"(total)", total})
-	return Table("SIZE\tSHARE\tKEYS\tPREFIX\n", rows, func(p *keyPart) string {
-		return fmt.Sprintf("%s\t%.0f%%\t%d\t%s", Size(p.Bytes), 100*float64(p.Bytes)/float64(max(total.Bytes, 1)), p.Keys, p.name)
+	return cli.Table("SIZE\tSHARE\tKEYS\tPREFIX\n", rows, func(p *keyPart) string {
+		return fmt.Sprintf("%s\t%.0f%%\t%d\t%s", cli.Size(p.Bytes), 100*float64(p.Bytes)/float64(max(total.Bytes, 1)), p.Keys, p.name)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
@@ -57,7 +58,7 @@ func TestNamesOfPartsStayText(t *testing.T) {
 	}
 	var text strings.Builder
 	const want = `{"prefix_b64":"/y8=","keys":1,"bytes":3}`
-	if err := WriteJSON(&text, duJSON(parts, otherParts{}, total)); err != nil || !strings.Contains(text.String(), want) {
+	if err := cli.WriteJSON(&text, duJSON(parts, otherParts{}, total)); err != nil || !strings.Contains(text.String(), want) {
 		t.Errorf("got %s, %v; want a part %s", &text, err, want)
 	}
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // Flags that many commands have.
@@ -174,7 +175,7 @@ func (n *refusingNode) run(args ...string) commandEffect {
 		args[i] = n.files.Replace(args[i])
 	}
 	var stderr strings.Builder
-	a := &app{App: &App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: &stderr, Env: []string{"RINGKV_NODES=" + n.addr, "RINGKV_HTTP=" + n.addr}}}
+	a := &app{App: &cli.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: &stderr, Env: []string{"RINGKV_NODES=" + n.addr, "RINGKV_HTTP=" + n.addr}}}
 	a.start = func(_ context.Context, cfg Config, _ *slog.Logger) (Node, error) {
 		cfg.Settings, cfg.Tail, cfg.Stderr, cfg.LogDropped = nil, nil, nil, nil
 		n.record(fmt.Sprintf("%+v", cfg))
@@ -205,7 +206,7 @@ func TestEveryFlagIsTriedEmpty(t *testing.T) {
 			look(sub)
 		}
 	}
-	look((&app{App: &App{}}).rootCommand())
+	look((&app{App: &cli.App{}}).rootCommand())
 	for name := range missing {
 		t.Errorf("there is no command %q", name)
 	}
@@ -222,11 +223,11 @@ func TestEmptyFlagsAndArguments(t *testing.T) {
 			return n.run(slices.Concat(command, []string{"--" + flag + "="}, args)...)
 		}
 		without := n.run(slices.Concat(command, args)...)
-		if without.code == ExitUsage && name != "dev" && name != "ca" {
+		if without.code == cli.ExitUsage && name != "dev" && name != "ca" {
 			t.Errorf("%s %s is wrong usage itself: %s", name, c.args, without.stderr)
 		}
 		for flag := range strings.FieldsSeq(c.refused) {
-			if got := with(flag); got.code != ExitUsage || got.requests != "" || got == without || !strings.Contains(got.stderr, "--"+flag) {
+			if got := with(flag); got.code != cli.ExitUsage || got.requests != "" || got == without || !strings.Contains(got.stderr, "--"+flag) {
 				t.Errorf("%s --%s= is not refused: %+v", name, flag, got)
 			}
 		}
@@ -245,7 +246,7 @@ func TestEmptyFlagsAndArguments(t *testing.T) {
 				continue
 			}
 			got := n.run(slices.Concat(command, args[:i], []string{""}, args[i+1:])...)
-			if refused := got.code == ExitUsage && got.requests == ""; refused == slices.Contains(c.emptyArgs, i) {
+			if refused := got.code == cli.ExitUsage && got.requests == ""; refused == slices.Contains(c.emptyArgs, i) {
 				t.Errorf("%s %s with argument %d empty: %+v", name, c.args, i, got)
 			}
 		}
@@ -296,7 +297,7 @@ func TestEmptyPartsAndForgottenValues(t *testing.T) {
 		"token create x --write --monitor":                          "the flag --monitor",
 		"delete k --if-match":                                       "--if-match",
 	} {
-		if got := n.runLine(line); got.code != ExitUsage || got.requests != "" || !strings.Contains(got.stderr, want) {
+		if got := n.runLine(line); got.code != cli.ExitUsage || got.requests != "" || !strings.Contains(got.stderr, want) {
 			t.Errorf("%s: %+v, want %q", line, got, want)
 		}
 	}

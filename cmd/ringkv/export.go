@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -29,14 +30,14 @@ A key that is written during the export may appear with its old or its new
 value. With --snapshot, all keys are exported as of one point in time. A
 snapshot may delay writes to its keys by 200 ms, and fails if a node fails. For
 a slow reader, the snapshot is buffered in TMPDIR.`,
-		Example: Examples("ringkv export > data.ndjson", "ringkv export user/ | gzip > users.ndjson.gz"),
-		Args:    UsageArgs(cobra.MaximumNArgs(1)),
+		Example: cli.Examples("ringkv export > data.ndjson", "ringkv export user/ | gzip > users.ndjson.gz"),
+		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			opts.Prefix = strings.Join(args, "")
 			if !opts.Snapshot { // the client continues a stream that the node has cut
 				return a.export(ctx, c, opts, a.Stdout)
 			}
-			return WithBacklog(ctx, a.Stdout, 0, func(out io.Writer) error { return a.export(ctx, c, opts, out) })
+			return cli.WithBacklog(ctx, a.Stdout, 0, func(out io.Writer) error { return a.export(ctx, c, opts, out) })
 		}),
 	})
 	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "export all keys as of one point in time")

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -36,31 +37,31 @@ var asked = []struct {
 	{command: "export", args: "export"},
 	{command: "import", args: "import importfile/testdata/plain.csv"},
 	{command: "watch", args: "watch --limit 1"},
-	{command: "tail", args: "tail none/{0}", code: ExitNotFound},
+	{command: "tail", args: "tail none/{0}", code: cli.ExitNotFound},
 	{command: "txn", args: "txn --put k=w", unsafe: true},
 	{command: "txn", args: "txn --exactly-once --put k=w"},
-	{command: "txn status", args: "txn status none", code: ExitNotFound},
-	{command: "lock", args: "lock free", code: ExitNotFound},
+	{command: "txn status", args: "txn status none", code: cli.ExitNotFound},
+	{command: "lock", args: "lock free", code: cli.ExitNotFound},
 	{command: "lock", args: "lock free -- true"},
 	{command: "lock", args: "lock free --wait 0s -- true"},
 	{command: "status", args: "status"},
 	{command: "top", args: "top"},
 	{command: "doctor", args: "doctor -"},
-	{command: "plan", args: "plan --drain n1", code: ExitError}, // a clienttest.Node can't be drained, but it answers
+	{command: "plan", args: "plan --drain n1", code: cli.ExitError}, // a clienttest.Node can't be drained, but it answers
 	{command: "ring", args: "ring"},
-	{command: "drain", args: "drain none", code: ExitNotFound},
-	{command: "remove", args: "remove none", code: ExitNotFound},
+	{command: "drain", args: "drain none", code: cli.ExitNotFound},
+	{command: "remove", args: "remove none", code: cli.ExitNotFound},
 	{command: "lost", args: "lost"},
-	{command: "lost", args: "lost 0-0 --yes", code: ExitError},
+	{command: "lost", args: "lost 0-0 --yes", code: cli.ExitError},
 	{command: "replicas", args: "replicas"},
-	{command: "replicas", args: "replicas 9", code: ExitError},
+	{command: "replicas", args: "replicas 9", code: cli.ExitError},
 	{command: "upgrade", args: "upgrade"},
 	{command: "upgrade hold", args: "upgrade hold"},
 	{command: "upgrade finish", args: "upgrade finish"},
-	{command: "backup", args: "backup -", code: ExitError}, // a clienttest.Node has no backups, but it answers
-	{command: "restore", args: "restore -", code: ExitError, unsafe: true},
-	{command: "archive run", args: "archive run never-created", code: ExitError}, // it repeats all but the refusal of the second node
-	{command: "archive forget", args: "archive forget none", code: ExitError, unsafe: true},
+	{command: "backup", args: "backup -", code: cli.ExitError}, // a clienttest.Node has no backups, but it answers
+	{command: "restore", args: "restore -", code: cli.ExitError, unsafe: true},
+	{command: "archive run", args: "archive run never-created", code: cli.ExitError}, // it repeats all but the refusal of the second node
+	{command: "archive forget", args: "archive forget none", code: cli.ExitError, unsafe: true},
 	{command: "token create", args: "token create x --admin", unsafe: true},
 	{command: "token list", args: "token list"},
 	{command: "token revoke", args: "token revoke 0000000000000001"},
@@ -87,7 +88,7 @@ func TestEveryCommandIsAsked(t *testing.T) {
 			look(sub)
 		}
 	}
-	look((&app{App: &App{}}).rootCommand())
+	look((&app{App: &cli.App{}}).rootCommand())
 }
 
 // TestFrozenFirstNode shows that every command uses the next node if the first one accepts connections but never responds, or
@@ -114,15 +115,15 @@ func TestFrozenFirstNode(t *testing.T) {
 					forbidArchives(cluster.Nodes[1])
 				}
 				var out bytes.Buffer
-				a := &app{App: &App{
+				a := &app{App: &cli.App{
 					Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out,
-					Env:      []string{NodesVariable + "=" + first + "," + cluster.Nodes[1].Addr()},
+					Env:      []string{cli.NodesVariable + "=" + first + "," + cluster.Nodes[1].Addr()},
 					Timeouts: client.Config{DialTimeout: 200 * time.Millisecond, ReadTimeout: 200 * time.Millisecond, WriteTimeout: 2 * time.Second},
 				}}
 				writeUntil(t, cluster.Nodes[1].Addr())
 				want := c.code
 				if c.unsafe && midway {
-					want = ExitUnknown
+					want = cli.ExitUnknown
 				}
 				if got := a.main(strings.Fields(c.args)); got != want {
 					t.Errorf("exit code %d, want %d:\n%s", got, want, &out)
@@ -145,7 +146,7 @@ func forbidArchives(n *clienttest.Node) {
 		if forbidden {
 			w.Header().Set(api.HeaderContentType, api.TypeProblem)
 			w.WriteHeader(http.StatusForbidden)
-			_ = WriteJSON(w, api.NewProblem(api.ErrForbidden, false))
+			_ = cli.WriteJSON(w, api.NewProblem(api.ErrForbidden, false))
 		}
 		return forbidden
 	})

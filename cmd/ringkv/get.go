@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -34,13 +35,13 @@ With --prefix, print all keys that begin with the argument, as list --values
 does.
 
 Exit code 3 if a key does not exist.`,
-		Example: Examples("ringkv get greeting", "ringkv get photo > photo.jpg", "ringkv get greeting --json", "ringkv get acct/1 acct/2"),
-		Args:    UsageArgs(cobra.MinimumNArgs(1)),
+		Example: cli.Examples("ringkv get greeting", "ringkv get photo > photo.jpg", "ringkv get greeting --json", "ringkv get acct/1 acct/2"),
+		Args:    cli.UsageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var opts []client.GetOption
 			isPrefix := cmd.Flags().Changed("prefix")
 			if stale && isPrefix {
-				return UsageError(cmd, errors.New("--stale is only for single keys: leave it out with --prefix"))
+				return cli.UsageError(cmd, errors.New("--stale is only for single keys: leave it out with --prefix"))
 			}
 			if isPrefix {
 				return a.list(cmd, client.ListOptions{Prefix: args[0]})
@@ -56,7 +57,7 @@ Exit code 3 if a key does not exist.`,
 			})
 		},
 	})
-	cmd.Flags().Lookup("timeout").Usage = ListingTimeout
+	cmd.Flags().Lookup("timeout").Usage = cli.ListingTimeout
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from any replica; the value may be outdated")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print value and metadata as JSON")
 	a.AcceptPrefix(cmd, false)
@@ -96,7 +97,7 @@ func (a *app) getMany(ctx context.Context, c *client.Client, keys []string, opts
 		case a.AsJSON:
 			line = detail(r.Item)
 		default:
-			line = AppendPlain(append(AppendPlain(nil, r.Key), '\t'), string(r.Value))
+			line = cli.AppendPlain(append(cli.AppendPlain(nil, r.Key), '\t'), string(r.Value))
 		}
 		_, _ = out.Write(append(line, '\n')) // Flush returns the error
 	}

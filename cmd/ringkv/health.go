@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -102,7 +103,7 @@ func statusText(ctx context.Context, c *client.Client) (string, error) {
 	}
 	text := healthText(&h)
 	if moves, err := c.Moves(ctx); err == nil && len(moves) > 0 { // without a majority of the metadata group nothing moves
-		text += fmt.Sprintf("\n%s to move\n%s", Counted(len(moves), "partition"), Table("", moves[:min(len(moves), maxShownMoves)], moveText))
+		text += fmt.Sprintf("\n%s to move\n%s", cli.Counted(len(moves), "partition"), cli.Table("", moves[:min(len(moves), maxShownMoves)], moveText))
 	}
 	return text, nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 )
 
@@ -24,16 +25,16 @@ node responds with status 200, else 1.
 
 The node's address is --http, or else the variable RINGKV_HTTP, which serve uses
 too, or else 127.0.0.1:8080.`,
-		Example: Examples("ringkv healthcheck", "ringkv healthcheck --http 127.0.0.1:8081 --ready"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv healthcheck", "ringkv healthcheck --http 127.0.0.1:8081 --ready"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			timeout, err := TimeoutOf(cmd)
+			timeout, err := cli.TimeoutOf(cmd)
 			if err != nil {
 				return err
 			}
 			tlsConfig, _, err := a.Credentials()
 			if err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			path := api.PathHealth
 			if ready {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/importfile"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/redissource"
 )
 
@@ -64,17 +65,17 @@ redis-server.
 
 The import is not atomic. If it fails midway, you can safely run it again. If a
 key occurs more than once, its last row wins, or with --if-absent its first.`,
-		Example: Examples(
+		Example: cli.Examples(
 			"ringkv import data.ndjson", "ringkv import prices.csv --prefix price/ --dry-run",
 			"ringkv import prices.csv --key-column article --value-column price", "consul kv export | ringkv import - --if-absent",
 			"ringkv import redis://127.0.0.1:6379 --dry-run"),
-		Args: UsageArgs(cobra.ExactArgs(1)),
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if redissource.IsURL(args[0]) {
 				return a.importRedis(cmd, &f, args[0])
 			}
 			if err := f.check(); err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			in, err := a.openImport(cmd.Context(), args[0], f.dryRun)
 			if err != nil {
@@ -83,7 +84,7 @@ key occurs more than once, its last row wins, or with --if-absent its first.`,
 			defer in.close()
 			return a.runImport(cmd, &f, args[0], in)
 		},
-		ValidArgsFunction: CompleteFiles,
+		ValidArgsFunction: cli.CompleteFiles,
 	})
 	cmd.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8 or UTF-16, such as windows-1252")
 	cmd.Flags().StringVar(&f.format, "format", "", "consul: the values are base64, as Consul writes them (default: detected)")
@@ -124,14 +125,14 @@ func (f *importFlags) reader(file io.Reader) *importfile.Reader {
 // runImport checks a file, and then writes its keys.
 func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *importInput) error {
 	found, err := a.checkImport(cmd.Context(), f, in.first)
-	if Interrupted(cmd.Context(), err) {
+	if cli.Interrupted(cmd.Context(), err) {
 		return err
 	}
 	if failed := (*spoolError)(nil); errors.As(err, &failed) {
 		return failed
 	}
 	if err != nil {
-		return &CodedError{Code: ExitUsage, Err: fmt.Errorf("%s: nothing was written: %w", name, err)}
+		return &cli.CodedError{Code: cli.ExitUsage, Err: fmt.Errorf("%s: nothing was written: %w", name, err)}
 	}
 	if f.dryRun {
 		return a.printImported(f, "would import", client.ImportResult{Written: found.keys}, found)

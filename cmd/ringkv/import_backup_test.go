@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func TestImportOfBackupNamesRestore(t *testing.T) {
@@ -13,8 +14,8 @@ func TestImportOfBackupNamesRestore(t *testing.T) {
 	if _, err := backupfile.NewWriter(&backup, backupfile.Header{}); err != nil {
 		t.Fatal(err)
 	}
-	a := &app{App: &App{Stdin: &backup, Stdout: &out, Stderr: &out}}
-	if code := a.main([]string{"import", "-", "--dry-run"}); code != ExitUsage || !strings.Contains(out.String(), "this is a backup: use ringkv restore") {
+	a := &app{App: &cli.App{Stdin: &backup, Stdout: &out, Stderr: &out}}
+	if code := a.main([]string{"import", "-", "--dry-run"}); code != cli.ExitUsage || !strings.Contains(out.String(), "this is a backup: use ringkv restore") {
 		t.Errorf("exit code %d: %s", code, &out)
 	}
 }

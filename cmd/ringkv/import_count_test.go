@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // Beyond maxCountedRows the output speaks of keys only if none can be repeated.
@@ -18,7 +19,7 @@ func TestVeryLongImportIsCountedInRows(t *testing.T) {
 		}
 		repeated, known := c.repeated()
 		var out strings.Builder
-		err := (&app{App: &App{Stdout: &out}}).printImported(new(importFlags), "imported", client.ImportResult{Written: 9}, fileCheck{repeated: repeated, uncounted: !known})
+		err := (&app{App: &cli.App{Stdout: &out}}).printImported(new(importFlags), "imported", client.ImportResult{Written: 9}, fileCheck{repeated: repeated, uncounted: !known})
 		if err != nil || !strings.HasPrefix(out.String(), want) {
 			t.Errorf("%s: %q, %v", keys, &out, err)
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // importInput is a file or a pipe that is read twice: to check it, and to write its keys.
@@ -16,8 +18,8 @@ type importInput struct {
 
 // openImport opens a file, or standard input. The caller must call close.
 func (a *app) openImport(ctx context.Context, name string, dryRun bool) (*importInput, error) {
-	if name == Stream {
-		if stdin, ok := a.Stdin.(*os.File); ok && IsWholeFile(stdin) {
+	if name == cli.Stream {
+		if stdin, ok := a.Stdin.(*os.File); ok && cli.IsWholeFile(stdin) {
 			return &importInput{stdin, stdin, func() {}}, nil
 		}
 		return spool(ctx, io.NopCloser(a.Stdin), dryRun)
@@ -26,7 +28,7 @@ func (a *app) openImport(ctx context.Context, name string, dryRun bool) (*import
 	if err != nil {
 		return nil, err
 	}
-	if IsRegular(file) {
+	if cli.IsRegular(file) {
 		return &importInput{file, file, func() { _ = file.Close() }}, nil
 	}
 	return spool(ctx, file, dryRun)
@@ -66,7 +68,7 @@ func createSpool() (file *os.File, remove func(), err error) {
 	if file, err = os.CreateTemp("", "ringkv-import-"); err != nil {
 		return nil, nil, &spoolError{err}
 	}
-	return file, UnlinkEarly(file), nil
+	return file, cli.UnlinkEarly(file), nil
 }
 
 // spoolError is a failure of the temporary file, and not of the input.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/redissource"
 )
 
@@ -24,12 +25,12 @@ import (
 func (a *app) importRedis(cmd *cobra.Command, f *importFlags, url string) error {
 	for _, name := range []string{"encoding", "format", "key-column", "value-column"} {
 		if cmd.Flags().Changed(name) {
-			return UsageError(cmd, fmt.Errorf("--%s applies only to files: leave it out", name))
+			return cli.UsageError(cmd, fmt.Errorf("--%s applies only to files: leave it out", name))
 		}
 	}
 	server, err := redissource.New(url, a.Getenv("REDISCLI_AUTH"))
 	if err != nil {
-		return UsageError(cmd, err)
+		return cli.UsageError(cmd, err)
 	}
 	defer server.Close()
 	if !f.dryRun {
@@ -86,11 +87,11 @@ func (a *app) checkRedis(ctx context.Context, f *importFlags, server *redissourc
 	if failed, ok := errors.AsType[*spoolError](err); ok {
 		return found, failed
 	}
-	code := ExitUsage
+	code := cli.ExitUsage
 	switch {
 	case err != nil:
 		err = cmp.Or(ctx.Err(), err)
-		code = ExitCode(err)
+		code = cli.ExitCode(err)
 	case found.bad > 0 && !f.skipBad:
 		err = fmt.Errorf("%d of %d keys cannot be imported: change them in Redis, or leave them out with --skip-bad", found.bad, found.bad+found.keys)
 	case server.Written() && !f.partial:
@@ -101,7 +102,7 @@ func (a *app) checkRedis(ctx context.Context, f *importFlags, server *redissourc
 		return found, nil
 	}
 	// The cause is not wrapped: WithClient would take a failure of the network for one of a node.
-	return found, &CodedError{Code: code, Err: fmt.Errorf("%v: nothing was written: %s", server, err.Error())}
+	return found, &cli.CodedError{Code: code, Err: fmt.Errorf("%v: nothing was written: %s", server, err.Error())}
 }
 
 func (a *app) readRedis(ctx context.Context, f *importFlags, server *redissource.Server, out io.Writer) (fileCheck, error) {
@@ -116,7 +117,7 @@ func (a *app) readRedis(ctx context.Context, f *importFlags, server *redissource
 		return found, err
 	}
 	if why := server.Partial(); why != "" && !f.partial {
-		return found, &CodedError{Code: ExitUsage, Err: errors.New(why)}
+		return found, &cli.CodedError{Code: cli.ExitUsage, Err: errors.New(why)}
 	}
 	buffer := bufio.NewWriter(out)
 	records, total, refused := gob.NewEncoder(buffer), server.Size(), make(map[string]int)

@@ -10,12 +10,13 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // checkRights returns an error unless the token may import all items. Nodes see one batch at a time, so they would refuse midway.
 // It reads the items only for a token with limited rights.
 func (a *app) checkRights(ctx context.Context, c *client.Client, f *importFlags, items iter.Seq2[client.Item, error]) error {
-	if a.TokenPath() == "" && a.Getenv(TokenVariable) == "" {
+	if a.TokenPath() == "" && a.Getenv(cli.TokenVariable) == "" {
 		return nil
 	}
 	token, err := c.OwnToken(ctx)

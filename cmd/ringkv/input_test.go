@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func TestImportEndsWithItsContext(t *testing.T) {
@@ -21,9 +22,9 @@ func TestImportEndsWithItsContext(t *testing.T) {
 		_, _ = io.WriteString(typed, "key,value\na,")
 		cancel()
 	}()
-	root := (&app{App: &App{Stdin: stdin, Stdout: io.Discard, Stderr: io.Discard}}).rootCommand()
+	root := (&app{App: &cli.App{Stdin: stdin, Stdout: io.Discard, Stderr: io.Discard}}).rootCommand()
 	root.SetArgs([]string{"import", "-"})
-	if err := root.ExecuteContext(ctx); !errors.Is(err, context.Canceled) || ExitCode(err) != ExitInterrupted {
+	if err := root.ExecuteContext(ctx); !errors.Is(err, context.Canceled) || cli.ExitCode(err) != cli.ExitInterrupted {
 		t.Fatalf("%v", err)
 	}
 }
@@ -41,7 +42,7 @@ func (e *endless) Read(p []byte) (int, error) {
 func failureOf(t *testing.T, stdin io.Reader, args string) string {
 	t.Helper()
 	var stderr strings.Builder
-	if code := (&app{App: &App{Stdin: stdin, Stdout: io.Discard, Stderr: &stderr}}).main(strings.Fields(args)); code == ExitOK {
+	if code := (&app{App: &cli.App{Stdin: stdin, Stdout: io.Discard, Stderr: &stderr}}).main(strings.Fields(args)); code == cli.ExitOK {
 		t.Errorf("%s succeeded", args)
 	}
 	return stderr.String()

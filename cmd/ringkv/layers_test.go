@@ -39,7 +39,15 @@ var layers = []string{
 	// Programs.
 	"internal/app/archive/target", "internal/app/archive", "internal/app/wholenode", "cmd/ringkv/demo", "cmd/ringkv/output",
 	"cmd/ringkv/internal/syslimit", "cmd/ringkv/internal/units", "cmd/ringkv/process", "cmd/ringkv/internal/watchdog",
-	"cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "cmd/ringkv/internal/redissource", "cmd/ringkv",
+	"cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "cmd/ringkv/internal/redissource",
+
+	// The command line.
+	"cmd/ringkv/internal/cli", "cmd/ringkv",
+}
+
+// commandLine are the only packages that may declare commands and flags.
+var commandLine = []string{
+	"cmd/ringkv/internal/cli", "cmd/ringkv",
 }
 
 // testSupport are the trees that serve only tests. They may import any package, and the product imports none of them.
@@ -114,7 +122,7 @@ var vendors = []vendor{
 	{"github.com/prometheus", []string{"api/server"}},
 	{"go.opentelemetry.io/otel", []string{"api/client/otelringkv"}},
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},
-	{"github.com/spf13", []string{"cmd/ringkv"}},
+	{"github.com/spf13", commandLine},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
 	{"golang.org/x/sys", []string{"internal/test/measure/sizetest", "storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/syslimit", "cmd/ringkv/internal/watchdog"}},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -41,8 +42,8 @@ To move replicas back to it, use --undo.
 In a cluster of three nodes, start a fourth node first. Otherwise only two
 replicas of each partition remain, and both nodes must run. The command is
 refused if too few other nodes run to take the replicas.`,
-		Example: Examples("ringkv drain n2", "ringkv drain n2 --undo"),
-		Args:    UsageArgs(cobra.ExactArgs(1)),
+		Example: cli.Examples("ringkv drain n2", "ringkv drain n2 --undo"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			change := nodeCommand{c.DrainNode, func(n api.Node, left int) bool { return left == 0 && n.Replicas == 0 }, "is drained", &api.PlanRequest{Drain: args}}
 			if undo {
@@ -69,8 +70,8 @@ drain NODE --undo".
 In a cluster of three nodes, start a fourth node first. Otherwise only two
 replicas of each partition remain, and both nodes must run. The command is
 refused if the node runs, and too few others run to take its replicas.`,
-		Example: Examples("ringkv remove n4"),
-		Args:    UsageArgs(cobra.ExactArgs(1)),
+		Example: cli.Examples("ringkv remove n4"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			change := nodeCommand{c.RemoveNode, func(n api.Node, _ int) bool { return n.State == api.NodeLeft }, "has left the cluster", &api.PlanRequest{Remove: args}}
 			return a.runNodeCommand(ctx, c, args[0], change, noWait)
@@ -139,11 +140,11 @@ func (a *app) awaitMoves(ctx context.Context, nodes []api.Node, subject, message
 			show("")
 			return a.Printf("%s %s\n", subject, message)
 		default:
-			show(fmt.Sprintf("%s is %s: %s to move", subject, now.state, Counted(now.left, "partition")))
+			show(fmt.Sprintf("%s is %s: %s to move", subject, now.state, cli.Counted(now.left, "partition")))
 		}
 		if rounds == stalledRounds && now.waitsFor != "" {
 			show("")
-			_, _ = fmt.Fprintf(a.Stderr, "%s is still %s: %s to move, waiting for %s\n", subject, now.state, Counted(now.left, "partition"), output.Escape(now.waitsFor))
+			_, _ = fmt.Fprintf(a.Stderr, "%s is still %s: %s to move, waiting for %s\n", subject, now.state, cli.Counted(now.left, "partition"), output.Escape(now.waitsFor))
 		}
 		routine.Sleep(ctx, movesInterval)
 	}
@@ -157,7 +158,7 @@ func (a *app) clientForAll(nodes []api.Node) (*client.Client, error) {
 			addrs = append(addrs, n.HTTP)
 		}
 	}
-	return a.NewClient(client.Config{Nodes: addrs, Direct: true, MaxAttempts: len(addrs) + Attempts})
+	return a.NewClient(client.Config{Nodes: addrs, Direct: true, MaxAttempts: len(addrs) + cli.Attempts})
 }
 
 // progressOf is how far a change is.

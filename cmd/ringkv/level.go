@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/app/archive"
 	"github.com/ringkv/ringkv/internal/backuplevel"
 	"github.com/ringkv/ringkv/internal/redisformat"
@@ -21,7 +22,7 @@ import (
 // the nodes: older builds take such keys, and newer ones see one batch at a time.
 func belowRedisLevel(ctx context.Context, c *client.Client, check func() error) error {
 	cluster, err := c.Cluster(ctx)
-	if err != nil || UpgradeOf(&cluster).Level >= uint32(redisformat.Level) {
+	if err != nil || cli.UpgradeOf(&cluster).Level >= uint32(redisformat.Level) {
 		return err
 	}
 	if err = check(); errors.As(err, new(*redisformat.LevelError)) {
@@ -63,7 +64,7 @@ func (m move) admitBackup(ctx context.Context, c *client.Client, in io.Reader) (
 		return backup, release, err
 	}
 	err = belowRedisLevel(ctx, c, func() error {
-		if file, ok := in.(*os.File); ok && IsRegular(file) {
+		if file, ok := in.(*os.File); ok && cli.IsRegular(file) {
 			return m.selection().Check(io.NewSectionReader(file, 0, math.MaxInt64))
 		}
 		copied, err := spool(ctx, io.NopCloser(backup), false)

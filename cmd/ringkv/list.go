@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) listCommand() *cobra.Command {
@@ -40,19 +41,19 @@ and possibly some later ones. It may show only a part of a transaction. With
 --snapshot, it shows all keys as of one point in time. A snapshot may delay
 writes to its keys by 200 ms. For a slow reader, the snapshot is buffered in
 TMPDIR.`,
-		Example: Examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
+		Example: cli.Examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
 			"ringkv list user/ --delimiter /", "ringkv list --start b --end d --json"),
-		Args: UsageArgs(cobra.MaximumNArgs(1)),
+		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.Prefix = strings.Join(args, "")
 			if err := a.checkList(&opts); err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			opts.KeysOnly = !values && !a.AsJSON
 			return a.list(cmd, opts)
 		},
 	})
-	cmd.Flags().Lookup("timeout").Usage = ListingTimeout
+	cmd.Flags().Lookup("timeout").Usage = cli.ListingTimeout
 	cmd.Flags().StringVar(&opts.Start, "start", "", "start at this key; a whole key, with the prefix")
 	cmd.Flags().StringVar(&opts.End, "end", "", "stop before this key; a whole key, with the prefix")
 	cmd.Flags().StringVar(&opts.Delimiter, "delimiter", "", "group keys into folders at this delimiter")
@@ -94,7 +95,7 @@ func (a *app) noteBound(flag, bound, prefix string, excludesAll bool) {
 
 // list prints a listing. Pages can wait for the reader; a snapshot and a time limit cannot.
 func (a *app) list(cmd *cobra.Command, opts client.ListOptions) error {
-	timeout, err := GivenTimeout(cmd)
+	timeout, err := cli.GivenTimeout(cmd)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (a *app) list(cmd *cobra.Command, opts client.ListOptions) error {
 		})
 	}
 	if opts.Snapshot || timeout > 0 {
-		return WithBacklog(cmd.Context(), a.Stdout, timeout, write)
+		return cli.WithBacklog(cmd.Context(), a.Stdout, timeout, write)
 	}
 	return write(a.Stdout)
 }
@@ -123,9 +124,9 @@ func printItems(ctx context.Context, c *client.Client, opts client.ListOptions, 
 			it := api.Item{Key: []byte(item.Key), Value: item.Value, Version: item.Version, TTL: item.TTL}
 			line = it.AppendJSON(nil)
 		case opts.KeysOnly, item.Folded:
-			line = AppendPlain(nil, item.Key)
+			line = cli.AppendPlain(nil, item.Key)
 		default:
-			line = AppendPlain(append(AppendPlain(nil, item.Key), '\t'), string(item.Value))
+			line = cli.AppendPlain(append(cli.AppendPlain(nil, item.Key), '\t'), string(item.Value))
 		}
 		if _, err := out.Write(append(line, '\n')); err != nil {
 			return err

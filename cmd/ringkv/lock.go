@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/watchdog"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
@@ -71,11 +72,11 @@ stopped. On Windows only COMMAND itself is killed, and only while ringkv runs.
 The exit code is that of COMMAND, 128 plus the signal that ended it, or 127 if
 it could not be started. It is 7 if the lock was not acquired within --wait, or
 was lost. Without COMMAND, it is 3 if nobody holds the lock.`,
-		Example: Examples("ringkv lock backup -- ./backup.sh", "ringkv lock backup --wait 0s -- ./backup.sh", "ringkv lock backup"),
-		Args:    UsageArgs(cobra.MinimumNArgs(1)),
+		Example: cli.Examples("ringkv lock backup -- ./backup.sh", "ringkv lock backup --wait 0s -- ./backup.sh", "ringkv lock backup"),
+		Args:    cli.UsageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(cmd, args); err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			if len(args) == 1 {
 				return a.WithTimeout(cmd, unlockTimeout, func(ctx context.Context, c *client.Client) error {
@@ -119,17 +120,17 @@ func (a *app) showLock(ctx context.Context, c *client.Client, name string) error
 	if a.AsJSON {
 		return a.PrintJSON(l)
 	}
-	return a.Printf("held by %s, token %d, for another %v unless it is renewed; %d waiting\n", AppendPlain(nil, l.Owner), l.Token, l.TTL, *l.Waiters)
+	return a.Printf("held by %s, token %d, for another %v unless it is renewed; %d waiting\n", cli.AppendPlain(nil, l.Owner), l.Token, l.TTL, *l.Waiters)
 }
 
 // lock runs argv while holding the named lock.
 func (a *app) lock(cmd *cobra.Command, f *lockFlags, name string, argv []string) error {
 	if _, err := exec.LookPath(argv[0]); err != nil { // before waiting for the lock
-		return &CodedError{Code: exitNotStarted, Err: err}
+		return &cli.CodedError{Code: exitNotStarted, Err: err}
 	}
 	c, err := a.DirectClient()
 	if err != nil {
-		return UsageError(cmd, err)
+		return cli.UsageError(cmd, err)
 	}
 	defer func() { _ = c.Close() }()
 	l, err := acquireLock(cmd, c, f, name)
@@ -149,7 +150,7 @@ func (a *app) lock(cmd *cobra.Command, f *lockFlags, name string, argv []string)
 	case result.Lost:
 		return ended
 	case errors.Is(err, api.ErrLockLost):
-		return &CodedError{Code: ExitLock, Err: err}
+		return &cli.CodedError{Code: cli.ExitLock, Err: err}
 	case err != nil:
 		_, _ = fmt.Fprintf(a.Stderr, "ringkv: %v\nUnlock failed; the lock expires after its TTL\n", err)
 	}
@@ -169,8 +170,8 @@ func acquireLock(cmd *cobra.Command, c *client.Client, f *lockFlags, name string
 		opts = append(opts, client.LockWait(f.wait))
 	}
 	l, err := c.Lock(ctx, name, opts...)
-	if Interrupted(cmd.Context(), err) {
-		return nil, &CodedError{Code: ExitInterrupted, Err: err}
+	if cli.Interrupted(cmd.Context(), err) {
+		return nil, &cli.CodedError{Code: cli.ExitInterrupted, Err: err}
 	}
 	return l, err
 }
@@ -183,7 +184,7 @@ func (a *app) runLocked(l *client.Lock, ttl time.Duration, argv []string) (watch
 		return watchdog.Result{}, cmd.Err
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.Stdin, output.Unguarded(a.Stdout), output.Unguarded(a.Stderr)
-	cmd.Env = append(slices.Clone(a.Env), LockNameVariable+"="+l.Name(), LockTokenVariable+"="+strconv.FormatUint(uint64(l.Token()), 10))
+	cmd.Env = append(slices.Clone(a.Env), cli.LockNameVariable+"="+l.Name(), cli.LockTokenVariable+"="+strconv.FormatUint(uint64(l.Token()), 10))
 	return watchdog.Run(cmd, l, min(ttl/10, watchdog.MaxGrace))
 }
 
@@ -192,13 +193,13 @@ func (a *app) runLocked(l *client.Lock, ttl time.Duration, argv []string) (watch
 func exitOf(name string, r watchdog.Result, err error) error {
 	switch {
 	case err != nil:
-		return &CodedError{Code: exitNotStarted, Err: err}
+		return &cli.CodedError{Code: exitNotStarted, Err: err}
 	case r.Lost:
-		return &CodedError{Code: ExitLock, Err: fmt.Errorf("lock %q was lost or not renewed in time, so the command was ended: %w", name, api.ErrLockLost)}
+		return &cli.CodedError{Code: cli.ExitLock, Err: fmt.Errorf("lock %q was lost or not renewed in time, so the command was ended: %w", name, api.ErrLockLost)}
 	case r.Signal != 0:
-		return CommandExit(ExitSignal + r.Signal)
+		return cli.CommandExit(cli.ExitSignal + r.Signal)
 	case r.Code != 0:
-		return CommandExit(r.Code)
+		return cli.CommandExit(r.Code)
 	}
 	return nil
 }

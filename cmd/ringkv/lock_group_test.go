@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -150,14 +151,14 @@ func TestGroupEndsBeforeItsLockExpires(t *testing.T) {
 		fault func(*lockedScript) error
 		code  int
 	}{
-		"no connection":      {func(s *lockedScript) error { s.cut.Store(true); return nil }, ExitLock},
-		"taken away":         {func(s *lockedScript) error { s.cluster.BreakLock("m"); return nil }, ExitLock},
+		"no connection":      {func(s *lockedScript) error { s.cut.Store(true); return nil }, cli.ExitLock},
+		"taken away":         {func(s *lockedScript) error { s.cluster.BreakLock("m"); return nil }, cli.ExitLock},
 		"its job is killed":  {func(s *lockedScript) error { return syscall.Kill(-s.ringkv.Process.Pid, syscall.SIGKILL) }, -1},
-		"its job is stopped": {func(s *lockedScript) error { return syscall.Kill(-s.ringkv.Process.Pid, syscall.SIGSTOP) }, ExitLock},
+		"its job is stopped": {func(s *lockedScript) error { return syscall.Kill(-s.ringkv.Process.Pid, syscall.SIGSTOP) }, cli.ExitLock},
 		"no connection, and a stopped watchdog": {func(s *lockedScript) error {
 			s.cut.Store(true)
 			return syscall.Kill(s.watchdog, syscall.SIGSTOP)
-		}, ExitLock},
+		}, cli.ExitLock},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -199,7 +200,7 @@ func TestGroupEndsWithItsWatchdog(t *testing.T) {
 	_, err := fmt.Fscan(s.stdout, new(string))
 	s.must(err)
 	s.must(syscall.Kill(s.watchdog, syscall.SIGKILL))
-	s.wantExit(ExitSignal + int(syscall.SIGKILL))
+	s.wantExit(cli.ExitSignal + int(syscall.SIGKILL))
 }
 
 func TestLockedCommandInheritsFromRingkv(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // This test shows that a command is ended together with its child processes if its lock is lost, and that the error says so.
@@ -21,7 +22,7 @@ func TestLostLockEndsTheCommand(t *testing.T) {
 			defer cluster.Close()
 			out, in := io.Pipe()
 			var said strings.Builder
-			a := &app{App: &App{Stdin: strings.NewReader(""), Stdout: in, Stderr: &said, Env: []string{"RINGKV_NODES=" + cluster.Addrs()[0]}}}
+			a := &app{App: &cli.App{Stdin: strings.NewReader(""), Stdout: in, Stderr: &said, Env: []string{"RINGKV_NODES=" + cluster.Addrs()[0]}}}
 			code := make(chan int, 1)
 			go func() {
 				code <- a.main([]string{"lock", "m", "--ttl", "6s", "--", "sh", "-c", script})
@@ -33,7 +34,7 @@ func TestLostLockEndsTheCommand(t *testing.T) {
 			cluster.BreakLock("m")
 			select {
 			case got := <-code:
-				if got != ExitLock || !strings.Contains(said.String(), "lost") {
+				if got != cli.ExitLock || !strings.Contains(said.String(), "lost") {
 					t.Fatalf("exit code %d: %s", got, said.String())
 				}
 			case <-time.After(20 * time.Second):

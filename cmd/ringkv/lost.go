@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) lostCommand() *cobra.Command {
@@ -34,14 +35,14 @@ option, first stop the node and copy its data directory.
 
 The command refuses a partition if one of its replicas is healthy or does not
 answer. If the command fails midway, run it again.`,
-		Example: Examples("ringkv lost", "ringkv lost --yes", "ringkv lost 7-5f3a9c01d2e4 --yes"),
+		Example: cli.Examples("ringkv lost", "ringkv lost --yes", "ringkv lost 7-5f3a9c01d2e4 --yes"),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			if len(ids) > 0 && !yes {
-				return UsageError(cmd, errors.New("an ID names a loss to accept: add --yes"))
+				return cli.UsageError(cmd, errors.New("an ID names a loss to accept: add --yes"))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				err := a.lost(ctx, c, ids, yes)
-				if LacksRoute(err) {
+				if cli.LacksRoute(err) {
 					return fmt.Errorf("the node's build cannot accept the loss of keys; upgrade all nodes first: %w", err)
 				}
 				return err
@@ -84,7 +85,7 @@ func (a *app) lost(ctx context.Context, c *client.Client, ids []string, yes bool
 	case !yes:
 		return nil
 	case refused > 0:
-		return errors.Join(a.giveUpLosses(ctx, c, ids), fmt.Errorf("no loss was accepted in %s; see above", Counted(refused, "partition")))
+		return errors.Join(a.giveUpLosses(ctx, c, ids), fmt.Errorf("no loss was accepted in %s; see above", cli.Counted(refused, "partition")))
 	}
 	return a.giveUpLosses(ctx, c, ids)
 }
@@ -137,7 +138,7 @@ func describeLoss(l *api.Loss, verb string) string {
 	if l.Refusal != "" {
 		return fmt.Sprintf("%s: %s\n", name, l.Refusal)
 	}
-	lines := []string{fmt.Sprintf("%s: %s %s, keeping %d", name, verb, Counted(int(l.Keys), "key"), l.KeptKeys)}
+	lines := []string{fmt.Sprintf("%s: %s %s, keeping %d", name, verb, cli.Counted(int(l.Keys), "key"), l.KeptKeys)}
 	for _, r := range l.Ranges {
 		lines = append(lines, describeLostRange(r))
 	}

@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/watchdog"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
@@ -25,16 +26,16 @@ func main() {
 	if len(os.Args) > 1 && (os.Args[1] == "serve" || os.Args[1] == "bench") { // the commands that use much CPU time
 		RelaxTimers()
 	}
-	a := &app{App: &App{Stdin: os.Stdin, Stdout: output.Guard(os.Stdout), Stderr: output.Guard(os.Stderr), Env: os.Environ()}, start: StartNode}
+	a := &app{App: &cli.App{Stdin: os.Stdin, Stdout: output.Guard(os.Stdout), Stderr: output.Guard(os.Stderr), Env: os.Environ()}, start: StartNode}
 	os.Exit(a.main(os.Args[1:]))
 }
 
 // app is the whole command line.
 type app struct {
-	*App
+	*cli.App
 	start StartFunc // starts a node
 
-	build         BuildVersion
+	build         cli.BuildVersion
 	serveSettings *Config // nil until serve has read them
 }
 
@@ -56,5 +57,5 @@ func (a *app) main(args []string) int {
 	if err != nil && cmd != nil && cmd.Name() == "serve" {
 		return a.reportServe(err, args)
 	}
-	return a.Report(err, WantsJSON(cmd, args))
+	return a.Report(err, cli.WantsJSON(cmd, args))
 }

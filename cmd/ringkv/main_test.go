@@ -24,6 +24,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -48,7 +49,7 @@ func (m leakChecked) Run() int {
 
 // testApp is the real app with a node that keeps its keys in memory.
 func testApp() *app {
-	return &app{App: &App{Stdin: os.Stdin, Stdout: output.Guard(os.Stdout), Stderr: output.Guard(os.Stderr), Env: os.Environ()}, start: startFake}
+	return &app{App: &cli.App{Stdin: os.Stdin, Stdout: output.Guard(os.Stdout), Stderr: output.Guard(os.Stderr), Env: os.Environ()}, start: startFake}
 }
 
 // fakeNode is a node without a cluster. It ends immediately if the path of its data directory contains "dies", and does not
@@ -184,7 +185,7 @@ func scriptExits(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) > 0 && strings.HasPrefix(args[0], "<") {
 		stdin, args = ts.ReadFile(args[0][1:]), args[1:]
 	}
-	a := &app{App: &App{Stdin: strings.NewReader(stdin), Stdout: ts.Stdout(), Stderr: ts.Stderr()}, start: startFake}
+	a := &app{App: &cli.App{Stdin: strings.NewReader(stdin), Stdout: ts.Stdout(), Stderr: ts.Stderr()}, start: startFake}
 	for _, name := range []string{
 		"RINGKV_NODES", "RINGKV_HTTP", "RINGKV_WEIGHT", "RINGKV_CONFIG", "RINGKV_WIEGHT", "RINGKV_SERVICE_HOST",
 		"RINGKV_CLUSTER",

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // repository returns the files of this checkout.
@@ -33,7 +35,7 @@ func submatches(pattern, text string) []string {
 
 func TestManualNamesCommandsAndExitCodes(t *testing.T) {
 	page := readPage(t, "docs/cli.md")
-	root := (&app{App: &App{}}).rootCommand()
+	root := (&app{App: &cli.App{}}).rootCommand()
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // TestAnotherProgramAtTheFirstAddress stands for a web server on port 8080, the first of the default addresses.
@@ -24,18 +25,18 @@ func TestAnotherProgramAtTheFirstAddress(t *testing.T) {
 		code    int
 		says    string
 	}{
-		{"put k hello --node " + both, ExitOK, ""},
-		{"get k --node " + both, ExitOK, "hello"},
-		{"count --node " + both, ExitOK, "1"},
-		{"doctor - --node " + both, ExitOK, "\nn1 "},
-		{"delete k --node " + other, ExitError, other + refusal},
-		{"list --node " + other, ExitError, other + refusal},
-		{"healthcheck --http " + other, ExitError, other + refusal},
-		{"delete k --node " + both, ExitOK, ""},
-		{"get k --node " + both, ExitNotFound, ""},
+		{"put k hello --node " + both, cli.ExitOK, ""},
+		{"get k --node " + both, cli.ExitOK, "hello"},
+		{"count --node " + both, cli.ExitOK, "1"},
+		{"doctor - --node " + both, cli.ExitOK, "\nn1 "},
+		{"delete k --node " + other, cli.ExitError, other + refusal},
+		{"list --node " + other, cli.ExitError, other + refusal},
+		{"healthcheck --http " + other, cli.ExitError, other + refusal},
+		{"delete k --node " + both, cli.ExitOK, ""},
+		{"get k --node " + both, cli.ExitNotFound, ""},
 	} {
 		var out strings.Builder
-		a := &app{App: &App{Stdout: &out, Stderr: &out}}
+		a := &app{App: &cli.App{Stdout: &out, Stderr: &out}}
 		if code := a.main(strings.Fields(step.command)); code != step.code || !strings.Contains(out.String(), step.says) {
 			t.Errorf("%s: exit code %d, want %d: %.500q", step.command, code, step.code, &out)
 		}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // backupJob runs "ringkv backup" against a node that sends an empty backup.
@@ -49,8 +50,8 @@ func newBackupJob(t *testing.T) *backupJob {
 func (j *backupJob) run(target string) {
 	j.t.Helper()
 	var stderr strings.Builder
-	a := &app{App: &App{Stdout: j.stdout, Stderr: &stderr}}
-	if code := a.main([]string{"backup", "--node", j.node, target}); code != ExitOK {
+	a := &app{App: &cli.App{Stdout: j.stdout, Stderr: &stderr}}
+	if code := a.main([]string{"backup", "--node", j.node, target}); code != cli.ExitOK {
 		j.t.Fatalf("exit code %d: %s", code, &stderr)
 	}
 }
@@ -131,9 +132,9 @@ func TestTwoJobsWithOneFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			path := filepath.Join(dir, "file")
-			err := ToFile(t.Context(), path, func(w io.Writer) error {
+			err := cli.ToFile(t.Context(), path, func(w io.Writer) error {
 				_, before := io.WriteString(w, "first")
-				second := ToFile(t.Context(), path, func(w io.Writer) error {
+				second := cli.ToFile(t.Context(), path, func(w io.Writer) error {
 					_, err := io.WriteString(w, "the job that began later")
 					return errors.Join(err, failure)
 				})
@@ -158,7 +159,7 @@ func TestInterruptEndsWaitForPipe(t *testing.T) {
 	pipe := newPipe(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := ToFile(ctx, pipe, func(io.Writer) error { return nil }); !errors.Is(err, context.Canceled) {
+	if err := cli.ToFile(ctx, pipe, func(io.Writer) error { return nil }); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 	reader, err := os.Open(pipe) // ends the goroutine that opens the pipe

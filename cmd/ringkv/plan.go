@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -28,8 +29,8 @@ The command changes nothing. An impossible plan fails with the same error as the
 change itself.
 
 A new node is given as NAME or NAME=ZONE.`,
-		Example: Examples("ringkv plan --add n4", "ringkv plan --add n4=zone-a --drain n2", "ringkv plan --remove n3", "ringkv plan --add n4,n5 --replicas 5"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv plan --add n4", "ringkv plan --add n4=zone-a --drain n2", "ringkv plan --remove n3", "ringkv plan --add n4,n5 --replicas 5"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, n := range add {
 				name, zone, _ := strings.Cut(n, "=")
@@ -38,11 +39,11 @@ A new node is given as NAME or NAME=ZONE.`,
 			if cmd.Flags().Changed("replicas") {
 				var err error
 				if r.Replicas, err = parseReplicas(replicas); err != nil {
-					return UsageError(cmd, fmt.Errorf("--replicas: %w", err))
+					return cli.UsageError(cmd, fmt.Errorf("--replicas: %w", err))
 				}
 			}
 			if len(r.Add)+len(r.Drain)+len(r.Remove)+r.Replicas == 0 {
-				return UsageError(cmd, errors.New("name a change: --add, --drain, --remove or --replicas"))
+				return cli.UsageError(cmd, errors.New("name a change: --add, --drain, --remove or --replicas"))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				p, err := c.Plan(ctx, r)
@@ -63,7 +64,7 @@ A new node is given as NAME or NAME=ZONE.`,
 
 // planDetails returns what each node would hold, and the warnings.
 func planDetails(p *api.Plan) string {
-	text := Table("NAME\tREPLICAS\tLEADERS\n", p.Nodes, func(n *api.PlannedNode) string {
+	text := cli.Table("NAME\tREPLICAS\tLEADERS\n", p.Nodes, func(n *api.PlannedNode) string {
 		return fmt.Sprintf("%s\t%d\t%d", output.Escape(n.Name), n.Replicas, n.Leaders)
 	})
 	for _, warning := range p.Warnings {
@@ -74,7 +75,7 @@ func planDetails(p *api.Plan) string {
 
 // planText is a plan in a sentence.
 func planText(r *api.PlanRequest, p *api.Plan) string {
-	text := fmt.Sprintf("%s, %s, to copy", Counted(p.ReplicasMoved, "replica"), byteText(p.Bytes))
+	text := fmt.Sprintf("%s, %s, to copy", cli.Counted(p.ReplicasMoved, "replica"), byteText(p.Bytes))
 	if deleted := len(p.Moves) - p.ReplicasMoved; r.Replicas != 0 && deleted > 0 {
 		text += fmt.Sprintf("; %d to delete", deleted)
 	}

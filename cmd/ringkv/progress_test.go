@@ -19,6 +19,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -69,7 +70,7 @@ func (r *terminalRun) record(t *testing.T, nodes string) string {
 			}
 		}
 	}()
-	a := &app{App: &App{Stdin: strings.NewReader(r.stdin), Stdout: output.Guard(tty), Stderr: output.Guard(tty), Env: []string{"RINGKV_NODES=" + nodes}}}
+	a := &app{App: &cli.App{Stdin: strings.NewReader(r.stdin), Stdout: output.Guard(tty), Stderr: output.Guard(tty), Env: []string{"RINGKV_NODES=" + nodes}}}
 	if r.redirect {
 		a.Stdout = io.Discard
 	}

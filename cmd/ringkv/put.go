@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -39,29 +40,29 @@ error. There is no message if VALUE is -, or if the input is a whole file, as in
 
 Exit code 4 if a condition fails, 5 if it is unknown whether the value was
 stored.`,
-		Example: Examples(
+		Example: cli.Examples(
 			"ringkv put greeting hello",
 			"ringkv put photo --content-type image/jpeg < photo.jpg",
 			"ringkv put lease me --if-absent --ttl 30s",
 			"ringkv put greeting goodbye --if-match 17"),
-		Args: UsageArgs(cobra.RangeArgs(1, 2)),
+		Args: cli.UsageArgs(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("ttl") && f.ttl == 0 {
-				return UsageError(cmd, errors.New("--ttl 0: want 1ms to 87600h; without --ttl, the key does not expire"))
+				return cli.UsageError(cmd, errors.New("--ttl 0: want 1ms to 87600h; without --ttl, the key does not expire"))
 			}
 			opts, err := f.options()
 			if err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			if len(args) == 1 && !a.AsJSON {
 				a.noteInput()
 			}
 			value, err := a.value(cmd.Context(), args[1:])
-			if Interrupted(cmd.Context(), err) {
+			if cli.Interrupted(cmd.Context(), err) {
 				return err
 			}
 			if err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return a.put(ctx, c, args[0], value, opts)
@@ -111,7 +112,7 @@ func (f *putFlags) options() ([]client.PutOption, error) {
 
 // noteInput prints that standard input will be read, unless that is a terminal or a whole file.
 func (a *app) noteInput() {
-	if !output.IsTerminal(a.Stdin) && !IsWholeFile(a.Stdin) {
+	if !output.IsTerminal(a.Stdin) && !cli.IsWholeFile(a.Stdin) {
 		_, _ = fmt.Fprintln(a.Stderr, `ringkv: no VALUE given, reading it from standard input (to avoid this message, give - as VALUE)`)
 	}
 }
@@ -125,7 +126,7 @@ func (a *app) value(ctx context.Context, args []string) ([]byte, error) {
 		return nil, errors.New("no value: give one, or pipe it to standard input, or use - to type it")
 	}
 	value, err := a.Input(ctx, api.DefaultMaxValueBytes) // no node takes more
-	if err == nil && len(value) == 0 && len(args) == 0 && !IsWholeFile(a.Stdin) {
+	if err == nil && len(value) == 0 && len(args) == 0 && !cli.IsWholeFile(a.Stdin) {
 		return nil, errors.New(`VALUE is missing, and standard input is empty: give a value. To store an empty one, give "" or - as VALUE`)
 	}
 	return value, err
@@ -141,8 +142,8 @@ func (a *app) put(ctx context.Context, c *client.Client, key string, value []byt
 		verb = "created"
 	}
 	return a.PrintResult(struct {
-		KeyField
+		cli.KeyField
 		Version api.Version `json:"version"`
 		Created bool        `json:"created"`
-	}{KeyOf(key), res.Version, res.Created}, "%s version %d\n", verb, res.Version)
+	}{cli.KeyOf(key), res.Version, res.Created}, "%s version %d\n", verb, res.Version)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 var writeCommands = flag.String("write-released-commands", "", "file that TestWriteReleasedCommands writes")
@@ -36,16 +37,16 @@ func TestWriteReleasedCommands(t *testing.T) {
 // commandFacts returns the parts of the command line that scripts may use, with their meanings.
 func commandFacts() map[string]string {
 	facts := map[string]string{
-		"exit code done": fmt.Sprint(ExitOK), "exit code error": fmt.Sprint(ExitError), "exit code wrong usage": fmt.Sprint(ExitUsage),
-		"exit code unknown outcome": fmt.Sprint(ExitUnknown), "exit code node left": fmt.Sprint(ExitLeft), "exit code interrupted": fmt.Sprint(ExitInterrupted),
+		"exit code done": fmt.Sprint(cli.ExitOK), "exit code error": fmt.Sprint(cli.ExitError), "exit code wrong usage": fmt.Sprint(cli.ExitUsage),
+		"exit code unknown outcome": fmt.Sprint(cli.ExitUnknown), "exit code node left": fmt.Sprint(cli.ExitLeft), "exit code interrupted": fmt.Sprint(cli.ExitInterrupted),
 	}
 	for _, code := range api.Codes() {
-		facts["error "+string(code)] = fmt.Sprintf("HTTP status %d, exit code %d", code.Status(), ExitCode(code.Sentinel()))
+		facts["error "+string(code)] = fmt.Sprintf("HTTP status %d, exit code %d", code.Status(), cli.ExitCode(code.Sentinel()))
 	}
-	for _, name := range KnownVariables(FlagNames()) {
+	for _, name := range cli.KnownVariables(FlagNames()) {
 		facts["variable "+name] = ""
 	}
-	addCommand(facts, (&app{App: &App{}}).rootCommand())
+	addCommand(facts, (&app{App: &cli.App{}}).rootCommand())
 	return facts
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) replicasCommand() *cobra.Command {
@@ -31,18 +32,18 @@ The change is refused in these cases:
 While replicas move, the number can only be lowered. Use that to revert a change
 that has stalled. If the command is interrupted, the change continues; run it
 again to wait for the end.`,
-		Example: Examples("ringkv replicas", "ringkv replicas 5"),
-		Args:    UsageArgs(cobra.MaximumNArgs(1)),
+		Example: cli.Examples("ringkv replicas", "ringkv replicas 5"),
+		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !cmd.Flags().Changed("timeout") { // its default is meant for a change
-				return a.WithTimeout(cmd, DefaultTimeout, a.showReplicas)
+				return a.WithTimeout(cmd, cli.DefaultTimeout, a.showReplicas)
 			}
 			if len(args) == 0 {
 				return a.WithClient(cmd, a.showReplicas)
 			}
 			n, err := parseReplicas(args[0])
 			if err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return a.setReplicas(ctx, c, n, noWait) })
 		},
@@ -62,9 +63,9 @@ func (a *app) showReplicas(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.Stdout, "%s of each partition\n", Counted(cluster.Replication, "replica"))
+	_, err = fmt.Fprintf(a.Stdout, "%s of each partition\n", cli.Counted(cluster.Replication, "replica"))
 	if held, _ := countReplicas(&cluster); held != cluster.Partitions*cluster.Replication {
-		_, _ = fmt.Fprintf(a.Stderr, "the nodes hold %s now, not %d; see ringkv status\n", Counted(held, "replica"), cluster.Partitions*cluster.Replication)
+		_, _ = fmt.Fprintf(a.Stderr, "the nodes hold %s now, not %d; see ringkv status\n", cli.Counted(held, "replica"), cluster.Partitions*cluster.Replication)
 	}
 	return err
 }
@@ -91,12 +92,12 @@ func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, noWait b
 		a.showPlan(ctx, c, api.PlanRequest{Replicas: n})
 	}
 	switch err := c.SetReplicas(ctx, n); {
-	case LacksRoute(err):
+	case cli.LacksRoute(err):
 		return fmt.Errorf("the node's build cannot change the number of replicas; upgrade all nodes first: %w", err)
 	case err != nil:
 		return err
 	}
-	number := Counted(n, "replica")
+	number := cli.Counted(n, "replica")
 	if held, placed := countReplicas(&before); before.Replication == n && held == placed { // other moves are not waited for
 		return a.Printf("the cluster is set to %s already\n", number)
 	}

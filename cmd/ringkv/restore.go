@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/app/archive"
 	"github.com/ringkv/ringkv/internal/app/archive/target"
 	"github.com/ringkv/ringkv/internal/redisformat"
@@ -54,27 +55,27 @@ func (a *app) restoreCommand() *cobra.Command {
 		Use:   "restore FILE|-|TARGET",
 		Short: "Restore a backup, or a restore point of an archive",
 		Long:  restoreLong,
-		Example: Examples("ringkv restore ringkv.backup", "ssh safe 'cat ringkv.backup' | ringkv restore -", "ringkv restore ringkv.backup --prefix shop/ --into old-shop/",
+		Example: cli.Examples("ringkv restore ringkv.backup", "ssh safe 'cat ringkv.backup' | ringkv restore -", "ringkv restore ringkv.backup --prefix shop/ --into old-shop/",
 			"ringkv restore /mnt/safe/ringkv --at latest", "ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --prefix shop/",
 			"ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --database 0", "ringkv restore --undo"),
-		Args: UsageArgs(func(cmd *cobra.Command, args []string) error {
+		Args: cli.UsageArgs(func(cmd *cobra.Command, args []string) error {
 			if undo {
 				return cobra.NoArgs(cmd, args)
 			}
 			return cobra.ExactArgs(1)(cmd, args)
 		}),
-		ValidArgsFunction: CompleteFiles,
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if move.allKeys && cmd.Flags().Changed("prefix") {
-				return UsageError(cmd, errors.New("--all-keys and --prefix exclude each other: leave one out"))
+				return cli.UsageError(cmd, errors.New("--all-keys and --prefix exclude each other: leave one out"))
 			}
 			if cmd.Flags().Changed("database") {
 				if err := move.selectDatabase(database); err != nil {
-					return UsageError(cmd, err)
+					return cli.UsageError(cmd, err)
 				}
 			}
 			if move.overwrite && !move.isPartial() {
-				return UsageError(cmd, errors.New("--overwrite needs --prefix, --into, --database or --all-keys: without them, a restore needs an empty cluster"))
+				return cli.UsageError(cmd, errors.New("--overwrite needs --prefix, --into, --database or --all-keys: without them, a restore needs an empty cluster"))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				switch {
@@ -97,7 +98,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	from.addAt(cmd)
 	from.addKeyFile(cmd)
 	number := cmd.Flags().Lookup("database")
-	number.Value = IntegerValue{Value: number.Value} // 010 is database 10, not 8
+	number.Value = cli.IntegerValue{Value: number.Value} // 010 is database 10, not 8
 	for _, other := range []string{"prefix", "into", "at", "database", "all-keys", "keep-ttl"} {
 		cmd.MarkFlagsMutuallyExclusive("undo", other)
 	}
@@ -110,12 +111,12 @@ func isArchive(name string) bool {
 	if err != nil {
 		return target.IsURL(name)
 	}
-	return info.IsDir() && name != Stream
+	return info.IsDir() && name != cli.Stream
 }
 
 // openBackup opens a file, or standard input. length is 0 if it is not known.
 func (a *app) openBackup(name string) (in io.ReadCloser, length int64, err error) {
-	if name == Stream {
+	if name == cli.Stream {
 		return io.NopCloser(a.Stdin), 0, nil
 	}
 	f, err := os.Open(name)
@@ -172,7 +173,7 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 		return err
 	}
 	defer func() { _ = in.Close() }()
-	if file, ok := in.(*os.File); ok && IsRegular(file) {
+	if file, ok := in.(*os.File); ok && cli.IsRegular(file) {
 		if _, _, err := a.checkBackup(file, "verified"); err != nil {
 			return fmt.Errorf("%s: %w\nNothing was restored", name, err)
 		}
@@ -180,7 +181,7 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 			return err
 		}
 	} else if m.writesItems() {
-		return &CodedError{Code: ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
+		return &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
 	}
 	backup, release, err := m.admitBackup(ctx, c, in)
 	defer release()

@@ -11,14 +11,15 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) ringCommand() *cobra.Command {
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "ring [KEY]",
 		Short:   "Show the nodes of the partitions, or of one key",
-		Example: Examples("ringkv ring", "ringkv ring user/42", "ringkv ring --json"),
-		Args:    UsageArgs(cobra.MaximumNArgs(1)),
+		Example: cli.Examples("ringkv ring", "ringkv ring user/42", "ringkv ring --json"),
+		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			if len(args) == 1 {
 				return a.locate(ctx, c, args[0])
@@ -43,7 +44,7 @@ func (a *app) ring(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	runs := Table("PARTITIONS\tLEADER\tREPLICAS\n", runsOf(r.Partitions), func(r *partitionRun) string {
+	runs := cli.Table("PARTITIONS\tLEADER\tREPLICAS\n", runsOf(r.Partitions), func(r *partitionRun) string {
 		return fmt.Sprintf("%s\t%s\t%s", span(r.ID, r.last), cmp.Or(r.Leader, "none"), strings.Join(r.Replicas, " "))
 	})
 	return a.PrintResult(r, "epoch %d, %d partitions by %s\n\n%s", r.Epoch, len(r.Partitions), r.Hash, runs)

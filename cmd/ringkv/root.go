@@ -1,6 +1,10 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+)
 
 const rootLong = `ringkv is a sharded, replicated key-value store.
 
@@ -42,27 +46,30 @@ Exit codes:
        tail --follow and archive changes --follow then return 0`
 
 func (a *app) rootCommand() *cobra.Command {
-	a.build = ReadVersion(version, revision)
+	a.build = cli.ReadVersion(version, revision)
 	root := &cobra.Command{
 		Use:           "ringkv",
 		Short:         "A sharded, replicated key-value store",
 		Long:          rootLong,
 		SilenceUsage:  true,
 		SilenceErrors: true,
-		Args:          UsageArgs(cobra.NoArgs),
+		Args:          cli.UsageArgs(cobra.NoArgs),
 		Version:       a.build.String(),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRun: func(cmd *cobra.Command, args []string) {
-			if !WantsJSON(cmd, args) {
+			if !cli.WantsJSON(cmd, args) {
 				a.WarnUnknownVariables(FlagNames())
 			}
 		},
 	}
 	a.PrepareRoot(root)
-	AddTo(root, GroupCluster, a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.archiveCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
-	AddTo(root, GroupKeys, a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(), a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.tailCommand(), a.txnCommand(), a.lockCommand())
-	AddTo(root, GroupLook, a.statusCommand(), a.topCommand(), a.duCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
-	FinishRoot(root)
+	cli.AddTo(root, cli.GroupCluster, a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(),
+		a.archiveCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
+	cli.AddTo(root, cli.GroupKeys, a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(),
+		a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.tailCommand(), a.txnCommand(), a.lockCommand())
+	cli.AddTo(root, cli.GroupLook, a.statusCommand(), a.topCommand(), a.duCommand(), a.planCommand(), a.ringCommand(),
+		a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
+	cli.FinishRoot(root)
 	return root
 }
 
@@ -70,9 +77,9 @@ func (a *app) versionCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version of this program",
-		Args:  UsageArgs(cobra.NoArgs),
+		Args:  cli.UsageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
-			v := ReadVersion(version, revision)
+			v := cli.ReadVersion(version, revision)
 			return a.PrintResult(v, "%v\n", v)
 		},
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -27,19 +28,19 @@ the file into a new cluster with "ringkv restore".
 
 Nothing is written to the directories. The command works on a copy, which needs
 as much free space as the data.`,
-		Example:           Examples("ringkv salvage /var/lib/ringkv > ringkv.backup", "ringkv salvage -o ringkv.backup /mnt/n1/ringkv /mnt/n2/ringkv"),
-		Args:              UsageArgs(cobra.MinimumNArgs(1)),
-		ValidArgsFunction: CompleteFiles,
+		Example:           cli.Examples("ringkv salvage /var/lib/ringkv > ringkv.backup", "ringkv salvage -o ringkv.backup /mnt/n1/ringkv /mnt/n2/ringkv"),
+		Args:              cli.UsageArgs(cobra.MinimumNArgs(1)),
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, dirs []string) error {
 			toStdout := out == "" || a.IsStdout(out)
 			if toStdout && output.IsTerminal(a.Stdout) {
-				return UsageError(cmd, errors.New("a backup is not for a terminal: name a file with --output"))
+				return cli.UsageError(cmd, errors.New("a backup is not for a terminal: name a file with --output"))
 			}
 			write := func(w io.Writer) error { return a.salvage(cmd.Context(), dirs, temp, w) }
 			if toStdout {
 				return write(a.Stdout)
 			}
-			if err := ToFile(cmd.Context(), out, write); err != nil {
+			if err := cli.ToFile(cmd.Context(), out, write); err != nil {
 				return fmt.Errorf("no backup was written: %w", err)
 			}
 			return nil
@@ -47,11 +48,11 @@ as much free space as the data.`,
 	}
 	cmd.Flags().StringVarP(&out, "output", "o", "", "file to write (default: standard output)")
 	tempFlag(cmd, &temp)
-	FileFlags(cmd, "output")
+	cli.FileFlags(cmd, "output")
 	return cmd
 }
 
 func tempFlag(cmd *cobra.Command, temp *string) {
 	cmd.Flags().StringVar(temp, "temp-dir", "", "where to copy the directories to (default: TMPDIR, or /tmp)")
-	FileFlags(cmd, "temp-dir")
+	cli.FileFlags(cmd, "temp-dir")
 }

@@ -5,8 +5,10 @@ package main
 import (
 	"context"
 	"io"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
-func (a *app) salvage(context.Context, []string, string, io.Writer) error { return ErrPlatform }
+func (a *app) salvage(context.Context, []string, string, io.Writer) error { return cli.ErrPlatform }
 
-func (a *app) check(context.Context, string, string) error { return ErrPlatform }
+func (a *app) check(context.Context, string, string) error { return cli.ErrPlatform }

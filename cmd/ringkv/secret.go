@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/secret"
 )
 
@@ -20,9 +21,9 @@ func (a *app) secretCommand() *cobra.Command {
 each machine of the cluster, and name it with "serve --secret-file".
 
 Keep a copy in a safe place. The file grants all permissions in the cluster.`,
-		Example:           Examples("ringkv secret cluster.secret", "ringkv serve --secret-file cluster.secret", "ringkv secret status --secret-file cluster.secret"),
-		Args:              UsageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: CompleteFiles,
+		Example:           cli.Examples("ringkv secret cluster.secret", "ringkv serve --secret-file cluster.secret", "ringkv secret status --secret-file cluster.secret"),
+		Args:              cli.UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			s, err := secret.Create(args[0])
 			if err != nil {
@@ -44,8 +45,8 @@ next step to replace a secret, or to turn security on or off.
 
 With --secret-file, the command works at every step of such a change. It tries
 each secret in the file, and then a connection without TLS.`,
-		Example: Examples("ringkv secret status --secret-file cluster.secret"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv secret status --secret-file cluster.secret"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cluster, err := a.clusterAtAnyStep(cmd)
 			if err != nil {
@@ -54,7 +55,7 @@ each secret in the file, and then a connection without TLS.`,
 			nodes := securityOf(&cluster)
 			next := nextStep(nodes)
 			return a.PrintResult(map[string]any{"nodes": nodes, "next": next}, "%s\n%s\n",
-				Table("NAME\tSECURITY\tSIGNS WITH\tALSO ACCEPTS\n", nodes, (*nodeSecurity).line), strings.Join(next, "\n"))
+				cli.Table("NAME\tSECURITY\tSIGNS WITH\tALSO ACCEPTS\n", nodes, (*nodeSecurity).line), strings.Join(next, "\n"))
 		},
 	})
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
@@ -68,7 +69,7 @@ func (a *app) clusterAtAnyStep(cmd *cobra.Command) (api.Cluster, error) {
 		cluster, err = c.Cluster(ctx)
 		return err
 	}
-	timeout, err := TimeoutOf(cmd)
+	timeout, err := cli.TimeoutOf(cmd)
 	if err != nil {
 		return cluster, err
 	}

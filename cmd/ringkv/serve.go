@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -54,13 +55,13 @@ You can also set each flag as an environment variable, for example --data-dir as
 RINGKV_DATA_DIR, or in a YAML file, for example as "data-dir: …". Separate the
 values of a list with commas. --config or RINGKV_CONFIG names the file. Flags
 override variables, and variables override the file.`,
-		Example: Examples(
+		Example: cli.Examples(
 			"ringkv serve --name n1 --data-dir /var/lib/ringkv",
 			"ringkv serve --name n2 --http 127.0.0.1:8082 --peer 127.0.0.1:7957 --gossip 127.0.0.1:7956 "+
 				"--data-dir n2 --join 127.0.0.1:7946",
 			"ringkv serve --name db1 --insecure --http db1:8080 --peer db1:7947 --gossip db1:7946 "+
 				"--expect 3 --join db1:7946,db2:7946,db3:7946"),
-		Args: UsageArgs(cobra.NoArgs),
+		Args: cli.UsageArgs(cobra.NoArgs),
 		// This replaces the root's warning of unknown variables, which comes before the format of the log is known.
 		PersistentPreRun: func(*cobra.Command, []string) {},
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -70,7 +71,7 @@ override variables, and variables override the file.`,
 			err := fillFlags(cmd.Flags(), file, a.Env)
 			a.beginServeLog(&cfg)
 			if err != nil {
-				return UsageError(cmd, nameUser(err))
+				return cli.UsageError(cmd, nameUser(err))
 			}
 			if !cmd.Flags().Changed("name") { // a container has another host name each time it is created
 				cfg.Name = cmp.Or(storedName(cfg.DataDir), cfg.Name)
@@ -79,7 +80,7 @@ override variables, and variables override the file.`,
 				cfg.SecretFile = a.secretFromUnit()
 			}
 			if err := cfg.validate(); err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			cfg.Settings = settingsOf(cmd.Flags())
 			cfg.DefaultPartitions, cfg.DefaultReplicas = !cmd.Flags().Changed("partitions"), !cmd.Flags().Changed("replicas")
@@ -92,7 +93,7 @@ override variables, and variables override the file.`,
 	cfg.Flags(cmd.Flags())
 	parseAsTyped(cmd.Flags())
 	cmd.Flags().StringVar(&file, configFlag, "", "YAML file with these settings (env RINGKV_CONFIG)")
-	FileFlags(cmd, configFlag, "data-dir", "tls-cert", "tls-key", "audit-log")
+	cli.FileFlags(cmd, configFlag, "data-dir", "tls-cert", "tls-key", "audit-log")
 	return cmd
 }
 
@@ -110,9 +111,9 @@ func nameUser(err error) error {
 func withExitCode(err error) error {
 	switch {
 	case hasLeft(err):
-		return &CodedError{Code: ExitLeft, Err: err}
+		return &cli.CodedError{Code: cli.ExitLeft, Err: err}
 	case hasDiverged(err):
-		return &CodedError{Code: ExitDiverged, Err: err}
+		return &cli.CodedError{Code: cli.ExitDiverged, Err: err}
 	}
 	return err
 }
@@ -131,7 +132,7 @@ func (a *app) serve(ctx context.Context, cfg Config) error {
 	defer limitHeap(cfg.MemoryBytes, a.Env)()
 	n, err := a.start(ctx, cfg, log)
 	if err != nil {
-		if Interrupted(ctx, err) {
+		if cli.Interrupted(ctx, err) {
 			return nil
 		}
 		return fmt.Errorf("serve: %w", err)

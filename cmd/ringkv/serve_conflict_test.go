@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func TestConflictingDataEndsServeForGood(t *testing.T) {
@@ -17,13 +19,13 @@ func TestConflictingDataEndsServeForGood(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said strings.Builder
-	a := &app{App: &App{Stdin: strings.NewReader(""), Stdout: &said, Stderr: &said}, start: StartNode}
+	a := &app{App: &cli.App{Stdin: strings.NewReader(""), Stdout: &said, Stderr: &said}, start: StartNode}
 	code := a.main([]string{"serve", "--data-dir", dir, "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair())})
-	if code != ExitDiverged || !strings.Contains(said.String(), "partition 7: the reason") {
+	if code != cli.ExitDiverged || !strings.Contains(said.String(), "partition 7: the reason") {
 		t.Errorf("exit code %d: %s", code, &said)
 	}
 	unit, err := os.ReadFile("../../deploy/systemd/ringkv.service")
-	if !regexp.MustCompile(fmt.Sprintf(`(?m)^RestartPreventExitStatus=.*\b%d\b`, ExitDiverged)).Match(unit) {
+	if !regexp.MustCompile(fmt.Sprintf(`(?m)^RestartPreventExitStatus=.*\b%d\b`, cli.ExitDiverged)).Match(unit) {
 		t.Errorf("systemd would restart the node: %v", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/certfile"
 	"github.com/ringkv/ringkv/internal/jobs"
@@ -49,7 +50,7 @@ func (c *clusterNode) openAuditLog(cfg Config, s *server.Config) error {
 	s.AuditLog, s.AuditDropped = queue, queue.Dropped
 	c.jobs[jobs.AuditLog] = func() error { return cmp.Or(queue.Err(), file.Err()) }
 	c.stops = append(c.stops, func() {
-		queue.Close(FlushTimeout)
+		queue.Close(cli.FlushTimeout)
 		_ = file.Close()
 	})
 	return nil

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // With --log-format json every line of serve is JSON. This file has the lines that do not come from the node.
@@ -19,7 +21,7 @@ func (a *app) beginServeLog(cfg *Config) {
 		return
 	}
 	if a.LogQueue != nil { // as in QueueOutput, which undoes it
-		log.SetOutput(slog.NewLogLogger(cfg.logger(FlushingWriter{Queue: a.LogQueue}).Handler(), slog.LevelError).Writer())
+		log.SetOutput(slog.NewLogLogger(cfg.logger(cli.FlushingWriter{Queue: a.LogQueue}).Handler(), slog.LevelError).Writer())
 	}
 	logger := cfg.logger(a.Stderr)
 	for name, meant := range a.UnknownVariables(FlagNames()) {
@@ -41,8 +43,8 @@ func (a *app) reportServe(err error, args []string) int {
 		return a.Report(err, false)
 	}
 	text, _, _ := strings.Cut(err.Error(), "\nTry: ")
-	cfg.logger(a.Stderr).Error("serve has ended", "err", text, "exit_code", ExitCode(err))
-	return ExitCode(err)
+	cfg.logger(a.Stderr).Error("serve has ended", "err", text, "exit_code", cli.ExitCode(err))
+	return cli.ExitCode(err)
 }
 
 // logSettings finds the format of the log for a command line that serve could not parse. It ignores all errors.

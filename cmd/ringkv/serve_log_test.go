@@ -16,12 +16,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // serveWith runs serve until it ends by itself, and returns its exit code and its output.
 func serveWith(start StartFunc, env []string, args ...string) (int, string) {
 	var said strings.Builder
-	a := &app{App: &App{Stdin: strings.NewReader(""), Stdout: &said, Stderr: &said, Env: env}, start: start}
+	a := &app{App: &cli.App{Stdin: strings.NewReader(""), Stdout: &said, Stderr: &said, Env: env}, start: start}
 	code := a.main(append([]string{"serve"}, args...))
 	return code, said.String()
 }
@@ -48,17 +50,17 @@ func TestEveryLineOfServeIsJSON(t *testing.T) {
 		code      int
 		want      string
 	}{
-		"failed start":          {nil, []string{flag}, ExitError, `"err":"serve: port in use\nsecond line","exit_code":1`},
-		"line of a library":     {nil, []string{flag}, ExitError, "a library speaks"},
-		"unknown variable":      {[]string{"RINGKV_DATADIR=x"}, []string{flag}, ExitError, `"variable":"RINGKV_DATADIR","did_you_mean":"RINGKV_DATA_DIR"`},
-		"format from a file":    {[]string{"RINGKV_DATADIR=x"}, []string{"--config", file("log-format: json")}, ExitError, "RINGKV_DATADIR"},
-		"invalid setting":       {[]string{variable}, []string{"--log-level=loud"}, ExitUsage, "want debug"},
-		"invalid variable":      {[]string{"RINGKV_EXPECT=x", variable}, nil, ExitUsage, "RINGKV_EXPECT"},
-		"unknown key":           {nil, []string{"--config", file("a: 1\nlog-format: json")}, ExitUsage, "unknown key"},
-		"missing file":          {[]string{variable}, []string{"--config", "missing.yaml"}, ExitUsage, "missing.yaml"},
-		"unknown flag":          {nil, []string{"--nmae", "n1", "--log-format", "JSON"}, ExitUsage, "--nmae"},
-		"invalid flag and file": {nil, []string{"--weight=x", "--config", file("log-format: json")}, ExitUsage, "--weight"},
-		"argument":              {[]string{variable}, []string{"extra"}, ExitUsage, "extra"},
+		"failed start":          {nil, []string{flag}, cli.ExitError, `"err":"serve: port in use\nsecond line","exit_code":1`},
+		"line of a library":     {nil, []string{flag}, cli.ExitError, "a library speaks"},
+		"unknown variable":      {[]string{"RINGKV_DATADIR=x"}, []string{flag}, cli.ExitError, `"variable":"RINGKV_DATADIR","did_you_mean":"RINGKV_DATA_DIR"`},
+		"format from a file":    {[]string{"RINGKV_DATADIR=x"}, []string{"--config", file("log-format: json")}, cli.ExitError, "RINGKV_DATADIR"},
+		"invalid setting":       {[]string{variable}, []string{"--log-level=loud"}, cli.ExitUsage, "want debug"},
+		"invalid variable":      {[]string{"RINGKV_EXPECT=x", variable}, nil, cli.ExitUsage, "RINGKV_EXPECT"},
+		"unknown key":           {nil, []string{"--config", file("a: 1\nlog-format: json")}, cli.ExitUsage, "unknown key"},
+		"missing file":          {[]string{variable}, []string{"--config", "missing.yaml"}, cli.ExitUsage, "missing.yaml"},
+		"unknown flag":          {nil, []string{"--nmae", "n1", "--log-format", "JSON"}, cli.ExitUsage, "--nmae"},
+		"invalid flag and file": {nil, []string{"--weight=x", "--config", file("log-format: json")}, cli.ExitUsage, "--weight"},
+		"argument":              {[]string{variable}, []string{"extra"}, cli.ExitUsage, "extra"},
 	} {
 		code, said := serveWith(start, c.env, c.args...)
 		if code != c.code || !strings.Contains(said, c.want) {
@@ -81,7 +83,7 @@ func TestEveryLineOfServeIsJSON(t *testing.T) {
 func TestPermissionErrorNamesTheUser(t *testing.T) {
 	user := fmt.Sprintf("user id %d: ", os.Geteuid())
 	file := fmt.Errorf("write node identity: %w", &fs.PathError{Op: "open", Path: "/data/node.json.tmp", Err: syscall.EACCES})
-	if code, said := serveWith(failsWith(file), nil); code != ExitError || !strings.Contains(said, user) || !strings.Contains(said, "/data/") {
+	if code, said := serveWith(failsWith(file), nil); code != cli.ExitError || !strings.Contains(said, user) || !strings.Contains(said, "/data/") {
 		t.Errorf("exit code %d: %s", code, said)
 	}
 	if _, said := serveWith(failsWith(&net.OpError{Op: "listen", Err: syscall.EACCES}), nil); strings.Contains(said, "chown") {

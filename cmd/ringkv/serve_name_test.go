@@ -8,6 +8,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // endedNode is a node that tells serve to stop it at once.
@@ -37,10 +39,10 @@ func TestServeKeepsTheStoredName(t *testing.T) {
 		code      int
 		want      string
 	}{
-		{used, "39c3ada098cc", ExitOK, `"node is up" name=39c3ada098cc `},
-		{used, "", ExitOK, `"node is up" name=39c3ada098cc `},
-		{used, host, ExitError, `belongs to node "39c3ada098cc"`},
-		{empty, "", ExitOK, `"node is up" name=` + host + " "},
+		{used, "39c3ada098cc", cli.ExitOK, `"node is up" name=39c3ada098cc `},
+		{used, "", cli.ExitOK, `"node is up" name=39c3ada098cc `},
+		{used, host, cli.ExitError, `belongs to node "39c3ada098cc"`},
+		{empty, "", cli.ExitOK, `"node is up" name=` + host + " "},
 	} {
 		code, said := serveWith(start, []string{"RINGKV_NAME=" + c.name},
 			"--partitions=1", "--data-dir", c.dir, "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair()))

@@ -5,20 +5,22 @@ package main
 import (
 	"context"
 	"log/slog"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // These limits are not used: CheckPlatform fails before.
 const maxNameBytes, maxPartitions, maxReplicas, defaultIdleTimeout = 0, 0, 0, 0
 
 // CheckPlatform returns an error if this system cannot run nodes.
-func CheckPlatform() error { return ErrPlatform }
+func CheckPlatform() error { return cli.ErrPlatform }
 
 func checkExpect(int, []string, string) error { return nil }
 
 func storedName(string) string { return "" }
 
 // StartNode always fails.
-func StartNode(context.Context, Config, *slog.Logger) (Node, error) { return nil, ErrPlatform }
+func StartNode(context.Context, Config, *slog.Logger) (Node, error) { return nil, cli.ErrPlatform }
 
 // hasLeft reports whether err means that the node has left its cluster.
 func hasLeft(error) bool { return false }

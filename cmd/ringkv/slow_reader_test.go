@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -110,7 +111,7 @@ func TestSlowReaderGetsAllOutput(t *testing.T) {
 				}
 				return nil
 			}
-			a := &app{App: &App{Stdout: out, Stderr: io.Discard, Env: []string{NodesVariable + "=" + addr}, Timeouts: client.Config{HTTPClient: httpClient, ReadTimeout: 10 * time.Second}}}
+			a := &app{App: &cli.App{Stdout: out, Stderr: io.Discard, Env: []string{cli.NodesVariable + "=" + addr}, Timeouts: client.Config{HTTPClient: httpClient, ReadTimeout: 10 * time.Second}}}
 			root := a.rootCommand()
 			root.SetArgs(strings.Fields(args))
 			if err := root.ExecuteContext(ctx); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) statusCommand() *cobra.Command {
@@ -32,18 +33,18 @@ in an outage or if the health is unknown. Warnings do not change the exit code.
 
 With --watch, show the problems and the moving replicas every second, until
 interrupted.`,
-		Example: Examples("ringkv status", "ringkv status --watch", "ringkv status --check --node 10.0.0.7:8080 --json"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv status", "ringkv status --watch", "ringkv status --check --node 10.0.0.7:8080 --json"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case watch && a.AsJSON:
-				return UsageError(cmd, errors.New("--watch prints text: omit --json"))
+				return cli.UsageError(cmd, errors.New("--watch prints text: omit --json"))
 			case watch && check:
-				return UsageError(cmd, errors.New("--watch does not end by itself: omit --check"))
+				return cli.UsageError(cmd, errors.New("--watch does not end by itself: omit --check"))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if watch {
-					timeout, _ := TimeoutOf(cmd) // WithClient has checked it
+					timeout, _ := cli.TimeoutOf(cmd) // WithClient has checked it
 					return a.watchStatus(cmd.Context(), c, timeout)
 				}
 				return a.status(ctx, c, check)
@@ -76,12 +77,12 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 	}
 	switch {
 	case healthErr == nil && check && health.State == api.HealthOutage:
-		return CommandExit(ExitError) // the output has the reason
+		return cli.CommandExit(cli.ExitError) // the output has the reason
 	case healthErr == nil:
 		return nil
 	case check:
-		return &CodedError{Code: ExitError, Err: fmt.Errorf("--check: the health is not known: %w", healthErr)}
-	case a.AsJSON, LacksRoute(healthErr), errors.Is(healthErr, api.ErrForbidden), errors.Is(healthErr, api.ErrNotReady):
+		return &cli.CodedError{Code: cli.ExitError, Err: fmt.Errorf("--check: the health is not known: %w", healthErr)}
+	case a.AsJSON, cli.LacksRoute(healthErr), errors.Is(healthErr, api.ErrForbidden), errors.Is(healthErr, api.ErrNotReady):
 		return nil
 	}
 	return healthErr
@@ -106,8 +107,8 @@ func members(c *api.Cluster) []api.Node {
 func clusterText(c *api.Cluster) string {
 	nodes := members(c)
 	text := fmt.Sprintf("cluster %s, epoch %d: %d partitions, up to %d replicas of each, %s\n\n",
-		c.ClusterID, c.Epoch, c.Partitions, c.Replication, Counted(len(nodes), "node"))
-	text += Table("NAME\tSTATE\tALIVE\tHTTP\tZONE\tWEIGHT\tREPLICAS\tLEADERS\n", nodes, func(n *api.Node) string {
+		c.ClusterID, c.Epoch, c.Partitions, c.Replication, cli.Counted(len(nodes), "node"))
+	text += cli.Table("NAME\tSTATE\tALIVE\tHTTP\tZONE\tWEIGHT\tREPLICAS\tLEADERS\n", nodes, func(n *api.Node) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d", n.Name, n.State, yesNo(n.Alive), n.HTTP, orDash(n.Zone), n.Weight, n.Replicas, n.Leaders)
 	})
 	builds := versionText(nodes)

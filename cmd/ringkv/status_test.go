@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func TestStatusTellsTheHealth(t *testing.T) {
@@ -19,13 +20,13 @@ func TestStatusTellsTheHealth(t *testing.T) {
 		code         int
 		want         string
 	}{
-		{"outage", "", ExitOK, "It is outage."},
-		{"outage", "--json", ExitOK, `"health":{"state":"outage"`},
-		{"outage", "--check", ExitError, "It is outage."},
-		{"outage", "--check --json", ExitError, `"cluster_id":"c0ffee"`},
-		{"warning", "--check", ExitOK, "It is warning."},
-		{"", "--json", ExitOK, `"cluster_id":"c0ffee"`},
-		{"", "--check", ExitError, "the health is not known"},
+		{"outage", "", cli.ExitOK, "It is outage."},
+		{"outage", "--json", cli.ExitOK, `"health":{"state":"outage"`},
+		{"outage", "--check", cli.ExitError, "It is outage."},
+		{"outage", "--check --json", cli.ExitError, `"cluster_id":"c0ffee"`},
+		{"warning", "--check", cli.ExitOK, "It is warning."},
+		{"", "--json", cli.ExitOK, `"cluster_id":"c0ffee"`},
+		{"", "--check", cli.ExitError, "the health is not known"},
 	} {
 		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
 			switch {
@@ -39,7 +40,7 @@ func TestStatusTellsTheHealth(t *testing.T) {
 			return true
 		})
 		var out bytes.Buffer
-		a := &app{App: &App{Stdout: &out, Stderr: &out}}
+		a := &app{App: &cli.App{Stdout: &out, Stderr: &out}}
 		code := a.main(append([]string{"status", "-n", cluster.Addrs()[0]}, strings.Fields(tt.flags)...))
 		if code != tt.code || !strings.Contains(out.String(), tt.want) {
 			t.Errorf("status %s in state %q: exit code %d\n%s", tt.flags, tt.state, code, &out)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 const tailLong = `Print the entries of a journal in order. KEY is the journal's counter, as in
@@ -39,8 +40,8 @@ func (a *app) tailCommand() *cobra.Command {
 		Use:     "tail KEY",
 		Short:   "Print the entries of a journal",
 		Long:    tailLong,
-		Example: Examples("ringkv tail 'ledger/{7}'", "ringkv tail 'ledger/{7}' --after 42.311 --follow --json"),
-		Args:    UsageArgs(cobra.ExactArgs(1)),
+		Example: cli.Examples("ringkv tail 'ledger/{7}'", "ringkv tail 'ledger/{7}' --after 42.311 --follow --json"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			return a.tail(ctx, c, args[0], after, follow)
 		}),
@@ -59,7 +60,7 @@ func (a *app) tail(ctx context.Context, c *client.Client, key string, after clie
 	}
 	found := false
 	for entry, err := range read(ctx, key, after) {
-		if follow && Interrupted(ctx, err) {
+		if follow && cli.Interrupted(ctx, err) {
 			return nil
 		}
 		if err != nil {
@@ -91,7 +92,7 @@ func requireJournal(ctx context.Context, c *client.Client, key string) error {
 // printEntry prints an entry immediately.
 func (a *app) printEntry(key string, e client.Entry) error {
 	if !a.AsJSON {
-		return a.Printf("%v\t%s\n", e.Position, AppendPlain(nil, string(e.Value)))
+		return a.Printf("%v\t%s\n", e.Position, cli.AppendPlain(nil, string(e.Value)))
 	}
 	item := api.Item{Key: []byte(client.EntryKey(key, e.Position.Number)), Value: e.Value, Version: e.Position.Version}
 	return a.Printf(`{"position":"%v","number":%d,%s`+"\n", e.Position, e.Position.Number, item.AppendJSON(nil)[1:])

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) tokenCommand() *cobra.Command {
@@ -21,9 +22,9 @@ func (a *app) tokenCommand() *cobra.Command {
 --secret-file. Give each program its own token, with only the permissions that
 it needs. These commands need --secret-file, or a token with the permission
 "admin".`,
-		Example: Examples("ringkv token create shop --read shop/ --write shop/ > shop.token",
+		Example: cli.Examples("ringkv token create shop --read shop/ --write shop/ > shop.token",
 			"ringkv token create prometheus --monitor > prometheus.token", "ringkv token list", "ringkv token revoke 3f1c9a6b2d7e8054"),
-		Args: UsageArgs(cobra.NoArgs),
+		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(a.tokenCreateCommand(), a.tokenListCommand(), a.tokenRevokeCommand())
@@ -40,11 +41,11 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 		Short: "Create an access token and print it",
 		Long: `Create an access token and print it. The token is shown only once, because the
 cluster stores only its hash. A prefix of "" permits all keys.`,
-		Example: Examples("ringkv token create shop --read shop/ --write shop/ --ttl 720h > shop.token"),
-		Args:    UsageArgs(cobra.ExactArgs(1)),
+		Example: cli.Examples("ringkv token create shop --read shop/ --write shop/ --ttl 720h > shop.token"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(r.Read)+len(r.Write) == 0 && !r.Monitor && !r.Admin {
-				return UsageError(cmd, errors.New("the token would have no permission: add --read, --write, --monitor or --admin"))
+				return cli.UsageError(cmd, errors.New("the token would have no permission: add --read, --write, --monitor or --admin"))
 			}
 			if slices.Contains(r.Read, "") {
 				a.Note("--read is empty, so the token may read every key")
@@ -78,14 +79,14 @@ func (a *app) tokenListCommand() *cobra.Command {
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "list",
 		Short:   "List the access tokens",
-		Example: Examples("ringkv token list"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv token list"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, _ []string) error {
 			tokens, err := c.Tokens(ctx)
 			if err != nil {
 				return err
 			}
-			return a.PrintResult(&api.Tokens{Tokens: tokens}, "%s", Table("ID\tNAME\tREAD\tWRITE\tRIGHTS\tEXPIRES IN\n", tokens, tokenLine))
+			return a.PrintResult(&api.Tokens{Tokens: tokens}, "%s", cli.Table("ID\tNAME\tREAD\tWRITE\tRIGHTS\tEXPIRES IN\n", tokens, tokenLine))
 		}),
 	})
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
@@ -118,8 +119,8 @@ func (a *app) tokenRevokeCommand() *cobra.Command {
 		Use:     "revoke ID",
 		Short:   "Revoke an access token",
 		Long:    "Revoke an access token. Nodes that reach the metadata majority refuse it within 5 s. ringkv token list shows the ids.",
-		Example: Examples("ringkv token revoke 3f1c9a6b2d7e8054"),
-		Args:    UsageArgs(cobra.ExactArgs(1)),
+		Example: cli.Examples("ringkv token revoke 3f1c9a6b2d7e8054"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE:    a.Run(func(ctx context.Context, c *client.Client, args []string) error { return c.RevokeToken(ctx, args[0]) }),
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -36,17 +37,17 @@ approximate. A key is listed as busy from about 20 requests a second.
 
 The token needs the permission "monitor". The output contains only keys that the
 token may read.`,
-		Example: Examples("ringkv top", "ringkv top --once --limit 20", "ringkv top --json"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv top", "ringkv top --once --limit 20", "ringkv top --json"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 {
-				return UsageError(cmd, fmt.Errorf("--limit %d: want 1 or more", limit))
+				return cli.UsageError(cmd, fmt.Errorf("--limit %d: want 1 or more", limit))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if once || a.AsJSON || !output.IsTerminal(a.Stdout) {
 					return a.printTop(ctx, c, limit)
 				}
-				timeout, _ := TimeoutOf(cmd) // WithClient has checked it
+				timeout, _ := cli.TimeoutOf(cmd) // WithClient has checked it
 				return a.refresh(cmd.Context(), timeout, func(ctx context.Context) (string, error) { return a.topScreen(ctx, c, limit) })
 			})
 		},
@@ -131,7 +132,7 @@ func (t *topLists) text() string {
 	parts := []string{
 		tableOr(noClients, "SHARE\tREQUESTS/S\tKEYS/S\tDATA/S\tCLIENT\n", t.Clients, func(c *api.ClientLoad) string {
 			return fmt.Sprintf("%.0f%%\t%s\t%s\t%s\t%s",
-				100*c.Share, rateText(c.RequestsPerSecond), rateText(c.KeysPerSecond), Size(int64(c.BytesPerSecond)), AppendPlain(nil, c.Name))
+				100*c.Share, rateText(c.RequestsPerSecond), rateText(c.KeysPerSecond), cli.Size(int64(c.BytesPerSecond)), cli.AppendPlain(nil, c.Name))
 		}),
 		tableOr("No key that you may read is busy.", "REQUESTS/S\tBUSY KEY\n", t.Keys, func(k *api.ContendedKey) string {
 			return fmt.Sprintf("%s\t%s", rateText(k.RequestsPerSecond), hotKeyText(k))
@@ -141,7 +142,7 @@ func (t *topLists) text() string {
 		}),
 	}
 	if len(t.SilentNodes) > 0 {
-		parts = append(parts, fmt.Sprintf("Not included, because they do not answer: %s\n", AppendPlain(nil, strings.Join(t.SilentNodes, ", "))))
+		parts = append(parts, fmt.Sprintf("Not included, because they do not answer: %s\n", cli.AppendPlain(nil, strings.Join(t.SilentNodes, ", "))))
 	}
 	return strings.Join(parts, "\n")
 }
@@ -151,7 +152,7 @@ func tableOr[T any](none, header string, rows []T, line func(*T) string) string 
 	if len(rows) == 0 {
 		return none + "\n"
 	}
-	return Table(header, rows, line)
+	return cli.Table(header, rows, line)
 }
 
 func rateText(perSecond float64) string {
@@ -163,5 +164,5 @@ func rateText(perSecond float64) string {
 
 func hotKeyText(k *api.ContendedKey) []byte {
 	binary, _ := base64.StdEncoding.DecodeString(k.KeyB64) // a node has encoded it
-	return AppendPlain(nil, k.Key+string(binary))
+	return cli.AppendPlain(nil, k.Key+string(binary))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) touchCommand() *cobra.Command {
@@ -24,14 +25,14 @@ func (a *app) touchCommand() *cobra.Command {
 
 Exit code 3 if the key does not exist, 5 if it is unknown whether it was
 changed.`,
-		Example: Examples("ringkv touch session/7 --ttl 30m", "ringkv touch session/7 --no-ttl"),
-		Args:    UsageArgs(cobra.ExactArgs(1)),
+		Example: cli.Examples("ringkv touch session/7 --ttl 30m", "ringkv touch session/7 --no-ttl"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case forget == cmd.Flags().Changed("ttl"):
-				return UsageError(cmd, errors.New("want either --ttl or --no-ttl"))
+				return cli.UsageError(cmd, errors.New("want either --ttl or --no-ttl"))
 			case !forget && (ttl < api.MinTTL || ttl > api.MaxTTL):
-				return UsageError(cmd, fmt.Errorf("--ttl %v: want 1ms to 87600h", ttl))
+				return cli.UsageError(cmd, fmt.Errorf("--ttl %v: want 1ms to 87600h", ttl))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				version, err := c.Touch(ctx, args[0], ttl)
@@ -39,9 +40,9 @@ changed.`,
 					return err
 				}
 				return a.PrintResult(struct {
-					KeyField
+					cli.KeyField
 					Version api.Version `json:"version"`
-				}{KeyOf(args[0]), version}, "touched version %d\n", version)
+				}{cli.KeyOf(args[0]), version}, "touched version %d\n", version)
 			})
 		},
 	})

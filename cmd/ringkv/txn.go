@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/textfile"
 )
@@ -91,7 +92,7 @@ func (a *app) txnCommand() *cobra.Command {
 		Use:   "txn [FILE | --if … --put … --add …]",
 		Short: "Run a transaction on several keys",
 		Long:  txnLong,
-		Example: Examples(
+		Example: cli.Examples(
 			"ringkv txn --add acct/1=-100,min=0 --add acct/2=100",
 			"ringkv txn --if '!tx/9' --add acct/1=-100,min=0 --add acct/2=100 --put tx/9=paid --ttl 24h --get acct/2",
 			"ringkv txn --if sku/7@17 --put sku/7=red --else-get sku/7 --json",
@@ -101,14 +102,14 @@ func (a *app) txnCommand() *cobra.Command {
 			"ringkv txn transfer.json --idempotency-key 'rent of May'",
 			`echo '{"then":[{"op":"get","key":"a"},{"op":"get","key":"b"}]}' | ringkv txn`,
 			"ringkv txn status ID"),
-		Args: UsageArgs(cobra.MaximumNArgs(1)),
+		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := a.transaction(cmd, &f, args)
-			if Interrupted(cmd.Context(), err) {
+			if cli.Interrupted(cmd.Context(), err) {
 				return err
 			}
 			if err != nil {
-				return UsageError(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			return a.WithTimeout(cmd, f.timeout, func(ctx context.Context, c *client.Client) error {
 				return a.transact(ctx, c, t)
@@ -122,7 +123,7 @@ func (a *app) txnCommand() *cobra.Command {
 	fs.StringVar(&f.key, "idempotency-key", "", "apply transactions with this key at most once in 24 hours")
 	fs.BoolVar(&f.once, "exactly-once", false, "generate an idempotency key; retry until answered")
 	fs.BoolVar(&a.AsJSON, "json", false, "print the result as JSON, even if a condition failed")
-	cmd.ValidArgsFunction = CompleteFiles
+	cmd.ValidArgsFunction = cli.CompleteFiles
 	cmd.AddCommand(a.txnStatusCommand())
 	return cmd
 }
@@ -166,7 +167,7 @@ func (a *app) transaction(cmd *cobra.Command, f *txnFlags, args []string) (*clie
 
 // options returns the client options of the flags.
 func (f *txnFlags) options(cmd *cobra.Command) ([]client.TxnOption, error) {
-	opts, err := ProtocolOption(f.protocol)
+	opts, err := cli.ProtocolOption(f.protocol)
 	if err != nil {
 		return nil, err
 	}
@@ -190,9 +191,9 @@ const maxTxnInput = 6*api.MaxTxnBytes + api.MaxTxnItems*(2<<10)
 
 // txnBody returns the JSON of the named file or of standard input, as UTF-8.
 func (a *app) txnBody(ctx context.Context, args []string) ([]byte, error) {
-	if len(args) == 1 && args[0] != Stream {
+	if len(args) == 1 && args[0] != cli.Stream {
 		body, err := textfile.Read(args[0], maxTxnInput)
-		return body, AsLimitError(args[0], err)
+		return body, cli.AsLimitError(args[0], err)
 	}
 	if len(args) == 0 && output.IsTerminal(a.Stdin) {
 		return nil, errors.New("no transaction: give it as flags, or its JSON in a file or on standard input")
@@ -258,7 +259,7 @@ func (a *app) txnFailed(ctx context.Context, c *client.Client, err error) error 
 		}
 		text += "\n  " + line + foundValue(ctx, c, f)
 	}
-	return &CodedError{Code: ExitCondition, Err: errors.New(text)}
+	return &cli.CodedError{Code: cli.ExitCondition, Err: errors.New(text)}
 }
 
 // foundValue names the value to which an add has failed. It returns "" for other failures, and if the key has changed since.

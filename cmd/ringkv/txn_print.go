@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // printTxn prints r as text: a summary, and a line for each operation and each listed key.
@@ -24,27 +25,27 @@ func (a *app) printTxn(r *client.TxnResult) error {
 		again = ", already applied earlier with this idempotency key"
 	}
 	return a.Printf("committed %s: branch %s, %s, %s, %s%s\n%s", r.ID, r.Branch, r.Protocol,
-		Counted(len(r.Partitions), "partition"), Counted(r.Attempts, "attempt"), again, Table("", r.Results, resultLine))
+		cli.Counted(len(r.Partitions), "partition"), cli.Counted(r.Attempts, "attempt"), again, cli.Table("", r.Results, resultLine))
 }
 
 // resultLine returns the key, the value if there is one, and the version, separated by tabs. A list has a line for each key too.
 func resultLine(r *client.OpResult) string {
-	line := AppendPlain([]byte("  "), r.Key)
+	line := cli.AppendPlain([]byte("  "), r.Key)
 	switch {
 	case r.Items != nil:
-		lines := []string{"  listed " + Counted(len(r.Items), "key")}
+		lines := []string{"  listed " + cli.Counted(len(r.Items), "key")}
 		for _, it := range r.Items {
 			lines = append(lines, "  "+resultLine(&client.OpResult{Key: it.Key, Exists: true, Value: it.Value, Version: it.Version}))
 		}
 		return strings.Join(lines, "\n")
 	case r.Key == "":
-		return "  deleted " + Counted(r.Deleted, "key")
+		return "  deleted " + cli.Counted(r.Deleted, "key")
 	case !r.Exists:
 		return string(line) + "\t\tabsent"
 	case r.Value == nil:
 		return fmt.Sprintf("%s\t\tversion %d", line, r.Version)
 	default:
-		return fmt.Sprintf("%s\t= %s\tversion %d", line, AppendPlain(nil, string(r.Value)), r.Version)
+		return fmt.Sprintf("%s\t= %s\tversion %d", line, cli.AppendPlain(nil, string(r.Value)), r.Version)
 	}
 }
 
@@ -96,8 +97,8 @@ for read-only transactions.
 
 The exit code is 0 for each of these outcomes, and 3 if the transaction is not
 known.`,
-		Example: Examples("ringkv txn status 1A2b…"),
-		Args:    UsageArgs(cobra.ExactArgs(1)),
+		Example: cli.Examples("ringkv txn status 1A2b…"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			id := strings.TrimSpace(args[0])
 			state, err := c.TxnStatus(ctx, id)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) upgradeCommand() *cobra.Command {
@@ -25,8 +26,8 @@ One hour after the last node has started the new build, the feature level rises
 and the new features become available. This is irreversible: the old build does
 not start afterwards. Until then, you can roll back to the old build. "ringkv
 upgrade hold" keeps that option open.`,
-		Example: Examples("ringkv upgrade", "ringkv upgrade hold", "ringkv upgrade finish"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv upgrade", "ringkv upgrade hold", "ringkv upgrade finish"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE:    a.Run(a.printUpgrade),
 	})
 	cmd.AddCommand(a.holdCommand(), a.finishCommand())
@@ -39,8 +40,8 @@ func (a *app) holdCommand() *cobra.Command {
 		Use:     "hold",
 		Short:   "Prevent the feature level from rising",
 		Long:    "Prevent the feature level from rising, so that you can roll back to the old build at any time. --undo lifts the hold.",
-		Example: Examples("ringkv upgrade hold", "ringkv upgrade hold --undo"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv upgrade hold", "ringkv upgrade hold --undo"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, _ []string) error {
 			return c.HoldUpgrade(ctx, !undo)
 		}),
@@ -54,8 +55,8 @@ func (a *app) finishCommand() *cobra.Command {
 		Use:     "finish",
 		Short:   "Raise the feature level now",
 		Long:    "Raise the feature level now, without waiting for an hour. Afterwards you cannot roll back to an older build.",
-		Example: Examples("ringkv upgrade finish"),
-		Args:    UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv upgrade finish"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, _ []string) error {
 			return c.FinishUpgrade(ctx)
 		}),
@@ -67,8 +68,8 @@ func (a *app) printUpgrade(ctx context.Context, c *client.Client, _ []string) er
 	if err != nil {
 		return err
 	}
-	builds := Table("NAME\tBUILD\n", members(&cluster), func(n *api.Node) string { return n.Name + "\t" + orDash(n.Build) })
-	return a.Printf("%s\n%s\n", builds, upgradeText(UpgradeOf(&cluster)))
+	builds := cli.Table("NAME\tBUILD\n", members(&cluster), func(n *api.Node) string { return n.Name + "\t" + orDash(n.Build) })
+	return a.Printf("%s\n%s\n", builds, upgradeText(cli.UpgradeOf(&cluster)))
 }
 
 // upgradeText describes the feature level of the cluster and when it rises.

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // Users export these variables in the shell in which they also run ringkv.
@@ -14,7 +16,7 @@ func TestVariablesOfComposeAreKnown(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("files %v, %v", files, err)
 	}
-	var a App
+	var a cli.App
 	for _, file := range append(files, "../../Dockerfile", "../../docs/install.md") {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -37,7 +39,7 @@ func TestNearestVariable(t *testing.T) {
 		"RINGKV_MAX_VALUE_BYTE":  "RINGKV_MAX_VALUE_BYTES",
 		"RINGKV_PARTITION_COUNT": "RINGKV_PARTITIONS",
 	} {
-		a := App{Env: []string{name + "=x"}}
+		a := cli.App{Env: []string{name + "=x"}}
 		if got := maps.Collect(a.UnknownVariables(FlagNames()))[name]; got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // A jargon is a phrase that only this project uses in that sense, and what the field says instead.
@@ -108,7 +110,7 @@ func userPages(t *testing.T) []string {
 
 // TestVocabulary keeps the project's jargon out of what users read.
 func TestVocabulary(t *testing.T) {
-	t.Run("help", func(t *testing.T) { refuseJargonInHelp(t, (&app{App: &App{}}).rootCommand()) })
+	t.Run("help", func(t *testing.T) { refuseJargonInHelp(t, (&app{App: &cli.App{}}).rootCommand()) })
 	t.Run("api", func(t *testing.T) {
 		for _, name := range []string{"api/PROBLEMS.md", "api/server/openapi.yaml"} {
 			refuseJargon(t, name, readPage(t, name))

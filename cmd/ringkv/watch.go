@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 func (a *app) watchCommand() *cobra.Command {
@@ -40,28 +41,28 @@ that change: to continue there later, at any node, pass it to --cursor. Before
 If a node fails, the watch continues at another one. No change is missing or
 printed twice. While no node can serve the watch, the command waits and prints
 nothing. Output for a slow reader is buffered in TMPDIR.`,
-		Example: Examples("ringkv watch", "ringkv watch user/ --values", "ringkv watch acct/ --json --limit 10",
+		Example: cli.Examples("ringkv watch", "ringkv watch user/ --values", "ringkv watch acct/ --json --limit 10",
 			"ringkv watch config --key --initial --values"),
-		Args: UsageArgs(cobra.MaximumNArgs(1)),
+		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.limit < 0 {
-				return UsageError(cmd, fmt.Errorf("--limit %d: want 0 or more", o.limit))
+				return cli.UsageError(cmd, fmt.Errorf("--limit %d: want 0 or more", o.limit))
 			}
 			if o.key && cmd.Flags().Changed("prefix") {
-				return UsageError(cmd, errors.New("want either --key or --prefix"))
+				return cli.UsageError(cmd, errors.New("want either --key or --prefix"))
 			}
 			if o.key && len(args) == 0 {
-				return UsageError(cmd, errors.New("--key needs the key as an argument"))
+				return cli.UsageError(cmd, errors.New("--key needs the key as an argument"))
 			}
 			// Without a backlog, a pause of the reader would restart the state of --initial, and could outlast the nodes' changes.
-			err := WithBacklog(cmd.Context(), a.Stdout, 0, func(out io.Writer) error {
+			err := cli.WithBacklog(cmd.Context(), a.Stdout, 0, func(out io.Writer) error {
 				printing := *a
 				printing.Stdout = out
 				return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 					return printing.watch(ctx, cmd.Context(), c, strings.Join(args, ""), o)
 				})
 			})
-			if Interrupted(cmd.Context(), err) {
+			if cli.Interrupted(cmd.Context(), err) {
 				return nil
 			}
 			return err
@@ -106,7 +107,7 @@ func (a *app) watch(startCtx, ctx context.Context, c *client.Client, prefix stri
 	for n := 0; o.limit == 0 || n < o.limit; {
 		e, err := w.Next(ctx)
 		switch {
-		case err != nil && Interrupted(ctx, err):
+		case err != nil && cli.Interrupted(ctx, err):
 			return nil
 		case err != nil:
 			return err
@@ -132,9 +133,9 @@ func (a *app) printEvent(e *client.Event, values bool) error {
 	default:
 		line = append(append(line, e.Kind...), '\t')
 		line = strconv.AppendUint(line, uint64(e.Version), 10)
-		line = AppendPlain(append(line, '\t'), e.Key)
+		line = cli.AppendPlain(append(line, '\t'), e.Key)
 		if values && e.Value != nil {
-			line = AppendPlain(append(line, '\t'), string(e.Value))
+			line = cli.AppendPlain(append(line, '\t'), string(e.Value))
 		}
 	}
 	_, err := a.Stdout.Write(append(line, '\n'))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // untilReady collects output, and calls then after the line "ready".
@@ -44,7 +45,7 @@ func TestWatchPrintsState(t *testing.T) {
 			}
 		}}
 		out.then()
-		a := &app{App: &App{Stdout: out, AsJSON: asJSON}}
+		a := &app{App: &cli.App{Stdout: out, AsJSON: asJSON}}
 		if err := a.watch(t.Context(), t.Context(), c, "", watchFlags{initial: true, limit: 1}); err != nil || out.String() != want {
 			t.Errorf("got %v and\n%s", err, out)
 		}

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"os"
@@ -38,7 +38,7 @@ func TestNextReleaseHasOneNumber(t *testing.T) {
 		"CHANGELOG.md":              "## " + nextRelease,
 		"docs/install.md":           "scripts/release.sh " + nextRelease,
 	} {
-		text, err := os.ReadFile("../../" + page)
+		text, err := os.ReadFile("../../../../" + page)
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%s lacks %q: %v", page, want, err)
 		}
