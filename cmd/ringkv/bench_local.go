@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/bench"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/secret"
@@ -24,7 +25,7 @@ const (
 
 // benchLocal starts the clusters that f names, runs the workloads against them, and stops them.
 func (a *app) benchLocal(ctx context.Context, f *benchFlags) error {
-	if err := CheckPlatform(); err != nil {
+	if err := serve.CheckPlatform(); err != nil {
 		return err
 	}
 	dir, cleanup, err := dataDir(f.dir, "ringkv-bench-")

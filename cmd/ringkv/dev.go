@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
@@ -87,7 +88,7 @@ func (f *devFlags) check() error {
 			return fmt.Errorf("%s %d: want 1 to %d, because each further node uses the next port", flag, port, most)
 		}
 	}
-	return CheckLogLevel(f.logLevel)
+	return serve.CheckLogLevel(f.logLevel)
 }
 
 // localCluster returns a cluster of these nodes, whose output goes to out. tlsConfig is nil unless they have a secret.
@@ -99,13 +100,13 @@ func (a *app) localCluster(nodes []localcluster.Node, tlsConfig *tls.Config, out
 	console := output.NewConsole(out, a.UseColour(out), names...)
 	return localcluster.New(localcluster.Config{
 		Nodes: nodes, Console: console, Env: cli.WithoutSettings(a.Env), TLS: tlsConfig, Restart: restart,
-		StopTimeout: StopGrace + 5*time.Second, LeftCode: cli.ExitLeft,
+		StopTimeout: serve.StopGrace + 5*time.Second, LeftCode: cli.ExitLeft,
 	})
 }
 
 // dev runs a cluster until ctx ends.
 func (a *app) dev(ctx context.Context, f *devFlags) (err error) {
-	if err := CheckPlatform(); err != nil {
+	if err := serve.CheckPlatform(); err != nil {
 		return err
 	}
 	dir, cleanup, err := dataDir(f.dir, "ringkv-dev-")

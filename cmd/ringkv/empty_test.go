@@ -22,6 +22,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
 
 // Flags that many commands have.
@@ -176,7 +177,7 @@ func (n *refusingNode) run(args ...string) commandEffect {
 	}
 	var stderr strings.Builder
 	a := &app{App: &cli.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: &stderr, Env: []string{"RINGKV_NODES=" + n.addr, "RINGKV_HTTP=" + n.addr}}}
-	a.start = func(_ context.Context, cfg Config, _ *slog.Logger) (Node, error) {
+	a.start = func(_ context.Context, cfg serve.Config, _ *slog.Logger) (serve.Node, error) {
 		cfg.Settings, cfg.Tail, cfg.Stderr, cfg.LogDropped = nil, nil, nil, nil
 		n.record(fmt.Sprintf("%+v", cfg))
 		return nil, errors.New("not started")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 )
 
@@ -42,11 +43,11 @@ too, or else 127.0.0.1:8080.`,
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			err = localcluster.Probe(ctx, tlsConfig, LocalAddr(cmp.Or(a.OrEnv(addr, "http"), DefaultHTTP)), path)
+			err = localcluster.Probe(ctx, tlsConfig, serve.LocalAddr(cmp.Or(a.OrEnv(addr, "http"), serve.DefaultHTTP)), path)
 			return cmp.Or(a.ExplainTLS(err), err)
 		},
 	}
-	cmd.Flags().StringVar(&addr, "http", "", "host:port of the node (env RINGKV_HTTP, default "+DefaultHTTP+")")
+	cmd.Flags().StringVar(&addr, "http", "", "host:port of the node (env RINGKV_HTTP, default "+serve.DefaultHTTP+")")
 	a.AccessFlags(cmd)
 	cmd.Flags().BoolVar(&ready, "ready", false, "check whether the node is ready for requests")
 	cmd.Flags().Duration("timeout", 3*time.Second, "time limit")

@@ -42,12 +42,12 @@ var layers = []string{
 	"cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "cmd/ringkv/internal/redissource",
 
 	// The command line.
-	"cmd/ringkv/internal/cli", "cmd/ringkv",
+	"cmd/ringkv/internal/cli", "cmd/ringkv/internal/serve", "cmd/ringkv",
 }
 
 // commandLine are the only packages that may declare commands and flags.
 var commandLine = []string{
-	"cmd/ringkv/internal/cli", "cmd/ringkv",
+	"cmd/ringkv/internal/cli", "cmd/ringkv/internal/serve", "cmd/ringkv",
 }
 
 // testSupport are the trees that serve only tests. They may import any package, and the product imports none of them.
@@ -125,7 +125,7 @@ var vendors = []vendor{
 	{"github.com/spf13", commandLine},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
-	{"golang.org/x/sys", []string{"internal/test/measure/sizetest", "storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/syslimit", "cmd/ringkv/internal/watchdog"}},
+	{"golang.org/x/sys", []string{"internal/test/measure/sizetest", "storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv/internal/serve", "cmd/ringkv/internal/syslimit", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
 }
@@ -140,5 +140,5 @@ var testVendors = []vendor{
 	{"github.com/creack/pty", nil},
 	{"github.com/evanphx/json-patch/v5", nil},
 	{"github.com/rogpeppe/go-internal", nil},
-	{"go.yaml.in/yaml/v3", []string{"cmd/ringkv"}}, // which reads its settings; tests read the OpenAPI document
+	{"go.yaml.in/yaml/v3", []string{"cmd/ringkv/internal/serve"}}, // which reads its settings; tests read the OpenAPI document
 }

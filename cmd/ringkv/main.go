@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/watchdog"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
@@ -24,19 +25,18 @@ var revision string //nolint:gochecknoglobals // only the linker writes it
 
 func main() {
 	if len(os.Args) > 1 && (os.Args[1] == "serve" || os.Args[1] == "bench") { // the commands that use much CPU time
-		RelaxTimers()
+		serve.RelaxTimers()
 	}
-	a := &app{App: &cli.App{Stdin: os.Stdin, Stdout: output.Guard(os.Stdout), Stderr: output.Guard(os.Stderr), Env: os.Environ()}, start: StartNode}
+	a := &app{App: &cli.App{Stdin: os.Stdin, Stdout: output.Guard(os.Stdout), Stderr: output.Guard(os.Stderr), Env: os.Environ()}, start: serve.StartNode}
 	os.Exit(a.main(os.Args[1:]))
 }
 
 // app is the whole command line.
 type app struct {
 	*cli.App
-	start StartFunc // starts a node
+	start serve.StartFunc // starts a node
 
-	build         cli.BuildVersion
-	serveSettings *Config // nil until serve has read them
+	reportServe serve.ReportFunc // set by rootCommand
 }
 
 // main runs the command line args, and returns the exit code. The first SIGINT or SIGTERM cancels the command; the second one

@@ -25,6 +25,7 @@ import (
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -60,7 +61,7 @@ type fakeNode struct {
 	hangs  bool
 }
 
-func startFake(ctx context.Context, cfg Config, log *slog.Logger) (Node, error) {
+func startFake(ctx context.Context, cfg serve.Config, log *slog.Logger) (serve.Node, error) {
 	if strings.Contains(cfg.DataDir, "left") {
 		return nil, cluster.ErrLeft
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -145,7 +146,7 @@ func TestProgressOnTerminalWithRealNode(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
 	dir, file := filepath.Join(t.TempDir(), strings.Repeat("d", output.Width)), filepath.Join(t.TempDir(), "backup")
-	var cfg Config
+	var cfg serve.Config
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	cfg.Flags(fs)
 	if err := fs.Parse([]string{
@@ -154,7 +155,7 @@ func TestProgressOnTerminalWithRealNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg.Stderr = io.Discard
-	n, err := StartNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
+	n, err := serve.StartNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

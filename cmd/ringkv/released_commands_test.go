@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
 
 var writeCommands = flag.String("write-released-commands", "", "file that TestWriteReleasedCommands writes")
@@ -43,7 +44,7 @@ func commandFacts() map[string]string {
 	for _, code := range api.Codes() {
 		facts["error "+string(code)] = fmt.Sprintf("HTTP status %d, exit code %d", code.Status(), cli.ExitCode(code.Sentinel()))
 	}
-	for _, name := range cli.KnownVariables(FlagNames()) {
+	for _, name := range cli.KnownVariables(serve.FlagNames()) {
 		facts["variable "+name] = ""
 	}
 	addCommand(facts, (&app{App: &cli.App{}}).rootCommand())

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
 
 const rootLong = `ringkv is a sharded, replicated key-value store.
@@ -46,7 +47,7 @@ Exit codes:
        tail --follow and archive changes --follow then return 0`
 
 func (a *app) rootCommand() *cobra.Command {
-	a.build = cli.ReadVersion(version, revision)
+	build := cli.ReadVersion(version, revision)
 	root := &cobra.Command{
 		Use:           "ringkv",
 		Short:         "A sharded, replicated key-value store",
@@ -54,17 +55,18 @@ func (a *app) rootCommand() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          cli.UsageArgs(cobra.NoArgs),
-		Version:       a.build.String(),
+		Version:       build.String(),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRun: func(cmd *cobra.Command, args []string) {
 			if !cli.WantsJSON(cmd, args) {
-				a.WarnUnknownVariables(FlagNames())
+				a.WarnUnknownVariables(serve.FlagNames())
 			}
 		},
 	}
 	a.PrepareRoot(root)
-	cli.AddTo(root, cli.GroupCluster, a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(),
-		a.archiveCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
+	a.reportServe = serve.AddCommand(root, a.App, build, a.start)
+	cli.AddTo(root, cli.GroupCluster, a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.archiveCommand(),
+		a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
 	cli.AddTo(root, cli.GroupKeys, a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(),
 		a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.tailCommand(), a.txnCommand(), a.lockCommand())
 	cli.AddTo(root, cli.GroupLook, a.statusCommand(), a.topCommand(), a.duCommand(), a.planCommand(), a.ringCommand(),

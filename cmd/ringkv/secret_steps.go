@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
 
 // nodeSecurity is what a node tells about its secrets.
@@ -36,7 +37,7 @@ func (n *nodeSecurity) line() string {
 		mode = "does not answer"
 	case mode == "":
 		mode = "unknown: older build"
-	case mode == TransitionAccept || mode == TransitionSend:
+	case mode == serve.TransitionAccept || mode == serve.TransitionSend:
 		mode = "--transition " + mode
 	}
 	signs, accepts := "-", "-"
@@ -60,14 +61,14 @@ func nextStep(nodes []nodeSecurity) []string {
 }
 
 // modes are the steps from an open to a secured cluster. Nodes understand those of the step before and after.
-var modes = []string{SecurityOff, TransitionAccept, TransitionSend, SecurityOn}
+var modes = []string{serve.SecurityOff, serve.TransitionAccept, serve.TransitionSend, serve.SecurityOn}
 
 // flagsOf returns how to start a node in a mode.
 func flagsOf(mode int) string {
 	switch modes[mode] {
-	case SecurityOff:
+	case serve.SecurityOff:
 		return "without --secret-file"
-	case SecurityOn:
+	case serve.SecurityOn:
 		return "with --secret-file, without --transition"
 	}
 	return "with --secret-file and --transition " + modes[mode]
@@ -104,7 +105,7 @@ func transitionSteps(nodes []nodeSecurity) []string {
 
 // clientsFirst reminds of the clients before the last step.
 func clientsFirst(mode int) string {
-	if modes[mode] == TransitionSend {
+	if modes[mode] == serve.TransitionSend {
 		return " Before that, all clients must use HTTPS with a token."
 	}
 	return ""

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
 
 func TestConflictingDataEndsServeForGood(t *testing.T) {
@@ -19,7 +20,7 @@ func TestConflictingDataEndsServeForGood(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said strings.Builder
-	a := &app{App: &cli.App{Stdin: strings.NewReader(""), Stdout: &said, Stderr: &said}, start: StartNode}
+	a := &app{App: &cli.App{Stdin: strings.NewReader(""), Stdout: &said, Stderr: &said}, start: serve.StartNode}
 	code := a.main([]string{"serve", "--data-dir", dir, "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair())})
 	if code != cli.ExitDiverged || !strings.Contains(said.String(), "partition 7: the reason") {
 		t.Errorf("exit code %d: %s", code, &said)

@@ -18,18 +18,19 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
 
 // serveWith runs serve until it ends by itself, and returns its exit code and its output.
-func serveWith(start StartFunc, env []string, args ...string) (int, string) {
+func serveWith(start serve.StartFunc, env []string, args ...string) (int, string) {
 	var said strings.Builder
 	a := &app{App: &cli.App{Stdin: strings.NewReader(""), Stdout: &said, Stderr: &said, Env: env}, start: start}
 	code := a.main(append([]string{"serve"}, args...))
 	return code, said.String()
 }
 
-func failsWith(err error) StartFunc {
-	return func(context.Context, Config, *slog.Logger) (Node, error) { return nil, err }
+func failsWith(err error) serve.StartFunc {
+	return func(context.Context, serve.Config, *slog.Logger) (serve.Node, error) { return nil, err }
 }
 
 func TestEveryLineOfServeIsJSON(t *testing.T) {
@@ -40,7 +41,7 @@ func TestEveryLineOfServeIsJSON(t *testing.T) {
 		}
 		return path
 	}
-	start := func(context.Context, Config, *slog.Logger) (Node, error) {
+	start := func(context.Context, serve.Config, *slog.Logger) (serve.Node, error) {
 		log.Print("a library speaks")
 		return nil, errors.Join(errors.New("port in use"), errors.New("second line"))
 	}

@@ -10,10 +10,11 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
 
 // endedNode is a node that tells serve to stop it at once.
-type endedNode struct{ Node }
+type endedNode struct{ serve.Node }
 
 func (endedNode) Err() error { return nil }
 
@@ -25,8 +26,8 @@ func (endedNode) Done() <-chan struct{} {
 
 // The default of --name is the host name, which is another one in each container. The first start here stands for an earlier container.
 func TestServeKeepsTheStoredName(t *testing.T) {
-	start := func(ctx context.Context, cfg Config, log *slog.Logger) (Node, error) {
-		n, err := StartNode(ctx, cfg, log)
+	start := func(ctx context.Context, cfg serve.Config, log *slog.Logger) (serve.Node, error) {
+		n, err := serve.StartNode(ctx, cfg, log)
 		return endedNode{n}, err
 	}
 	host, err := os.Hostname()

@@ -12,12 +12,14 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
 
 // A client never sends the body of its request. The node must not report that as its own failure, which would be exit code 1.
 func TestStopSucceedsIfOnlyRequestsAreCutOff(t *testing.T) {
 	t.Parallel()
-	var cfg Config
+	var cfg serve.Config
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	cfg.Flags(fs)
 	if err := fs.Parse([]string{
@@ -26,7 +28,7 @@ func TestStopSucceedsIfOnlyRequestsAreCutOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg.Stderr = io.Discard
-	n, err := StartNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
+	n, err := serve.StartNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

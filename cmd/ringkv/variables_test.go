@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
 
 // Users export these variables in the shell in which they also run ringkv.
@@ -26,7 +27,7 @@ func TestVariablesOfComposeAreKnown(t *testing.T) {
 			a.Env = append(a.Env, name+"=x")
 		}
 	}
-	for name := range a.UnknownVariables(FlagNames()) {
+	for name := range a.UnknownVariables(serve.FlagNames()) {
 		t.Errorf("%s is unknown", name)
 	}
 }
@@ -40,7 +41,7 @@ func TestNearestVariable(t *testing.T) {
 		"RINGKV_PARTITION_COUNT": "RINGKV_PARTITIONS",
 	} {
 		a := cli.App{Env: []string{name + "=x"}}
-		if got := maps.Collect(a.UnknownVariables(FlagNames()))[name]; got != want {
+		if got := maps.Collect(a.UnknownVariables(serve.FlagNames()))[name]; got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}

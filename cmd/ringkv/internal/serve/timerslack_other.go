@@ -1,6 +1,6 @@
 //go:build !linux
 
-package main
+package serve
 
 // RelaxTimers does nothing: only Linux has timer slack.
 func RelaxTimers() {}

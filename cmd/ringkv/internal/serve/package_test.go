@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"os"
@@ -11,7 +11,7 @@ import (
 
 // TestPackageSettings shows that the settings file of the Debian package is valid, as it is and with all its examples.
 func TestPackageSettings(t *testing.T) {
-	text, err := os.ReadFile("../../deploy/debian/ringkv.yaml")
+	text, err := os.ReadFile("../../../../deploy/debian/ringkv.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
