@@ -42,12 +42,14 @@ var layers = []string{
 	"cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "cmd/ringkv/internal/redissource",
 
 	// The command line.
-	"cmd/ringkv/internal/cli", "cmd/ringkv/internal/serve", "cmd/ringkv/internal/keycmd", "cmd/ringkv",
+	"cmd/ringkv/internal/cli", "cmd/ringkv/internal/serve", "cmd/ringkv/internal/keycmd", "cmd/ringkv/internal/datacmd",
+	"cmd/ringkv",
 }
 
 // commandLine are the only packages that may declare commands and flags.
 var commandLine = []string{
-	"cmd/ringkv/internal/cli", "cmd/ringkv/internal/serve", "cmd/ringkv/internal/keycmd", "cmd/ringkv",
+	"cmd/ringkv/internal/cli", "cmd/ringkv/internal/serve", "cmd/ringkv/internal/keycmd", "cmd/ringkv/internal/datacmd",
+	"cmd/ringkv",
 }
 
 // testSupport are the trees that serve only tests. They may import any package, and the product imports none of them.

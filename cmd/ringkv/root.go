@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/datacmd"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/keycmd"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
@@ -67,9 +68,9 @@ func (a *app) rootCommand() *cobra.Command {
 	a.PrepareRoot(root)
 	a.reportServe = serve.AddCommand(root, a.App, build, a.start)
 	keycmd.AddCommands(root, a.App)
-	cli.AddTo(root, cli.GroupCluster, a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.archiveCommand(),
-		a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
-	cli.AddTo(root, cli.GroupKeys, a.exportCommand(), a.importCommand())
+	datacmd.AddCommands(root, a.App)
+	cli.AddTo(root, cli.GroupCluster, a.secretCommand(), a.caCommand(), a.tokenCommand(), a.lostCommand(), a.drainCommand(),
+		a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
 	cli.AddTo(root, cli.GroupLook, a.statusCommand(), a.topCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(),
 		a.healthcheckCommand(), a.versionCommand())
 	cli.FinishRoot(root)

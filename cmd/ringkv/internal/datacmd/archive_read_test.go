@@ -1,4 +1,4 @@
-package main
+package datacmd
 
 import (
 	"io"
@@ -15,7 +15,7 @@ func TestPrefixThatAMomentLacksIsNamed(t *testing.T) {
 		a := &app{App: &cli.App{Stderr: &stderr}}
 		cmd := a.archiveExtractCommand()
 		cmd.SetContext(t.Context())
-		m, err := a.openMoment(cmd, "testdata/archive", &archiveFlags{at: "latest"}, io.Discard)
+		m, err := a.openMoment(cmd, "../../testdata/archive", &archiveFlags{at: "latest"}, io.Discard)
 		if err != nil {
 			t.Fatal(err)
 		}
