@@ -6,6 +6,7 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/datacmd"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/keycmd"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/opscmd"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
 )
 
@@ -69,10 +70,9 @@ func (a *app) rootCommand() *cobra.Command {
 	a.reportServe = serve.AddCommand(root, a.App, build, a.start)
 	keycmd.AddCommands(root, a.App)
 	datacmd.AddCommands(root, a.App)
-	cli.AddTo(root, cli.GroupCluster, a.secretCommand(), a.caCommand(), a.tokenCommand(), a.lostCommand(), a.drainCommand(),
-		a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
-	cli.AddTo(root, cli.GroupLook, a.statusCommand(), a.topCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(),
-		a.healthcheckCommand(), a.versionCommand())
+	opscmd.AddCommands(root, a.App)
+	cli.AddTo(root, cli.GroupCluster, a.devCommand(), a.demoCommand(), a.benchCommand())
+	cli.AddTo(root, cli.GroupLook, a.versionCommand())
 	cli.FinishRoot(root)
 	return root
 }
