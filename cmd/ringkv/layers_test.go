@@ -43,13 +43,13 @@ var layers = []string{
 
 	// The command line.
 	"cmd/ringkv/internal/cli", "cmd/ringkv/internal/serve", "cmd/ringkv/internal/keycmd", "cmd/ringkv/internal/datacmd",
-	"cmd/ringkv/internal/opscmd", "cmd/ringkv",
+	"cmd/ringkv/internal/opscmd", "cmd/ringkv/internal/trycmd", "cmd/ringkv",
 }
 
 // commandLine are the only packages that may declare commands and flags.
 var commandLine = []string{
 	"cmd/ringkv/internal/cli", "cmd/ringkv/internal/serve", "cmd/ringkv/internal/keycmd", "cmd/ringkv/internal/datacmd",
-	"cmd/ringkv/internal/opscmd", "cmd/ringkv",
+	"cmd/ringkv/internal/opscmd", "cmd/ringkv/internal/trycmd", "cmd/ringkv",
 }
 
 // testSupport are the trees that serve only tests. They may import any package, and the product imports none of them.

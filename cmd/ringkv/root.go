@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/keycmd"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/opscmd"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/trycmd"
 )
 
 const rootLong = `ringkv is a sharded, replicated key-value store.
@@ -71,7 +72,7 @@ func (a *app) rootCommand() *cobra.Command {
 	keycmd.AddCommands(root, a.App)
 	datacmd.AddCommands(root, a.App)
 	opscmd.AddCommands(root, a.App)
-	cli.AddTo(root, cli.GroupCluster, a.devCommand(), a.demoCommand(), a.benchCommand())
+	trycmd.AddCommands(root, a.App)
 	cli.AddTo(root, cli.GroupLook, a.versionCommand())
 	cli.FinishRoot(root)
 	return root

@@ -1,4 +1,4 @@
-package main
+package trycmd
 
 import (
 	"context"
