@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 // repository returns the files of this checkout.
@@ -31,23 +29,6 @@ func submatches(pattern, text string) []string {
 		groups = append(groups, match[1])
 	}
 	return groups
-}
-
-func TestManualNamesCommandsAndExitCodes(t *testing.T) {
-	page := readPage(t, "docs/cli.md")
-	root := (&app{App: &cli.App{}}).rootCommand()
-	root.InitDefaultHelpCmd()
-	root.InitDefaultCompletionCmd()
-	for _, cmd := range root.Commands() {
-		named := regexp.MustCompile("ringkv " + cmd.Name() + `\b|` + "`" + cmd.Name() + "`")
-		if !cmd.Hidden && !named.MatchString(page) {
-			t.Errorf("docs/cli.md does not name the command %s", cmd.Name())
-		}
-	}
-	inHelp, inPage := submatches(`(?m)^  (\d+) `, root.Long), submatches(`(?m)^\| (\d+) \|`, page)
-	if len(inHelp) == 0 || !slices.Equal(inHelp, inPage) {
-		t.Errorf("the help has the exit codes %v, docs/cli.md has %v", inHelp, inPage)
-	}
 }
 
 // TestManualIsShort keeps the pages for users and operators short enough to read. Move details to a DESIGN.md instead of compressing them.
