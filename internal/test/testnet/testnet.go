@@ -51,7 +51,7 @@ func Run(t *testing.T, name string, test func(t *testing.T)) {
 }
 
 // Real gives a test and its subtests sockets on loopback. Its timeouts must outlast a pause of the process.
-// cmd/ringkv/sockets_test.go lists the tests that call it, each with its reason.
+// internal/test/rules/sockets_test.go lists the tests that call it, each with its reason.
 func Real(t testing.TB) {
 	register(t, &network{
 		listen: func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) },

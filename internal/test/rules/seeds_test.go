@@ -1,4 +1,4 @@
-package main_test
+package rules
 
 import (
 	"go/ast"
@@ -86,12 +86,12 @@ func drawsWithoutSeed(pkg, name string) bool {
 // eachTestSource calls visit for all test files, and for all files of the packages that serve only tests.
 func eachTestSource(t *testing.T, visit func(file string, src *ast.File)) {
 	t.Helper()
-	root := filepath.Join("..", "..")
+	root := filepath.Join("..", "..", "..")
 	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(name, ".go") {
 			return err
 		}
-		file := strings.TrimPrefix(filepath.ToSlash(name), "../../")
+		file := strings.TrimPrefix(filepath.ToSlash(name), "../../../")
 		supports := slices.ContainsFunc(testSupport, func(tree string) bool { return strings.HasPrefix(file, tree+"/") })
 		if !supports && !strings.HasSuffix(file, "_test.go") {
 			return nil

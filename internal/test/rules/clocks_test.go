@@ -1,4 +1,4 @@
-package main_test
+package rules
 
 import (
 	"go/ast"
@@ -77,7 +77,7 @@ func TestNoWallClockDecides(t *testing.T) {
 // eachSource calls visit for all files except tests and the simulation, which has its own clock.
 func eachSource(t *testing.T, visit func(file string, src *ast.File)) {
 	t.Helper()
-	root := filepath.Join("..", "..")
+	root := filepath.Join("..", "..", "..")
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err

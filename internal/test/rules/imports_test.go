@@ -1,4 +1,4 @@
-package main_test
+package rules
 
 import (
 	"errors"
@@ -18,7 +18,7 @@ import (
 
 const (
 	module     = "github.com/ringkv/ringkv"
-	layersFile = "cmd/ringkv/layers_test.go"
+	layersFile = "internal/test/rules/layers_test.go"
 )
 
 func TestImportTable(t *testing.T) {
@@ -179,7 +179,7 @@ func repositoryImports(t *testing.T) map[string][]string {
 	t.Helper()
 	all := make(map[string][]string)
 	for _, file := range repositoryFiles(t) {
-		imports, err := parseImports(filepath.Join("..", "..", file))
+		imports, err := parseImports(filepath.Join("..", "..", "..", file))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -191,7 +191,7 @@ func repositoryImports(t *testing.T) map[string][]string {
 // repositoryFiles returns the Go files of this module.
 func repositoryFiles(t *testing.T) []string {
 	t.Helper()
-	files, err := goFiles(filepath.Join("..", ".."))
+	files, err := goFiles(filepath.Join("..", "..", ".."))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package main
+package rules
 
 import (
 	"io/fs"
@@ -11,7 +11,7 @@ import (
 )
 
 // repository returns the files of this checkout.
-func repository() fs.FS { return os.DirFS("../..") }
+func repository() fs.FS { return os.DirFS("../../..") }
 
 func readPage(t *testing.T, name string) string {
 	t.Helper()

@@ -1,4 +1,4 @@
-package main
+package rules
 
 import (
 	"io/fs"

@@ -1,4 +1,4 @@
-package main_test
+package rules
 
 // layers lists the packages of the product, the lowest first. A package may import only those that stand before it. Its test files may
 // import any.

@@ -1,4 +1,4 @@
-package main
+package rules
 
 import (
 	"flag"
@@ -44,12 +44,12 @@ func TestMetricsPage(t *testing.T) {
 		want += rows[name]
 	}
 	if *updateMetrics {
-		if err := os.WriteFile("../../"+metricsPage, []byte(want), 0o644); err != nil {
+		if err := os.WriteFile("../../../"+metricsPage, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if readPage(t, metricsPage) != want {
-		t.Errorf("%s is out of date: run go test ./cmd/ringkv -run TestMetricsPage -update-metrics", metricsPage)
+		t.Errorf("%s is out of date: run go test ./internal/test/rules -run TestMetricsPage -update-metrics", metricsPage)
 	}
 }
 
