@@ -59,6 +59,20 @@ func TestImportTableHoldsNothingUnused(t *testing.T) {
 	}
 }
 
+// TestPackageMainIsSmall keeps commands out of package main, which only assembles them.
+func TestPackageMainIsSmall(t *testing.T) {
+	const limit = 300
+	lines := 0
+	for _, file := range repositoryFiles(t) {
+		if path.Dir(file) == "cmd/ringkv" && !strings.HasSuffix(file, "_test.go") {
+			lines += strings.Count(readPage(t, file), "\n")
+		}
+	}
+	if lines == 0 || lines > limit {
+		t.Errorf("package main has %d lines, want at most %d: put commands into a package in cmd/ringkv/internal", lines, limit)
+	}
+}
+
 // TestImportTableRefuses shows that each kind of rule is enforced.
 func TestImportTableRefuses(t *testing.T) {
 	tests := []struct {
@@ -77,6 +91,8 @@ func TestImportTableRefuses(t *testing.T) {
 		{"a core with goroutines", "txn/txn.go", module + "/internal/routine", errNotListed},
 		{"the client pulling in the cluster", "api/client/client.go", module + "/cluster", errNotListed},
 		{"an example with more than the SDK", "recipes/queue/main.go", module + "/internal/routine", errNotListed},
+		{"one group of commands in another", "cmd/ringkv/internal/datacmd/import.go", module + "/cmd/ringkv/internal/keycmd", errOtherCommands},
+		{"the node in the commands for keys", "cmd/ringkv/internal/keycmd/get.go", module + "/cmd/ringkv/internal/serve", errOtherCommands},
 		{"someone else's system", "cluster/node.go", "github.com/dgraph-io/badger/v4", errNotImporter},
 		{"someone else's system in a test", "cluster/node_test.go", "github.com/dgraph-io/badger/v4", errNotImporter},
 		{"a name that only begins alike", "storage/badgerdb/db.go", "github.com/dgraph-io/badger/v40", errUnknownVendor},
@@ -97,6 +113,7 @@ var (
 	errUnknownPackage = errors.New("package is not in layers")
 	errNotBelow       = errors.New("it does not stand before the importer in layers")
 	errNotListed      = errors.New("not among the exact imports of the package")
+	errOtherCommands  = errors.New("commandImports does not allow it: move what both need to cmd/ringkv/internal/cli")
 	errNotImporter    = errors.New("vendors gives this module to other packages only")
 	errTestOnly       = errors.New("testVendors allows this module in _test.go files only")
 	errUnknownVendor  = errors.New("module is in neither vendors nor testVendors")
@@ -125,6 +142,9 @@ func checkOurs(pkg, dep string) error {
 	}
 	if isExact && !slices.Contains(exact, dep) {
 		return errNotListed
+	}
+	if slices.Contains(commandLine, dep) && !slices.Contains(commandImports[pkg], dep) {
+		return errOtherCommands
 	}
 	if place := slices.Index(layers, pkg); place >= 0 && !slices.Contains(layers[:place], dep) {
 		return errNotBelow

@@ -52,6 +52,17 @@ var commandLine = []string{
 	"cmd/ringkv/internal/opscmd", "cmd/ringkv/internal/trycmd", "cmd/ringkv",
 }
 
+// commandImports lists which packages of commandLine each of them may import. So a helper of two groups of commands must move to cli.
+var commandImports = map[string][]string{
+	"cmd/ringkv/internal/cli":     {},
+	"cmd/ringkv/internal/serve":   {"cmd/ringkv/internal/cli"},
+	"cmd/ringkv/internal/keycmd":  {"cmd/ringkv/internal/cli"},
+	"cmd/ringkv/internal/datacmd": {"cmd/ringkv/internal/cli"},
+	"cmd/ringkv/internal/opscmd":  {"cmd/ringkv/internal/cli", "cmd/ringkv/internal/serve"},
+	"cmd/ringkv/internal/trycmd":  {"cmd/ringkv/internal/cli", "cmd/ringkv/internal/serve"},
+	"cmd/ringkv":                  commandLine,
+}
+
 // testSupport are the trees that serve only tests. They may import any package, and the product imports none of them.
 var testSupport = []string{
 	"internal/test", "internal/testlog", "internal/tier", "storage/enginetest", "storage/raftlog/memfs", "txn/serial", "cluster/sim",
