@@ -1,8 +1,8 @@
 // Command ringkv is the only program of RingKV: a node (serve), a cluster on one machine (dev), the client commands, and a
 // load generator (bench).
 //
-// This package handles flags, the environment, the configuration file, exit codes and output. Package cluster implements the
-// node, and package client the requests.
+// This package only assembles the commands and runs one. They are in the packages serve, keycmd, datacmd, opscmd and trycmd below
+// internal, and package cli has what they share.
 package main
 
 import (
@@ -27,7 +27,8 @@ func main() {
 	if len(os.Args) > 1 && (os.Args[1] == "serve" || os.Args[1] == "bench") { // the commands that use much CPU time
 		serve.RelaxTimers()
 	}
-	a := &app{App: &cli.App{Stdin: os.Stdin, Stdout: output.Guard(os.Stdout), Stderr: output.Guard(os.Stderr), Env: os.Environ()}, start: serve.StartNode}
+	shared := &cli.App{Stdin: os.Stdin, Stdout: output.Guard(os.Stdout), Stderr: output.Guard(os.Stderr), Env: os.Environ()}
+	a := &app{App: shared, start: serve.StartNode}
 	os.Exit(a.main(os.Args[1:]))
 }
 

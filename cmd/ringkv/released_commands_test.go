@@ -19,8 +19,8 @@ import (
 
 var writeCommands = flag.String("write-released-commands", "", "file that TestWriteReleasedCommands writes")
 
-// TestWriteReleasedCommands writes the snapshot for TestReleasedCommands. scripts/snapshot-release.sh copies this file into the
-// source of a released commit and runs it there, so it must not use other test files.
+// TestWriteReleasedCommands writes the snapshot for TestReleasedCommands. scripts/snapshot-release.sh runs it in the source
+// of a released commit.
 func TestWriteReleasedCommands(t *testing.T) {
 	if *writeCommands == "" {
 		t.Skip("only with -write-released-commands")

@@ -90,7 +90,7 @@ func TestLinksResolve(t *testing.T) {
 // TestSourcePathsExist checks the source files and packages that Markdown files name in backquotes. A path may omit its first directories.
 func TestSourcePathsExist(t *testing.T) {
 	var pages []string
-	known := map[string]bool{"cmd/ringkv/NAME.go": true} // a placeholder in docs/contributing.md
+	known := map[string]bool{"NAME.go": true} // a placeholder in docs/contributing.md
 	err := fs.WalkDir(repository(), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
