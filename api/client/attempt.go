@@ -48,7 +48,7 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 	for {
 		e := a.route.next()
 		v := a.send(ctx, e)
-		if a.note(e, &v); v.err == nil {
+		if a.note(ctx, e, &v); v.err == nil {
 			return v.resp, nil
 		}
 		again := v.retry && !a.exhausted(a.count)
@@ -92,9 +92,10 @@ func (a *attempts) send(ctx context.Context, e *endpoint) attemptResult {
 }
 
 // note takes the result of an attempt at e, and sets v.retry by all that is known of the call.
-func (a *attempts) note(e *endpoint, v *attemptResult) {
+func (a *attempts) note(ctx context.Context, e *endpoint, v *attemptResult) {
 	cl := a.cl
 	a.count++
+	a.c.noteService(ctx, e, v.err)
 	a.observer.attempted(a.count, e.addr, v.err == nil && (cl.write || cl.req.method == http.MethodDelete)) // Unlock is retried like a read
 	if v.err == nil {
 		a.c.auth.ended(a.key, cl.req.token, false)

@@ -30,6 +30,7 @@ type shared struct {
 	following  atomic.Bool              // followInBackground is running
 	rotation   atomic.Uint32            // spreads calls over nodes that are equally good
 	waitQueues waitQueues               // for contended keys
+	outage     atomic.Pointer[outage]   // nil while nodes serve requests, and without Config.OnOutage
 	upgraded   atomic.Bool              // the cluster has reached levelOfKeysForWrites
 
 	lifetime context.Context // of background work and watches; ended by Close

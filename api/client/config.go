@@ -92,9 +92,15 @@ type Config struct {
 	// follow. It returns the context for the call, which is ctx or derived from it, and a function that the client calls when the call
 	// has ended. That function may be nil. Hook must be safe for concurrent use. Package otelringkv has a hook for OpenTelemetry.
 	//
-	// List, Entries and Follow last as long as the loop over them. Watch, Backup and Changes end when their stream is open.
-	// Watcher.Next and background work, such as the renewal of locks, do not reach the hook.
+	// Each page of List is a call, and so is each read of Entries and Follow. The loop over them, and the wait for new entries, are not.
+	// Watch, Backup, Changes and a List with Snapshot end when their stream is open. Watcher.Next and background work, such as the
+	// renewal of locks, do not reach the hook.
 	Hook func(ctx context.Context, call *Call) (_ context.Context, ended func())
+
+	// OnOutage, if set, is called with the last error once all attempts have failed for 5s, because no node was reached or could serve
+	// them. It is called with nil when a node serves a request again. So a program learns why Follow or Watcher.Next yields nothing: both
+	// retry without a limit. OnOutage must not block, and must be safe for concurrent use.
+	OnOutage func(err error)
 
 	// Network is for tests of this module. Other modules cannot set it.
 	Network network.Network

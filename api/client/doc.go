@@ -16,9 +16,9 @@
 // effect, or may have one later, the error matches ErrUnknownOutcome. If it matches any other error, nothing was
 // changed.
 //
-// After an unknown Put or Delete, read the key and write with IfMatch. Repeating the call is not safe: the first copy
-// may take effect after the second one, and undo a write that another client made in between. For transactions,
-// ExactlyOnce avoids the problem.
+// An unconditional Put or Delete with an unknown outcome may take effect later, and undo a newer write. Neither a retry
+// nor reading the key and writing with IfMatch prevents that. So give every write that you may retry an IdempotencyKey,
+// or IfMatch with a version, from its first attempt on. For transactions, ExactlyOnce avoids the problem.
 //
 // A call ends when its context does. Close returns after the last goroutine of the Client has ended.
 //

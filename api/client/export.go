@@ -63,6 +63,7 @@ func (e *export) run(ctx context.Context) error {
 		if err == nil || e.writeErr != nil {
 			return e.writeErr
 		}
+		c.noteService(ctx, node, err)
 		if e.count > before {
 			failures, retry = 0, retry && !e.list.Snapshot // another stream would have another moment
 		}
@@ -91,6 +92,7 @@ func (e *export) readFrom(ctx context.Context, node *endpoint) (retry bool, err 
 		return isTemporary(err), err
 	}
 	defer func() { _ = resp.Body.Close() }()
+	e.c.noteService(ctx, node, nil)
 	if err := e.copyLines(resp.Body, node); err != nil {
 		return true, unavailable(ctx, fmt.Errorf("the stream was cut: %w", err))
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -15,46 +16,55 @@ import (
 const followPoll = 5 * time.Second
 
 // Follow yields the entries of a journal in order, and waits for new ones until ctx ends. key is the journal's counter. It begins after a
-// position; with the zero position, at the first entry that is left. The entry at the position may be absent.
+// position, whose entry may be absent. JournalStart requires entry 1. With the zero position it begins at the first entry that is left at
+// its first read, or else at the next one that is appended.
 //
 // Follow lists the entries. A watch of the counter only wakes it, and it also polls every 5s. So the caller may pause for any time, and
-// may store a position for ever. Once Follow has read the journal, it retries while nodes are unavailable.
+// may store a position for ever. Once Follow has read the journal, it retries while nodes are unavailable; see Config.OnOutage.
 //
 // To handle each entry exactly once, store its position in the transaction that has its effect, on the condition of the old position.
-// Keep the entry at that position when you trim the journal, or a restore can go unnoticed.
+// Keep the entry at that position when you trim the journal, or a restore can go unnoticed. Do not touch or patch it: that changes its
+// version.
 //
 // An error is the last element. Errors: *Error; ErrTrimmed; ErrJournalChanged; ErrClosed; the error of ctx.
 func (c *Client) Follow(ctx context.Context, key string, after JournalPosition) iter.Seq2[Entry, error] {
-	return observeLoop(ctx, c, "follow", key, func(ctx context.Context, yield func(Entry, error) bool) {
-		r := &journalReader{c: c, key: key, at: after}
+	return func(yield func(Entry, error) bool) {
+		r := &journalReader{c: c, op: "follow", key: key, at: after}
 		if err := r.follow(ctx, yield); err != nil {
-			yield(Entry{}, r.failed("follow", err))
+			yield(Entry{}, err)
 		}
-	})
+	}
 }
 
-// Entries is Follow without waiting: it ends when it has yielded the entries that the journal had at its start. It may yield some later
-// ones too. It fails as other reads do if nodes are unavailable.
+// Entries is Follow without waiting: it ends when it has yielded the entries that the journal had at its start, or with an error. It may
+// yield some later ones too. It fails as other reads do if nodes are unavailable.
 func (c *Client) Entries(ctx context.Context, key string, after JournalPosition) iter.Seq2[Entry, error] {
-	return observeLoop(ctx, c, "entries", key, func(ctx context.Context, yield func(Entry, error) bool) {
-		r := &journalReader{c: c, key: key, at: after}
+	return func(yield func(Entry, error) bool) {
+		r := &journalReader{c: c, op: "entries", key: key, at: after}
 		if err := r.readToEnd(ctx, yield); err != nil {
-			yield(Entry{}, r.failed("entries", err))
+			yield(Entry{}, err)
 		}
-	})
+	}
 }
 
-// readToEnd yields entries up to the counter that it reads first.
+// readToEnd yields entries up to the counter that it reads first. If more follow, they are new, or the counter is behind. It then reads on
+// to the entry that is highest at that time, so that it ends however fast others append, and next reports a counter that is behind.
 func (r *journalReader) readToEnd(ctx context.Context, yield func(Entry, error) bool) error {
 	view, err := r.next(ctx)
-	end := view.counter
-	for err == nil && r.deliver(ctx, view.entries, yield) && view.more && r.at.Number < end {
+	end, listed := view.counter, false
+	for err == nil && r.deliver(ctx, view.entries, yield) && view.more {
+		if r.at.Number >= end && !listed {
+			if end, err = r.lastNumber(ctx); err != nil {
+				return err
+			}
+			listed = true
+		}
+		if r.at.Number >= end {
+			return nil
+		}
 		view, err = r.next(ctx)
 	}
-	if err != nil {
-		return err
-	}
-	return r.interrupted
+	return cmp.Or(err, r.interrupted)
 }
 
 // follow yields entries until an error, or until yield returns false.
@@ -68,7 +78,7 @@ func (r *journalReader) follow(ctx context.Context, yield func(Entry, error) boo
 	defer watching.Wait()
 	defer cancel()
 	wake := make(chan struct{}, 1)
-	watching.Go(func() { r.watchCounter(ctx, wake) })
+	watching.Go(func() { r.watchCounter(r.c.unobserved(ctx), wake) })
 	for r.deliver(ctx, view.entries, yield) {
 		if !view.more {
 			r.sleep(ctx, followPoll, wake)
@@ -84,7 +94,7 @@ func (r *journalReader) follow(ctx context.Context, yield func(Entry, error) boo
 func (r *journalReader) deliver(ctx context.Context, entries []Entry, yield func(Entry, error) bool) bool {
 	for _, e := range entries {
 		if ctx.Err() != nil {
-			r.interrupted = endOf(ctx)
+			r.interrupted = r.failed(endOf(ctx))
 			return false
 		}
 		r.at = e.Position
@@ -95,20 +105,17 @@ func (r *journalReader) deliver(ctx context.Context, entries []Entry, yield func
 	return true
 }
 
-// nextWithRetries is next, but outlasts an outage.
+// nextWithRetries is next, but outlasts an outage. It begins no read after ctx has ended, so the hook sees no failure at a shutdown.
 func (r *journalReader) nextWithRetries(ctx context.Context) (journalView, error) {
-	for {
+	stopped := func() bool { return ctx.Err() != nil || r.c.lifetime.Err() != nil }
+	for !stopped() {
 		view, err := r.next(ctx)
-		switch {
-		case err == nil:
-			return view, nil
-		case ctx.Err() != nil || r.c.lifetime.Err() != nil:
-			return view, r.c.whyStopped(ctx)
-		case !isTransient(err):
+		if err == nil || !stopped() && !isTransient(err) {
 			return view, err
 		}
 		r.sleep(ctx, maxPause, nil)
 	}
+	return journalView{}, r.failed(r.c.whyStopped(ctx))
 }
 
 // isTransient reports whether a read that has failed with err may succeed later.

@@ -322,7 +322,7 @@ func TestFollowEndsWithItsClient(t *testing.T) {
 }
 
 func TestJournalPositionText(t *testing.T) {
-	for _, text := range []string{"42.311", "42.0", "0.0", "9223372036854775807.1"} {
+	for _, text := range []string{"42.311", "42.0", "0.0", "start", "9223372036854775807.1"} {
 		var p client.JournalPosition
 		err := json.Unmarshal([]byte(`"`+text+`"`), &p)
 		if again, _ := json.Marshal(p); err != nil || string(again) != `"`+text+`"` {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"iter"
 	"net/http"
 	"sync"
 
@@ -17,6 +16,8 @@ type Call struct {
 	Op string
 	// Key is the key, the lock or the prefix that the call names. It is "" if the call names none, or several.
 	Key string
+	// BatchSize is the number of keys of a GetMany or PutMany, and 0 for other calls.
+	BatchSize int
 
 	// TraceParent is for the hook to set before it returns: a W3C traceparent, which the client sends with the requests of the call.
 	// A request that is shared with other calls has none. A call that has to wait at a node is sent again alone, and then has it.
@@ -25,7 +26,7 @@ type Call struct {
 	// The client sets the following fields before it calls the function that the hook has returned.
 
 	// Attempts is the highest number of attempts for one request of the call, or of runs of the function of Txn or Update. So it is 1
-	// if nothing was retried, and 0 if the call sent no request itself.
+	// if nothing was retried, and 0 if the call sent no request itself. A request that continues the wait for a held lock is no retry.
 	Attempts int
 	// Node is the host:port of the last node tried; "" if none was.
 	Node string
@@ -42,7 +43,7 @@ var errPanicked = errors.New("the call ended with a panic")
 // method that is built on other methods reaches the hook once. That context must not be passed to the program's own functions.
 type observer struct {
 	call        Call
-	ended       func() // from the hook; may be nil
+	ended       func() // from the hook; may be nil, and is nil after the report
 	traceParent string // constant once the call has begun
 
 	mu       sync.Mutex // guards what follows: a call may send requests on several goroutines
@@ -60,30 +61,20 @@ type observerKey struct{ client *shared }
 //	ctx, o := c.observe(ctx, "get", key)
 //	defer o.end(&err)
 func (c *Client) observe(ctx context.Context, op, key string) (context.Context, *observer) {
+	return c.observeBatch(ctx, op, key, 0)
+}
+
+// observeBatch is observe with Call.BatchSize.
+func (c *Client) observeBatch(ctx context.Context, op, key string, size int) (context.Context, *observer) {
 	if c.cfg.Hook == nil || ctx.Value(observerKey{c.shared}) != nil {
 		return ctx, nil
 	}
-	o := &observer{call: Call{Op: op, Key: key}}
+	o := &observer{call: Call{Op: op, Key: key, BatchSize: size}}
 	ctx, o.ended = c.cfg.Hook(ctx, &o.call)
 	if plainText([]byte(o.call.TraceParent)) { // it goes into a header
 		o.traceParent = o.call.TraceParent
 	}
 	return context.WithValue(ctx, observerKey{c.shared}, o), o
-}
-
-// observeLoop is observe for a call that lasts as long as a loop over its result.
-func observeLoop[T any](
-	ctx context.Context, c *Client, op, key string, run func(context.Context, func(T, error) bool),
-) iter.Seq2[T, error] {
-	return func(yield func(T, error) bool) {
-		var last error
-		ctx, o := c.observe(ctx, op, key)
-		defer o.end(&last)
-		run(ctx, func(v T, err error) bool {
-			last = err
-			return yield(v, err)
-		})
-	}
 }
 
 // unobserved returns a context whose calls do not reach the hook.
@@ -143,6 +134,13 @@ func (o *observer) end(err *error) {
 	o.report(*err)
 }
 
+// succeed reports the end of a call whose stream is open, before the program consumes it. Later calls of succeed and end do nothing.
+func (o *observer) succeed() {
+	if o != nil && o.ended != nil {
+		o.report(nil)
+	}
+}
+
 func (o *observer) report(err error) {
 	call := &o.call
 	o.mu.Lock()
@@ -157,5 +155,7 @@ func (o *observer) report(err error) {
 	case err == nil && wrote:
 		call.Outcome = api.Committed
 	}
-	o.ended()
+	ended := o.ended
+	o.ended = nil
+	ended()
 }

@@ -179,6 +179,9 @@ func TestEveryMethodReachesTheHookOnce(t *testing.T) {
 					err := invoke(ctx, reflect.ValueOf(receiver).MethodByName(method), plausible)
 					time.Sleep(time.Minute) // for renewals and other background work
 					calls, open := log.take()
+					if name == "Client.Follow" && plausible { // each read is a call: see TestHookSeesNeitherLoopsNorWaits
+						calls, err = calls[:1], nil
+					}
 					if len(calls) != 1 || open != openBefore || calls[0].Err != err || calls[0].Op == "" {
 						t.Errorf("it returned %v. The hook got %+v, and %d calls that have not ended", err, calls, open-openBefore)
 					}
@@ -258,6 +261,36 @@ func TestHookLearnsAttemptsAndOutcome(t *testing.T) {
 			return []byte("new"), nil
 		})
 		want("update", "k", 2, api.Committed, nil)
+	})
+}
+
+func TestHookSeesNeitherLoopsNorWaits(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		var log callLog
+		j := newJournal(t, 1)
+		j.putEntries(1, 1010)
+		j.transact(client.NewTxn().Put(j.key, []byte("1010")))
+		c := newClient(t, client.Config{Nodes: j.cluster.Addrs(), Hook: log.hook})
+		loop := func(op, key string, want int, elements any) {
+			t.Helper()
+			var all []client.Call
+			for range reflect.ValueOf(elements).Seq2() {
+				calls, open := log.take()
+				all = append(all, calls...)
+				if open != 0 {
+					t.Fatalf("%s: a call lasts during the loop", op)
+				}
+			}
+			if len(all) != want || slices.ContainsFunc(all, func(c client.Call) bool { return c.Op != op || c.Key != key || c.Err != nil }) {
+				t.Errorf("%s: want %d calls without errors, got %+v", op, want, all)
+			}
+		}
+		loop("list", "log/", 3, c.List(t.Context(), client.ListOptions{Prefix: "log/"}))
+		loop("list", "log/", 2, c.List(t.Context(), client.ListOptions{Prefix: "log/", Snapshot: true})) // a page, and then a stream
+		loop("entries", j.key, 3, c.Entries(t.Context(), j.key, client.JournalStart()))
+		ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
+		defer cancel()
+		loop("follow", j.key, 4, c.Follow(ctx, j.key, client.JournalPosition{Number: 1010})) // the start, the watch, and two polls
 	})
 }
 

@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
+	"math"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/ring"
@@ -16,10 +16,11 @@ import (
 // earlier.
 type journalReader struct {
 	c   *Client
+	op  string // as in Error.Op
 	key string
-	at  JournalPosition // of the last entry that was yielded
+	at  JournalPosition // of the last entry that was yielded; zero only until the first read
 
-	interrupted error // why ctx ended between two entries; nil if it did not
+	interrupted error // an *Error if ctx ended between two entries; nil if it did not
 }
 
 // journalView is the result of one read of the counter and one listing after it.
@@ -35,6 +36,16 @@ func (v *journalView) highest() int64 {
 		return v.counter
 	}
 	return max(v.counter, v.entries[len(v.entries)-1].Position.Number)
+}
+
+// first returns the lowest number after the position that is not known to be gone. seen is the highest number of an earlier view: the
+// listing is complete up to that number, and up to the counter.
+func (v *journalView) first(seen int64) int64 {
+	complete := min(max(seen, v.counter), math.MaxInt64-1)
+	if len(v.entries) == 0 {
+		return complete + 1
+	}
+	return min(complete+1, v.entries[0].Position.Number)
 }
 
 // hasGapAfter reports whether v has a number above n, but lacks entry n+1.
@@ -54,34 +65,57 @@ func (v *journalView) consecutive() journalView {
 	return journalView{counter: v.counter, entries: v.entries[:n], more: v.more || v.highest() > v.entries[n-1].Position.Number}
 }
 
-// next returns the next entries, which are consecutive; none at the end of the journal.
-func (r *journalReader) next(ctx context.Context) (journalView, error) {
+// next returns the next entries, which are consecutive; none at the end of the journal. It is one call for the hook. Errors: *Error.
+func (r *journalReader) next(ctx context.Context) (_ journalView, err error) {
+	ctx, o := r.c.observe(ctx, r.op, r.key)
+	defer o.end(&err)
 	if err := r.check(); err != nil {
-		return journalView{}, err
+		return journalView{}, r.failed(err)
 	}
-	view, err := r.look(ctx)
-	for err == nil && view.hasGapAfter(r.at.Number) {
-		seen := view.highest()
-		view, err = r.look(ctx)
-		if err != nil || !view.hasGapAfter(r.at.Number) {
-			break
-		}
-		// The second listing is complete up to the numbers that were seen before it began.
-		first := max(seen, view.counter) + 1
-		if len(view.entries) > 0 {
-			first = min(first, view.entries[0].Position.Number)
-		}
-		if r.at.Number > 0 {
-			return journalView{}, &TrimmedError{First: first, due: r.at.Number + 1}
-		}
-		if len(view.entries) == 0 || view.entries[0].Position.Number == first { // without a position, the first entry that is left will do
-			break
-		}
-	}
+	view, err := r.lookUntilCertain(ctx)
 	if err != nil {
-		return journalView{}, err
+		return journalView{}, r.failed(err)
 	}
 	return view.consecutive(), nil
+}
+
+// lookUntilCertain returns a view without a gap after the position. It replaces the zero position by the one before the first entry that
+// is left, or that is appended next. So an entry that is deleted after this call is a gap, even if none was yielded yet.
+func (r *journalReader) lookUntilCertain(ctx context.Context) (journalView, error) {
+	view, err := r.look(ctx)
+	for seen := int64(0); err == nil; {
+		first := view.first(seen)
+		if r.at == (JournalPosition{}) && (len(view.entries) == 0 || view.entries[0].Position.Number == first) {
+			r.at = positionBefore(first)
+		}
+		switch {
+		case r.at == JournalPosition{}: // the listing may lack an earlier entry that is being committed
+		case !view.hasGapAfter(r.at.Number):
+			return view, nil
+		case seen > 0:
+			return journalView{}, &TrimmedError{First: first, due: r.at.Number + 1}
+		}
+		seen = view.highest()
+		view, err = r.look(ctx)
+	}
+	return journalView{}, err
+}
+
+// lastNumber returns the number of the highest entry from the position on, whatever the counter says; 0 if there is none. It is one call
+// for the hook. Errors: *Error.
+func (r *journalReader) lastNumber(ctx context.Context) (_ int64, err error) {
+	ctx, o := r.c.observe(ctx, r.op, r.key)
+	defer o.end(&err)
+	keys := entryRange(r.key, r.at.Number)
+	for item, err := range r.c.List(ctx, ListOptions{Prefix: keys.Prefix, Start: keys.Start, End: keys.End, Reverse: true, KeysOnly: true}) {
+		if err != nil {
+			return 0, r.failed(err)
+		}
+		if number := entryNumber(r.key, item.Key); number > 0 {
+			return number, nil
+		}
+	}
+	return 0, nil
 }
 
 // check rejects a key that cannot be a journal, and a position that cannot be an entry.
@@ -89,7 +123,7 @@ func (r *journalReader) check() error {
 	if !ring.HasTag([]byte(r.c.space.full(r.key))) {
 		return &api.InvalidError{Where: "the key of a journal", Detail: "must contain a complete {tag}, as ledger/{7} does"}
 	}
-	if r.at.Number < 0 || r.at.Number == 0 && r.at.Version != 0 {
+	if r.at.Number < 0 || r.at.Number == 0 && r.at.Version != 0 && r.at != JournalStart() {
 		return &api.InvalidError{Where: "position " + r.at.String(), Detail: "is not that of an entry: numbers begin at 1"}
 	}
 	if room := api.MaxKeyBytes - len(r.c.space) - len("/") - entryDigits; len(r.key) > room {
@@ -104,8 +138,7 @@ func (r *journalReader) look(ctx context.Context) (view journalView, err error) 
 		return view, err
 	}
 	if view.counter < r.at.Number {
-		return view, fmt.Errorf("%w: its counter is %d, below position %v: a restore or a writer has reset it",
-			ErrJournalChanged, view.counter, r.at)
+		return view, &JournalChangedError{Position: r.at, counter: view.counter}
 	}
 	view.entries, view.more, err = r.list(ctx)
 	return view, err
@@ -150,22 +183,22 @@ func (r *journalReader) entriesOf(items []api.Item) (entries []Entry, _ error) {
 	for i := range items {
 		p := JournalPosition{Number: entryNumber(r.key, r.c.space.short(items[i].Key)), Version: items[i].Version}
 		switch {
+		case p.Number == 0: // no entry
 		case p.Number > r.at.Number:
 			entries = append(entries, Entry{Position: p, Value: items[i].Value})
 		case p.Number == r.at.Number && r.at.Version != 0 && p.Version != r.at.Version:
-			return nil, fmt.Errorf("%w: entry %d has version %d, not %d: a restore or a writer has replaced it",
-				ErrJournalChanged, p.Number, p.Version, r.at.Version)
+			return nil, &JournalChangedError{Position: r.at, version: p.Version}
 		}
 	}
 	return entries, nil
 }
 
-// failed returns err as the *Error of op.
-func (r *journalReader) failed(op string, err error) error {
+// failed returns err as the *Error of the reader's method.
+func (r *journalReader) failed(err error) error {
 	failed := Error{Err: err}
 	if request, ok := errors.AsType[*Error](err); ok {
 		failed = *request
 	}
-	failed.Op, failed.Key = op, r.key
+	failed.Op, failed.Key = r.op, r.key
 	return &failed
 }

@@ -88,14 +88,7 @@ func (s keySpace) txn(t *Txn) *Txn {
 	if s == "" {
 		return t
 	}
-	full := *t
-	if t.raw != nil {
-		req, err := api.DecodeTxn(t.raw, 0)
-		if err != nil {
-			return &Txn{err: err}
-		}
-		full.req, full.raw = *req, nil
-	}
+	full := *t.decoded()
 	full.key = s.idempotencyKey(t.key)
 	full.req.If, full.req.Then, full.req.Else = slices.Clone(full.req.If), s.ops(full.req.Then), s.ops(full.req.Else)
 	for i := range full.req.If {

@@ -44,26 +44,19 @@ var errFolded = &api.InvalidError{Where: "item", Detail: "stands for all keys th
 // An error is the last element; to continue after it, call List with Start behind the last key, or, in reverse, with End at the last
 // key. Errors: *Error.
 func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, error] {
-	return observeLoop(ctx, c, "list", opts.Prefix, func(ctx context.Context, yield func(Item, error) bool) {
+	return func(yield func(Item, error) bool) {
 		left, cursor, full := opts.Limit, "", opts
 		full.Prefix, full.Start, full.End = c.space.full(opts.Prefix), c.space.bound(opts.Start), c.space.bound(opts.End)
 		for {
-			cl := getCall("list", full.target(left, cursor))
-			if opts.Snapshot { // the node may look for a moment until its own timeout, and another node would begin anew
-				cl.minTimeout = c.cfg.WriteTimeout
-			}
-			page, err := fetch[api.ListPage](ctx, c, cl)
+			items, next, err := c.listPage(ctx, &opts, full.target(left, cursor))
 			if err != nil {
 				yield(Item{}, err)
 				return
 			}
-			items, err := opts.listed(&page, c.space)
-			if err != nil {
-				yield(Item{}, err)
-				return
-			}
-			if opts.Snapshot && page.NextCursor != "" && (left <= 0 || len(items) < left) { // the next page would have another moment
-				c.listStream(ctx, &full, yield)
+			if opts.Snapshot && next != "" && (left <= 0 || len(items) < left) { // the next page would have another moment
+				if err := c.listStream(ctx, opts.Prefix, &full, yield); err != nil {
+					yield(Item{}, err)
+				}
 				return
 			}
 			for _, item := range items {
@@ -74,11 +67,27 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 					return
 				}
 			}
-			if cursor = page.NextCursor; cursor == "" {
+			if cursor = next; cursor == "" {
 				return
 			}
 		}
-	})
+	}
+}
+
+// listPage reads the page at target, and returns the cursor of the next one. It is one call for the hook. Errors: *Error.
+func (c *Client) listPage(ctx context.Context, opts *ListOptions, target string) (_ []Item, next string, err error) {
+	ctx, o := c.observe(ctx, "list", opts.Prefix)
+	defer o.end(&err)
+	cl := getCall("list", target)
+	if opts.Snapshot { // the node may look for a moment until its own timeout, and another node would begin anew
+		cl.minTimeout = c.cfg.WriteTimeout
+	}
+	page, err := fetch[api.ListPage](ctx, c, cl)
+	if err != nil {
+		return nil, "", err
+	}
+	items, err := opts.listed(&page, c.space)
+	return items, page.NextCursor, err
 }
 
 // listed returns the items and the folded keys of a page in the order of the listing. Error: *Error.
@@ -172,12 +181,15 @@ func (o *ListOptions) query() url.Values {
 // errEnough ends a stream whose caller wants no more items.
 var errEnough = errors.New("no more items are wanted")
 
-// listStream is List by one stream. full has the keys as the cluster names them.
-func (c *Client) listStream(ctx context.Context, full *ListOptions, yield func(Item, error) bool) {
-	e := &export{c: c, op: "list", list: *full, w: &itemWriter{full, yield, full.Limit}}
-	if err := e.run(ctx); err != nil && !errors.Is(err, errEnough) {
-		yield(Item{}, err)
+// listStream is List by one stream. full has the keys as the cluster names them. For the hook, the call ends when the first items arrive.
+func (c *Client) listStream(ctx context.Context, prefix string, full *ListOptions, yield func(Item, error) bool) (err error) {
+	ctx, o := c.observe(ctx, "list", prefix)
+	defer o.end(&err)
+	e := &export{c: c, op: "list", list: *full, w: &itemWriter{full, yield, full.Limit, o}}
+	if err := e.run(ctx); !errors.Is(err, errEnough) {
+		return err
 	}
+	return nil
 }
 
 // itemWriter yields the items of whole lines. left is the number still wanted, 0 or less for all.
@@ -185,9 +197,12 @@ type itemWriter struct {
 	opts  *ListOptions
 	yield func(Item, error) bool
 	left  int
+
+	observer *observer
 }
 
 func (w *itemWriter) Write(lines []byte) (int, error) {
+	w.observer.succeed()
 	for line := range bytes.Lines(lines) {
 		var it api.Item
 		if err := it.UnmarshalJSON(line); err != nil {

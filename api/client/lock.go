@@ -36,7 +36,7 @@ func LockOwner(owner string) LockOption {
 	return func(l *lockOptions) { l.owner, l.named = owner, true }
 }
 
-// LockWait limits how long Lock waits while the lock is held; the default is until ctx ends. When LockWait is over,
+// LockWait limits how long Lock waits while the lock is held; the default is until ctx ends, and 0 for TryLock. When LockWait is over,
 // Lock returns api.ErrLockHeld. When ctx ends, a request may be under way whose outcome is unknown. So let ctx end a
 // few seconds later than LockWait.
 func LockWait(d time.Duration) LockOption {
@@ -96,12 +96,15 @@ func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (_ *
 	return c.lock(ctx, name, newLockOptions(opts))
 }
 
-// TryLock acquires the lock only if it is free. Otherwise the error matches api.ErrLockHeld and *api.LockHeldError.
+// TryLock acquires the lock only if it is free, or becomes free within LockWait. Otherwise the error matches api.ErrLockHeld and
+// *api.LockHeldError.
 func (c *Client) TryLock(ctx context.Context, name string, opts ...LockOption) (_ *Lock, err error) {
 	ctx, o := c.observe(ctx, "try lock", name)
 	defer o.end(&err)
 	l := newLockOptions(opts)
-	l.until = time.Now()
+	if l.until.IsZero() {
+		l.until = time.Now()
+	}
 	return c.lock(ctx, name, l)
 }
 
@@ -114,7 +117,7 @@ func (c *Client) lock(ctx context.Context, name string, l lockOptions) (*Lock, e
 		held  *api.LockHeldError
 		doubt bool // a request without a response may have taken the lock, or may do so later
 	)
-	for n := 1; ; n++ {
+	for n, attempts := 1, 1; ; n++ {
 		token := c.auth.token()
 		lock, err := c.acquire(ctx, name, l, l.waitFor(ctx))
 		newToken := token != c.auth.token() && (errors.Is(err, ErrUnauthorized) || errors.Is(err, ErrTooManyRequests))
@@ -132,7 +135,10 @@ func (c *Client) lock(ctx context.Context, name string, l lockOptions) (*Lock, e
 		case !again:
 			return nil, err
 		}
-		c.observerOf(ctx).attempted(n+1, "", false)
+		if !isHeld {
+			attempts++
+			c.observerOf(ctx).attempted(attempts, "", false)
+		}
 	}
 }
 

@@ -19,7 +19,7 @@ type GetManyResult struct {
 // Keys that fail are asked for again together, so Config.MaxAttempts counts for the whole call. A key that waits at its node, for a
 // transaction or a new leader, delays the later requests to that node. The error is the first one in the results, other than ErrNotFound.
 func (c *Client) GetMany(ctx context.Context, keys []string, opts ...GetOption) (_ []GetManyResult, err error) {
-	ctx, o := c.observe(ctx, "get many", "")
+	ctx, o := c.observeBatch(ctx, "get many", "", len(keys))
 	defer o.end(&err)
 	calls, results := make([]*call, len(keys)), make([]GetManyResult, len(keys))
 	for i, key := range keys {
@@ -54,7 +54,7 @@ type PutManyResult struct {
 //
 // Puts that fail are repeated as the keys of GetMany are. The error is the first ErrUnknownOutcome in the results, or else the first error.
 func (c *Client) PutMany(ctx context.Context, puts []KeyValue, opts ...PutOption) (_ []PutManyResult, err error) {
-	ctx, o := c.observe(ctx, "put many", "")
+	ctx, o := c.observeBatch(ctx, "put many", "", len(puts))
 	defer o.end(&err)
 	calls, results := make([]*call, len(puts)), make([]PutManyResult, len(puts))
 	for i, p := range puts {

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,7 +52,8 @@ func Stale() GetOption { return staleOption{} }
 
 func (staleOption) forGet(r *getOptions) { r.stale = true }
 
-// Condition is a condition on the key's current state. It is a PutOption, a PatchOption and a DeleteOption.
+// Condition is a condition on the key's current state. It is a PutOption, a PatchOption and a DeleteOption. If a call has several
+// conditions, all must hold.
 type Condition struct {
 	name, value string
 }
@@ -63,8 +66,32 @@ func IfMatch(versions ...api.Version) Condition {
 // IfExists writes only if the key exists.
 func IfExists() Condition { return Condition{api.HeaderIfMatch, "*"} }
 
-func (o Condition) forPut(w *writeOptions)    { w.setHeader(o.name, o.value) }
-func (o Condition) forDelete(w *writeOptions) { w.setHeader(o.name, o.value) }
+func (o Condition) forDelete(w *writeOptions) { o.forPut(w) }
+
+// forPut narrows the header to the versions that both o and the earlier conditions accept.
+func (o Condition) forPut(w *writeOptions) {
+	switch earlier := w.header.Get(o.name); {
+	case earlier == "" || earlier == "*":
+		w.setHeader(o.name, o.value)
+	case o.value != "*":
+		accepted := strings.Split(earlier, tagSeparator)
+		both := slices.DeleteFunc(strings.Split(o.value, tagSeparator), func(tag string) bool { return !slices.Contains(accepted, tag) })
+		w.setHeader(o.name, cmp.Or(strings.Join(both, tagSeparator), noTag))
+	}
+}
+
+// noneMatchOption is a value of the header If-None-Match.
+type noneMatchOption string
+
+// forPut widens the header to the versions that o or an earlier condition refuses.
+func (o noneMatchOption) forPut(w *writeOptions) {
+	switch earlier := w.header.Get(api.HeaderIfNoneMatch); {
+	case earlier == "" || o == "*":
+		w.setHeader(api.HeaderIfNoneMatch, string(o))
+	case earlier != "*":
+		w.setHeader(api.HeaderIfNoneMatch, earlier+tagSeparator+string(o))
+	}
+}
 
 // headerOption is an option of Put that sets a header.
 type headerOption struct{ name, value string }
@@ -77,22 +104,27 @@ func (o headerOption) forPut(w *writeOptions) {
 
 // IfNoneMatch writes only if the key is absent or has none of the given versions. Without versions it always writes.
 func IfNoneMatch(versions ...api.Version) PutOption {
-	return headerOption{api.HeaderIfNoneMatch, tagList(versions)}
+	return noneMatchOption(tagList(versions))
 }
 
 // IfAbsent writes only if the key does not exist.
-func IfAbsent() PutOption { return headerOption{api.HeaderIfNoneMatch, "*"} }
+func IfAbsent() PutOption { return noneMatchOption("*") }
 
-// tagList formats versions as a list of entity tags. An empty list becomes a tag that matches no version.
+const (
+	tagSeparator = ", "
+	noTag        = `"none"` // matches no version
+)
+
+// tagList formats versions as a list of entity tags. An empty list becomes noTag.
 func tagList(versions []api.Version) string {
 	if len(versions) == 0 {
-		return `"none"`
+		return noTag
 	}
 	tags := make([]string, len(versions))
 	for i, v := range versions {
 		tags[i] = v.ETag()
 	}
-	return strings.Join(tags, ", ")
+	return strings.Join(tags, tagSeparator)
 }
 
 // Lifetime sets when a key expires. It is an option of Put and of puts and appends in transactions.
@@ -101,7 +133,7 @@ type Lifetime struct {
 	keep bool
 }
 
-// TTL makes the key expire after ttl: 1ms to 87600h. It excludes KeepTTL.
+// TTL makes the key expire after ttl: 1ms to 87600h. It excludes KeepTTL. In a transaction, 0 means no expiry.
 func TTL(ttl time.Duration) Lifetime { return Lifetime{ttl: ttl} }
 
 // KeepTTL keeps the key's current time to live. Without KeepTTL or TTL, a put removes it.

@@ -53,6 +53,9 @@ func (c *Client) Transact(ctx context.Context, t *Txn) (_ *TxnResult, err error)
 
 // transact is Transact with another name in errors.
 func (c *Client) transact(ctx context.Context, op string, t *Txn) (*TxnResult, error) {
+	if t.extendsJSON() {
+		t = t.decoded()
+	}
 	t = c.space.txn(t)
 	cl := t.call(ctx, op)
 	if t.err != nil {

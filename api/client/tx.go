@@ -21,7 +21,8 @@ import (
 // A committed transaction is strictly serializable, and so is an error of fn. The reads of one run may be out of date, or
 // of different times, so fn may see a combination of values that never existed. Such a run has no result: if fn returns an error
 // or panics, or has no writes, Txn calls tx.Check, and runs fn again unless the reads were consistent. Then nothing is
-// committed, and Txn returns the error of fn unchanged. If the check itself fails, the error wraps both.
+// committed, and Txn returns the error of fn unchanged. If the check itself fails, Txn returns the error of the check. That quotes the
+// error of fn, but does not match it, since it may be about a state that never existed. A panic continues in that case.
 //
 // For a counter that many clients change, use tx.Add. It reads nothing, so it causes no retries.
 //
@@ -61,10 +62,10 @@ func (tx *Tx) run(ctx context.Context, fn func(tx *Tx) error) error {
 	return err
 }
 
-// confirm checks the reads that have led to err. It returns err, together with the error of the check.
+// confirm checks the reads that have led to err. It returns err if they hold. Otherwise its error does not match err.
 func (tx *Tx) confirm(ctx context.Context, err error) error {
 	if checkErr := tx.Check(ctx); checkErr != nil {
-		return fmt.Errorf("%w (the reads before this error could not be checked: %w)", err, checkErr)
+		return fmt.Errorf("the reads that led to %q could not be checked: %w", err.Error(), checkErr)
 	}
 	return err
 }
@@ -182,7 +183,7 @@ func (tx *Tx) Get(ctx context.Context, key string) (_ []byte, err error) {
 func (tx *Tx) GetAll(ctx context.Context, keys ...string) (_ [][]byte, err error) {
 	ctx, o := tx.client.observe(ctx, "txn get all", "")
 	defer o.end(&err)
-	t := NewTxn()
+	t := tx.newRead()
 	for _, key := range keys {
 		if _, ok := tx.writeSet[key]; ok {
 			continue
@@ -211,6 +212,9 @@ func (tx *Tx) GetAll(ctx context.Context, keys ...string) (_ [][]byte, err error
 	}
 	return values, nil
 }
+
+// newRead returns an empty transaction for a request that only reads. Of the options, only TxnTimeout applies to it.
+func (tx *Tx) newRead() *Txn { return NewTxn(TxnTimeout(NewTxn(tx.opts...).req.Timeout)) }
 
 // recordRead adds an entry to the read set. If the key was read before, it returns the first entry, which stays valid
 // for this run.
@@ -274,7 +278,7 @@ func (tx *Tx) Check(ctx context.Context) (err error) {
 		return nil
 	}
 	tx.retrier.committing = time.Now()
-	_, err = tx.client.transact(ctx, opTxn, tx.addReadConditions(NewTxn()))
+	_, err = tx.client.transact(ctx, opTxn, tx.addReadConditions(tx.newRead()))
 	tx.checkConflict(err)
 	tx.unconfirmed = tx.unconfirmed && err != nil
 	return err

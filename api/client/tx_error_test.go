@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 
@@ -72,7 +73,7 @@ func TestTxnErrorCountsOnlyAfterConsistentReads(t *testing.T) {
 	}
 }
 
-func TestTxnErrorWrapsThatOfItsCheck(t *testing.T) {
+func TestTxnErrorIsThatOfItsFailedCheck(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		cluster, c := bank(t, 1)
 		onTxn(cluster.Nodes[0], map[int]http.HandlerFunc{1: problem(api.ErrForbidden)})
@@ -82,7 +83,7 @@ func TestTxnErrorWrapsThatOfItsCheck(t *testing.T) {
 			}
 			return errRefusal
 		})
-		if !errors.Is(err, errRefusal) || !errors.Is(err, client.ErrForbidden) {
+		if errors.Is(err, errRefusal) || !errors.Is(err, client.ErrForbidden) || !strings.Contains(err.Error(), errRefusal.Error()) {
 			t.Error(err)
 		}
 	})

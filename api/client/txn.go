@@ -18,7 +18,7 @@ import (
 // and operations, and 8 MiB of keys and values. Transact reports invalid transactions.
 type Txn struct {
 	req         api.Txn
-	raw         []byte        // request body from TxnFromJSON; replaces req
+	raw         []byte        // request body from TxnFromJSON; req has what was added to it
 	key         string        // idempotency key; "" for none
 	exactlyOnce bool          // generate an idempotency key for each Transact
 	reserve     time.Duration // see call.reserve; set for the commit of a Tx
@@ -34,12 +34,42 @@ func NewTxn(opts ...TxnOption) *Txn {
 	return t
 }
 
-// TxnFromJSON returns the transaction that body describes in the JSON format of the HTTP API. The client sends body
-// unchanged unless it has a prefix, and the node validates it. Nothing can be added to this transaction.
+// TxnFromJSON returns the transaction that body describes in the JSON format of the HTTP API. Protocol and TxnTimeout replace
+// its members, and conditions and operations that are added follow its own. Without any of these, a client without a prefix sends body
+// unchanged, and the node validates it.
 func TxnFromJSON(body []byte, opts ...TxnOption) *Txn {
 	t := NewTxn(opts...)
 	t.raw = body
 	return t
+}
+
+// extendsJSON reports whether t has a body from TxnFromJSON, and something that the body lacks.
+func (t *Txn) extendsJSON() bool {
+	r := &t.req
+	return t.raw != nil && (r.If != nil || r.Then != nil || r.Else != nil || r.Protocol != "" || r.Timeout != 0)
+}
+
+// decoded returns t with the body from TxnFromJSON, if it has one, merged into req. It does not change t.
+func (t *Txn) decoded() *Txn {
+	if t.raw == nil {
+		return t
+	}
+	req, err := api.DecodeTxn(t.raw, 0)
+	if err != nil {
+		return &Txn{err: err}
+	}
+	req.If = append(req.If, t.req.If...)
+	req.Then = append(req.Then, t.req.Then...)
+	if req.Else == nil {
+		req.Else = t.req.Else
+	} else {
+		req.Else = append(req.Else, t.req.Else...)
+	}
+	req.Protocol = cmp.Or(t.req.Protocol, req.Protocol)
+	req.Timeout = cmp.Or(t.req.Timeout, req.Timeout)
+	merged := *t
+	merged.req, merged.raw = *req, nil
+	return &merged
 }
 
 // IfVersion requires that key has this version; 0 means that it is absent.
@@ -164,7 +194,11 @@ func deleteOp(key string) api.TxnOp { return api.TxnOp{Kind: api.OpDelete, Key: 
 func putOp(key string, value []byte, life []Lifetime) api.TxnOp {
 	op := api.TxnOp{Kind: api.OpPut, Key: []byte(key), Value: value}
 	for _, l := range life {
-		op.TTL, op.KeepTTL = l.ttl, l.keep
+		if l.keep {
+			op.KeepTTL = true // a node refuses it beside a TTL
+		} else {
+			op.TTL = l.ttl
+		}
 	}
 	return op
 }
@@ -172,12 +206,19 @@ func putOp(key string, value []byte, life []Lifetime) api.TxnOp {
 func addOp(key string, by int64, bounds []Bound) api.TxnOp {
 	op := api.TxnOp{Kind: api.OpAdd, Key: []byte(key), By: by}
 	for _, b := range bounds {
-		op.Min, op.Max, op.TTL = cmp.Or(b.min, op.Min), cmp.Or(b.max, op.Max), cmp.Or(b.ttl, op.TTL)
+		if b.min != nil && (op.Min == nil || *b.min > *op.Min) {
+			op.Min = b.min
+		}
+		if b.max != nil && (op.Max == nil || *b.max < *op.Max) {
+			op.Max = b.max
+		}
+		op.TTL = cmp.Or(b.ttl, op.TTL)
 	}
 	return op
 }
 
 // Bound is a limit of the sum of Add or AddField, of the number of IfNumber or IfFieldNumber, or of the life of the counter of Add.
+// If a number has several limits, all must hold.
 type Bound struct {
 	min, max *int64
 	ttl      time.Duration

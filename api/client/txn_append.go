@@ -66,7 +66,7 @@ func (o includeOption) forAppend(t *Txn, op *api.TxnOp) {
 type stampOption struct{ name string }
 
 // Stamp adds a member to the entry, which must be a JSON object. The member has the time of the node that receives the transaction, such
-// as "2026-05-04T09:30:00.123Z". Stamps can be out of order by the transaction's timeout plus the skew of the nodes' clocks.
+// as "2026-05-04T09:30:00.123Z". Stamps are usually out of order by at most the transaction's timeout plus the skew of the nodes' clocks.
 func Stamp(name string) AppendOption { return stampOption{name} }
 
 func (o stampOption) forAppend(t *Txn, op *api.TxnOp) {

@@ -198,6 +198,9 @@ func (w *Watcher) connect(ctx context.Context, attempts int) error {
 		if refusesWatchOption(err) {
 			retry, err = w.openAtOlderBuild(ctx, e)
 		}
+		if w.lifetime.Err() == nil {
+			w.c.noteService(ctx, e, err)
+		}
 		if err == nil {
 			e.markAlive()
 			return nil

@@ -2,10 +2,12 @@
 //
 //	cfg.Hook = otelringkv.Hook()
 //
-// Each call gets a span of kind client, named as client.Call.Op, and the nodes get its traceparent. The span has these attributes:
+// Each call gets a span of kind client, named as client.Call.Op, and the nodes get its traceparent. Each page of a listing is a call, and
+// so is each read of a journal. The span has these attributes:
 //
 //	db.system.name               "ringkv"
 //	db.operation.name            the name of the span
+//	db.operation.batch.size      the number of keys of a GetMany or PutMany, from 2 on
 //	server.address, server.port  the last node tried
 //	db.response.status_code      the code of the node's error, such as "not_found"
 //	error.type                   if the call has failed: the code of its error, "timeout", "canceled" or "_OTHER"
@@ -14,7 +16,8 @@
 //
 // An absent key, a false condition and a lock that is held or free are answers, not failures. They have no error.type.
 //
-// The histogram db.client.operation.duration and the counter ringkv.client.retries have the same attributes, except ringkv.attempts.
+// The histogram db.client.operation.duration and the counter ringkv.client.retries have the same attributes, except the two numbers
+// db.operation.batch.size and ringkv.attempts.
 //
 // Keys, values and the texts of errors, which may contain keys, are not recorded. WithKeys changes that.
 package otelringkv
@@ -136,10 +139,13 @@ func (r *recorder) endSpan(span trace.Span, call *client.Call, result []attribut
 	if r.keys && call.Key != "" {
 		span.SetAttributes(keyKey.String(validText(call.Key)))
 	}
-	description := errorType(call.Err)
-	if description == "" {
+	if call.BatchSize > 1 { // by the conventions, one operation is no batch
+		span.SetAttributes(semconv.DBOperationBatchSize(call.BatchSize))
+	}
+	if errorType(call.Err) == "" {
 		return
 	}
+	description := "" // error.type has the class of the error
 	if r.keys {
 		description = validText(call.Err.Error())
 	}

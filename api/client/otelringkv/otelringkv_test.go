@@ -175,7 +175,8 @@ func TestKeysAreRecordedOnlyOnRequest(t *testing.T) {
 				recorded += " " + string(attr.Key) + "=" + attr.Value.Emit()
 			}
 			failed := span.Status().Code == codes.Error
-			if strings.Contains(recorded, "private") || text(span, "error.type") != want[i] || failed != (want[i] != "") {
+			if strings.Contains(recorded, "private") || text(span, "error.type") != want[i] || failed != (want[i] != "") ||
+				span.Status().Description != "" {
 				s.t.Errorf("span %d has %s, want error.type %q", i, recorded, want[i])
 			}
 		}
@@ -209,6 +210,20 @@ func TestRetriesAreCounted(t *testing.T) {
 		retries := s.collect().ScopeMetrics[0].Metrics[1]
 		if points := retries.Data.(metricdata.Sum[int64]).DataPoints; retries.Name != "ringkv.client.retries" || points[0].Value != 2 {
 			s.t.Errorf("after two conflicts: %+v", retries)
+		}
+	})
+}
+
+func TestBatchesHaveTheirSize(t *testing.T) {
+	inScene(t, func(s *scene) {
+		c := s.shop()
+		_, _ = c.PutMany(s.t.Context(), []client.KeyValue{{Key: "private/a"}, {Key: "private/b"}, {Key: "private/c"}})
+		_, _ = c.GetMany(s.t.Context(), []string{"private/a", "private/b"})
+		_, _ = c.GetMany(s.t.Context(), []string{"private/a"})
+		for i, want := range []string{"3", "2", ""} {
+			if got := text(s.spans.Ended()[i], "db.operation.batch.size"); got != want {
+				t.Errorf("call %d has the size %q, want %q", i, got, want)
+			}
 		}
 	})
 }
