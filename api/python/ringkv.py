@@ -27,12 +27,14 @@ import contextvars
 import copy
 import functools
 import hashlib
+import heapq
 import http.client
 import inspect
 import io
 import ipaddress
 import itertools
 import json
+import math
 import os
 import random
 import re
@@ -45,7 +47,7 @@ import uuid
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import (
-    Any, Callable, ContextManager, Dict, Generator, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Tuple, Type, TypeVar,
+    Any, Callable, ClassVar, ContextManager, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Tuple, Type, TypeVar,
     Union, cast,
 )
 
@@ -76,6 +78,7 @@ _GLANCE = 0.2  # how often a wait for a lock checks whether it has been given up
 _LEARN = 30.0  # how often to ask for the members of the cluster
 _PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
 _WRITERS = 128  # writes of one client under way at a time: more threads starve each other of the interpreter, and miss their answers
+_TURN = 0.5  # after this a write does not count among those: it waits for its node, and needs no interpreter
 _DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
 _BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
 _INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
@@ -154,7 +157,13 @@ class TrimmedError(Error):
 
 
 class JournalChangedError(Error):
-    """A restore or a writer has replaced entries that were already read. Rebuild what was derived from them."""
+    """A restore or a writer has replaced entries that were already read.
+
+    A restore, an import, a touch and a patch give an entry a new version. If it still stands for the same event, follow after
+    Position(position.number, 0). Otherwise compare the journal with what the consumer has done, and choose a new position.
+    """
+
+    position: Position  # of the follower
 
 
 class InvalidRequestError(Error, ValueError):
@@ -287,22 +296,35 @@ class Event:
 
 @dataclass(frozen=True)
 class Position:
-    """Names an entry of a journal. str(position) is NUMBER.VERSION, which the Go SDK and "ringkv tail" take too."""
+    """Names an entry of a journal. str(position) is NUMBER.VERSION, which the Go SDK and "ringkv tail" take too.
+
+    Position.START, whose text is "start", lies before entry 1. A follower that begins there raises a TrimmedError if that entry is gone.
+    """
+
+    START: ClassVar[Position]
 
     number: int
     version: int  # tells the entry from one that has replaced it; 0 accepts any
 
     def __str__(self) -> str:
-        return f"{self.number}.{self.version}"
+        return "start" if self == Position.START else f"{self.number}.{self.version}"
 
     @staticmethod
     def parse(text: Data) -> Position:
         """The inverse of str. Raises an InvalidRequestError for any other text."""
+        if _bytes(text, "position") == b"start":
+            return Position.START
         found = re.fullmatch(rb"([0-9]{1,19})\.([0-9]{1,19})", _bytes(text, "position"))
         number, version = map(int, found.groups()) if found else (-1, 0)
         if not 0 <= number <= _MAX_INT or version >= 2**53 or version and not number:
-            raise InvalidRequestError(f"position {text!r:.80}: want NUMBER.VERSION of an entry, such as 42.311, or 42.0 for any version")
+            raise InvalidRequestError(
+                f"position {text!r:.80}: want NUMBER.VERSION of an entry, such as 42.311, or 42.0 for any version, "
+                'or "start" to begin at entry 1'
+            )
         return Position(number, version)
+
+
+Position.START = Position(0, 1)  # as in the Go SDK
 
 
 @dataclass(frozen=True)
@@ -406,6 +428,8 @@ def _seconds(duration: Seconds) -> float:
     if isinstance(duration, timedelta):
         return duration.total_seconds()
     try:
+        if math.isnan(float(duration)):  # no deadline would ever pass
+            raise ValueError()
         return float(duration)
     except TypeError:
         raise TypeError(f"a duration is of type {type(duration).__name__}: pass seconds or a timedelta") from None
@@ -496,6 +520,7 @@ class Call:
     node: str = ""  # host:port of the last node tried
     outcome: str = ""  # "committed", "aborted" or "unknown" if a write was tried; "" otherwise
     error: Optional[BaseException] = None  # what the method raises; its text may contain keys
+    batch_size: int = 0  # the number of keys of a get_many or put_many
 
 
 # The call that the current thread is in. Methods that it uses do not reach the hook again.
@@ -531,14 +556,19 @@ def _attempted(count: int, node: str = "") -> None:
         call.attempts, call.node = max(call.attempts, count), node or call.node
 
 
+def _batched(op: str, size: int) -> None:
+    """Notes the number of keys of the current call, if it has a hook and is this operation."""
+    call = _current.get()
+    if call and call.op == op:
+        call.batch_size = size
+
+
 @contextlib.contextmanager
 def _reported(hook: Callable[[Call], ContextManager[object]], call: Call) -> Iterator[None]:
     """Runs a block inside the hook. An error does not pass through the hook, so the hook cannot hide it, or record its text by accident."""
     with hook(call):
         try:
             yield
-        except GeneratorExit:  # the program has left its loop over a listing
-            pass
         except BaseException as e:
             call.error = e
             if isinstance(e, OutcomeUnknownError):
@@ -549,23 +579,6 @@ def _reported(hook: Callable[[Call], ContextManager[object]], call: Call) -> Ite
         raise call.error
 
 
-def _reported_loop(reported: ContextManager[None], call: Call, results: Iterator[T]) -> Iterator[T]:
-    """Yields results as one call. The hook gets a context of its own, so that its span is not the current one in the program's loop."""
-    end: Any = object()
-
-    def inside() -> Generator[T, None, None]:
-        with reported:
-            while (result := _within(call, next, results, end)) is not end:
-                yield result
-
-    context, steps = contextvars.copy_context(), inside()
-    try:
-        while (result := context.run(lambda: next(steps, end))) is not end:
-            yield result
-    finally:
-        context.run(steps.close)
-
-
 def _hooked(op: str, key: str = "") -> Callable[[Method], Method]:
     """Makes a method reach the hook of its client. Every public method that sends requests needs it.
 
@@ -573,8 +586,6 @@ def _hooked(op: str, key: str = "") -> Callable[[Method], Method]:
     """
 
     def decorate(method: Method) -> Method:
-        lazy = inspect.isgeneratorfunction(method)
-
         @functools.wraps(method)
         def hooked(self: Any, /, *args: Any, **kwargs: Any) -> Any:
             hook = (self if isinstance(self, Client) else self._client)._hook
@@ -586,8 +597,6 @@ def _hooked(op: str, key: str = "") -> Callable[[Method], Method]:
                 name = key and (args[0] if args else kwargs.get(key) or kwargs.get("key"))  # watch has both a prefix and a key
             call = Call(op, _text(name) if isinstance(name, bytes) else name if isinstance(name, str) else "")
             args, kwargs = tuple(map(_outside, args)), {k: _outside(v) for k, v in kwargs.items()}
-            if lazy:
-                return _reported_loop(_reported(hook, call), call, method(self, *args, **kwargs))
             with _reported(hook, call):
                 return _within(call, method, self, *args, **kwargs)
 
@@ -615,18 +624,20 @@ class Client:
     A cluster with a secret needs ca, the file that "ringkv ca" writes, and a token or a token_file. Their defaults are
     RINGKV_CA, RINGKV_TOKEN and RINGKV_TOKEN_FILE. Without a ca, the authorities of the system are trusted. Both files are
     read again when the token or a node's certificate is refused, so tokens and the secret can be replaced while the program runs.
+    With both token and token_file, the client begins with the token.
 
     timeout is the time limit for each call with all its retries; most methods take another one.
 
-    Each write leaves a record of some hundred bytes for 24 hours, by which a retry is recognised. With exactly_once=False
-    it does not, and is faster. Then a write whose answer is lost raises an OutcomeUnknownError, unless it has an idempotency_key.
+    Each write leaves a record for 24 hours, by which a retry is recognised. It has some hundred bytes, and all values that the request
+    has read. With exactly_once=False a write leaves none, and is faster. Then a write whose answer is lost raises an
+    OutcomeUnknownError, unless it has an idempotency_key.
 
     name tells this program from others with the same token or address, in "ringkv top", the dashboard and the log of slow requests. It
     has up to 64 visible ASCII characters, without spaces.
 
     hook, for tracing and metrics, takes a Call and returns a context manager. Each call that may send requests runs inside it, once,
-    however many requests and retries it needs. A list lasts as long as the loop over it. Waiting for the events of a watch, and
-    background work such as the renewal of locks, do not reach the hook.
+    however many requests and retries it needs. Each page of a list is a call, and so is each read of a journal. The loop over them,
+    waiting for the events of a watch, and background work such as the renewal of locks, do not reach the hook.
     """
 
     def __init__(
@@ -643,11 +654,10 @@ class Client:
         ca = ca or env("RINGKV_CA")
         if token is None:
             self._token_file = token_file or env("RINGKV_TOKEN_FILE") or ""
-            token = env("RINGKV_TOKEN", "")
+            self._token = env("RINGKV_TOKEN", "")
         else:
-            self._token_file = ""
-        self._token = token
-        if self._token_file:
+            self._token_file, self._token = token_file or "", token
+        if self._token_file and not token:
             self._token = self._read_token()
         self._timeout, self._exactly_once = _seconds(timeout), exactly_once
         self._tls = _TLS(ca) if ca or self._token else None
@@ -667,7 +677,7 @@ class Client:
         self._waits: Set[Lock] = set()  # that a thread waits for
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
         self._doubts: Dict[str, str] = {}  # the token of each idempotency key whose call has ended with an unknown outcome
-        self._writers: Dict[int, threading.Semaphore] = {}  # by process id, since a child has none of its parent's threads
+        self._turns: Dict[int, _Turns] = {}  # by process id, since a child has none of its parent's threads
         self._commits = _Commits()  # shared with the clients of with_prefix
         self._prefix = b""
         self._root: Optional[Client] = None  # sends the requests of a client from with_prefix
@@ -728,6 +738,7 @@ class Client:
         if isinstance(keys, (str, bytes)):
             raise TypeError("keys is a single key: pass a list")
         names = [_bytes(key, "key") for key in keys]
+        _batched("get many", len(names))
 
         def item(i: int, result: Mapping[str, Any]) -> Optional[Item]:
             if "code" in result:
@@ -752,6 +763,7 @@ class Client:
         if not hasattr(values, "items"):
             raise TypeError(f"values is of type {type(values).__name__}: pass a dict from keys to values")
         pairs, txn = list(values.items()), self.txn()
+        _batched("put many", len(pairs))
         for key, value in pairs:
             txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
 
@@ -925,14 +937,19 @@ class Client:
     @_hooked("patch", "key")
     def patch(
         self, key: Data, patch: Document, *, if_version: Optional[int] = None, idempotency_key: Optional[str] = None,
-        timeout: Optional[Seconds] = None,
+        version_only: bool = False, timeout: Optional[Seconds] = None,
     ) -> Item:
         """Changes members of a JSON object as Txn.patch does, and returns the new document.
 
+        The cluster keeps that copy of the document for 24 hours, to answer a retry. With version_only it keeps none, and the result has
+        the new version and the value b"".
+
         If the key is absent, a ConditionFailedError with the version 0 is raised.
         """
-        txn = self._conditions(key, if_version, False, False).patch(key, patch).get(key)
-        return txn._run(_quoted("patch", key), idempotency_key, timeout)[1]
+        txn = self._conditions(key, if_version, False, False).patch(key, patch)
+        if not version_only:
+            txn.get(key)
+        return txn._run(_quoted("patch", key), idempotency_key, timeout)[-1]
 
     @_hooked("append", "key")
     def append(
@@ -965,7 +982,6 @@ class Client:
             txn.if_exists(key)
         return txn
 
-    @_hooked("list", "prefix")
     def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
         reverse: bool = False, snapshot: bool = False, timeout: Optional[Seconds] = None,
@@ -985,10 +1001,7 @@ class Client:
             size, params["consistency"] = 1000, b"snapshot"
         while limit is None or limit > 0:
             params["limit"] = b"%d" % (size if limit is None else min(limit, size))
-            target = "/v1/kv?" + urllib.parse.urlencode(params)
-            page = self._send(_Request(_quoted("list", prefix), "GET", target, slow=snapshot), timeout).json()
-            if snapshot and page.get("next_cursor") and (limit is None or len(page["items"]) < limit):  # the next page has another moment
-                page = {"items": self._stream_items(_quoted("list", prefix), params, timeout)}
+            page = self._page(prefix, params, limit, snapshot, timeout)
             for fields in page["items"]:
                 if limit == 0:
                     return
@@ -1004,6 +1017,15 @@ class Client:
     def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
         """Returns the number of keys with a prefix. It lists them without their values; timeout is for each page."""
         return sum(1 for _ in self.list(prefix, keys_only=True, timeout=timeout))
+
+    @_hooked("list", "prefix")
+    def _page(self, prefix: Data, params: Dict[str, bytes], limit: Optional[int], snapshot: bool, timeout: Optional[Seconds]) -> Any:
+        """Returns a page of a listing that needs limit more items. That of a snapshot has them all."""
+        op = _quoted("list", prefix)
+        page = self._send(_Request(op, "GET", "/v1/kv?" + urllib.parse.urlencode(params), slow=snapshot), timeout).json()
+        if snapshot and page.get("next_cursor") and (limit is None or len(page["items"]) < limit):  # the next page has another moment
+            return {"items": self._stream_items(op, params, timeout)}
+        return page
 
     def _stream_items(self, op: str, params: Dict[str, bytes], timeout: Optional[Seconds]) -> List[Any]:
         """Returns all items of a listing, by one request."""
@@ -1072,7 +1094,7 @@ class Client:
     def lock(
         self, name: Data, *, ttl: Seconds = 30.0, wait: Optional[Seconds] = None, owner: Optional[str] = None
     ) -> Lock:
-        """Returns a lock, not acquired yet: use it in a with statement, which waits for it, at most for wait.
+        """Returns a lock, not acquired yet: use it in a with statement, or call acquire. Both wait for it, at most for wait.
 
         It is renewed by a thread while it is held, and expires a ttl after the process exits. With 10 s or more, it
         outlives the loss of a node. owner tells others who has it; the default is the host and the process id.
@@ -1113,7 +1135,8 @@ class Client:
     def follow(self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None) -> Follower:
         """Follows a journal: iterate over the result. timeout is only for the start.
 
-        It begins after the entry with this position, which may be given as text, or else at the first entry that is left.
+        It begins after the entry with this position, which may be given as text. Position.START requires entry 1. Without a position it
+        begins at the first entry that is left now, or else at the next one that is appended.
         """
         return Follower(self, key, after, timeout)
 
@@ -1192,26 +1215,24 @@ class Client:
 
     def _complete(self, call: _Call) -> _Answer:
         while True:
-            writers = self._await_turn(call)
-            try:
-                answer = self._ask(call)
-            finally:
-                if writers:
-                    writers.release()
+            answer = self._ask_in_turn(call)
             if answer:
                 return answer
             call.pause(self._met, [n.address for n in self._nodes])
 
-    def _await_turn(self, call: _Call) -> Optional[threading.Semaphore]:
-        """Waits until an attempt of a write may begin. The caller must release the result. Other requests do not wait."""
+    def _ask_in_turn(self, call: _Call) -> Optional[_Answer]:
+        """Is _ask, but a write first waits for its turn. Other requests do not wait."""
         spare = call.spare_time()
         if spare is None:
-            return None
-        pid = os.getpid()
-        writers = self._writers.get(pid) or self._writers.setdefault(pid, threading.Semaphore(_WRITERS))
-        if not writers.acquire(timeout=min(max(spare, 0.0), threading.TIMEOUT_MAX)):
+            return self._ask(call)
+        if spare < 0:
             raise call.late_error()
-        return writers
+        pid = os.getpid()
+        turns = self._turns.get(pid) or self._turns.setdefault(pid, _Turns())
+        with turns.turn(spare) as granted:
+            if not granted:
+                raise call.late_error(f" behind other threads: a client runs {_WRITERS} writes at a time")
+            return self._ask(call)
 
     def _ask(self, call: _Call) -> Optional[_Answer]:
         """Makes attempts until one has the result, or returns None if the next one needs a pause."""
@@ -1883,9 +1904,11 @@ class Lock:
     def acquire(self, wait: Optional[Seconds] = None) -> bool:
         """Waits for the lock, at most for wait, and returns whether it is held now. Others get it in order of arrival.
 
+        The default is the wait of Client.lock. math.inf sets no limit.
+
         Another thread ends the wait with release or close, or by closing the client.
         """
-        return self._acquire(wait) is None
+        return self._acquire(self._wait if wait is None else wait) is None
 
     @_hooked("unlock", "self.name")
     def release(self) -> None:
@@ -2442,7 +2465,8 @@ class Follower:
         if len(_entry_key(client._prefix + self._key, 1)) > 1024:
             raise InvalidRequestError(f"{self._op}: the key of a journal is at most 1,004 bytes long")
         start = None if after is None else Position.parse(str(after) if isinstance(after, Position) else after)
-        self.position = start if start and start.number else None
+        self.position = None if start == Position(0, 0) else start
+        self._origin: Optional[Position] = None  # stands in for a position of None: it lies before the entry that is due first
         self._entries: List[Entry] = []  # read but not returned yet, the next one last
         self._error: Optional[Error] = None  # is raised after them
         self._behind = True  # the journal has more, so the next read need not wait
@@ -2451,7 +2475,10 @@ class Follower:
         self._read_at = self._watch_at = 0.0  # when the next read, and the next attempt to watch, are due
         self._watch: Optional[Watch] = None
         self._closed = threading.Event()
+        until = time.monotonic() + client._limit(timeout)
         self._read(timeout)
+        while not self._at():  # a later poll would skip what is deleted until then
+            self._read(until - time.monotonic())
 
     def __enter__(self) -> Follower:
         return self
@@ -2499,6 +2526,10 @@ class Follower:
                 self._closed.wait(1.0)
         return None
 
+    def _at(self) -> Optional[Position]:
+        """The position that the next entry must follow; None only until the first entry that is left is known."""
+        return self.position or self._origin
+
     @_hooked("follow", "self._key")
     def _read(self, timeout: Optional[Seconds]) -> None:
         """Reads the entries after position, and judges the journal. If it raises, it has changed nothing."""
@@ -2510,16 +2541,23 @@ class Follower:
         self._counter_version, self._read_at = counter.version if counter else 0, time.monotonic() + _POLL
         if more:
             self._unwatch()  # its events would only pile up
-        at = self.position
+        at = self._at()
         if at and count < at.number:
-            self._error = JournalChangedError(self._changed(f"the counter is at {count}, below the position {at}"))
+            how = f"the counter is at {count}, below the position {at}: a restore or a writer has reset it"
+            self._error = self._changed(at, f"{how}. If there are entries above the counter, first set it to the number of the highest one")
         elif at and found and found[0].number == at.number and at.version not in (0, found[0].position.version):
-            self._error = JournalChangedError(self._changed(f"the entry at position {at} has the version {found[0].position.version}"))
+            version = found[0].position.version
+            self._error = self._changed(at, f"the entry at position {at} has the version {version}: a restore or a writer has replaced it")
         else:
             self._take([entry for entry in found if not at or entry.number > at.number], count, more)
 
-    def _changed(self, how: str) -> str:
-        return f"{self._op}: {how}: a restore or a writer has replaced entries. Rebuild what was derived from them"
+    def _changed(self, at: Position, how: str) -> JournalChangedError:
+        error = JournalChangedError(
+            f"{self._op}: {how}. If entry {at.number} was only copied, follow after {at.number}.0. "
+            "Otherwise compare the journal with what the consumer has done, and choose a new position"
+        )
+        error.position = at
+        return error
 
     def _count(self, counter: Optional[Item]) -> int:
         """The number in a counter; 0 if it is absent."""
@@ -2533,7 +2571,8 @@ class Follower:
         The next listing begins at position again, and not at a cursor: the journal may have been restored while the caller paused.
         """
         found: List[Entry] = []
-        size, start = 0, _entry_key(self._key, self.position.number if self.position else 1)
+        at = self._at() or Position.START
+        size, start = 0, _entry_key(self._key, max(at.number, 1))
         for item in self._client.list(self._key + b"/", start=start, end=self._key + b"/:", timeout=timeout):
             number = _entry_number(self._key, _bytes(item.key, "key"))
             if number:
@@ -2553,13 +2592,16 @@ class Follower:
         committed = max(counter, seen)  # before the listing began
         highest = max(committed, found[-1].number) if found else committed
         first = min(found[0].number, committed + 1) if found else committed + 1  # all lower ones after position are gone
-        wanted = self.position.number + 1 if self.position else first
+        if not self._at() and (not found or found[0].number == first):  # otherwise an earlier entry may be half committed
+            self._origin = Position(first - 1, 0) if first > 1 else Position.START
+        at = self._at()
+        wanted = at.number + 1 if at else first
         self._entries = [entry for number, entry in enumerate(found, wanted) if entry.number == number][::-1]
         wanted += len(self._entries)
         gap = len(self._entries) < len(found) or not more and wanted <= highest
         self._gap = (wanted, highest) if gap else (0, 0)
         self._behind = more or gap
-        if gap and wanted == lacked and self.position:
+        if gap and wanted == lacked and at:
             self._error = error = TrimmedError(
                 f"{self._op}: entry {wanted} was deleted or has expired, and the journal continues with entry {first}. "
                 f"To accept the loss, follow after {first - 1}.0"
@@ -2685,9 +2727,11 @@ class _Call:
         spare = self.spare_time()
         return spare is not None and spare < pause
 
-    def late_error(self) -> Error:
+    def late_error(self, why: str = "") -> Error:
         """The error of a call whose next attempt is too late."""
-        return self.failure if self.failure.node else UnavailableError(f"{self.request.op}: it was not sent: too little time was left")
+        if self.failure.node:
+            return self.failure
+        return UnavailableError(f"{self.request.op}: it was not sent: too little time was left{why}")
 
     def node_millis(self) -> int:
         """How long the node may take for an attempt that begins now."""
@@ -2824,6 +2868,60 @@ class _Call:
         if first.get("code") == "exists":
             state = "is behind its journal: set it to the number of the highest entry, or delete the entries above it"
         return f"{place}: {first.get('code') or 'the condition does not hold'}; {_quoted('key', key)} {state}{more}"
+
+
+class _Turns:
+    """Lets _WRITERS attempts of writes run at a time. A turn expires after _TURN, so that writes which hang do not stop the others.
+
+    The write with the least time left goes first. So it waits for at most about _TURN, however many with more time are queued.
+    """
+
+    def __init__(self) -> None:
+        self._mutex = threading.Lock()  # guards all attributes
+        self._running: Dict[threading.Event, float] = {}  # when each turn expires, the earliest first
+        self._queue: List[Tuple[float, int, threading.Event]] = []  # a heap, by the time at which each gives up
+        self._expiring = False  # a thread runs _expire
+
+    @contextlib.contextmanager
+    def turn(self, seconds: float) -> Iterator[bool]:
+        """Waits at most so long, and yields whether the block has a turn."""
+        granted = threading.Event()
+        try:
+            with self._mutex:
+                heapq.heappush(self._queue, (time.monotonic() + seconds, id(granted), granted))
+                self._grant()
+                if self._queue and not self._expiring:
+                    threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
+                    self._expiring = True
+            yield granted.wait(min(seconds, threading.TIMEOUT_MAX))
+        finally:
+            with self._mutex:
+                self._running.pop(granted, None)
+                self._grant()
+
+    def _grant(self) -> None:
+        """Hands out the turns that are free or have expired. The caller holds the mutex."""
+        now = time.monotonic()
+        while self._queue:
+            if len(self._running) >= _WRITERS:
+                oldest = next(iter(self._running))
+                if self._running[oldest] > now:
+                    return
+                del self._running[oldest]
+            until, _, granted = heapq.heappop(self._queue)
+            if until >= now:  # otherwise its thread has given up
+                self._running[granted] = now + _TURN
+                granted.set()
+
+    def _expire(self) -> None:
+        """Serves the queue while no write ends."""
+        while True:
+            time.sleep(_TURN / 10)
+            with self._mutex:
+                self._grant()
+                if not self._queue:
+                    self._expiring = False
+                    return
 
 
 class _TLS:

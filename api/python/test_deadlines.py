@@ -1,11 +1,13 @@
 """Tests that a write leaves time for its answer, on a clock that only pauses and the fake node advance."""
 
+import threading
 import unittest
 from typing import List
 from unittest import mock
 
 import ringkv
-from test_failures import Fake, Handler, problem, say
+from test_failures import COMMITTED, Fake, Handler, problem, say
+from testcluster import PATIENCE, eventually, in_threads
 
 
 class Clock:
@@ -46,7 +48,50 @@ class TestDeadlines(unittest.TestCase):
 
         errors: List[type] = []
         node = Fake(self, write_meanwhile, problem(400, "invalid_request", "aborted"))
-        with mock.patch("ringkv._WRITERS", 1), ringkv.Client(node.address, direct=True) as kv:
+        with mock.patch("ringkv._WRITERS", 1), mock.patch("ringkv._TURN", PATIENCE), ringkv.Client(node.address, direct=True) as kv:
             kv.put("k", "v")
             self.assertEqual((errors, len(node.requests)), ([ringkv.UnavailableError], 1))
             self.assertRaises(ringkv.InvalidRequestError, kv.put, "k", "v")  # the turn is free again
+
+
+class TestTurns(unittest.TestCase):
+    def test_hanging_writes_do_not_stop_others(self) -> None:
+        healed = threading.Event()
+
+        def answer(handler: Handler) -> None:
+            if handler.headers["Idempotency-Key"] != "healthy":
+                healed.wait(PATIENCE)
+            COMMITTED(handler)
+
+        def write_healthy() -> None:
+            try:
+                eventually("more writes hang than have turns", lambda: len({r[2]["Idempotency-Key"] for r in node.requests}) > 2)
+                kv.put("other", "v", idempotency_key="healthy", timeout=PATIENCE / 2)
+            finally:
+                healed.set()
+
+        def hang() -> None:
+            kv.put("k", "v")
+
+        node = Fake(self, answer)
+        with mock.patch("ringkv._WRITERS", 2), mock.patch("ringkv._WRITE", PATIENCE):
+            with ringkv.Client(node.address, direct=True, timeout=2 * PATIENCE) as kv:
+                in_threads(write_healthy, *[hang] * 8)
+
+    def test_write_with_the_least_time_goes_first(self) -> None:
+        turns = ringkv._Turns()
+        order: List[float] = []
+
+        def write(seconds: float) -> None:
+            with turns.turn(seconds * PATIENCE) as granted:
+                order.append(seconds if granted else 0)
+
+        threads = [threading.Thread(target=write, args=(seconds,)) for seconds in (3, 2, 1)]
+        with mock.patch("ringkv._WRITERS", 1), mock.patch("ringkv._TURN", PATIENCE):
+            with turns.turn(PATIENCE):
+                for thread in threads:
+                    thread.start()
+                eventually("all wait", lambda: len(turns._queue) == 3)
+            for thread in threads:
+                thread.join()
+        self.assertEqual(order, [1, 2, 3])

@@ -386,6 +386,15 @@ class TestFailures(unittest.TestCase):
         file.write_text("new")
         return kv
 
+    def test_token_file_follows_a_given_token(self) -> None:
+        server = Fake(self, problem(401, "unauthorized", "aborted"), COMMITTED)
+        with tempfile.TemporaryDirectory() as directory, mock.patch.object(ringkv, "_TLS", return_value=None):
+            file = pathlib.Path(directory, "token")
+            file.write_text("new")
+            with ringkv.Client(server.address, token="old", token_file=str(file)) as kv:
+                kv.put("a", "1")
+        self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer old", "Bearer new"])
+
     def test_all_threads_take_a_new_token(self) -> None:
         refused = threading.Barrier(8, timeout=PATIENCE)
 

@@ -163,14 +163,15 @@ class TestHook(HookTest):
             self.hooked.put("k", "1")
         self.assertEqual((self.calls[-1].outcome, self.hooked.get("k").text), ("unknown", "1"))
 
-    def test_listing_lasts_as_long_as_its_loop(self):
-        self.hooked.put_many({"a": "", "b": ""})
-        del self.calls[:]
-        for item in self.hooked.list():
-            self.hooked.get(item.key)
-            break
-        self.hooked.get_many(key for key in ["a"] if self.hooked.exists(key))
-        self.assertEqual([(c.op, c.error) for c in self.calls], [("get", None), ("list", None), ("exists", None), ("get many", None)])
+    def test_each_page_of_a_listing_is_a_call(self):
+        self.hooked.put_many({f"k{i:03}": "" for i in range(501)})
+        for item in self.hooked.list("k"):
+            if item.key == "k000":
+                self.hooked.get(item.key)
+        self.hooked.get_many(key for key in ["k000", "x"] if self.hooked.exists(key))
+        want = [("put many", "", 501), ("list", "k", 0), ("get", "k000", 0), ("list", "k", 0)]
+        want += [("exists", "k000", 0), ("exists", "x", 0), ("get many", "", 1)]
+        self.assertEqual([(c.op, c.key, c.batch_size) for c in self.calls], want)
 
     def test_name(self):
         self.hooked.put_many({str(i): "" for i in range(500)})
@@ -227,9 +228,13 @@ class TestManual(HookTest):
             with self.assertRaises(ringkv.ConditionFailedError):
                 kv.put(self.at + "private", "private", if_absent=True)
             self.assertEqual(len(list(kv.list(self.at))), 1)
+            self.assertRaises(ringkv.InvalidRequestError, kv.put, self.at + "private", "", ttl=1, keep_ttl=True)
+            with self.kv.lock(self.at + "private"):
+                self.assertRaises(ringkv.LockHeldError, kv.lock(self.at + "private", wait=0).__enter__)
         spans = ended()
-        want = [("put", None, False), ("put", "ConditionFailedError", True), ("list", None, False)]
+        want = [("put", None, False), ("put", None, False), ("list", None, False), ("put", "InvalidRequestError", True), ("lock", None, False)]
         self.assertEqual([(s[0], s[2].get("error.type"), s[3]) for s in spans], want)
-        self.assertEqual([header.split("-")[2] for header in self.sent], [s[1] for s in spans])
+        self.assertEqual([header.split("-")[2] for header in self.sent if header], [s[1] for s in spans])
+        self.assertLessEqual({f"{s[2]['server.address']}:{s[2]['server.port']}" for s in spans}, set(self.cluster.addresses))
         self.assertNotIn("private", repr(spans))
-        self.assertEqual([s[4] for s in spans], [[], [], []])
+        self.assertEqual([s[4] for s in spans], [[]] * 5)

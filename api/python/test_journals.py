@@ -64,6 +64,10 @@ class TestFields(ConfinedTest):
         self.assertEqual((item.key, item.json(), item.version > version), ("doc", {"a": {"b": 1, "c": 0.5}}, True))
         self.assertRaises(ringkv.ConditionFailedError, self.kv.patch, "doc", {}, if_version=version)
         self.assertEqual(self.kv.add("doc", 2, field="/a/b"), 3)
+        with mock.patch.object(ringkv, "_exchange", wraps=ringkv._exchange) as exchange:
+            item = self.kv.patch("doc", {"d": 1}, version_only=True)
+        self.assertEqual((item.value, item.version), (b"", getattr(self.kv.get("doc"), "version")))
+        self.assertNotIn(b'"get"', b"".join(call.args[2].body or b"" for call in exchange.call_args_list))
         with self.assertRaises(ringkv.ConditionFailedError) as caught:
             self.kv.patch("absent", {})
         self.assertEqual((caught.exception.version, caught.exception.failed[0].code), (0, "absent"))
@@ -86,6 +90,8 @@ class TestFields(ConfinedTest):
             ("value is 1.0", lambda: kv.txn().if_field("k", "/a", 1.0)),
             ("64 bits", lambda: kv.txn().if_field("k", "/a", 2**63)),
             ("cannot be written as JSON", lambda: kv.patch("k", {"a": float("nan")})),
+            ("cannot be written as JSON", lambda: kv.append(KEY, {"a": [float("-inf")]})),
+            ("duration nan", lambda: kv.lock("l", wait=float("nan")).acquire()),
             ("cannot be written as JSON", lambda: kv.patch("k", {"a": "\ud800"})),
             ("same text", lambda: kv.patch("k", {1: 1, "1": 2})),
             ("as a dict", lambda: kv.append(KEY, "{}", stamp="at")),
@@ -173,6 +179,8 @@ class TestFollow(ConfinedTest):
         with self.assertRaisesRegex(ringkv.TrimmedError, "entry 2 .* follow after 2.0") as caught:
             next(self.follow(positions[0]))
         self.assertEqual(caught.exception.first, 3)
+        for start in (Position.START, str(Position.START), Position.parse(b"start")):
+            self.assertRaisesRegex(ringkv.TrimmedError, "entry 1 .* follow after 2.0", next, self.follow(start))
 
         self.kv.delete(entry_key(4))
         follower = self.follow()
@@ -187,6 +195,29 @@ class TestFollow(ConfinedTest):
         self.assertEqual([numbers(f) for f in followers], [[], []])
         self.append(1)
         self.assertEqual([numbers(f) for f in followers], [[6], [6]])
+
+    def test_first_entry_is_decided_at_the_start(self) -> None:
+        for due in (1, 5):  # an absent journal, and one whose entries are all gone
+            follower = self.follow()
+            self.append(4)
+            self.kv.txn().delete_range(KEY + "/", limit=3).commit()
+            self.assertRaisesRegex(ringkv.TrimmedError, f"entry {due} .* continues with entry {due + 3}", follower.poll, 0)
+            self.assertIsNone(follower.position)
+            self.kv.delete(entry_key(due + 3))
+
+    def test_counter_that_is_behind(self) -> None:
+        self.append(7)
+        for counter in ("0", "2", "3"):
+            self.kv.put(KEY, counter)
+            with mock.patch.object(ringkv, "_ROUND_ENTRIES", 2):
+                self.assertRaisesRegex(ringkv.JournalChangedError, "highest one", numbers, self.follow(Position.START))
+
+    def test_copied_entry(self) -> None:
+        last = self.append(3)[1]
+        self.kv.touch(entry_key(2))
+        with self.assertRaisesRegex(ringkv.JournalChangedError, "only copied, follow after 2.0") as caught:
+            next(self.follow(last))
+        self.assertEqual((caught.exception.position, numbers(self.follow("2.0"))), (last, [3]))
 
     def test_changed(self) -> None:
         last = self.append(2)[1]
@@ -273,6 +304,10 @@ class TestRacesOfFollow(unittest.TestCase):
     def test_half_of_a_change_without_a_position(self) -> None:
         self.assertEqual(numbers(self.follow(None, (0, [2]), (2, [1, 2]))), [1, 2])
         self.assertEqual(numbers(self.follow(None, (4, [6]), (6, [8]), (8, [7, 8]))), [7, 8])
+
+    def test_first_entry_is_decided_before_the_first_poll(self) -> None:
+        follower = self.follow(None, (0, [2]), (2, []), (4, [4]))
+        self.assertRaisesRegex(ringkv.TrimmedError, "entry 3 ", follower.poll, 0)
 
     def test_entries_ahead_of_the_counter_that_was_read(self) -> None:
         self.assertEqual(numbers(self.follow("1.1", (1, [1, 2, 3]), (3, [1, 2, 3]))), [2, 3])

@@ -149,6 +149,11 @@ class TestRecipes(unittest.TestCase):
         eventually("it works", lambda: self.kv.add("leader/steps", 0) > steps)
 
     def outbox(self) -> None:
+        self.kv.put("outbox/{orders}", "1")  # message 1 is gone
+        stopped = self.start("outbox/outbox.py", "ship")
+        self.assertEqual((stopped.process.wait(PATIENCE), stopped.lines()), (1, []))
+        self.kv.delete("outbox/{orders}")
+
         numbers = [str(i) for i in range(30)]
         orders, killed = self.start("outbox/outbox.py", "order", *numbers), self.start("outbox/outbox.py", "ship")
         eventually("orders are shipped", lambda: len(killed.lines()) > 2)

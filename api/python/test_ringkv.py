@@ -1,5 +1,6 @@
 """Tests of the client against real nodes."""
 
+import contextlib
 import functools
 import gzip
 import json
@@ -253,6 +254,13 @@ class TestLocks(NodesTest):
             self.assertGreater(later.token, lock.token)
             self.assertFalse(later.done.is_set())
         self.assertEqual([later.done.is_set(), later.lost.is_set()], [True, False])
+
+    def test_acquire_takes_the_wait_of_its_lock(self) -> None:
+        with self.kv.lock(self.at) as held:
+            self.assertEqual([self.kv.lock(self.at, wait=wait).acquire() for wait in (0, 0.01)], [False, False])
+            self.assertFalse(self.kv.lock(self.at, wait=10 * PATIENCE).acquire(0))
+        with contextlib.closing(self.kv.lock(self.at, wait=0)) as later:
+            self.assertTrue(later.acquire(float("inf")) and later.token > held.token)
 
     def test_owner_is_not_replaced(self) -> None:
         for owner in ("", "caf\udce9"):
