@@ -24,7 +24,7 @@ import (
 const (
 	timeout = 5 * time.Second // of a booking
 	maxSkew = 5 * time.Second // between the clocks of two nodes
-	// margin is how much earlier the stamp of an entry can be than that of an entry before it.
+	// margin is how much earlier the stamp of an entry can usually be than that of an entry before it.
 	margin = timeout + maxSkew
 )
 
@@ -117,7 +117,8 @@ func printStatement(ctx context.Context, c *client.Client, account string) error
 }
 
 // balanceAt returns the balance after the last entry that is stamped up to t, or 0 if there is none. It fails if an entry that it needs
-// was deleted. The result is final once the margin has passed after t: until then, a booking with an earlier stamp may still commit.
+// was deleted. A booking with an earlier stamp may still commit until the margin has passed after t, and rarely later, as when a node
+// was paused.
 //
 // Stamps are only nearly in order, so a bisection for t could miss that entry. But all entries after one that is stamped later than t plus
 // the margin are later than t. So it bisects for such an entry, and reads backwards from there.

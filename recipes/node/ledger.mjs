@@ -2,7 +2,7 @@
 //
 //   node ledger.mjs deposit 7 100 -30    # adds each amount to account 7, and prints the number of its entry
 //   node ledger.mjs balances             # prints all accounts
-//   node ledger.mjs follow 7 [POSITION]  # prints each entry with its position, until Ctrl-C
+//   node ledger.mjs follow 7 [POSITION]  # prints each entry with its position, until Ctrl-C; "start" requires entry 1
 
 import { Client, RingkvError } from "./ringkv.mjs";
 

@@ -6,6 +6,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 const ATTEMPT_MS = 5000; // after this, a node counts as frozen and the next one is asked
 const POLL_MS = 250; // between two listings at the end of a journal
 
+// The position before entry 1. A follower that begins there throws "trimmed" if that entry is gone.
+export const START = "start";
+
 // code is one of api/PROBLEMS.md, or "trimmed" or "journal_changed". Only after "unknown_outcome" may the call have changed something.
 export class RingkvError extends Error {
   constructor(code, message, details = {}) {
@@ -14,6 +17,8 @@ export class RingkvError extends Error {
   }
 }
 
+const invalid = (message) => new RingkvError("invalid_request", message);
+
 export class Client {
   #nodes;
   #headers;
@@ -21,67 +26,100 @@ export class Client {
   #current = 0; // the node that has answered last
 
   // nodes are "host:port". With an access token, the client uses HTTPS. timeoutMs limits a call with all its retries.
-  constructor(nodes, { token, timeoutMs = 30000 } = {}) {
+  constructor(nodes, { token, timeoutMs = 30000, ...others } = {}) {
+    if (Object.keys(others).length > 0) throw invalid(`unknown option ${Object.keys(others)}: want token or timeoutMs`);
+    if (!(timeoutMs > 0)) throw invalid(`timeoutMs is ${timeoutMs}: want a number above 0`);
     this.#nodes = nodes.map((node) => new URL(`${token ? "https" : "http"}://${node}`));
     this.#headers = token ? { Authorization: `Bearer ${token}` } : {};
-    this.#timeoutMs = timeoutMs;
+    this.#timeoutMs = Number(timeoutMs);
   }
 
   // Runs a transaction, and returns the answer of POST /v1/txn. All attempts carry one idempotency key, so it takes effect at most once.
   // After "unknown_outcome", the same call with the error's idempotencyKey finds out, for 24 hours.
-  txn(txn, idempotencyKey) {
-    return this.#request("/v1/txn", JSON.stringify(txn), idempotencyKey ?? randomUUID());
+  async txn(txn, idempotencyKey) {
+    return this.#request("/v1/txn", encode(txn), idempotencyKey ?? randomUUID());
   }
 
   // Returns {key, value, version}, or null. The key travels in the body, because fetch would rewrite "." and ".." in a path.
   async get(key) {
-    const { results } = await this.#request("/v1/txn", JSON.stringify({ then: [{ op: "get", key }] }));
+    const { results } = await this.#request("/v1/txn", encode({ then: [{ op: "get", key }] }));
     return results[0].exists === false ? null : results[0];
   }
 
-  // Yields the items of a range, such as {prefix: "acct/"}. It reads page by page, so it is not a snapshot.
-  async *list(range = {}) {
-    for await (const items of this.#pages(range)) yield* items;
+  // Yields the items of a range, such as {prefix: "acct/"}, at most limit. It reads page by page, so it is not a snapshot.
+  // With a delimiter, the keys that are equal up to it become one {key, folded: true}.
+  async *list({ limit = Infinity, ...range } = {}) {
+    if (limit !== Infinity && !/^\d+$/.test(limit)) throw invalid(`limit is ${limit}: want a whole number, 0 or more`);
+    let left = Number(limit);
+    if (left === 0) return;
+    const query = Object.fromEntries(Object.entries(range).filter(([, value]) => value !== undefined));
+    for await (const page of this.#pages({ ...query, ...(left < Infinity && { limit: Math.min(left, 1000) }) })) {
+      if (query.consistency === "snapshot" && page.next_cursor && page.items.length < left) {
+        throw invalid("the range is larger than a page, and each page is a snapshot of its own: list a smaller range");
+      }
+      for (const item of withFolded(page, String(query.reverse) === "true")) {
+        yield item;
+        if (--left === 0) return;
+      }
+    }
   }
 
   // Yields the entries of a journal in order, for ever. Each has a number, and a position that a later call takes as after.
+  // START requires entry 1. "0.0" begins at the first entry that is left at the first read, or else at the next one that is appended.
+  // An error has the position that the follower has reached, even if it has yielded nothing.
   async *follow(key, after = "0.0") {
-    if (!/^[^{]*\{[^}]+\}/.test(key)) throw new RingkvError("invalid_request", `${key}: the key of a journal must contain a {tag}`);
-    if (!/^(0\.0|[1-9]\d*\.\d+)$/.test(after)) {
-      throw new RingkvError("invalid_request", `position ${after}: want NUMBER.VERSION, such as 42.311`);
+    if (!/^[^{]*\{[^}]+\}/.test(key)) throw invalid(`${key}: the key of a journal must contain a {tag}`);
+    if (!/^(start|0\.0|[1-9]\d*\.\d+)$/.test(after) || typeof after !== "string") { // the number 42.310 would become 42.31
+      throw invalid(`position ${after}: want a string: NUMBER.VERSION, such as "42.311", or "start" to begin at entry 1`);
     }
-    let [number, version] = after.split(".").map(Number);
+    let position = after;
     let seen = 0; // the highest number that an earlier listing has shown
-    for (;;) {
-      // The counter is read first, so that all entries up to it were committed before the listing began.
-      const { value } = (await this.get(key)) ?? { value: "0" };
-      if (!/^\d+$/.test(value)) throw new RingkvError("invalid_request", `${key} is not the counter of a journal`);
-      const counter = Number(value);
-      const entries = await this.#entries(key, number);
-      const own = entries[0]?.number === number ? entries.shift() : null;
-      if (counter < number || (own && version && own.version !== version)) {
-        throw new RingkvError("journal_changed", `a restore or a writer has replaced entries of ${key}, up to ${number}.${version}`);
+    try {
+      for (;;) {
+        const { counter, entries } = await this.#read(key, position);
+        // A listing may show entry 43 without 42 while both are being committed. So a gap is real only up to a number that was seen before.
+        const first = Math.min(entries[0]?.number ?? Infinity, Math.max(counter, seen) + 1);
+        if (position === "0.0" && (entries[0]?.number ?? first) === first) position = first === 1 ? START : `${first - 1}.0`;
+        const due = position === "0.0" ? first : parse(position).number + 1;
+        if (first > due) {
+          throw new RingkvError("trimmed", `entry ${due} of ${key} is gone; to accept that, follow after ${first - 1}.0`, { first });
+        }
+        for (const entry of entries.filter((entry, i) => entry.number === due + i)) {
+          position = entry.position;
+          yield entry;
+        }
+        seen = entries.at(-1)?.number ?? 0;
+        if (entries.length === 0) await sleep(POLL_MS);
       }
-      // A listing may show entry 43 without 42 while both are being committed. So a gap is real only up to a number that was seen before.
-      const committed = Math.max(counter, seen);
-      const first = Math.min(entries[0]?.number ?? Infinity, committed + 1);
-      if (number > 0 && first > number + 1) {
-        throw new RingkvError("trimmed", `entry ${number + 1} of ${key} is gone; to accept that, follow after ${first - 1}.0`, { first });
-      }
-      for (const entry of entries.filter((entry, i) => entry.number === first + i)) {
-        ({ number, version } = entry);
-        yield entry;
-      }
-      seen = entries.at(-1)?.number ?? 0;
-      if (entries.length === 0) await sleep(POLL_MS);
+    } catch (error) {
+      throw Object.assign(error, { position });
     }
+  }
+
+  // Returns the counter of a journal, and some entries after a position.
+  async #read(key, position) {
+    const { number, version } = parse(position);
+    // The counter is read first, so that all entries up to it were committed before the listing began.
+    const { value } = (await this.get(key)) ?? { value: "0" };
+    if (!/^\d+$/.test(value)) throw invalid(`${key} is not the counter of a journal`);
+    const counter = Number(value);
+    const entries = await this.#entries(key, number);
+    const own = entries[0]?.number === number ? entries.shift() : null;
+    if (counter >= number && (!own || !version || own.version === version)) return { counter, entries };
+    const repair = `Its counter is ${counter}: if there are entries above it, first set it to the number of the highest one. `;
+    throw new RingkvError(
+      "journal_changed",
+      `a restore or a writer has replaced entries of ${key}, up to ${position}. ${counter < number ? repair : ""}` +
+        `If entry ${number} was only copied, follow after ${number}.0. ` +
+        "Otherwise compare the journal with what the consumer has done, and choose a new position",
+    );
   }
 
   // Returns the entries of a journal from a number on, up to the first page with a later one. It ignores other keys.
   async #entries(key, from) {
     const entries = [];
     const prefix = `${key}/`;
-    for await (const items of this.#pages({ prefix, start: prefix + String(from || 1).padStart(19, "0"), end: `${prefix}:` })) {
+    for await (const { items } of this.#pages({ prefix, start: prefix + String(from || 1).padStart(19, "0"), end: `${prefix}:` })) {
       for (const item of items) {
         const digits = item.key?.slice(prefix.length) ?? "";
         const number = Number(digits);
@@ -95,7 +133,7 @@ export class Client {
   async *#pages(query) {
     while (query) {
       const page = await this.#request(`/v1/kv?${new URLSearchParams(query)}`);
-      yield page.items;
+      yield page;
       query = page.next_cursor && { cursor: page.next_cursor }; // a short or empty page need not be the last
     }
   }
@@ -122,6 +160,43 @@ export class Client {
       await sleep(delayMs);
     }
   }
+}
+
+function parse(position) {
+  const [number, version] = position === START ? [0, 0] : position.split(".").map(Number);
+  return { number, version };
+}
+
+// Returns the items and the folded keys of a page, in the order of the listing.
+function withFolded({ items, prefixes = [], prefixes_b64 = [] }, reverse) {
+  const folded = [...prefixes.map((key) => ({ key, folded: true })), ...prefixes_b64.map((key_b64) => ({ key_b64, folded: true }))];
+  if (folded.length === 0) return items;
+  const bytes = (item) => (item.key_b64 ? Buffer.from(item.key_b64, "base64") : Buffer.from(item.key));
+  return [...items, ...folded].sort((a, b) => (reverse ? -1 : 1) * Buffer.compare(bytes(a), bytes(b)));
+}
+
+// Is JSON.stringify, but refuses what that would drop or change. NaN would become null, for example, and so remove a member in a patch.
+// Only a member of the request itself, such as ttl, may be undefined.
+function encode(request) {
+  const pointers = new Map(); // of the objects and arrays so far
+  return JSON.stringify(request, function (name, value) {
+    const pointer = pointers.has(this) ? `${pointers.get(this)}/${name}` : "";
+    const optional = !Array.isArray(this) && /^(\/\w+|\/\w+\/\d+\/(?!json$)\w+)$/.test(pointer);
+    const loss = value === undefined && optional ? "" : lossOf(this[name], value);
+    if (loss) throw invalid(`${pointer || "the request"} is ${loss}, which JSON cannot represent: convert it, or leave it out`);
+    if (typeof value === "object") pointers.set(value, pointer);
+    return value;
+  });
+}
+
+// Names what JSON would lose of a value; "" if nothing. converted is the value after its toJSON.
+function lossOf(given, converted) {
+  if (given instanceof Date && converted === null) return "an invalid Date";
+  if (ArrayBuffer.isView(given)) return "binary data";
+  if (converted === undefined || (typeof converted === "number" && !Number.isFinite(converted))) return String(converted);
+  if (converted instanceof Number) return lossOf(null, converted.valueOf());
+  const kind = Object.prototype.toString.call(converted).slice("[object ".length, -1);
+  return ["Null", "Boolean", "Number", "String", "Array", "Object"].includes(kind) ? "" : `of type ${kind}`;
 }
 
 // Sends a request once. Returns its result, or a problem document and the time that the node asks to wait.

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
-import { Client } from "./ringkv.mjs";
+import { Client, START } from "./ringkv.mjs";
 
 const say = (status, body) => (response) => response.writeHead(status, { "Ringkv-Cluster": "c" }).end(JSON.stringify(body));
 const problem = (status, code, outcome, retryable = false) => say(status, { status, code, outcome, retryable, detail: code });
@@ -47,7 +47,7 @@ test("a refusal after a lost answer leaves the outcome unknown", async (t) => {
 });
 
 // Follows a journal until an error. Each read is a counter, and the numbers that the listing after it shows.
-async function follow(t, after, ...reads) {
+async function followToError(t, after, ...reads) {
   const answers = reads.flatMap(([counter, numbers]) => [
     say(200, { results: [{ value: String(counter) }] }),
     say(200, { items: [], next_cursor: "c" }),
@@ -58,8 +58,13 @@ async function follow(t, after, ...reads) {
   try {
     for await (const entry of kv.follow("{j}", after)) seen.push(entry.number);
   } catch (error) {
-    return [...seen, error.code, error.first].join(" ").trim();
+    return { seen, error };
   }
+}
+
+async function follow(t, after, ...reads) {
+  const { seen, error } = await followToError(t, after, ...reads);
+  return [...seen, error.code, error.first].join(" ").trim();
 }
 
 test("follow tells a gap from half of a change", async (t) => {
@@ -88,4 +93,61 @@ test("follow refuses a key that is not a journal", async (t) => {
   for (const counter of ["", "-1", "1e3", "text"]) assert.equal(await follow(t, undefined, [counter, []]), "invalid_request");
   const { kv } = await scripted(t, [problem(400, "asked")]);
   await assert.rejects(kv.follow("ledger/7").next(), { code: "invalid_request" });
+});
+
+test("follow decides once where it begins", async (t) => {
+  assert.equal(await follow(t, undefined, [0, []], [4, [4]]), "trimmed 4");
+  assert.equal(await follow(t, "0.0", [3, []], [5, [5]]), "trimmed 5");
+  assert.equal(await follow(t, "0.0", [3, []], [1, [1]]), "journal_changed");
+  assert.equal(await follow(t, "0.0", [0, [2]], [2, [1, 2]]), "1 2 end");
+  assert.equal(await follow(t, "0.0", [4, [3, 4]]), "3 4 end");
+  assert.equal(await follow(t, START, [4, [3, 4]]), "trimmed 3");
+  assert.equal(await follow(t, "start", [0, []], [0, [2]], [2, [1, 2]]), "1 2 end");
+  assert.equal(await follow(t, 42.31), "invalid_request");
+  assert.equal((await followToError(t, undefined, [0, []])).error.position, START);
+  assert.equal((await followToError(t, undefined, [3, []])).error.position, "3.0");
+});
+
+test("a changed journal offers the position of a copy", async (t) => {
+  assert.match((await followToError(t, "2.7", [3, [2, 3]])).error.message, /only copied, follow after 2\.0\./);
+  const { seen, error } = await followToError(t, START, [1, [1, 2]], [1, [2, 3]]);
+  assert.deepEqual(seen, [1, 2]);
+  assert.match(error.message, /highest one.*follow after 2\.0\./);
+});
+
+test("txn refuses what JSON would change", async (t) => {
+  const { kv, keys } = await scripted(t, [committed]);
+  const patch = (json) => kv.txn({ then: [{ op: "patch", key: "k", json }] });
+  const lossy = [NaN, Infinity, -Infinity, Object(NaN), undefined, [undefined], () => 1, Symbol("s"), 1n, new Date(NaN)];
+  for (const price of [...lossy, new Map([[1, 2]]), new Set([1]), Buffer.from("x"), Promise.resolve(1), /x/, new Error("e")]) {
+    await assert.rejects(patch({ price }), { code: "invalid_request", message: /^\/then\/0\/json\/price/ });
+  }
+  await assert.rejects(patch(undefined), { code: "invalid_request" });
+  await assert.rejects(kv.txn({ if: [{ key: "k", field: "/a", json: NaN }] }), { message: /^\/if\/0\/json is NaN/ });
+  await assert.rejects(kv.txn({ then: [{ op: "add", key: "k", by: -1, min: NaN }] }), { message: /^\/then\/0\/min is NaN/ });
+  assert.equal(keys.length, 0);
+  await patch({ removed: null, at: new Date(0), list: [1.5, "a", true], instance: new (class Order {})() });
+  await kv.txn({ if: undefined, then: [{ op: "put", key: "k", value: "v", ttl: undefined }] });
+});
+
+test("list takes all its options", async (t) => {
+  const list = async (range, page = { items: [{ key: "a" }, { key: "c" }], next_cursor: "c" }) => {
+    const urls = [];
+    const { kv } = await scripted(t, [(response) => urls.push(response.req.url) && say(200, page)(response)]);
+    const keys = [];
+    for await (const item of kv.list(range)) keys.push(item.key);
+    return [urls[0], ...keys].join(" ");
+  };
+  assert.equal(await list({ limit: 3, prefix: undefined }), "/v1/kv?limit=3 a c a");
+  assert.equal(await list({ limit: 0 }), "");
+  assert.equal(await list({ delimiter: "/" }, { items: [{ key: "a" }, { key: "c" }], prefixes: ["b/"] }), "/v1/kv?delimiter=%2F a b/ c");
+  assert.match(await list({ delimiter: "/", reverse: true }, { items: [{ key: "a" }], prefixes: ["b/"] }), / b\/ a$/);
+  assert.match(await list({ consistency: "snapshot", limit: 2 }), / a c$/);
+  await assert.rejects(list({ consistency: "snapshot" }), { code: "invalid_request" });
+  await assert.rejects(list({ limit: -1 }), { code: "invalid_request" });
+});
+
+test("the client refuses options that would have no effect", () => {
+  assert.throws(() => new Client([], { timeout: 5 }), /unknown option timeout/);
+  assert.throws(() => new Client([], { timeoutMs: NaN }), /timeoutMs is NaN/);
 });

@@ -6,11 +6,12 @@
 // The messages are a journal, to which the transaction of a change appends. The consumer stores its position in the transaction of its
 // effect, on the condition of the old position. So no effect is lost or doubled, whichever process dies.
 //
-// An effect outside the cluster, such as a mail, cannot join that transaction. Do it first, and let the receiver ignore an entry's number
-// that it has seen.
+// An effect outside the cluster, such as a mail, cannot join that transaction. Do it first, and let the receiver drop duplicates by the
+// id of the order. An entry's number is no such id: after a restore, the numbers of lost entries are used again.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,12 +50,23 @@ func main() {
 	}
 	for {
 		err := ship(ctx, c)
-		if errors.Is(err, client.ErrJournalChanged) { // after a restore, somebody must decide where to continue
-			log.Fatal(err)
+		if advice := adviceFor(err); advice != "" {
+			log.Fatalf("%v\n%s", err, advice)
 		}
 		log.Print(err) // a node has failed, or another consumer was faster: continue at the stored position
 		time.Sleep(time.Second)
 	}
+}
+
+// adviceFor returns how to continue after an error of ship that somebody must decide on, and "" if a retry may help.
+func adviceFor(err error) string {
+	if trimmed, ok := errors.AsType[*client.TrimmedError](err); ok {
+		return fmt.Sprintf("To accept the loss: ringkv put %s %d.0", positionKey, trimmed.First-1)
+	}
+	if changed, ok := errors.AsType[*client.JournalChangedError](err); ok {
+		return fmt.Sprintf("If the message was only copied: ringkv put %s %d.0", positionKey, changed.Position.Number)
+	}
+	return ""
 }
 
 // order stores an order once, however often it is called.
@@ -66,7 +78,7 @@ func order(ctx context.Context, c *client.Client, number string) error {
 
 // ship handles the messages after the stored position, until it fails.
 func ship(ctx context.Context, c *client.Client) error {
-	_, err := c.Put(ctx, positionKey, []byte("0.0"), client.IfAbsent()) // the position before the first message
+	_, err := c.Put(ctx, positionKey, []byte(client.JournalStart().String()), client.IfAbsent()) // requires message 1
 	if err != nil && !errors.Is(err, client.ErrConditionFailed) {
 		return err
 	}
@@ -79,6 +91,10 @@ func ship(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	for message, err := range c.Follow(ctx, outbox, position) {
+		if errors.Is(err, client.ErrTrimmed) { // no loss if another consumer has handled the message
+			_, moved := c.Transact(ctx, client.NewTxn().IfValue(positionKey, []byte(position.String())))
+			return cmp.Or(moved, err)
+		}
 		if err != nil {
 			return err
 		}

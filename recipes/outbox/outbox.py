@@ -6,8 +6,8 @@
 The messages are a journal, to which the transaction of a change appends. The consumer stores its position in the transaction of its
 effect, on the condition of the old position. So no effect is lost or doubled, whichever process dies.
 
-An effect outside the cluster, such as a mail, cannot join that transaction. Do it first, and let the receiver ignore an entry's number
-that it has seen.
+An effect outside the cluster, such as a mail, cannot join that transaction. Do it first, and let the receiver drop duplicates by the
+id of the order. An entry's number is no such id: after a restore, the numbers of lost entries are used again.
 """
 
 import sys
@@ -25,16 +25,19 @@ def order(kv: ringkv.Client, number: str) -> None:
     kv.txn().if_absent("orders/" + number).put("orders/" + number, "new").append(OUTBOX, number).otherwise().commit()
 
 
+def still_at(kv: ringkv.Client, position: Optional[ringkv.Position]) -> ringkv.Txn:
+    """Returns a transaction that requires this stored position."""
+    return kv.txn().if_absent(POSITION) if position is None else kv.txn().if_value(POSITION, str(position))
+
+
 def handle(kv: ringkv.Client, previous: Optional[ringkv.Position], message: ringkv.Entry) -> None:
     """Packs the parcel of a message if the stored position is still the previous one.
 
     It deletes the previous message, but keeps this one, by which follow notices a restore.
     """
-    txn = kv.txn()
-    if previous is None:
-        txn.if_absent(POSITION)
-    else:
-        txn.if_value(POSITION, str(previous)).delete(f"{OUTBOX}/{previous.number:019}")
+    txn = still_at(kv, previous)
+    if previous is not None:
+        txn.delete(f"{OUTBOX}/{previous.number:019}")
     txn.put(POSITION, str(message.position)).add("parcels/" + message.text, 1).commit()
 
 
@@ -42,11 +45,15 @@ def ship(kv: ringkv.Client) -> None:
     """Handles the messages after the stored position, until it fails."""
     stored = kv.get(POSITION)
     position = None if stored is None else ringkv.Position.parse(stored.text)
-    with kv.follow(OUTBOX, position) as messages:
-        for message in messages:
-            handle(kv, position, message)
-            position = message.position
-            print(f"message {message.number} has shipped order {message.text}", flush=True)
+    try:
+        with kv.follow(OUTBOX, position or ringkv.Position.START) as messages:  # START requires message 1
+            for message in messages:
+                handle(kv, position, message)
+                position = message.position
+                print(f"message {message.number} has shipped order {message.text}", flush=True)
+    except ringkv.TrimmedError:
+        still_at(kv, position).commit()  # no loss if another consumer has handled the message: then this fails
+        raise
 
 
 if __name__ == "__main__":
@@ -57,8 +64,10 @@ if __name__ == "__main__":
         while sys.argv[1] == "ship":
             try:
                 ship(client)
-            except ringkv.JournalChangedError:
-                raise  # after a restore, somebody must decide where to continue
+            except ringkv.TrimmedError as error:  # somebody must decide where to continue, as after a restore
+                sys.exit(f"{error}\nTo accept the loss: ringkv put {POSITION} {error.first - 1}.0")
+            except ringkv.JournalChangedError as error:
+                sys.exit(f"{error}\nIf the message was only copied: ringkv put {POSITION} {error.position.number}.0")
             except ringkv.Error as error:  # a node has failed, or another consumer was faster: continue at the stored position
                 print(error, file=sys.stderr)
                 time.sleep(1)
