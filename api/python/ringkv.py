@@ -79,6 +79,7 @@ _LEARN = 30.0  # how often to ask for the members of the cluster
 _PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
 _WRITERS = 128  # writes of one client under way at a time: more threads starve each other of the interpreter, and miss their answers
 _TURN = 0.5  # after this a write does not count among those: it waits for its node, and needs no interpreter
+_TURN_CHECK = 0.05  # how often to look for such writes while others are queued
 _DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
 _BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
 _INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
@@ -2878,7 +2879,7 @@ class _Turns:
 
     def __init__(self) -> None:
         self._mutex = threading.Lock()  # guards all attributes
-        self._running: Dict[threading.Event, float] = {}  # when each turn expires, the earliest first
+        self._running: Dict[threading.Event, float] = {}  # when each turn expires
         self._queue: List[Tuple[float, int, threading.Event]] = []  # a heap, by the time at which each gives up
         self._expiring = False  # a thread runs _expire
 
@@ -2900,25 +2901,24 @@ class _Turns:
                 self._grant()
 
     def _grant(self) -> None:
-        """Hands out the turns that are free or have expired. The caller holds the mutex."""
+        """Hands out the turns that are free. The caller holds the mutex."""
         now = time.monotonic()
-        while self._queue:
-            if len(self._running) >= _WRITERS:
-                oldest = next(iter(self._running))
-                if self._running[oldest] > now:
-                    return
-                del self._running[oldest]
+        while self._queue and len(self._running) < _WRITERS:
             until, _, granted = heapq.heappop(self._queue)
             if until >= now:  # otherwise its thread has given up
                 self._running[granted] = now + _TURN
                 granted.set()
 
     def _expire(self) -> None:
-        """Serves the queue while no write ends."""
+        """Ends expired turns while writes are queued. If it wakes late, it ends none: the interpreter is busy, and delays the writes."""
         while True:
-            time.sleep(_TURN / 10)
+            late = time.monotonic() + 2 * _TURN_CHECK
+            time.sleep(_TURN_CHECK)
             with self._mutex:
-                self._grant()
+                now = time.monotonic()
+                if now < late:
+                    self._running = {turn: end for turn, end in self._running.items() if end > now}
+                    self._grant()
                 if not self._queue:
                     self._expiring = False
                     return

@@ -232,7 +232,8 @@ class TestManual(HookTest):
             with self.kv.lock(self.at + "private"):
                 self.assertRaises(ringkv.LockHeldError, kv.lock(self.at + "private", wait=0).__enter__)
         spans = ended()
-        want = [("put", None, False), ("put", None, False), ("list", None, False), ("put", "InvalidRequestError", True), ("lock", None, False)]
+        want = [("put", None, False), ("put", None, False), ("list", None, False)]
+        want += [("put", "InvalidRequestError", True), ("lock", None, False)]
         self.assertEqual([(s[0], s[2].get("error.type"), s[3]) for s in spans], want)
         self.assertEqual([header.split("-")[2] for header in self.sent if header], [s[1] for s in spans])
         self.assertLessEqual({f"{s[2]['server.address']}:{s[2]['server.port']}" for s in spans}, set(self.cluster.addresses))
