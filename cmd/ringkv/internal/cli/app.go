@@ -15,6 +15,7 @@ type App struct {
 	Env    []string // the environment variables, as NAME=value
 
 	Timeouts client.Config // of the client commands; zeros mean the defaults. Tests set it
+	Endless  bool          // the command runs until it is interrupted, so it warns of an outage even with --json or --timeout
 	LogQueue *output.Queue // the queue in front of stderr; nil except in serve
 
 	// The flags that many commands have. They can share these fields, because a process runs one command.

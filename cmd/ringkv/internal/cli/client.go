@@ -120,9 +120,14 @@ func SplitList(s string) []string {
 	return list
 }
 
-// DirectClient returns a client that uses only the nodes of a.addrs, in this order.
-func (a *App) DirectClient() (*client.Client, error) {
+// DirectClient returns a client that uses only the nodes of a.addrs, in this order. It warns of an outage.
+func (a *App) DirectClient() (*client.Client, error) { return a.directClient(true) }
+
+func (a *App) directClient(warns bool) (*client.Client, error) {
 	cfg := a.Timeouts
+	if warns && cfg.OnOutage == nil {
+		cfg.OnOutage = a.WarnOfOutage(a.Addrs())
+	}
 	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.Addrs(), true, Attempts
 	return a.NewClient(cfg)
 }
@@ -145,7 +150,7 @@ func (a *App) WithClient(cmd *cobra.Command, fn func(context.Context, *client.Cl
 
 // WithTimeout is WithClient with another time limit; 0 means none.
 func (a *App) WithTimeout(cmd *cobra.Command, timeout time.Duration, fn func(context.Context, *client.Client) error) error {
-	c, err := a.DirectClient()
+	c, err := a.directClient(a.Endless || timeout == 0 || timeout > DefaultTimeout) // otherwise the error comes soon enough
 	if err != nil {
 		return UsageError(cmd, err)
 	}

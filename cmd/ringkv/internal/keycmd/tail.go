@@ -19,17 +19,19 @@ and its value. A value that is not printable text is quoted as in Go.
 
 A position is NUMBER.VERSION, such as 42.311. To continue later, pass the last
 one to --after. Version 0, as in 42.0, stands for any version. Without --after,
-the command begins at the first entry that is left.
+the command begins at the first entry that is left. "--after start" requires
+entry 1.
 
 With --follow, it waits for new entries until interrupted. While no node can
-serve it, the command waits and prints nothing.
+serve it, the command waits, and warns on standard error after some seconds. It
+uses only the nodes that you name.
 
 -n is --node, not a number of lines. For the last 10 entries, use
 "ringkv list KEY/ --reverse --limit 10 --values".
 
 Exit code 3 if the journal does not exist, except with --follow. Exit code 4 if
-the next entry was deleted or has expired, or if a restore or a writer has
-replaced the entry at the position.`
+the next entry was deleted or has expired, if the counter is below the position,
+or if a restore or a writer has replaced the entry at the position.`
 
 func (a *app) tailCommand() *cobra.Command {
 	var (
@@ -42,12 +44,13 @@ func (a *app) tailCommand() *cobra.Command {
 		Long:    tailLong,
 		Example: cli.Examples("ringkv tail 'ledger/{7}'", "ringkv tail 'ledger/{7}' --after 42.311 --follow --json"),
 		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
-		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.tail(ctx, c, args[0], after, follow)
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			a.Endless = follow
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return a.tail(ctx, c, args[0], after, follow) })
+		},
 	})
 	setAfter := func(text string) error { return after.UnmarshalText([]byte(text)) }
-	cmd.Flags().Var(&stepFlag{form: "POSITION", set: setAfter}, "after", "begin after the entry at this position, such as 42.311")
+	cmd.Flags().Var(&stepFlag{form: "POSITION", set: setAfter}, "after", "begin after the entry at this position, such as 42.311; start requires entry 1")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new entries")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines")
 	return cmd
@@ -103,8 +106,8 @@ func explainJournal(err error) error {
 	if trimmed, ok := errors.AsType[*client.TrimmedError](err); ok {
 		return lostPosition{fmt.Errorf("%w\nTo accept the loss, continue with --after %d.0", err, trimmed.First-1)}
 	}
-	if errors.Is(err, client.ErrJournalChanged) {
-		return lostPosition{fmt.Errorf("%w\nCheck what was done with the earlier entries, and read the journal again without --after", err)}
+	if changed, ok := errors.AsType[*client.JournalChangedError](err); ok {
+		return lostPosition{fmt.Errorf("%w\nTo accept the entry as it is, continue with --after %d.0", err, changed.Position.Number)}
 	}
 	return err
 }

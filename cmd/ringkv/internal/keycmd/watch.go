@@ -39,8 +39,9 @@ that change: to continue there later, at any node, pass it to --cursor. Before
 "ready" the cursor is "initial": it prints the current keys again.
 
 If a node fails, the watch continues at another one. No change is missing or
-printed twice. While no node can serve the watch, the command waits and prints
-nothing. Output for a slow reader is buffered in TMPDIR.`,
+printed twice. While no node can serve the watch, the command waits, and warns
+on standard error after some seconds. It uses only the nodes that you name.
+Output for a slow reader is buffered in TMPDIR.`,
 		Example: cli.Examples("ringkv watch", "ringkv watch user/ --values", "ringkv watch acct/ --json --limit 10",
 			"ringkv watch config --key --initial --values"),
 		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
@@ -54,6 +55,7 @@ nothing. Output for a slow reader is buffered in TMPDIR.`,
 			if o.key && len(args) == 0 {
 				return cli.UsageError(cmd, errors.New("--key needs the key as an argument"))
 			}
+			a.Endless = true
 			// Without a backlog, a pause of the reader would restart the state of --initial, and could outlast the nodes' changes.
 			err := cli.WithBacklog(cmd.Context(), a.Stdout, 0, func(out io.Writer) error {
 				printing := *a

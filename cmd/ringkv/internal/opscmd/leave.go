@@ -158,7 +158,7 @@ func (a *app) clientForAll(nodes []api.Node) (*client.Client, error) {
 			addrs = append(addrs, n.HTTP)
 		}
 	}
-	return a.NewClient(client.Config{Nodes: addrs, Direct: true, MaxAttempts: len(addrs) + cli.Attempts})
+	return a.NewClient(client.Config{Nodes: addrs, Direct: true, MaxAttempts: len(addrs) + cli.Attempts, OnOutage: a.WarnOfOutage(addrs)})
 }
 
 // progressOf is how far a change is.

@@ -126,7 +126,7 @@ func (a *app) demo(ctx context.Context, f *demoFlags) error {
 	if _, err := a.countPartitions(ctx, direct, a.Addrs()); err != nil {
 		return err
 	}
-	c, err := a.NewClient(client.Config{Nodes: a.Addrs()})
+	c, err := a.NewClient(client.Config{Nodes: a.Addrs(), OnOutage: a.WarnOfOutage(a.Addrs())})
 	if err != nil {
 		return err
 	}
