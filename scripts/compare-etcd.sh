@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: scripts/compare-etcd.sh [TABLE...] [--rounds N] [--seconds N] [--keys LIST] [--rows LIST] [--only SYSTEM]
 #                                [--profiles DIR] [--plot FILE] [--cache DIR] [--commit COMMIT] [--nodes LIST] [--share N]
-#                                [--clients LIST] [--deadline DURATION]
+#                                [--clients LIST] [--deadline DURATION] [--quota N]
 #
 # Compares ringkv to etcd and PostgreSQL on this machine (Linux) and prints tables in Markdown. One program, scripts/tools/compare,
 # measures all: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
@@ -25,10 +25,14 @@
 #   outage       carts while each node in turn fails for --seconds; --rows kill,freeze
 #   crowds       callers that share a client; --rows sdk-few,sdk-cart,python-few,python-cart; --clients 2000
 #   callers      callers of Txn with a client each; --rows txn-hot,txn-few; --clients 4,16,128,2000
+#   hotkeys      orders with idempotency keys, sales at the Redis port, and Txn on a shared client; --clients 600,2000;
+#                --rows hot,idempotent-hot,order,idempotent-order,lua,multi,txn-hot,txn-few,pipeline
 #   uncontended  the CPU time of a transfer over plain HTTP, beside --commit
 #   ledgers      orders with journals and documents, beside those with plain counters; --clients 600
 #
-# The flags behind each table show its defaults. --deadline, such as 5s, limits each call of crowds and callers.
+# The flags behind each table show its defaults. --deadline, such as 5s, limits each call of the Go SDK and of Python.
+# --quota, such as 0.25, gives each node of these tables that share of a core, and leaves out PostgreSQL. It needs root or a
+# delegated CPU controller.
 #
 # --rounds is how often each system is measured (default 2), --seconds how long a measurement lasts (default 5; those of
 # sizes and the put with a million keys take four times as long, those of listings two fifths). --keys replaces the numbers of
@@ -55,7 +59,7 @@ unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 
 readonly server_version=v3.7.3
 readonly etcd_tables='goals operations sizes nodes values connections watchers listings orders scale'
-readonly all_tables="$etcd_tables shop neighbors outage crowds callers uncontended ledgers"
+readonly all_tables="$etcd_tables shop neighbors outage crowds callers hotkeys uncontended ledgers"
 
 rounds=2
 seconds=5
@@ -81,7 +85,7 @@ parse_flags() {
 	while [ $# -gt 0 ]; do
 		case $1 in
 		-h | --help) usage && exit ;;
-		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients | --deadline)
+		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients | --deadline | --quota)
 			[ $# -ge 2 ] || die "$1 wants a value"
 			;;
 		-*) die "unknown flag $1; see --help" ;;
@@ -98,7 +102,7 @@ parse_flags() {
 		--keys) keys=$2 ;;
 		--only) only=$2 ;;
 		--commit) commit=$2 ;;
-		--rows | --nodes | --share | --clients | --deadline) options+=("$1" "$2") ;;
+		--rows | --nodes | --share | --clients | --deadline | --quota) options+=("$1" "$2") ;;
 		--profiles) options+=(-profiles "$(cd "$called_in" && mkdir -p "$2" && realpath "$2")") ;;
 		--plot) [[ $2 == /* ]] && plot=$2 || plot=$called_in/$2 ;;
 		--cache) [[ $2 == /* ]] && cache=$2 || cache=$called_in/$2 ;;

@@ -26,9 +26,14 @@ func byHTTP(ctx context.Context, c *cluster, tr *trade, l load) (*result, error)
 
 // postEach is byHTTP for the transactions that draw returns.
 func postEach(ctx context.Context, c *cluster, draw func(*worker) []api.TxnOp, l load) (*result, error) {
+	return postThrough(ctx, c, func() transport { return directTransport{} }, draw, l)
+}
+
+// postThrough is postEach with a transport of newTransport for each client.
+func postThrough(ctx context.Context, c *cluster, newTransport func() transport, draw func(*worker) []api.TxnOp, l load) (*result, error) {
 	stores := make([]store, l.clients)
 	for i := range stores {
-		s := &httpStore{addrs: c.addrs(), transport: directTransport{}}
+		s := &httpStore{addrs: c.addrs(), transport: newTransport()}
 		s.next.Store(uint32(i))
 		stores[i] = s
 	}
@@ -71,8 +76,18 @@ func (cfg *config) bySDK(ctx context.Context, c *cluster, tr *trade, l load) (*r
 
 // byTxn gives each caller a client of the Go SDK, with which it reads the stocks of tr and writes them. tr must not be an order.
 func (cfg *config) byTxn(ctx context.Context, c *cluster, tr *trade, l load) (*result, error) {
+	return cfg.runTxn(ctx, c, tr, l, l.clients)
+}
+
+// bySharedTxn is byTxn with one client for all callers.
+func (cfg *config) bySharedTxn(ctx context.Context, c *cluster, tr *trade, l load) (*result, error) {
+	return cfg.runTxn(ctx, c, tr, l, 1)
+}
+
+// runTxn is byTxn with n clients.
+func (cfg *config) runTxn(ctx context.Context, c *cluster, tr *trade, l load, n int) (*result, error) {
 	l.cancelAtEnd = true // a caller that has lost may pause for many seconds
-	return cfg.runSDK(ctx, c, l, l.clients, func(ctx context.Context, w *worker) error {
+	return cfg.runSDK(ctx, c, l, n, func(ctx context.Context, w *worker) error {
 		ops := tr.draw(w)
 		return w.store.(sdkStore).client.Txn(ctx, func(tx *client.Tx) error {
 			for _, op := range ops {

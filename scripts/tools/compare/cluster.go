@@ -34,6 +34,7 @@ const (
 type node struct {
 	name    string
 	addr    string // for clients, host:port
+	redis   string // its Redis port, host:port; only with withRedisPorts
 	dir     string // its data
 	engine  string // the directory of its storage engine, below dir
 	command []string
@@ -222,6 +223,9 @@ func (n *node) start() error {
 	}
 	n.ended = make(chan error, 1)
 	go func() { n.ended <- n.process.Wait() }()
+	if n.cgroup != nil { // a node that starts again keeps its quota
+		return n.cgroup.Add(n.process.Process.Pid)
+	}
 	return nil
 }
 

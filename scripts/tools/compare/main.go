@@ -27,9 +27,10 @@ type config struct {
 	profiles string        // directory for CPU profiles; "": none
 	points   string        // file for the points of the table orders or scale; "": none
 	share    float64       // of a core, for each node of the table scale
+	quota    float64       // of a core, for each node of the tables with shops; 0: no limit
 	clients  []int         // numbers of clients; nil: those of each table
 	shapes   []shape       // nil: those of each table
-	deadline time.Duration // of a call through the Go SDK or Python, in the tables crowds and callers; 0: the client's default
+	deadline time.Duration // of a call through the Go SDK or Python, in the tables with shops; 0: the client's default
 	postgres string        // directory of PostgreSQL's programs; "": do not measure it
 	python   string        // directory of the Python client
 }
@@ -65,8 +66,9 @@ func run(ctx context.Context) error {
 	flag.StringVar(&cfg.profiles, "profiles", "", "directory for a CPU profile of each ringkv node in each measurement")
 	flag.StringVar(&cfg.points, "points", "", "file for the table orders or scale as CSV, which scripts/tools/plot draws")
 	flag.Float64Var(&cfg.share, "share", 0.15, "share of a core for each node of the table scale")
+	flag.Float64Var(&cfg.quota, "quota", 0, "share of a core for each node of the tables without etcd; 0: no limit")
 	flag.Func("clients", "numbers of clients, separated by commas; in the table scale for each node", setNumbers(&cfg.clients))
-	flag.DurationVar(&cfg.deadline, "deadline", 0, "of a call in the tables crowds and callers; 0: the client's default")
+	flag.DurationVar(&cfg.deadline, "deadline", 0, "of a call in the tables crowds, callers and hotkeys; 0: the client's default")
 	flag.StringVar(&cfg.postgres, "postgres", "", "directory of PostgreSQL's programs; none: do not measure it")
 	flag.StringVar(&cfg.python, "python", "api/python", "directory of the Python client")
 	flag.Func("nodes", "clusters of the tables scale and shop, separated by commas; 3x3 is three clusters of three nodes", cfg.setShapes)
@@ -86,6 +88,9 @@ func run(ctx context.Context) error {
 	}
 	if cfg.share < 0.05 || cfg.deadline < 0 { // Linux has no quota below 1 ms
 		return errors.New("want a -share of at least 0.05, and no negative -deadline")
+	}
+	if cfg.quota != 0 && cfg.quota < 0.05 {
+		return errors.New("want a -quota of 0, or of at least 0.05")
 	}
 	for _, name := range flag.Args() {
 		if err := cfg.measure(ctx, name); err != nil {
@@ -115,7 +120,7 @@ func (cfg *config) measure(ctx context.Context, name string) error {
 	make, found := map[string]func(context.Context, *config) (*table, error){
 		"goals":      goals,
 		"operations": operations, "sizes": sizes, "nodes": nodes, "values": values, "connections": connections, "watchers": watchers,
-		"listings": listings, "orders": orders, "scale": scale,
+		"listings": listings, "orders": orders, "scale": scale, "hotkeys": hotkeysTable,
 		"shop": shopTable, "neighbors": neighborsTable, "outage": outageTable, "crowds": crowdsTable, "callers": callersTable,
 		"uncontended": uncontendedTable, "ledgers": ledgersTable,
 	}[name]

@@ -88,6 +88,12 @@ func (cfg *config) withBuilds(ctx context.Context, n int, fn func(shops []shop) 
 		c.profiles = cfg.profiles
 		all.nodes = append(all.nodes, c.nodes...)
 		shops = append(shops, ringkvShop{c})
+		if cfg.quota == 0 {
+			continue
+		}
+		if err := c.limitCPU(cfg.quota); err != nil {
+			return err
+		}
 	}
 	if len(shops) == 0 {
 		return errors.New("etcd takes no part in this table: want -ringkv")

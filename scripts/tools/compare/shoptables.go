@@ -18,7 +18,7 @@ const (
 	rowPython = "python"
 	rowKill   = "kill"
 	rowFreeze = "freeze"
-	shopRows  = "spread,order,hot,few,cart,sdk-few,sdk-cart,python-few,python-cart,txn-hot,txn-few,kill,freeze"
+	shopRows  = "spread,order,hot,few,cart,sdk-few,sdk-cart,python-few,python-cart,txn-hot,txn-few,kill,freeze," + hotkeyRows
 )
 
 // largeCrowd is the highest number of callers by default.
@@ -39,7 +39,7 @@ func (cfg *config) turn(n int) load {
 	return load{clients: n, warmup: max(warmup, share), duration: cfg.duration, noMemory: true}
 }
 
-// shopTable compares ringkv to PostgreSQL, which takes part only beside three nodes.
+// shopTable compares ringkv to PostgreSQL, which takes part only beside three nodes without a quota.
 func shopTable(ctx context.Context, cfg *config) (*table, error) {
 	t := &table{about: "a request for each transaction", columns: []column{perSecond, nodesCPU, p99, refused, rateRatio, cpuRatio}}
 	for _, sh := range cfg.shapesOr(shape{1, localNodes}) {
@@ -55,7 +55,7 @@ func shopTable(ctx context.Context, cfg *config) (*table, error) {
 
 func (cfg *config) measureShop(ctx context.Context, t *table, shops []shop, sh shape) (err error) {
 	counts := cfg.clientCounts(clients)
-	if cfg.postgres != "" && sh.nodes == localNodes {
+	if cfg.postgres != "" && sh.nodes == localNodes && cfg.quota == 0 {
 		p := &postgres{bin: cfg.postgres}
 		defer func() { err = errors.Join(err, p.stop()) }()
 		if err := p.start(ctx, cfg.dir, slices.Max(counts)); err != nil {
@@ -104,10 +104,8 @@ func callersTable(ctx context.Context, cfg *config) (*table, error) {
 	for _, n := range cfg.clientCounts(4, 16, 128, largeCrowd) {
 		crowds = append(crowds, crowd{fmt.Sprintf("%d callers", n), cfg.turn(n), cfg.byTxn})
 	}
-	oneKey := trade{name: "txn-hot", what: "one key", stocks: 1, by: []int64{-1}}
-	twoKeys := trade{name: "txn-few", what: "2 of 20 keys", stocks: 20, by: []int64{-1, -1}}
 	err := cfg.withBuilds(ctx, localNodes, func(shops []shop) error {
-		for _, tr := range cfg.wanted(&oneKey, &twoKeys) {
+		for _, tr := range cfg.wanted(&txnOneKey, &txnTwoKeys) {
 			first := len(t.rows)
 			if err := cfg.measureTrade(ctx, t, shops, tr, crowds); err != nil {
 				return err

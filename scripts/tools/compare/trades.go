@@ -23,15 +23,23 @@ type trade struct {
 	stocks int     // number of stocks
 	by     []int64 // what it adds to each of len(by) random stocks
 	order  bool    // it also takes 1 from a random wallet, and writes a new key
+
+	noWallet bool // the order charges no wallet; draw does not support that
 }
 
 // The trades of the table shop.
 var (
-	spreadTransfer = trade{"spread", "transfer among 10,000 accounts", 10_000, []int64{-1, 1}, false}
-	spreadOrder    = trade{"order", "order of 1 of 100,000 articles", 100_000, []int64{-1}, true}
-	hotOrder       = trade{"hot", "order of one article", 1, []int64{-1}, true}
-	fewTransfer    = trade{"few", "transfer among 20 accounts", 20, []int64{-1, 1}, false}
-	cart           = trade{"cart", "cart with 3 of 100 articles", 100, []int64{-1, -1, -1}, true}
+	spreadTransfer = trade{name: "spread", what: "transfer among 10,000 accounts", stocks: 10_000, by: []int64{-1, 1}}
+	spreadOrder    = trade{name: "order", what: "order of 1 of 100,000 articles", stocks: 100_000, by: []int64{-1}, order: true}
+	hotOrder       = trade{name: "hot", what: "order of one article", stocks: 1, by: []int64{-1}, order: true}
+	fewTransfer    = trade{name: "few", what: "transfer among 20 accounts", stocks: 20, by: []int64{-1, 1}}
+	cart           = trade{name: "cart", what: "cart with 3 of 100 articles", stocks: 100, by: []int64{-1, -1, -1}, order: true}
+)
+
+// The trades of Client.Txn.
+var (
+	txnOneKey  = trade{name: "txn-hot", what: "Txn on one key", stocks: 1, by: []int64{-1}}
+	txnTwoKeys = trade{name: "txn-few", what: "Txn on 2 of 20 keys", stocks: 20, by: []int64{-1, -1}}
 )
 
 // The kinds of keys of a trade.
@@ -46,7 +54,7 @@ func (tr *trade) prefix(kind string) string { return tr.name + "/" + kind + "/" 
 func (tr *trade) key(kind string, i int) string { return fmt.Sprint(tr.prefix(kind), i) }
 
 func (tr *trade) wallets() int {
-	if tr.order {
+	if tr.order && !tr.noWallet {
 		return wallets
 	}
 	return 0
@@ -104,8 +112,10 @@ func (tr *trade) after(n int) totals {
 	for _, by := range tr.by {
 		sum.stocks += int64(n) * by
 	}
-	if tr.order {
+	if tr.wallets() > 0 {
 		sum.wallets -= int64(n)
+	}
+	if tr.order {
 		sum.orders = int64(n)
 	}
 	return sum
