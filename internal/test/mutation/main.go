@@ -1,5 +1,5 @@
 // Command mutation puts bugs into the shipped code, one at a time, and prints which random test finds each. It also switches off
-// guards, and prints those that no test holds. It changes no file of the repository. DESIGN.md says how to add a bug, and has the last table.
+// guards, and prints those that no test holds. It changes no file of the repository. DESIGN.md says how to add a bug, and lists the bugs.
 package main
 
 import (
