@@ -1,6 +1,6 @@
 // Package server implements the HTTP API of a node. It decodes requests, calls a Store, Transactor or Watches, and
-// encodes the answers. It knows nothing of partitions, replicas or transports, and is the only importer of echo and of the
-// Prometheus client.
+// encodes the answers. It reports partitions and replicas, and passes on the requests that change them, but package cluster places and
+// replicates them. It is the only importer of echo and of the Prometheus client.
 //
 // Package http1 answers small requests to most routes; net/http answers the others. Both call the same handlers. Each
 // resource has a handler type with the parts that it needs. routes.go has the table of all routes, which a test compares with
@@ -22,8 +22,8 @@
 //
 // # Limits
 //
-// Memory per request is bounded: see Config and the constants of package api. A node reserves at most 64 KiB for a body
-// that has not arrived. Transactions with larger bodies share 256 MiB; when those are used up, further ones get 503.
+// Memory per request is bounded: see Config and the constants of package api. A large body takes its memory from the pool Clients
+// of the node's memory budget (package budget). If that pool is used up, the request waits, and then gets 503.
 //
 // At most MaxConns connections of clients are open, because the storage needs files too, and a node that cannot open a file has to
 // stop. Connections without an accepted request have a limit of their own, so that they keep no client out: see conns.Limiter. Health and
