@@ -110,7 +110,7 @@ func (w *writer) endFull(ctx context.Context, r fullResult) error {
 	}
 	w.provisional, w.broken = false, 0
 	w.noteOverdue()
-	w.reporter.restorable(last.arrived)
+	w.restorable(last.arrived)
 	w.pruneIfFull = false
 	w.justStored.Store(new(w.base))
 	routine.Signal(w.prune)

@@ -16,6 +16,7 @@ import (
 type archiver struct {
 	Config
 	reporter *reporter
+	lag      *lagLog
 	refusals refusals
 	stored   bool   // a file was stored, so the credentials and the target are no typing error
 	label    *label // nil until the target has one
@@ -29,7 +30,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	a := &archiver{Config: cfg}
-	a.reporter = newReporter(&a.Config)
+	a.reporter, a.lag = newReporter(&a.Config), newLagLog(&a.Config)
 	err := a.run(ctx)
 	if err != nil {
 		a.reporter.reportEnd(ctx, err)
@@ -41,8 +42,10 @@ func (a *archiver) run(ctx context.Context) error {
 	// Until the target is open, the lag counts from this start. A report with a problem cannot lower the lag that the cluster knows.
 	a.reporter.setProblem(storing, "the archiver has not opened its target yet")
 	defer routine.Start(ctx, a.reporter.run)()
+	defer routine.Start(ctx, a.lag.run)()
 	failures := failureLog{log: a.Logger, failed: "archive cannot be opened", recovered: "archive opened"}
 	for {
+		a.lag.begin(usingTarget)
 		w, err := a.resume(ctx)
 		if err == nil {
 			a.outcome(ctx, storing, &failures, nil)
@@ -55,10 +58,17 @@ func (a *archiver) run(ctx context.Context) error {
 			return err
 		}
 		a.outcome(ctx, storing, &failures, err)
+		a.lag.begin(retrying)
 		if !routine.Sleep(ctx, failures.pause(a.Interval)) {
 			return nil
 		}
 	}
+}
+
+// restorable notes a moment whose files are all stored.
+func (a *archiver) restorable(moment time.Time) {
+	a.reporter.restorable(moment)
+	a.lag.restorable(moment)
 }
 
 // isFinal reports whether an error ends the archiver.

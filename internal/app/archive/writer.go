@@ -98,7 +98,20 @@ func (w *writer) run(ctx context.Context) error {
 		if w.isFinal(err) || errors.Is(err, errVanished) {
 			return err
 		}
+		w.lag.begin(w.betweenTurns())
 	}
+}
+
+// betweenTurns returns what the next restore point waits for until the next turn.
+func (w *writer) betweenTurns() activity {
+	needsFull := w.since == nil || w.provisional
+	switch {
+	case needsFull && w.running != nil:
+		return awaitingFull
+	case needsFull || w.changeErrors.count > 0:
+		return retrying
+	}
+	return idle
 }
 
 // turn takes the changes, and begins a full backup if one is needed. It returns a final error, or that of the changes.
@@ -141,7 +154,9 @@ func (w *writer) checkBase(ctx context.Context) error {
 
 // open sends a request for a file, and checks that its cut continues the archive.
 func (w *writer) open(ctx context.Context, request func(context.Context) (io.ReadCloser, error)) (*stream, error) {
+	w.lag.begin(awaitingCut)
 	s, err := openStream(ctx, w.Now, request)
+	w.lag.begin(usingTarget)
 	if err = w.refusals.note(err); errors.Is(err, api.ErrOtherHistory) {
 		return nil, w.explainRefusal(ctx, err)
 	} else if err != nil {
@@ -178,8 +193,16 @@ func (w *writer) prepareStore(ctx context.Context, f File) error {
 	return w.recordFlags(ctx, f)
 }
 
+func (w *writer) requestChanges(ctx context.Context) (io.ReadCloser, error) {
+	body, err := w.Cluster.Changes(ctx, w.since.since)
+	if err != nil {
+		return nil, err
+	}
+	return timedBody{body, w.lag}, nil
+}
+
 func (w *writer) takeChanges(ctx context.Context) error {
-	s, err := w.open(ctx, func(ctx context.Context) (io.ReadCloser, error) { return w.Cluster.Changes(ctx, w.since.since) })
+	s, err := w.open(ctx, w.requestChanges)
 	if errors.Is(err, api.ErrCursorTooOld) {
 		w.skipGap(err)
 		return nil
@@ -205,7 +228,7 @@ func (w *writer) takeChanges(ctx context.Context) error {
 	}
 	w.since, w.tokens, w.lastStored, w.stored, w.broken = new(s.cut), s.file.Manifest.Tokens, s.arrived, true, 0
 	if w.changed += s.Size; !w.provisional {
-		w.reporter.restorable(s.arrived)
+		w.restorable(s.arrived)
 	}
 	return nil
 }
