@@ -68,6 +68,7 @@ type Catalog struct {
 	lags       []record // of --max-lag, the oldest first
 	keeps      []record // of --keep, the oldest first
 	lastNumber uint64   // at the archive's end; 0 without an end, or if its record is damaged
+	listed     int      // names that the target has reported, of whatever kind
 }
 
 // link says how a file is restored.

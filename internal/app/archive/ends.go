@@ -31,7 +31,7 @@ func (a *Archive) checkEnds(ctx context.Context, files []File) error {
 		}
 		g.Go(func() error {
 			if err := a.checkEnd(ctx, f); err != nil {
-				return &FileError{f.Name, err}
+				return &FileError{Name: f.Name, Err: err}
 			}
 			return nil
 		})

@@ -30,6 +30,7 @@ var (
 type FileError struct {
 	Name string
 	Err  error
+	read int64 // stored bytes, until the error
 }
 
 func (e *FileError) Error() string { return fmt.Sprintf("file %s: %v", e.Name, e.Err) }

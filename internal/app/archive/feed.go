@@ -48,6 +48,7 @@ type Query struct {
 
 	Progress func(done, total int64) // in stored bytes, until the end or the first wait; may be nil
 	Warn     func(error)             // called for problems that do not end the query; may be nil
+	Selected func(since, until File) // called with the ends of the range, unless the query follows or has a cursor; may be nil
 }
 
 // EventKind names an event, as the commands print it.
@@ -86,6 +87,25 @@ type point struct {
 	position *position.Position
 }
 
+// presence says whether the archive has the file of the feed's restore point. Only the file of a cursor can be absent.
+type presence int
+
+const (
+	present presence = iota
+	awaited          // the archive may be a copy that does not have the file yet
+	lost             // the file was pruned, or the archive is a new one and may be of another history
+)
+
+// doubt says how sure the feed is of an obstacle. A listing may miss a file that is stored while it runs, so an obstacle counts only if a
+// later full listing confirms it.
+type doubt int
+
+const (
+	unobstructed doubt = iota
+	suspected          // an obstacle was found at this restore point
+	confirmed          // a full listing has followed, and no poll since
+)
+
 // feed is the iterator behind Changes and History. One goroutine owns it.
 type feed struct {
 	Query
@@ -97,13 +117,10 @@ type feed struct {
 	until   uint64   // the highest number to emit
 	end     uint64   // the last number of an ended archive; 0 if it has not ended
 
-	at     point            // the last restore point that was emitted, or the start
-	lost   bool             // the archive lacks the file of at, so its files may be of another history
-	failed map[string]error // by name, why files that apply to at cannot be used
-
-	// A listing may miss a file that is stored while it runs. So an obstacle counts only if a later full listing confirms it.
-	suspected bool // an obstacle was found at this restore point
-	confirmed bool // a full listing has followed, and no poll since
+	at       point            // the last restore point that was emitted, or the start
+	presence presence         // of its file
+	failed   map[string]error // by name, why files that apply to at cannot be used
+	doubt    doubt
 
 	follower
 	done, total int64 // for Progress
@@ -154,18 +171,22 @@ func (f File) appliesTo(number uint64) bool { return !f.Full && f.After <= numbe
 // path returns the next files to read. Each is the one with the lowest number that applies to the one before it.
 func (f *feed) path() (path []File) {
 	const most = 1024 // bounds the memory of the names
-	for len(f.ahead) > 0 && f.ahead[0].Number <= f.at.Number && !f.lost {
+	if f.presence != present {
+		return nil
+	}
+	for len(f.ahead) > 0 && f.ahead[0].Number <= f.at.Number {
 		f.ahead = f.ahead[1:]
 	}
 	number := f.at.Number
 	for _, file := range f.ahead {
-		if f.lost || file.Number > f.limit() || len(path) == most {
+		if file.Number > f.limit() || len(path) == most {
 			break
 		}
 		if !file.appliesTo(number) {
 			continue
 		}
-		if file = file.named(); f.failed[file.Name] == nil {
+		file = file.named()
+		if f.failed[file.Name] == nil {
 			path = append(path, file)
 			number = file.Number
 		}
@@ -175,15 +196,18 @@ func (f *feed) path() (path []File) {
 
 // obstacle says why path is empty: a *GapError, a *FileError, or nil if the feed has reached the last file of changes or its limit.
 func (f *feed) obstacle() error {
-	if f.lost {
+	switch {
+	case f.isAheadOfArchive():
+		return f.gap("the archive ends before the file of the cursor. If it is a copy, complete it. Otherwise give --initial without --after")
+	case f.presence != present:
 		return f.gap("the archive lacks the file of the cursor: it was pruned, or this is a new archive")
-	}
-	if f.at.Number >= f.limit() {
+	case f.at.Number >= f.limit():
 		return nil
 	}
-	// A later full backup alone is no gap, since the file that passes it may still come. It is one if the feed's own file was pruned.
+	// A later full backup alone is no gap, since the file that passes it may still come. It is one if the feed's own file was pruned, or
+	// if the query names that backup as its end.
 	c := f.archive.Catalog
-	later := c != nil && len(c.files) > 0 && c.files[0].Number > f.at.Number
+	later := c != nil && len(c.files) > 0 && c.files[0].Number > f.at.Number || f.namesItsEnd()
 	beyondLimit := false
 	for _, file := range f.ahead {
 		if file.Full || f.end > 0 && file.Number > f.end {
@@ -204,34 +228,49 @@ func (f *feed) obstacle() error {
 	return f.gap("no file has the changes between them")
 }
 
+// namesItsEnd reports whether the query ends at a restore point of its own choice, which the archive's end does not precede.
+func (f *feed) namesItsEnd() bool { return !f.Follow && f.Until != (When{}) && f.until == f.limit() }
+
+// isAheadOfArchive reports whether the archive may be a copy that has not reached the cursor. A reset would go back in time.
+func (f *feed) isAheadOfArchive() bool {
+	return f.presence == awaited && (len(f.ahead) == 0 || f.ahead[len(f.ahead)-1].Number <= f.at.Number)
+}
+
 // gap returns a gap from the feed's restore point to the next file. In a new archive that may be one with a lower number.
 func (f *feed) gap(reason string) *GapError {
 	gap := &GapError{From: f.at.File, Reason: reason}
 	for _, file := range f.ahead {
-		if gap.To = file.named(); file.Number > f.at.Number {
+		gap.To = file
+		if file.Number > f.at.Number {
 			break
 		}
+	}
+	if len(f.ahead) > 0 {
+		gap.To = gap.To.named()
 	}
 	return gap
 }
 
 // overcome confirms an obstacle, and then passes it if the query allows that.
 func (f *feed) overcome(ctx context.Context, obstacle error) error {
-	if !f.suspected {
-		f.suspected, f.confirmed = true, false
+	if f.isAheadOfArchive() && f.waits() || f.awaitsCopy(obstacle) {
+		return f.wait(ctx, obstacle)
+	}
+	if f.doubt == unobstructed {
+		f.doubt = suspected
 		f.listAt = time.Now().Add(f.maxLag)
 	}
 	gap, isGap := errors.AsType[*GapError](obstacle)
 	switch {
-	case !f.confirmed && isGap && f.waits():
+	case f.doubt == suspected && isGap && f.waits():
 		return f.wait(ctx, gap)
-	case !f.confirmed:
+	case f.doubt == suspected:
 		return f.relist(ctx)
 	case !isGap:
 		return fmt.Errorf("%w\nNo other file has its changes. Without a good copy, move it out of the archive, which leaves a gap", obstacle)
 	case f.isHistory:
 		return f.skip(ctx, gap)
-	case !f.Initial:
+	case !f.Initial || f.isAheadOfArchive():
 		return gap
 	}
 	return f.resetAfter(ctx, gap)
@@ -239,7 +278,7 @@ func (f *feed) overcome(ctx context.Context, obstacle error) error {
 
 // finish returns the result of a query that has emitted all its restore points.
 func (f *feed) finish() error {
-	if f.end == 0 || !f.Follow && f.Until != (When{}) && f.until <= f.end {
+	if f.end == 0 || f.namesItsEnd() {
 		return nil
 	}
 	if f.at.Number > f.end {
@@ -262,10 +301,9 @@ func (f *feed) commit(p point) error {
 }
 
 func (f *feed) moveTo(p point) {
-	f.at = p
-	f.lost, f.suspected, f.confirmed = false, false, false
+	f.at, f.presence, f.doubt = p, present, unobstructed
 	clear(f.failed)
-	f.newest, f.polled = p.Name, 0
+	f.newest, f.copying = p.Name, partialFile{}
 	f.noteLife()
 }
 

@@ -78,7 +78,8 @@ func (f *feed) verify(r *reader, v *verifiedFile) error {
 		if rec.Item != nil && v.isWhole(rec.Item.Key) {
 			v.keys.isNew(rec.Item.Key, true)
 		}
-		if v.tooLarge = v.tooLarge || len(v.records)+len(rec.Encoded) > maxKept; !v.tooLarge {
+		v.tooLarge = v.tooLarge || len(v.records)+len(rec.Encoded) > maxKept
+		if !v.tooLarge {
 			v.records = append(v.records, rec.Encoded...)
 		}
 		return nil

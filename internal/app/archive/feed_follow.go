@@ -29,17 +29,25 @@ func (e waitError) Unwrap() error { return e.error }
 
 // follower is the state with which a feed waits for files.
 type follower struct {
-	maxLag time.Duration // as the target records it
-	newest string        // the last name with the feed's number; a poll asks for the names after it
-	polled int           // how many files the last poll has listed in vain
-	heard  time.Time     // when the archiver last showed that it is alive
-	warned time.Time
-	listAt time.Time // when a full listing replaces the poll
+	maxLag  time.Duration // as the target records it
+	newest  string        // the last name with the feed's number; a poll asks for the names after it
+	heard   time.Time     // when the archiver last showed that it is alive
+	warned  time.Time
+	pollAt  time.Time // no poll before it
+	listAt  time.Time // when a full listing replaces the poll
+	copying partialFile
+}
+
+// partialFile is a file that has failed to verify, and may still be on its way.
+type partialFile struct {
+	name  string
+	read  int64     // the most bytes that an attempt has read
+	since time.Time // of that attempt
 }
 
 func (f *feed) noteLife() {
 	f.heard = time.Now()
-	if !f.suspected {
+	if f.doubt == unobstructed {
 		f.listAt = f.heard.Add(f.maxLag)
 	}
 }
@@ -51,26 +59,30 @@ func (f *feed) wait(ctx context.Context, cause error) error {
 		f.Progress(f.total, f.total)
 		f.Progress = nil
 	}
-	if f.confirmed {
-		f.warnOfSilence(cause)
-	} else if !time.Now().Before(f.listAt) {
+	if !time.Now().Before(f.listAt) {
 		return f.relist(ctx)
 	}
-	if !routine.Sleep(ctx, pollEvery*time.Duration(1+f.polled/namesPerRequest)) {
+	if f.archive.Catalog != nil { // only a full listing shows that there is no new file
+		f.warnOfSilence(cause)
+	}
+	if !routine.Sleep(ctx, time.Until(f.pollAt)) {
 		return ctx.Err()
 	}
 	return f.poll(ctx)
 }
 
 // poll lists the names after the newest one. They include ended.json and the records of --max-lag, since letters sort after digits.
+// The next poll follows after one second for each request of this one, whatever names it has listed.
 func (f *feed) poll(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, max(f.maxLag-time.Since(f.heard), minPollTimeout))
 	defer cancel()
 	var c Catalog
-	f.archive.Catalog, f.confirmed = nil, false
-	if err := f.archive.target.ListAfter(limited, f.newest, c.addNameless); err != nil {
+	f.archive.Catalog, f.doubt = nil, min(f.doubt, suspected)
+	err := f.archive.target.ListAfter(limited, f.newest, c.addNameless)
+	if err != nil {
 		return f.pauseAfter(ctx, asTargetError(err))
 	}
+	f.pollAt = time.Now().Add(pollEvery * time.Duration(1+c.listed/namesPerRequest))
 	if c.Ended {
 		return f.relist(ctx)
 	}
@@ -79,16 +91,15 @@ func (f *feed) poll(ctx context.Context) error {
 	if err := f.adopt(&c); err != nil {
 		return err
 	}
-	f.polled = len(c.files) + len(c.Ignored)
 	f.noteFiles()
-	if len(f.path()) == 0 {
+	if len(f.path()) == 0 && f.presence != awaited {
 		return nil
 	}
 	// A new archive in the same target may have files that seem to apply, but are of another history.
 	if l, err := readLabel(limited, f.archive.target); err != nil || !l.Started.Equal(f.archive.label.Started) {
 		return f.relist(ctx)
 	}
-	return nil
+	return f.retry(ctx, func() error { return f.findCursor(ctx) })
 }
 
 // relist lists all folders. If the target has a new archive by now, the feed continues there as a cursor would.
@@ -103,14 +114,17 @@ func (f *feed) relist(ctx context.Context) error {
 		if err := f.adopt(a.Catalog); err != nil {
 			return err
 		}
-		f.archive.Catalog, f.confirmed = a.Catalog, true
+		f.archive.Catalog = a.Catalog
+		if f.doubt == suspected {
+			f.doubt = confirmed
+		}
 		if old := f.archive.label; a.label.Cluster != old.Cluster || a.label.Key != old.Key {
 			return fmt.Errorf("%v has another archive than at the start of this command, of cluster %q", a.target, a.label.Cluster)
 		} else if !a.label.Started.Equal(old.Started) {
-			if err := f.resume(ctx, f.cursorAt(f.at)); err != nil {
-				return err
-			}
-			f.archive.label = a.label
+			f.archive.label, f.presence, f.newest = a.label, lost, ""
+		}
+		if err := f.findCursor(ctx); err != nil {
+			return err
 		}
 		f.noteFiles()
 		f.listAt = time.Now().Add(max(f.maxLag, a.listingPause()))
@@ -121,7 +135,7 @@ func (f *feed) relist(ctx context.Context) error {
 // listingPause returns the least time between two full listings. Two polls for each of their requests keep the average below two
 // requests a second.
 func (c *Catalog) listingPause() time.Duration {
-	requests := 2 + len(c.files)/namesPerRequest
+	requests := 2 + c.listed/namesPerRequest
 	return 2 * pollEvery * time.Duration(requests)
 }
 
@@ -138,7 +152,7 @@ func (f *feed) adopt(c *Catalog) error {
 // noteFiles looks for new files with the feed's own number. The archiver of an idle cluster stores them.
 func (f *feed) noteFiles() {
 	for _, file := range f.ahead {
-		if file.Number != f.at.Number || f.lost {
+		if file.Number != f.at.Number || f.presence != present {
 			continue
 		}
 		if name := file.named().Name; name > f.newest {
@@ -164,7 +178,7 @@ func (f *feed) retry(ctx context.Context, attempt func() error) error {
 // pauseAfter returns nil after a pause if the feed follows the archive, and the error may go away. Otherwise it returns the error.
 func (f *feed) pauseAfter(ctx context.Context, err error) error {
 	lasting := isDueToFiles(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid)
-	if !f.Follow || ctx.Err() != nil || lasting && !errors.As(err, new(waitError)) {
+	if !f.Follow || ctx.Err() != nil || lasting && !errors.As(err, new(waitError)) && !f.awaitsCopy(err) {
 		return err
 	}
 	f.warnOfSilence(err)
@@ -172,6 +186,24 @@ func (f *feed) pauseAfter(ctx context.Context, err error) error {
 		return ctx.Err()
 	}
 	return nil
+}
+
+// awaitsCopy reports whether a follower tries a damaged file again. cp and scp write under the final name, so the file may be incomplete.
+// The follower gives up when the file has not grown for --max-lag.
+func (f *feed) awaitsCopy(err error) bool {
+	if !f.Follow || !isDamage(err) || errors.Is(err, ErrForeignFile) || errors.As(err, new(sinkError)) {
+		return false
+	}
+	failed, isFile := errors.AsType[*FileError](err)
+	if errors.Is(err, ErrBadLabel) {
+		failed = &FileError{Name: labelName}
+	} else if !isFile {
+		return false
+	}
+	if failed.Name != f.copying.name || failed.read > f.copying.read {
+		f.copying = partialFile{failed.Name, failed.read, time.Now()}
+	}
+	return time.Since(f.copying.since) < f.maxLag
 }
 
 // warnOfSilence warns at most once in each --max-lag, and only after that long without a sign of the archiver.

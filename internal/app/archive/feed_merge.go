@@ -17,7 +17,7 @@ func (f *feed) emitWhole(ctx context.Context, v *verifiedFile) error {
 		return f.emitFile(ctx, v)
 	}
 	if f.archive.Catalog == nil {
-		if err := f.relist(ctx); err != nil || f.lost || v.Number > f.limit() {
+		if err := f.relist(ctx); err != nil || f.presence != present || v.Number > f.limit() {
 			return err
 		}
 	}
@@ -58,7 +58,8 @@ func (f *feed) deletedBy(ctx context.Context, v *verifiedFile) (deleted [][]byte
 		}
 		return nil
 	}
-	if err = f.merge(ctx, m, collect); err == nil || !isDamage(err) {
+	err = f.merge(ctx, m, collect)
+	if err == nil || !isDamage(err) {
 		return deleted, err
 	}
 	if err := f.check(ctx, m); err != nil { // it finds a chain around the damage
@@ -146,7 +147,7 @@ func (f *feed) firstAfterGap(c *Catalog) int {
 		case !c.restorable(i) || file.Number > f.limit():
 		case file.Number > f.at.Number:
 			return i
-		case f.lost:
+		case f.presence == lost:
 			found = i
 		}
 	}

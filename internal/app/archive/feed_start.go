@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -28,7 +27,8 @@ func (f *feed) start(ctx context.Context, t Target, key *Key) error {
 		if err := f.adopt(f.archive.Catalog); err != nil {
 			return err
 		}
-		if first, err = f.selectRange(); errors.As(err, new(waitError)) {
+		first, err = f.selectRange()
+		if errors.As(err, new(waitError)) {
 			routine.Sleep(ctx, f.archive.listingPause()) // retry notices if ctx has ended
 		}
 		return err
@@ -53,44 +53,63 @@ func (f *feed) start(ctx context.Context, t Target, key *Key) error {
 // selectRange sets until, and returns the file at which the query starts, or none with a cursor.
 func (f *feed) selectRange() (first int, err error) {
 	c := f.archive.Catalog
-	last := c.lastRestorable()
-	switch {
-	case f.Follow:
-	case f.Until != When{}:
-		if last, err = f.find("--until", f.Until); err != nil {
+	last := len(c.files) - 1 // even if it cannot be restored: the query then ends with a gap
+	if !f.Follow && f.Until != (When{}) {
+		if last, err = f.findUntil(); err != nil {
 			return none, err
 		}
+	}
+	if !f.Follow && last != none {
 		f.until = c.files[last].Number
-	case len(c.files) > 0: // even if the newest file cannot be restored: the query then ends with a gap
-		f.until = c.files[len(c.files)-1].Number
 	}
-	switch {
-	case f.After != "":
+	if f.After != "" {
 		return none, nil
-	case f.Since != nil:
-		first, err = f.find("--since", *f.Since)
-	case f.isHistory && last != none:
-		first = c.before(last, historyRange)
-	default:
-		if first, err = f.find("--since", When{}); err != nil && f.waits() {
-			err = waitError{err} // the next full backup makes the latest file a restore point
-		}
 	}
-	if err == nil && c.files[first].Number > f.until {
-		err = fmt.Errorf("%w, which is %s: give an earlier --since", ErrBadRange, describe(c.files[first]))
+	if first, err = f.findSince(last); err != nil {
+		return none, err
 	}
-	return first, err
+	if c.files[first].Number > f.until {
+		return none, fmt.Errorf("%w, which is %s: give an earlier --since", ErrBadRange, describe(c.files[first]))
+	}
+	if f.Selected != nil && !f.Follow {
+		f.Selected(c.files[first], c.files[last])
+	}
+	return first, nil
 }
 
-// find selects a restore point as a restore does. Its error names the flag of this query in the place of --at.
-func (f *feed) find(flag string, w When) (int, error) {
-	i, err := f.archive.find(w)
-	if err == nil {
-		return i, nil
+func (f *feed) findUntil() (int, error) {
+	if f.isHistory && f.Until.time != nil {
+		if i := f.historyUntil(*f.Until.time); i != none {
+			return i, nil
+		}
 	}
-	_, err = f.archive.withNames().find(w)
-	advice := strings.TrimPrefix(err.Error(), ErrNoMoment.Error())
-	return none, fmt.Errorf("%s: %w%s", flag, ErrNoMoment, strings.ReplaceAll(advice, "--at", flag))
+	return f.find("--until", f.Until)
+}
+
+// findSince returns the start of a query that ends with file last.
+func (f *feed) findSince(last int) (int, error) {
+	if f.isHistory {
+		if i := f.historySince(last); i != none {
+			return i, nil
+		}
+	}
+	if f.Since != nil {
+		return f.find("--since", *f.Since)
+	}
+	i, err := f.find("--since", When{})
+	if err != nil && f.waits() {
+		err = waitError{err} // the next full backup makes the latest file a restore point
+	}
+	return i, err
+}
+
+// find selects a restore point as a restore does.
+func (f *feed) find(flag string, w When) (int, error) {
+	i, err := f.archive.find(w, flag)
+	if err != nil {
+		return none, fmt.Errorf("%s: %w", flag, err)
+	}
+	return i, nil
 }
 
 // startAt starts at file i of the catalog.
@@ -112,7 +131,7 @@ func (f *feed) startAt(ctx context.Context, i int) error {
 	})
 }
 
-// resume starts at the file of a cursor. If the archive lacks that file, the feed is lost.
+// resume starts at the file of a cursor. If the archive lacks that file, the feed stands before a gap.
 func (f *feed) resume(ctx context.Context, from cursor) error {
 	switch own := f.cursorAt(point{}); {
 	case from.cluster != own.cluster:
@@ -121,20 +140,43 @@ func (f *feed) resume(ctx context.Context, from cursor) error {
 	case from.prefix != own.prefix:
 		return fmt.Errorf("%w: it was printed for another --prefix. Give the same one, or start a new copy with --initial alone", ErrBadCursor)
 	}
-	files := f.archive.files
-	i, _ := slices.BinarySearchFunc(files, from.file, compareCuts)
-	for ; i < len(files) && compareCuts(files[i], from.file) == 0; i++ {
-		p, err := f.readHeader(ctx, files[i].named())
+	f.moveTo(point{File: from.file, id: from.id})
+	f.presence = awaited
+	if f.archive.label.Started.After(from.file.Time) {
+		f.presence = lost
+	}
+	return f.findCursor(ctx)
+}
+
+// findCursor looks for the file of the feed's restore point in the last listing, unless the feed has found it before.
+//
+// An idle cluster keeps its number, so the cursor of a running follower can become older than --keep. If the cursor's own archive now
+// begins with that number, no change is lost, and the feed continues there.
+func (f *feed) findCursor(ctx context.Context) error {
+	if f.presence == present {
+		return nil
+	}
+	i, listed := slices.BinarySearchFunc(f.ahead, f.at.File, compareCuts)
+	pruned := f.presence == awaited && i == 0 && !listed && len(f.ahead) > 0
+	for _, file := range f.ahead[i:] {
+		if file.Number != f.at.Number || !pruned && !file.Time.Equal(f.at.Time) {
+			break
+		}
+		p, err := f.readHeader(ctx, file.named())
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		if err == nil && p.id == from.id {
+		if err == nil && (pruned || p.id == f.at.id) {
 			f.moveTo(p)
 			return nil
 		}
 	}
-	f.moveTo(point{File: from.file, id: from.id})
-	f.lost, f.suspected, f.confirmed = true, true, true // the file was stored before this listing began, so it is not late
+	if pruned {
+		f.presence = lost
+	}
+	if f.presence == lost && f.archive.Catalog != nil { // the file was stored before this full listing began, so it is not late
+		f.doubt = confirmed
+	}
 	return nil
 }
 

@@ -550,7 +550,7 @@ func TestHistoryRows(t *testing.T) {
 		w.start()
 		w.work(2)
 		write("f")
-		has("the last span", archive.Query{}, "f?")
+		has("the last hour has gaps", archive.Query{}, "gap d? delete e gap f?")
 		has("a full backup after a gap", archive.Query{Since: start, Initial: true}, "a delete b gap d? delete e gap delete? f")
 	})
 }

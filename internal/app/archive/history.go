@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -11,7 +12,8 @@ import (
 const historyRange = time.Hour
 
 // History emits a put for each new version of the key q.Prefix, a delete for each removal, and a gap wherever changes are missing. By
-// default it starts an hour before q.Until, or at the start of that span if it is later. Errors: those of Changes, except *GapError.
+// default it starts an hour before q.Until. For a time without a restore point it takes the nearest one within the range, and warns.
+// Errors: those of Changes, except *GapError.
 func History(ctx context.Context, t Target, key *Key, q Query, emit func(*Event) error) error {
 	h := history{key: []byte(q.Prefix), emit: emit}
 	f := newFeed(q, h.take)
@@ -54,12 +56,58 @@ func (h *history) take(e *Event) error {
 	return h.emit(&row)
 }
 
-// before returns the last restore point that is at least d older than file i, or the first of its span.
-func (c *Catalog) before(i int, d time.Duration) int {
-	for limit := c.files[i].Time.Add(-d); c.links[i].continues && c.files[i].Time.After(limit); {
-		i--
+// historySince returns the start of a history that ends with file last, or none if the rules of a restore decide.
+func (f *feed) historySince(last int) int {
+	c := f.archive.Catalog
+	switch {
+	case f.Since == nil:
+		return c.before(last, historyRange)
+	case f.Since.time == nil:
+		return none
 	}
-	return i
+	t := *f.Since.time
+	if fits := c.fitting(t); len(fits) > 0 {
+		return fits[0] // if a clock went back, the longest range
+	}
+	previous, next := c.around(t)
+	if next == none {
+		return none
+	}
+	advice := "the archive's first"
+	if previous != none {
+		advice = fmt.Sprintf("the next one. For the changes up to it, give --since %d", c.files[previous].Number)
+	}
+	f.warn(fmt.Errorf("--since: there is no restore point at %s, so the history starts at %s, %s", FormatTime(t), describe(c.files[next]), advice))
+	return next
+}
+
+// historyUntil returns the end of a history up to a time, or none if the archive has no restore point until then.
+func (f *feed) historyUntil(t time.Time) int {
+	c := f.archive.Catalog
+	if fits := c.fitting(t); len(fits) > 0 {
+		return fits[len(fits)-1]
+	}
+	previous, _ := c.around(t)
+	if previous != none {
+		f.warn(fmt.Errorf("--until: there is no restore point at %s, so the history ends at %s, the previous one",
+			FormatTime(t), describe(c.files[previous])))
+	}
+	return previous
+}
+
+// before returns the last restore point that is at least d older than file i, or else the archive's first. Without any it returns none.
+func (c *Catalog) before(i int, d time.Duration) int {
+	found := none
+	for k := i; k >= 0; k-- {
+		if !c.restorable(k) {
+			continue
+		}
+		found = k
+		if c.files[i].Time.Sub(c.files[k].Time) >= d {
+			break
+		}
+	}
+	return found
 }
 
 // skip emits a gap, and continues behind it. Files of changes show the versions of a key even if they cannot be restored.

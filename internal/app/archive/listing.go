@@ -70,6 +70,7 @@ func readTop(ctx context.Context, t Target) (c *Catalog, folders []string, err e
 	err = t.List(ctx, "", func(name string, size int64) {
 		if strings.HasSuffix(name, "/") {
 			folders = append(folders, name)
+			c.listed++
 		} else {
 			c.add(name, size)
 		}
@@ -100,6 +101,7 @@ func (c *Catalog) addFolder(ctx context.Context, t Target, folder string) error 
 }
 
 func (c *Catalog) add(name string, size int64) {
+	c.listed++
 	if f, ok := parseName(name); ok {
 		f.Size = size
 		c.files = append(c.files, f)

@@ -33,7 +33,7 @@ type Moment struct {
 
 // Moment selects a moment. It reads no file. Errors: ErrNoMoment.
 func (a *Archive) Moment(w When) (*Moment, error) {
-	i, err := a.find(w)
+	i, err := a.find(w, "--at")
 	if err != nil {
 		return nil, err
 	}

@@ -6,8 +6,10 @@ import (
 )
 
 // readNameless is readCatalog for a feed. It drops each name that named can compute, which nearly halves the memory of the catalog.
+// It skips the folders of other programs.
 func readNameless(ctx context.Context, t Target) (*Catalog, error) {
 	c, folders, err := readTop(ctx, t)
+	folders = onlyDated(folders)
 	for i := 0; i < len(folders) && err == nil; i++ {
 		err = asTargetError(t.List(ctx, folders[i], c.addNameless))
 	}

@@ -74,12 +74,13 @@ func (a *Archive) read(ctx context.Context, f File, progress Progress, fn func(*
 }
 
 func (a *Archive) readFrom(stored io.Reader, f File, fn func(*reader) error) (err error) {
+	var read int64
 	defer func() {
 		if err != nil {
-			err = &FileError{f.Name, err}
+			err = &FileError{f.Name, err, read}
 		}
 	}()
-	plain, err := a.cipher.decrypt(stored)
+	plain, err := a.cipher.decrypt(io.TeeReader(stored, byteCounter{&read}))
 	if err != nil {
 		return err
 	}

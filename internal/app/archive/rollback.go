@@ -70,7 +70,7 @@ func (c *Catalog) CheckEndRecord() error {
 	if !c.Ended || c.lastNumber > 0 {
 		return nil
 	}
-	return &FileError{endedName, errors.New("it has no valid last_number, so restore points that were added after the end are not refused. " +
+	return &FileError{Name: endedName, Err: errors.New("it has no valid last_number, so restore points that were added after the end are not refused. " +
 		"Do not move it out: write it again as docs/archive.md says")}
 }
 

@@ -56,7 +56,7 @@ func (a *Archive) Verify(ctx context.Context, progress Progress) (problems []err
 		}
 	}
 	note(a.CheckEndRecord())
-	_, err = a.find(When{})
+	_, err = a.find(When{}, "--at")
 	note(err)
 	return a.withoutExpired(ctx, problems), ctx.Err()
 }

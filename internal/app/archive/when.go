@@ -60,13 +60,13 @@ func ParseWhen(text string) (When, error) {
 	return At(t), nil
 }
 
-// find returns the file of a moment. Errors: ErrNoMoment.
-func (c *Catalog) find(w When) (int, error) {
+// find returns the file of a moment. Its errors advise a value for flag. Errors: ErrNoMoment.
+func (c *Catalog) find(w When, flag string) (int, error) {
 	switch {
 	case len(c.files) == 0:
 		return none, fmt.Errorf("%w: the archive's first full backup is not complete", ErrNoMoment)
 	case w.time != nil:
-		return c.findTime(*w.time)
+		return c.findTime(*w.time, flag)
 	}
 	for i := len(c.files) - 1; i >= 0; i-- {
 		switch {
@@ -86,49 +86,67 @@ func (c *Catalog) gapBefore(i int) error {
 		i--
 	}
 	if c.isFirstAfterEnd(i) {
-		return fmt.Errorf("%w: %s was added after the cluster's history had gone back, as %s records. %s", ErrNoMoment, c.files[i].Name, endedName, c.offer())
+		return fmt.Errorf("%w: %s was added after the cluster's history had gone back, as %s records. %s",
+			ErrNoMoment, c.files[i].named().Name, endedName, c.offer())
 	}
 	return fmt.Errorf("%w: a file before %s is missing, or its full backup is not complete: look for a name that begins with %012d. %s",
-		ErrNoMoment, c.files[i].Name, c.files[i].After, c.offer())
+		ErrNoMoment, c.files[i].named().Name, c.files[i].After, c.offer())
 }
 
-// findTime finds the last file up to t in each span that has t.
-func (c *Catalog) findTime(t time.Time) (int, error) {
-	found, numbers := none, []string(nil)
+// fitting returns the last restore point up to t in each span that has t. There are several if a clock went back.
+func (c *Catalog) fitting(t time.Time) (found []int) {
 	for i, f := range c.files {
 		fits := f.Time.Equal(t)
 		if next := i + 1; next < len(c.files) && c.links[next].continues {
 			fits = !t.Before(f.Time) && t.Before(c.files[next].Time)
 		}
 		if fits && c.restorable(i) {
-			found, numbers = i, append(numbers, strconv.FormatUint(f.Number, 10))
+			found = append(found, i)
 		}
 	}
-	switch len(numbers) {
-	case 0:
-		return none, fmt.Errorf("%w: %s is outside the archive's spans. %s", ErrNoMoment, FormatTime(t), c.offerNear(t))
-	case 1:
-		return found, nil
+	return found
+}
+
+// around returns the nearest restore points before and after t. Either may be none.
+func (c *Catalog) around(t time.Time) (previous, next int) {
+	previous, next = none, none
+	for i, f := range c.files {
+		switch {
+		case !c.restorable(i):
+		case f.Time.Before(t) && (previous == none || !f.Time.Before(c.files[previous].Time)):
+			previous = i
+		case f.Time.After(t) && (next == none || f.Time.Before(c.files[next].Time)):
+			next = i
+		}
 	}
-	return none, fmt.Errorf("%w: %s fits the files with the numbers %s, because a clock went back. Give --at one of these numbers",
-		ErrNoMoment, FormatTime(t), strings.Join(numbers, ", "))
+	return previous, next
+}
+
+// findTime returns the one file that fits t.
+func (c *Catalog) findTime(t time.Time, flag string) (int, error) {
+	found := c.fitting(t)
+	switch len(found) {
+	case 0:
+		return none, fmt.Errorf("%w: %s is outside the archive's time windows. %s", ErrNoMoment, FormatTime(t), c.offerNear(t, flag))
+	case 1:
+		return found[0], nil
+	}
+	var numbers []string
+	for _, i := range found {
+		numbers = append(numbers, strconv.FormatUint(c.files[i].Number, 10))
+	}
+	return none, fmt.Errorf("%w: %s fits the files with the numbers %s, because a clock went back. Give %s one of these numbers",
+		ErrNoMoment, FormatTime(t), strings.Join(numbers, ", "), flag)
 }
 
 // offerNear names the moments on both sides of a time between two spans. For any other time it says what can be restored.
-func (c *Catalog) offerNear(t time.Time) string {
-	var before, after time.Time
-	for _, s := range c.Spans() {
-		if s.To.Before(t) && s.To.After(before) {
-			before = s.To
-		}
-		if s.From.After(t) && (after.IsZero() || s.From.Before(after)) {
-			after = s.From
-		}
-	}
-	if before.IsZero() || after.IsZero() {
+func (c *Catalog) offerNear(t time.Time, flag string) string {
+	previous, next := c.around(t)
+	if previous == none || next == none {
 		return c.offer()
 	}
-	return fmt.Sprintf("There is no restore point between %s and %s: give --at one of these", FormatTime(before), FormatTime(after))
+	return fmt.Sprintf("There is no restore point between %s and %s: give %s one of these",
+		FormatTime(c.files[previous].Time), FormatTime(c.files[next].Time), flag)
 }
 
 // offer says what can be restored.

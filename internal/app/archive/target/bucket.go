@@ -81,37 +81,57 @@ func (b *bucket) List(ctx context.Context, folder string, found func(name string
 	if folder == "" {
 		delimiter = "/"
 	}
-	return b.list(ctx, folder, "", delimiter, found)
+	_, err := b.list(ctx, listing{folder: folder, delimiter: delimiter}, found)
+	return err
 }
 
-// ListAfter implements Target.
+// ListAfter implements Target. Other programs may have millions of objects under the target. So once the pages have passed the folders
+// that begin with a digit, it lists only the top.
 func (b *bucket) ListAfter(ctx context.Context, name string, found func(name string, size int64)) error {
-	return b.list(ctx, "", b.prefix+name, "", found)
+	const afterDigits = ":"
+	last, err := b.list(ctx, listing{after: b.prefix + name, stop: b.prefix + afterDigits}, found)
+	if last != "" {
+		_, err = b.list(ctx, listing{after: last, delimiter: "/"}, found)
+	}
+	return err
 }
 
-// list lists the objects of a folder, or with after those whose keys sort after it.
-func (b *bucket) list(ctx context.Context, folder, after, delimiter string, found func(name string, size int64)) error {
+// listing selects objects. Each field may be empty.
+type listing struct {
+	folder    string
+	after     string // only the keys that sort after it
+	stop      string // no further page after one with a key that sorts after it
+	delimiter string
+}
+
+// list reports the objects of a listing. If it has stopped before their end, it returns the last key that it has seen.
+func (b *bucket) list(ctx context.Context, l listing, found func(name string, size int64)) (last string, _ error) {
 	for page := (minio.ListBucketV2Result{IsTruncated: true}); page.IsTruncated; {
+		if l.stop != "" && last > l.stop {
+			return last, nil
+		}
 		token := page.NextContinuationToken
 		err := b.do(ctx, patience, func() (err error) {
 			page, err = routine.Await(ctx, func() (minio.ListBucketV2Result, error) { // the call for one page takes no context
-				return b.client.ListObjectsV2(b.name, b.prefix+folder, after, token, delimiter, 0)
+				return b.client.ListObjectsV2(b.name, b.prefix+l.folder, l.after, token, l.delimiter, 0)
 			})
 			return err
 		})
 		if err != nil {
-			return err
+			return "", err
 		}
 		for _, sub := range page.CommonPrefixes {
 			found(strings.TrimPrefix(sub.Prefix, b.prefix), 0)
 		}
 		for i := range page.Contents {
-			if object := &page.Contents[i]; !strings.HasSuffix(object.Key, "/") { // consoles store such an object for a folder
+			object := &page.Contents[i]
+			last = max(last, object.Key)
+			if !strings.HasSuffix(object.Key, "/") { // consoles store such an object for a folder
 				found(strings.TrimPrefix(object.Key, b.prefix), object.Size)
 			}
 		}
 	}
-	return nil
+	return "", nil
 }
 
 // Delete implements Target.

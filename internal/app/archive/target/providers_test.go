@@ -3,9 +3,11 @@ package target
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -121,5 +123,27 @@ func TestMinIO(t *testing.T) {
 		stores(t, m, b, 1, 0)
 		refuses(t, m, b, http.StatusInsufficientStorage, "XMinioStorageFull", syscall.ENOSPC)
 		refuses(t, m, b, http.StatusBadRequest, "XMinioAdminBucketQuotaExceeded", syscall.ENOSPC)
+	})
+}
+
+func TestListAfterSkipsForeignFolders(t *testing.T) {
+	withMock(t, func(t *testing.T, m *mock, b Target) {
+		m.pageSize = 10
+		want := []string{"2030-01-31/2", "2030-02-01/3", "archive.json", "ended.json", "max-lag"}
+		for _, name := range append(want, "2030-01-31/1") {
+			m.objects["shop/"+name] = nil
+		}
+		for i := range 200 {
+			m.objects[fmt.Sprint("shop/data/", i)], m.objects[fmt.Sprint("shop/logs/", i)] = nil, nil
+		}
+		var got []string
+		must(t, b.ListAfter(t.Context(), "2030-01-31/1", func(name string, _ int64) {
+			if !strings.HasPrefix(name, "data/") && !strings.HasSuffix(name, "/") {
+				got = append(got, name)
+			}
+		}))
+		if !slices.Equal(got, want) || m.requests["list"] != 2 {
+			t.Errorf("%q after %d requests, want %q after 2", got, m.requests["list"], want)
+		}
 	})
 }
