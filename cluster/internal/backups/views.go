@@ -151,7 +151,9 @@ func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]by
 	case stepView:
 		return nil, b.openView(ctx, r.ID, r.Led)
 	case stepClose:
-		b.pace.rest(r.Held)
+		if r.Held > 0 {
+			b.pace.rest(r.Held, b.cfg.wantedPeriod())
+		}
 		b.close(r.ID)
 		return nil, nil
 	}

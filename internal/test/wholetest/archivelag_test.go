@@ -1,0 +1,45 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"context"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/app/archive"
+	"github.com/ringkv/ringkv/internal/app/archive/target"
+	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/tier"
+)
+
+// Overloaded nodes answer each other as late as distant ones. A cut then takes over a second, and 50 times that exceeds --max-lag.
+func TestSlowCutsKeepAnArchiveWithinItsMaxLag(t *testing.T) {
+	tier.Long(t)
+	playScript(t, distantShape(3, 4, 150*time.Microsecond), func(w *world) {
+		dir, err := target.Parse(filepath.Join(w.scratch, "archive"), nil)
+		w.must(err)
+		c := w.newClient(w.desk, client.Config{Nodes: []string{w.nodes[0].http()}})
+		cfg := archive.Config{Settings: archive.DefaultSettings(), Cluster: c, Target: dir, Logger: w.Logger("archiver", nil), Now: time.Now}
+		defer routine.Start(w.t.Context(), func(ctx context.Context) { w.must(archive.Run(ctx, cfg)) })()
+		defer w.transferInPairs("acct/", 1, 1, new(atomic.Int64))()
+		w.pass(3 * time.Second)
+		w.enlarge(distances{equal, 450 * time.Millisecond})
+		var longest time.Duration
+		for range 30 {
+			w.pass(5 * time.Second)
+			files, err := archive.List(w.within(time.Minute), dir)
+			w.must(err)
+			if spans := files.Spans(); len(spans) > 0 {
+				longest = max(longest, time.Since(spans[len(spans)-1].To))
+			}
+		}
+		t.Logf("the longest lag is %v", longest)
+		if longest == 0 || longest > cfg.MaxLag*2/3 {
+			w.fail("the archive was %v behind, and --max-lag is %v", longest, cfg.MaxLag)
+		}
+	})
+}
