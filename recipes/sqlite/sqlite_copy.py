@@ -2,11 +2,15 @@
 
     python3 sqlite_copy.py copy.db /mnt/safe/ringkv --prefix acct/     # until Ctrl-C; the next run continues
     sqlite3 copy.db 'SELECT sum(value) FROM keys'
+    sqlite3 copy.db 'SELECT key FROM keys WHERE CAST(value AS INTEGER) > 1000000'
 
 It reads the cluster's archive with "ringkv archive changes", which gets all arguments after the database. Each restore point becomes
 one SQLite transaction, together with its cursor. So the copy stays consistent even if this program is killed.
 
-A key or value is TEXT if it is UTF-8, and otherwise a BLOB. The table position has the time of the copy.
+A key or value is TEXT if it is UTF-8, and otherwise a BLOB. SQLite sorts all text above all numbers, so a comparison needs the CAST.
+The table position has the time of the copy.
+
+The cursor belongs to one cluster and one prefix. After a restore into a new cluster, delete the database: the next run rebuilds it.
 """
 
 from __future__ import annotations
@@ -19,6 +23,8 @@ import subprocess
 import sys
 from collections.abc import Iterable
 from typing import Any
+
+USAGE_ERROR = 2  # ringkv's exit code, also for a cursor that it cannot use
 
 SCHEMA = """
 PRAGMA journal_mode = WAL;    -- queries do not block the copy, and it does not block them
@@ -86,7 +92,10 @@ def main(arguments: list[str]) -> int:
         db = sqlite3.connect(arguments[0], timeout=60, isolation_level=None)
         try:
             db.executescript(SCHEMA)
-            return follow(db, arguments[1:])
+            code = follow(db, arguments[1:])
+            if code == USAGE_ERROR and stored_cursor(db):
+                print(f"If the cursor is of another cluster or prefix, delete {arguments[0]}: the next run rebuilds it", file=sys.stderr)
+            return code
         finally:
             db.close()  # rolls back an open transaction
     except sqlite3.Error as error:
