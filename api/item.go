@@ -25,10 +25,14 @@ type Item struct {
 }
 
 // AppendJSON appends the item as a JSON object.
-func (it *Item) AppendJSON(dst []byte) []byte { return append(it.appendMembers(append(dst, '{')), '}') }
+func (it *Item) AppendJSON(dst []byte) []byte { return append(it.AppendMembers(append(dst, '{')), '}') }
 
-func (it *Item) appendMembers(dst []byte) []byte {
-	dst = appendText(dst, "key", it.Key)
+// AppendKeyMember appends the JSON member key, or key_b64 if the key is not UTF-8.
+func (it *Item) AppendKeyMember(dst []byte) []byte { return appendText(dst, "key", it.Key) }
+
+// AppendMembers is AppendJSON without the braces, for an object that has further members.
+func (it *Item) AppendMembers(dst []byte) []byte {
+	dst = it.AppendKeyMember(dst)
 	if it.Value != nil {
 		dst = append(dst, ',')
 		dst = appendText(dst, "value", it.Value)

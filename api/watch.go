@@ -34,7 +34,7 @@ type WatchChange struct {
 // AppendJSON appends the change as a JSON object on one line.
 func (c *WatchChange) AppendJSON(dst []byte) []byte {
 	item := Item{Key: c.Key, Value: c.Value, Version: c.Version, TTL: c.TTL}
-	dst = item.appendMembers(append(dst, '{'))
+	dst = item.AppendMembers(append(dst, '{'))
 	if c.Txn != "" {
 		dst = appendString(append(dst, `,"txn":`...), c.Txn)
 	}
