@@ -69,8 +69,9 @@ function passed(list) {
   return `${good === list.length ? 'All' : ''} ${num(good)} ${good === list.length ? '' : 'other '}checks passed`.trim();
 }
 
-// checkName makes "disk_space" a title: "Disk space".
-const checkName = code => code === 'fsync' ? code : code.charAt(0).toUpperCase() + code.slice(1).replaceAll('_', ' ');
+// checkName makes "disk_space" a title: "Disk space". Codes are released, so two have a title of their own.
+const TITLES = { fsync: 'fsync', sick_nodes: 'Degraded nodes' };
+const checkName = code => TITLES[code] || code.charAt(0).toUpperCase() + code.slice(1).replaceAll('_', ' ');
 
 const picture = memo((ring, nodes, moves, marked) => {
   const placed = placement(ring, nodes, moves);
