@@ -253,7 +253,8 @@ func (f *TxnFailure) String() string {
 }
 
 // usableJSON says which values the operations on fields take.
-const usableJSON = "want valid UTF-8 without a content encoding, at most 128 levels, no name twice, and an object for a patch"
+const usableJSON = "want valid UTF-8 without a byte order mark or a content encoding, at most 128 levels, no name twice, " +
+	"and an object for a patch"
 
 // shorten quotes name for an error text, cut to 64 bytes.
 func shorten(name []byte) string {

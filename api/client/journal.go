@@ -1,7 +1,6 @@
 package client
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -124,7 +123,7 @@ type Entry struct {
 }
 
 // JSON decodes the entry's value into v with encoding/json.
-func (e Entry) JSON(v any) error { return json.Unmarshal(e.Value, v) }
+func (e Entry) JSON(v any) error { return decodeJSON(e.Value, v) }
 
 // entryDigits is the length of the number in the key of an entry.
 const entryDigits = 19

@@ -42,7 +42,7 @@ type PutResult struct {
 func (it Item) Int() (int64, error) { return strconv.ParseInt(string(it.Value), 10, 64) }
 
 // JSON decodes the item's value into v with encoding/json.
-func (it Item) JSON(v any) error { return json.Unmarshal(it.Value, v) }
+func (it Item) JSON(v any) error { return decodeJSON(it.Value, v) }
 
 // Get returns the current value and version of key. Errors: *Error; ErrNotFound.
 func (c *Client) Get(ctx context.Context, key string, opts ...GetOption) (_ Item, err error) {
@@ -164,7 +164,7 @@ func (c *Client) PutJSON(ctx context.Context, key string, v any, opts ...PutOpti
 	defer o.end(&err)
 	text, err := json.Marshal(v)
 	if err != nil {
-		return PutResult{}, &Error{Op: "put", Key: key, Outcome: api.Aborted, Err: err}
+		return PutResult{}, &Error{Op: "put", Key: key, Outcome: api.Aborted, Err: nameByteOrderMark(err, v)}
 	}
 	return c.Put(ctx, key, text, append([]PutOption{ContentType(api.TypeJSON)}, opts...)...)
 }

@@ -114,7 +114,7 @@ func (t *Txn) Put(key string, value []byte, life ...Lifetime) *Txn {
 func (t *Txn) PutJSON(key string, v any, life ...Lifetime) *Txn {
 	text, err := json.Marshal(v)
 	if err != nil {
-		t.err = cmp.Or(t.err, fmt.Errorf("value of key %s: %w", shorten(key), err))
+		t.err = cmp.Or(t.err, fmt.Errorf("value of key %s: %w", shorten(key), nameByteOrderMark(err, v)))
 	}
 	return t.PutAs(key, api.TypeJSON, text, life...)
 }

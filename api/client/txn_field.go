@@ -124,7 +124,7 @@ func encodeJSON(v any) ([]byte, error) {
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(v); err != nil {
-		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, nameByteOrderMark(err, v))
 	}
 	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), nil
 }

@@ -35,6 +35,7 @@ func TestArchiveRoutes(t *testing.T) {
 		}{
 			{"POST", api.PathChanges, string(since), 200, `"format":2`},
 			{"POST", api.PathChanges, `{"since_b64":"AQFjAAEFAAA="}`, 409, `"other_history"`},
+			{"POST", api.PathChanges, "\ufeff{}", 400, "byte order mark"},
 			{"POST", api.PathChanges, `{}`, 400, "since_b64 must be the position_b64"},
 			{"POST", api.PathChanges, `{"since":"AA=="}`, 400, "unknown field"},
 			{"POST", api.PathChanges, string(since) + "{}", 400, "goes on"},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/jsondoc"
 )
 
 // initialBody is the buffer size for a body of unknown length, in bytes.
@@ -166,6 +167,9 @@ func decodeBody[T any](r *http.Request, limit int, decode func(body []byte) (T, 
 	}
 	if len(body) > limit {
 		return none, &api.LimitError{What: "body", Limit: int64(limit)}
+	}
+	if jsondoc.HasByteOrderMark(body) {
+		return none, &api.InvalidError{Where: "body", Detail: "begins with a byte order mark: send UTF-8 without one"}
 	}
 	return decode(body)
 }

@@ -3,9 +3,9 @@ package server
 import (
 	"cmp"
 	"fmt"
-	"mime"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -88,23 +88,39 @@ func mayReadAndWrite(r *http.Request, key []byte) error {
 	return cmp.Or(mayWrite(r, key), mayRead(r, key))
 }
 
-// checkPatchFormat refuses a body that is declared to be in another format. It accepts all other media types, because curl -d sends that
-// of a form.
+// checkPatchFormat refuses a body that is declared to be another kind of patch. It accepts all other media types, because curl -d sends
+// that of a form.
 func checkPatchFormat(c echo.Context) error {
+	const remedy = `send a JSON Merge Patch (RFC 7396) as ` + api.TypeMergePatch + `, such as {"status":"paid"}`
 	header := c.Request().Header
 	coding, err := contentCoding(header)
-	mediaType, _, _ := mime.ParseMediaType(header.Get(api.HeaderContentType))
+	other := otherPatchFormat(header)
 	switch {
-	case mediaType == "application/json-patch+json":
-		const remedy = `send a JSON Merge Patch (RFC 7396), such as {"status":"paid"}`
+	case other == "application/json-patch+json":
 		err = detailed{api.ErrMediaType, "a JSON Patch (RFC 6902) is not supported: " + remedy}
+	case other != "":
+		err = detailed{api.ErrMediaType, fmt.Sprintf("the patch format %.100q is not supported: %s", other, remedy)}
 	case coding != "":
 		err = detailed{api.ErrMediaType, "a patch must not have a Content-Encoding: send it as plain JSON"}
+		c.Response().Header().Set("Accept-Encoding", "identity") // RFC 7694, 3: only if the encoding is the reason
 	default:
 		return err
 	}
 	c.Response().Header().Set("Accept-Patch", api.TypeMergePatch)
 	return err
+}
+
+// otherPatchFormat returns a declared media type that names a patch, but not a JSON Merge Patch, or "". Parameters play no part, even
+// malformed ones.
+func otherPatchFormat(header http.Header) string {
+	for _, line := range header.Values(api.HeaderContentType) {
+		mediaType, _, _ := strings.Cut(line, ";")
+		mediaType = strings.ToLower(strings.TrimSpace(mediaType))
+		if strings.Contains(mediaType, "patch") && mediaType != api.TypeMergePatch {
+			return mediaType
+		}
+	}
+	return ""
 }
 
 // patchError returns the error of a PATCH whose transaction has failed for this reason. An absent key gets 404 whatever the conditions are

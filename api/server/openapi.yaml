@@ -182,7 +182,7 @@ paths:
         - $ref: "#/components/parameters/TimeoutMs"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
-        description: A JSON object in which no name occurs twice. Every `Content-Type` except `application/json-patch+json` is accepted.
+        description: A JSON object in which no name occurs twice. Every `Content-Type` is accepted, except for other formats that contain `patch`.
         required: true
         content:
           application/merge-patch+json:
@@ -227,18 +227,21 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#not_json
                 title: Value is not JSON
                 status: 409
-                detail: "the stored value is not JSON that can be patched: want valid UTF-8 without a content encoding, at most 128 levels, no name twice, and an object for a patch"
+                detail: "the stored value is not JSON that can be patched: want valid UTF-8 without a byte order mark or a content encoding, at most 128 levels, no name twice, and an object for a patch"
                 code: not_json
                 retryable: false
                 outcome: aborted
         "412": {$ref: "#/components/responses/ConditionFailedWrite"}
         "413": {$ref: "#/components/responses/TooLargeWrite"}
         "415":
-          description: The body is a JSON Patch (RFC 6902), or has a `Content-Encoding`. Nothing was changed.
+          description: The body is another kind of patch, such as a JSON Patch (RFC 6902), or has a `Content-Encoding`. Nothing was changed.
           headers:
             Accept-Patch:
               description: The format that this route takes.
               schema: {type: string, const: application/merge-patch+json}
+            Accept-Encoding:
+              description: Only if the `Content-Encoding` is the reason.
+              schema: {type: string, const: identity}
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -3283,7 +3286,7 @@ components:
           minLength: 1
           description: >-
             append: the name of a last member to add to `json`. It gets the wall clock of the receiving node, such as
-            `2026-05-04T09:30:00.123Z`. Stamps can be out of order by the timeout plus the skew of clocks.
+            `2026-05-04T09:30:00.123Z`. Stamps are usually out of order by at most the timeout plus the skew of clocks.
         prefix: {type: string, description: "Of a range, in place of a key. It must contain a complete `{tag}`."}
         prefix_b64: {type: string, contentEncoding: base64}
         start: {type: string, description: "First key of the range, inclusive. A whole key: in count and delete it must begin with the prefix, or be a beginning of it."}

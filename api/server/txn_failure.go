@@ -51,7 +51,8 @@ func opText(f *api.TxnFailure, op *command.TxnOp) string {
 	case f.Code == api.FailedNotANumber && op.Kind == command.OpAppend:
 		return fmt.Sprintf("the counter of journal %.64q is not a 64-bit integer: give the journal a key of its own", f.Key)
 	case f.Code == api.FailedNotJSON && op.Kind == command.OpPatch:
-		return fmt.Sprintf("the value of key %.64q is not a JSON object, or it has a content encoding, over 128 levels or a name twice", f.Key)
+		return fmt.Sprintf("the value of key %.64q is not a JSON object, or it has a byte order mark, a content encoding, over 128 levels or a name twice",
+			f.Key)
 	case f.Code == api.FailedOverflow && field != nil:
 		return fmt.Sprintf("adding %d to %s would give a sum beyond 64 bits", op.By, subjectText(f.Key, field))
 	case f.Code == api.FailedAbsent && field != nil: // the version cannot tell which, since earlier operations may have written the key
@@ -62,18 +63,24 @@ func opText(f *api.TxnFailure, op *command.TxnOp) string {
 	return ""
 }
 
+// notJSON names the one cause that no editor shows.
+const notJSON = "is not JSON or begins with a byte order mark"
+
 // contentText describes a false condition on a number or a field, or returns "" if the failure's own text says enough.
 func contentText(f *api.TxnFailure, c *command.TxnCondition) string {
 	var fault string
 	switch c.Test {
 	case command.TestBounds:
 		fault = "is " + beyondText(c.Min, c.Max) + ", or is no integer"
+		if c.Field != nil {
+			fault += ", or the value " + notJSON
+		}
 	case command.TestFieldEquals:
-		fault = fmt.Sprintf("is not %.64s: it has another value or does not exist, or the key's value is not JSON", c.Value)
+		fault = fmt.Sprintf("is not %.64s: it has another value or does not exist, or the key's value %s", c.Value, notJSON)
 	case command.TestFieldExists:
-		fault = "does not exist, or the value is not JSON"
+		fault = "does not exist, or the value " + notJSON
 	case command.TestFieldAbsent:
-		fault = "exists, or the value is not JSON"
+		fault = "exists, or the value " + notJSON
 	case command.TestVersion, command.TestVersionIn, command.TestVersionNotIn, command.TestExists, command.TestAbsent, command.TestValue,
 		command.TestFencingToken:
 		return ""

@@ -47,7 +47,7 @@ func checkRanges(r *txn.Request) error {
 	p := command.Prepare{If: r.If, Then: r.Then, Else: r.Else}
 	err := p.CheckRanges()
 	if err == nil {
-		err = checkBounds(r)
+		err = cmp.Or(checkBounds(r), checkCounters(r))
 	}
 	if e, ok := errors.AsType[*command.RangeError](err); ok {
 		return &api.InvalidError{Where: e.Where(), Detail: "is invalid: " + e.Reason}
@@ -86,6 +86,29 @@ func checkBounds(r *txn.Request) error {
 			if field, reason := strayBound(ops[i].Key, ops[i].Range); field != "" {
 				return &command.RangeError{In: [...]string{"then", "else"}[branch], Index: i, Field: field, Reason: reason}
 			}
+		}
+	}
+	return nil
+}
+
+// checkCounters returns a *command.RangeError for a branch that both adds to a key and appends to it. The append would take the balance
+// for its counter, and raise it by 1. As checkBounds, it is no part of CheckRanges.
+func checkCounters(r *txn.Request) error {
+	for branch, ops := range [...][]command.TxnOp{r.Then, r.Else} {
+		for i := range ops {
+			if ops[i].Kind != command.OpAppend {
+				continue
+			}
+			add := slices.IndexFunc(ops, func(op command.TxnOp) bool {
+				return (op.Kind == command.OpAdd || op.Kind == command.OpAddField) && bytes.Equal(op.Key, ops[i].Key)
+			})
+			if add < 0 {
+				continue
+			}
+			in := [...]string{"then", "else"}[branch]
+			return &command.RangeError{In: in, Index: i, Field: "key", Reason: fmt.Sprintf(
+				"/%s/%d adds to key %.64q, and an append would change that number, as the counter of its journal; give the journal a key of its own",
+				in, add, ops[i].Key)}
 		}
 	}
 	return nil

@@ -1,6 +1,9 @@
 package jsondoc
 
-import "fmt"
+import (
+	"bytes"
+	"fmt"
+)
 
 // MaxDepth is the maximum number of nested objects and arrays in a document.
 const MaxDepth = 128
@@ -10,6 +13,12 @@ func Check(doc []byte) error {
 	s := scanner{text: doc}
 	s.value()
 	return s.finishDocument()
+}
+
+// HasByteOrderMark reports whether text begins with that of UTF-8 or UTF-16. No editor shows it, so an error must name it.
+func HasByteOrderMark(text []byte) bool {
+	has := func(mark string) bool { return bytes.HasPrefix(text, []byte(mark)) }
+	return has("\xef\xbb\xbf") || has("\xff\xfe") || has("\xfe\xff")
 }
 
 // span is a range of bytes in a text.
@@ -61,6 +70,8 @@ func (s *scanner) finishRequest(subject string) error {
 	switch {
 	case s.finish():
 		return nil
+	case HasByteOrderMark(s.text):
+		return fmt.Errorf("%s begins with a byte order mark; give UTF-8 without one", subject)
 	case s.failedAt == len(s.text):
 		return fmt.Errorf("%s is empty or ends too early; give complete JSON text", subject)
 	}

@@ -333,7 +333,7 @@ func (s *Scanner) next() byte {
 func (s *Scanner) syntax(detail string) *Error {
 	if s.pos >= len(s.text) {
 		detail = "unexpected end of the text"
-	} else if s.pos == 0 && hasByteOrderMark(s.text) { // no editor shows it
+	} else if hasByteOrderMark(s.text[s.pos:]) { // no editor shows it
 		detail += ", not a byte order mark: send UTF-8 without one"
 	}
 	return &Error{Pointer: s.Pointer(), Offset: s.pos, Detail: detail}
