@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/jsondoc"
 )
 
 // parseField parses KEY#POINTER. The node checks the pointer.
@@ -34,6 +35,9 @@ func (s *shortTxn) noteField(flag, text string) {
 
 // parseJSON checks the JSON text of a flag.
 func parseJSON(text string) (json.RawMessage, error) {
+	if jsondoc.HasByteOrderMark([]byte(text)) {
+		return nil, errors.New("the JSON begins with a byte order mark: save its file as UTF-8 without one")
+	}
 	if !json.Valid([]byte(text)) {
 		return nil, fmt.Errorf(`%q is not JSON: put strings and names in double quotes, and the whole argument in single quotes`, text)
 	}
