@@ -176,8 +176,20 @@ var feedCases = map[string]func(a *testArchive){
 			`{"event":"delete","key":"a","time":"2030-01-31T00:00:04.000Z","number":5}`)
 	},
 	"no row": func(a *testArchive) {
-		a.start("history", "b").exits(cli.ExitNotFound, "--initial")
+		a.start("history", "b").exits(cli.ExitNotFound, "--initial", "from 2030-01-31T00:00:00.000Z to 2030-01-31T00:00:06.000Z")
 		a.start("history", "c", "--initial").exits(cli.ExitNotFound, `"c"`)
+	},
+	"short times": func(a *testArchive) {
+		history := func(args ...string) *feedRun { return a.start("history", append([]string{"a", "--json"}, args...)...) }
+		a.hasPoints(history("--since", "2030-01-31").exits(cli.ExitOK), "3 5 6")
+		a.hasPoints(history("--since", "2030-01-30", "--until", "2030-02-01").exits(cli.ExitOK,
+			"no restore point at 2030-01-30T00:00:00.000Z, so the history starts at 2030-01-31T00:00:00.000Z", "ends at"), "3 5 6")
+		a.hasPoints(history("--since", "50000d").exits(cli.ExitOK, "starts at 2030-01-31T00:00:00.000Z"), "3 5 6")
+		history("--since", "2030-02-01").exits(cli.ExitError, "outside the archive's time windows")
+		history("--since=-24h").exits(cli.ExitUsage, "without a sign")
+		history("--since", "yesterday").exits(cli.ExitUsage, "24h", "a date")
+		a.start("changes", "--since", "50000d").exits(cli.ExitError, "--since", "outside")
+		a.start("extract", "-", "--at", "50000d").exits(cli.ExitError, "outside")
 	},
 	"wrong usage": func(a *testArchive) {
 		a.start("changes", "--until", "5", "--follow").exits(cli.ExitUsage, "--until excludes --follow")
@@ -234,7 +246,6 @@ var feedCases = map[string]func(a *testArchive){
 		content := a.Remove(a.names[2])
 		a.Store(a.names[2], content[:len(content)-1])
 		a.start("history", "a").exits(cli.ExitError, a.names[2])
-		a.start("changes", "--since", "3", "--follow").exits(cli.ExitError, a.names[2])
 		if out := a.start("changes", "--since", "3").exits(cli.ExitError, a.names[2]); out != "" {
 			a.t.Errorf("lines of a damaged file: %s", out)
 		}
@@ -278,6 +289,11 @@ var followCases = map[string]func(a *testArchive){
 		initial.await(&initial.stdout, `"number":8`)
 		initial.interrupt()
 		a.hasPoints(initial.exits(cli.ExitOK), "reset 6 reset 7 8")
+	},
+	"damage": func(a *testArchive) {
+		content := a.Remove(a.names[2])
+		a.Store(a.names[2], content[:len(content)-1])
+		a.start("changes", "--since", "3", "--follow").exits(cli.ExitError, a.names[2])
 	},
 	"late file": func(a *testArchive) {
 		a.Store("max-lag-1h0m0s-from-000000000002-20300131T000000.000Z", nil)

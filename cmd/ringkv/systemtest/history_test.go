@@ -410,6 +410,9 @@ func TestSQLiteCopyOfOddLines(t *testing.T) {
 		t.Errorf("the second run does not continue: %s", out)
 	}
 	run(put+`echo '{"event":"delete","key_b64":"/w=="}'; `+commit("C"), 0, "a 1 C")
+	if out := run("exit 2", 2, "a 1 C"); !strings.Contains(out, "delete copy.db") {
+		t.Errorf("with a cursor of another cluster: %s", out)
+	}
 	const secondWriter = `python3 -c 'import sqlite3; sqlite3.connect("copy.db", isolation_level=None).execute("UPDATE position SET cursor = 7")'; `
 	if out := run(secondWriter+reset+commit("D"), 1, "a 1 7"); !strings.Contains(out, "another process") {
 		t.Errorf("beside a second writer: %s", out)

@@ -16,7 +16,7 @@ func refuseJargon(t *testing.T, place, text string) {
 	}
 }
 
-// userPages returns the pages for users and operators. Those for contributors may name the words of old code.
+// userPages returns the pages for users and operators. Those for contributors may use the words of the code.
 func userPages(t *testing.T) []string {
 	t.Helper()
 	forContributors := []string{"docs/architecture.md", "docs/benchmarks.md", "docs/contributing.md", "docs/glossary.md"}

@@ -41,7 +41,10 @@ cluster. "ringkv restore TARGET --at TIME" restores one of them.
 }
 
 // archiveFlags say how to read an archive.
-type archiveFlags struct{ keyFile, at string }
+type archiveFlags struct {
+	keyFile, at string
+	times       timeForms
+}
 
 func (f *archiveFlags) addKeyFile(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "file with the age identity that encrypts the archive, from age-keygen")
@@ -49,7 +52,11 @@ func (f *archiveFlags) addKeyFile(cmd *cobra.Command) {
 }
 
 func (f *archiveFlags) addAt(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.at, "at", "", "restore point: the last one up to this time (RFC 3339), latest, or a file's number")
+	usage := "restore point: the last one up to this time (RFC 3339), latest, or a file's number"
+	if f.times >= durations {
+		usage += "; or a duration back from now"
+	}
+	cmd.Flags().StringVar(&f.at, "at", "", usage)
 }
 
 // archiveTarget returns the target that an argument names, and the key of --key-file, which may be nil.

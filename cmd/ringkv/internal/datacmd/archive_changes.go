@@ -3,6 +3,7 @@ package datacmd
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,10 +17,11 @@ import (
 )
 
 const restorePointHelp = `T is a time with its zone, the number of a file, or latest. It selects the same
-restore point as "ringkv restore --at". The output begins after --since.`
+restore point as "ringkv restore --at". T may also be a duration back from now,
+such as 24h or 7d. The output begins after --since.`
 
 func (a *app) archiveChangesCommand() *cobra.Command {
-	var f feedFlags
+	f := feedFlags{archiveFlags: archiveFlags{times: durations}}
 	cmd := &cobra.Command{
 		Use:   "changes TARGET",
 		Short: "Print the changes in an archive as JSON lines",
@@ -85,18 +87,13 @@ func (f *feedFlags) add(cmd *cobra.Command, defaultSince string) {
 // query returns the query of the flags.
 func (f *feedFlags) query() (q archive.Query, err error) {
 	q = f.Query
-	if q.Until, err = archive.ParseWhen(cmp.Or(f.until, "latest")); err != nil {
-		return q, fmt.Errorf("--until %q: %w", f.until, err)
+	q.Until, err = f.times.parse("--until", cmp.Or(f.until, "latest"))
+	if err != nil || f.since == "" {
+		return q, err
 	}
-	if f.since == "" {
-		return q, nil
-	}
-	since, err := archive.ParseWhen(f.since)
-	if err != nil {
-		return q, fmt.Errorf("--since %q: %w", f.since, err)
-	}
+	since, err := f.times.parse("--since", f.since)
 	q.Since = &since
-	return q, nil
+	return q, err
 }
 
 // feedFunc is archive.Changes or archive.History.
@@ -118,7 +115,11 @@ func (a *app) readFeed(cmd *cobra.Command, name string, f *feedFlags, read feedF
 	q.Progress = p.showProgress
 	q.Warn = func(err error) {
 		p.progress.End()
-		a.Note("warning: %v", err)
+		if a.AsJSON { // a script must learn of a changed range too
+			_ = json.NewEncoder(a.Stderr).Encode(map[string]string{"warning": err.Error()})
+		} else {
+			a.Note("warning: %v", err)
+		}
 	}
 	err = read(cmd.Context(), t, key, q, p.print)
 	switch {
@@ -182,16 +183,13 @@ func appendEventMembers(dst []byte, e *archive.Event) []byte {
 	dst = append(dst, `{"event":"`...)
 	dst = append(dst, e.Kind...)
 	dst = append(dst, '"')
-	if e.Item.Key == nil {
+	switch {
+	case e.Item.Key == nil:
 		return dst
+	case e.Kind == archive.Delete:
+		return e.Item.AppendKeyMember(append(dst, ','))
 	}
-	start, end := len(dst), "}"
-	if e.Kind == archive.Delete {
-		end = `,"version":0}`
-	}
-	dst = e.Item.AppendJSON(dst)
-	dst[start] = ',' // in the place of the item's opening brace
-	return dst[:len(dst)-len(end)]
+	return e.Item.AppendMembers(append(dst, ','))
 }
 
 func appendRestorePoint(dst []byte, e *archive.Event) []byte {

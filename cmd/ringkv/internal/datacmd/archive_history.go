@@ -16,7 +16,7 @@ import (
 const historyColumns = "%-24s  %-12v  %-10v  "
 
 func (a *app) archiveHistoryCommand() *cobra.Command {
-	var f feedFlags
+	f := feedFlags{archiveFlags: archiveFlags{times: dates}}
 	cmd := &cobra.Command{
 		Use:   "history TARGET KEY",
 		Short: "Show the earlier values of a key",
@@ -29,13 +29,16 @@ first row may be older than its restore point, and is marked so. A row "gap"
 names a time whose changes the archive lacks.
 
 ` + restorePointHelp + `
-By default that is an hour before --until, or the start of its span if later.
+By default that is an hour before --until. Here T may also be a date, which
+means 00:00 UTC. If a time has no restore point, the history starts at the next
+one or ends at the previous one, and says so.
 
 Exit code 3 if there is no row.
 
 ` + targetHelp,
 		Example: cli.Examples("ringkv archive history /mnt/safe/ringkv config --initial",
-			"ringkv archive history /mnt/safe/ringkv config --since 2030-01-31T12:00:00Z"),
+			"ringkv archive history /mnt/safe/ringkv config --since 24h",
+			"ringkv archive history /mnt/safe/ringkv config --since 2030-01-30 --until 2030-01-31T12:00:00Z"),
 		Args:              cli.UsageArgs(cobra.ExactArgs(2)),
 		ValidArgsFunction: cli.CompleteFiles,
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.history(cmd, args[0], args[1], &f) },
@@ -51,7 +54,10 @@ func (a *app) history(cmd *cobra.Command, name, key string, f *feedFlags) error 
 		return cli.UsageError(cmd, fmt.Errorf("KEY is %d bytes long: the limit is %d", len(key), api.MaxKeyBytes))
 	}
 	f.Prefix, f.eachLine = key, true
-	rows := 0
+	rows, ends := 0, ""
+	f.Selected = func(since, until archive.File) {
+		ends = fmt.Sprintf("from %s to %s", archive.FormatTime(since.Time), archive.FormatTime(until.Time))
+	}
 	err := a.readFeed(cmd, name, f, archive.History, func(dst []byte, e *archive.Event) []byte {
 		rows++
 		if a.AsJSON {
@@ -66,9 +72,9 @@ func (a *app) history(cmd *cobra.Command, name, key string, f *feedFlags) error 
 	case err != nil || rows > 0:
 		return err
 	case f.Initial:
-		return fmt.Errorf("%w: %q is in no restore point of this range. Check the key, or give an earlier --since", client.ErrNotFound, key)
+		return fmt.Errorf("%w: %q is in no restore point %s. Check the key, or give an earlier --since", client.ErrNotFound, key, ends)
 	}
-	return fmt.Errorf("%w: %q has no change in this range. Give an earlier --since, or add --initial for its value", client.ErrNotFound, key)
+	return fmt.Errorf("%w: %q has no change %s. Give an earlier --since, or add --initial for its value", client.ErrNotFound, key, ends)
 }
 
 // appendHistoryRow appends a row as text. Only the value comes from users, so it is last, and remarks stand before it.

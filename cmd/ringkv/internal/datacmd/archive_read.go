@@ -167,9 +167,9 @@ func (a *app) openMoment(cmd *cobra.Command, name string, f *archiveFlags, out i
 	if strings.TrimSpace(f.at) == "" {
 		return nil, cli.UsageError(cmd, errors.New(`--at is missing: an archive has many restore points. Add --at latest, or a time that "ringkv archive status" shows`))
 	}
-	when, err := archive.ParseWhen(f.at)
+	when, err := f.times.parse("--at", f.at)
 	if err != nil {
-		return nil, cli.UsageError(cmd, fmt.Errorf("--at %q: %w", f.at, err))
+		return nil, cli.UsageError(cmd, err)
 	}
 	opened, err := a.openArchive(cmd, name, f)
 	if err != nil {
@@ -228,7 +228,7 @@ func (a *app) writeMoment(ctx context.Context, m *archive.Moment, w io.Writer, p
 }
 
 func (a *app) archiveExtractCommand() *cobra.Command {
-	var f archiveFlags
+	f := archiveFlags{times: durations}
 	cmd := &cobra.Command{
 		Use:   "extract TARGET FILE|- --at TIME",
 		Short: "Write a restore point of an archive as a backup",
