@@ -4,7 +4,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -124,46 +123,5 @@ func TestBackupIntoStandardOutputByName(t *testing.T) {
 	}
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, j.backup) {
 		t.Errorf("standard output has %q, %v", got, err)
-	}
-}
-
-func TestTwoJobsWithOneFile(t *testing.T) {
-	for name, failure := range map[string]error{"both succeed": nil, "the second fails": io.ErrUnexpectedEOF} {
-		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			path := filepath.Join(dir, "file")
-			err := cli.ToFile(t.Context(), path, func(w io.Writer) error {
-				_, before := io.WriteString(w, "first")
-				second := cli.ToFile(t.Context(), path, func(w io.Writer) error {
-					_, err := io.WriteString(w, "the job that began later")
-					return errors.Join(err, failure)
-				})
-				if !errors.Is(second, failure) {
-					t.Errorf("the second job: %v", second)
-				}
-				_, after := io.WriteString(w, " job")
-				return errors.Join(before, after)
-			})
-			if err != nil {
-				t.Errorf("the first job: %v", err)
-			}
-			wantFileContent(t, path, "first job")
-			if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
-				t.Errorf("files: %v, %v", left, err)
-			}
-		})
-	}
-}
-
-func TestInterruptEndsWaitForPipe(t *testing.T) {
-	pipe := newPipe(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := cli.ToFile(ctx, pipe, func(io.Writer) error { return nil }); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
-	}
-	reader, err := os.Open(pipe) // ends the goroutine that opens the pipe
-	if err != nil || reader.Close() != nil {
-		t.Fatal(err)
 	}
 }

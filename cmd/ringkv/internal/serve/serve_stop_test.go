@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package serve
 
 import (
 	"bufio"
@@ -13,22 +13,23 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
+	"github.com/ringkv/ringkv/internal/freeport"
 )
 
 // A client never sends the body of its request. The node must not report that as its own failure, which would be exit code 1.
 func TestStopSucceedsIfOnlyRequestsAreCutOff(t *testing.T) {
 	t.Parallel()
-	var cfg serve.Config
+	addrs := freeport.ForTest(t, 3)
+	var cfg Config
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	cfg.Flags(fs)
 	if err := fs.Parse([]string{
-		"--name=n1", "--partitions=1", "--data-dir", t.TempDir(), "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair()),
+		"--name=n1", "--partitions=1", "--data-dir", t.TempDir(), "--http", addrs[0], "--peer", addrs[1], "--gossip", addrs[2],
 	}); err != nil {
 		t.Fatal(err)
 	}
 	cfg.Stderr = io.Discard
-	n, err := serve.StartNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
+	n, err := StartNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
