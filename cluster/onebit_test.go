@@ -279,7 +279,7 @@ func TestSalvageWithEachFileDamaged(t *testing.T) {
 			c.wantSavedOrExplained(dir, path, want)
 			return os.WriteFile(path, intact, 0o600)
 		}))
-		for _, kind := range []string{"node.json", "STATE", "MANIFEST", "LOST", ".sst", ".seg"} {
+		for _, kind := range []string{"node.json", "STATE", "MANIFEST", "LOST", ".sst", ".seg", "SYNCED"} {
 			if !seen[kind] {
 				t.Errorf("the directory has no %s", kind)
 			}
@@ -287,14 +287,17 @@ func TestSalvageWithEachFileDamaged(t *testing.T) {
 	})
 }
 
-// wantSavedOrExplained checks the salvage of a directory that lacks a file. Only the raft log has the only copy of a key.
+// wantSavedOrExplained checks the salvage of a directory that lacks a file, or a sector of its raft log. Only a segment of that log has
+// the only copy of a key. The key is saved if the sector has only later records.
 func (c *testCluster) wantSavedOrExplained(dir, removed string, want map[string]string) {
 	c.t.Helper()
 	got, report := c.salvageOf(dir)
 	explanation := ""
-	if want = maps.Clone(want); filepath.Dir(removed) == datadir.RaftLog(dir) {
-		delete(want, "logged")
-		explanation = "The newest writes of n1"
+	if want = maps.Clone(want); filepath.Ext(removed) == ".seg" {
+		if _, saved := got["logged"]; !saved {
+			delete(want, "logged")
+			explanation = "The newest writes of n1"
+		}
 	} else if filepath.Ext(removed) == ".sst" {
 		explanation = filepath.Base(removed) + " is damaged: the file is missing"
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/diskspace"
@@ -28,6 +29,9 @@ import (
 
 // checkedAtStart is how much of its newest tables a node verifies before it serves. A power cut tears those, if the disk ignores syncs.
 const checkedAtStart = 16 << 20
+
+// witnessDelay is how long the raft log's witness may stay unsynced. It bounds the extra fsyncs of a node with few writes to 20 a second.
+const witnessDelay = 50 * time.Millisecond
 
 func (n *Node) openDisk() (err error) {
 	dir, id := n.cfg.DataDir, n.proc.Identity()
@@ -81,7 +85,7 @@ func (n *Node) openLog(id *datadir.Identity) error {
 		return fmt.Errorf("open raft log: %w", err)
 	}
 	n.log, err = raftlog.Open(machine.PartsOf(n.cfg.Machine).LogFS, datadir.RaftLog(n.cfg.DataDir), raftlog.Options{
-		SegmentBytes: n.cfg.logSegment(), MustExist: id.Member(), MinRecord: record, OnSync: n.observeFsync,
+		SegmentBytes: n.cfg.logSegment(), MustExist: id.Member(), MinRecord: record, OnSync: n.observeFsync, WitnessDelay: witnessDelay,
 	})
 	return err
 }

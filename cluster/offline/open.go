@@ -192,21 +192,28 @@ func (n *Node) openLog() error {
 	if err != nil && !errors.Is(err, engine.ErrCorrupt) { // if the number is lost, the log counts as far as it goes
 		return err
 	}
-	for _, least := range []uint64{record, 0} { // the second time without what may be missing at its end
-		err = n.openCorrectedLog(least)
-		damage := damageOf(err, n.temp, n.Dir)
-		switch {
-		case err == nil:
-			return nil
-		case damage != nil:
-			n.LogDamage = damage
-		case errors.Is(err, raftlog.ErrNoLog):
-			n.LogDamage = &DamageError{File: datadir.RaftLog(n.Dir), Reason: "it has no segments"}
-		default:
-			return err
-		}
+	if err := n.tryLog(record); err != nil || n.Log != nil {
+		return err
 	}
-	return nil
+	// The second attempt takes the log as far as it goes. So the copy must lose its witness, whose name is that of package raftlog.
+	if err := os.Remove(filepath.Join(datadir.RaftLog(n.temp), "SYNCED")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return n.tryLog(0)
+}
+
+// tryLog opens a raft log that must reach a record. It keeps damage in LogDamage, and returns every other error.
+func (n *Node) tryLog(leastRecord uint64) error {
+	err := n.openCorrectedLog(leastRecord)
+	if damage := damageOf(err, n.temp, n.Dir); damage != nil {
+		n.LogDamage = damage
+		return nil
+	}
+	if errors.Is(err, raftlog.ErrNoLog) {
+		n.LogDamage = &DamageError{File: datadir.RaftLog(n.Dir), Reason: "it has no segments"}
+		return nil
+	}
+	return err
 }
 
 // openCorrectedLog opens the copy of the raft log, after it has corrected the records in which one bit is flipped.

@@ -177,7 +177,7 @@ func (n *node) open() (err error) {
 	return wk.Raise(feature.Newest) // a real node adopts the level in the handshake with another one
 }
 
-// openLog opens the raft log like a real node. With injected log bugs it skips the check that would detect them at once, because
+// openLog opens the raft log like a real node. With injected log bugs it skips the checks that would detect them at once, because
 // the simulation's own checks must find them.
 func (n *node) openLog() (err error) {
 	var fs raftlog.FS = probedFS{n.disk.FS, n}
@@ -185,6 +185,7 @@ func (n *node) openLog() (err error) {
 	bugs := &n.w.cfg.Bugs
 	if bugs.FS != nil {
 		fs = bugs.FS(fs)
+		_ = n.disk.FS.Remove(LogDir + "/SYNCED") // the log's witness, which a crash may have removed already
 	} else if bugs.Restart == nil {
 		v := n.engine.View()
 		defer v.Close()

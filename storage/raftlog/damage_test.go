@@ -56,9 +56,10 @@ func reopened(t *testing.T, fs *memfs.FS) (model, error) {
 	return must(observe(l)), nil
 }
 
-// Open refuses a log with a flipped bit, also in the last record, unless the bit is after the last record and changes nothing.
+// Open refuses a log with a flipped bit, also in the last record, unless the bit is after the last record and changes nothing. That needs no witness.
 func TestEveryFlippedBitIsNoticed(t *testing.T) {
 	fs, all, _ := sample(t)
+	forgetWitness(fs)
 	for n := 1; n <= 3; n++ {
 		content, refused := fs.Content(segmentPath(n)), 0
 		for off := 0; off < len(content); off += 3 { // this step reaches every field of the format
@@ -84,9 +85,10 @@ func TestEveryFlippedBitIsNoticed(t *testing.T) {
 	}
 }
 
-// Open refuses a log with a sector of zeros. In the last record that looks like a torn write: then only that record is lost.
+// Open refuses a log with a sector of zeros. Without a witness, one in the last record looks like a torn write: then only that record is lost.
 func TestEveryZeroedSectorIsNoticed(t *testing.T) {
 	fs, all, but := sample(t)
+	forgetWitness(fs)
 	cut := 0
 	for n := 1; n <= 3; n++ {
 		content := fs.Content(segmentPath(n))
@@ -113,6 +115,7 @@ func TestEveryZeroedSectorIsNoticed(t *testing.T) {
 // bytes the test tries only some.
 func TestLastRecordTornAtEveryLength(t *testing.T) {
 	fs, all, but := sample(t)
+	forgetWitness(fs)
 	content := fs.Content(segmentPath(3))
 	starts := records(content)
 	start := starts[len(starts)-1]
@@ -222,6 +225,7 @@ func TestValueThatLooksLikeARecord(t *testing.T) {
 		t.Fatalf("the value does not look like records: %v", starts)
 	}
 	clear(content[starts[3] : starts[3]+32]) // the sector with the header was not written
+	forgetWitness(fs)
 	fs.Replace(segmentPath(1), content)
 	fs.Kill()
 	found, err := reopened(t, fs)

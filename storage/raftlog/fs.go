@@ -20,7 +20,7 @@ type FS interface {
 	Lock(path string) (io.Closer, error)
 }
 
-// File is an open segment.
+// File is an open segment, or the witness.
 type File interface {
 	io.ReaderAt
 	io.WriterAt

@@ -19,6 +19,7 @@ type Log struct {
 	dir     string
 	options Options
 	lock    io.Closer
+	witness witness
 
 	id       uint64
 	format   uint32     // of the next segment
@@ -27,6 +28,7 @@ type Log struct {
 	recent   recentWrites
 	seq      uint64 // sequence number of the last record
 	durable  uint64 // sequence number of the last synced record
+	voted    bool   // a term or a vote has changed since the witness was last synced for one
 	ownBatch Batch  // for records that the log itself writes
 	mover    mover
 	stats    Stats
@@ -58,15 +60,16 @@ func Open(fs FS, dir string, opt Options) (*Log, error) {
 // recoverAndSeal recovers the log and writes an empty record. Once that is durable, everything before it counts as synced, and
 // damage there is not taken for a torn write.
 func (l *Log) recoverAndSeal() error {
+	if err := l.witness.load(l.fs, l.dir); err != nil {
+		return err
+	}
 	if err := l.recover(); err != nil {
 		return err
 	}
-	if l.seq < l.options.MinRecord {
-		s := l.active()
-		return s.corrupt(s.end, "the log ends with record %d, but it once had record %d on disk: its end was cut off, or it is an old copy",
-			l.seq, l.options.MinRecord)
+	if err := l.writeEmptyRecord(); err != nil {
+		return err
 	}
-	return l.writeEmptyRecord()
+	return l.witness.start(l.fs, l.id, l.durable, l.options.WitnessDelay)
 }
 
 // Durable returns the sequence number of the last synced record. It never decreases, also over restarts.
@@ -159,6 +162,10 @@ func (l *Log) applyToIndex(b *Batch) error {
 		if o.kind == kindCompact {
 			l.fillTerm(b, o)
 		}
+		if o.kind == kindHardState {
+			old, state := &l.index.group(o.group).state, &b.checkpoints[o.checkpoint].state
+			l.voted = l.voted || state.Term != old.Term || state.Vote != old.Vote
+		}
 		if err := l.index.apply(o, b.checkpoints, s.info.number, s.end); err != nil {
 			return err
 		}
@@ -188,6 +195,7 @@ func (l *Log) appendRecord(b *Batch) error {
 	return nil
 }
 
+// sync syncs the records, and then writes the witness. It waits for the fsync of the witness only after a vote.
 func (l *Log) sync() error {
 	if l.durable == l.seq {
 		return nil
@@ -201,7 +209,11 @@ func (l *Log) sync() error {
 	if l.options.OnSync != nil {
 		l.options.OnSync(time.Since(start))
 	}
-	return nil
+	if err := l.witness.write(l.durable); err != nil || !l.voted {
+		return err
+	}
+	l.voted = false
+	return l.witness.sync()
 }
 
 // rotate starts a new segment in three steps:
@@ -260,7 +272,7 @@ func (l *Log) Stats() Stats {
 	return s
 }
 
-// Close syncs the log, closes its files and unlocks the directory. After a failure it writes nothing. A second Close returns
+// Close syncs the log and its witness, closes its files and unlocks the directory. After a failure it writes nothing. A second Close returns
 // ErrClosed.
 func (l *Log) Close() error {
 	if errors.Is(l.err, ErrClosed) {
@@ -269,6 +281,9 @@ func (l *Log) Close() error {
 	var err error
 	if l.err == nil {
 		err = l.writeEmptyRecord()
+		if err == nil {
+			err = l.witness.sync()
+		}
 	}
 	l.err = ErrClosed
 	l.index = newIndex()
@@ -277,7 +292,7 @@ func (l *Log) Close() error {
 
 // release closes all files and unlocks the directory.
 func (l *Log) release() error {
-	var err error
+	err := l.witness.close()
 	for _, s := range l.segments {
 		err = errors.Join(err, s.file.Close())
 	}

@@ -1,6 +1,6 @@
 // Package raftlog stores the raft logs of all groups of a node in one log on disk: entries, terms and votes.
 //
-// It does not know raft and starts no goroutine. Guarantees:
+// It does not know raft, and starts a goroutine only for Options.WitnessDelay. Guarantees:
 //   - Once Write with sync has returned nil, the batch survives every crash. Any other batch is in the log completely or not at
 //     all.
 //   - Damage to synced data is reported as *CorruptError, and not taken for a torn write. DESIGN.md names the one exception.
@@ -47,6 +47,9 @@ type Options struct {
 	ID uint64
 	// OnSync is called with the duration of every fsync of a segment. Default: not called.
 	OnSync func(time.Duration)
+	// WitnessDelay is the longest time from an fsync of the log to the begin of the witness's fsync, which a goroutine does. The FS must
+	// then be safe for concurrent use. Default 0: no goroutine, and only votes, Open and Close sync the witness.
+	WitnessDelay time.Duration
 }
 
 const (

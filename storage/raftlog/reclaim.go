@@ -25,6 +25,9 @@ func (l *Log) Reclaim(maxBytes int) (more bool, err error) {
 	if l.err != nil {
 		return false, l.err
 	}
+	if err := l.witness.err(); err != nil {
+		return false, l.fail(err)
+	}
 	freed, err := l.trim()
 	if err != nil {
 		return false, l.fail(err)

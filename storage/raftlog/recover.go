@@ -80,6 +80,9 @@ func (l *Log) create() error {
 	if l.options.MustExist || l.options.MinRecord > 0 {
 		return ErrNoLog
 	}
+	if err := l.witness.remove(l.fs); err != nil {
+		return err
+	}
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // never fails
 	l.id = cmp.Or(l.options.ID, le.Uint64(random[:]))
@@ -277,12 +280,26 @@ func (r *recovery) checkLastEnd(s *segment) error {
 	return nil
 }
 
+// checkLength checks that the log, which ends in s, has all records that the witness and the caller know as synced. It is called before
+// a torn end is cut off, so that a damaged one stays as it is.
+func (r *recovery) checkLength(s *segment) error {
+	least := max(r.l.options.MinRecord, r.l.witness.lastRecord(r.l.id)) // the ID is 0 if no segment has a header
+	if r.l.seq >= least {
+		return nil
+	}
+	return s.corrupt(s.end, "the log ends with record %d, but it once had record %d on disk: its end was cut off, or it is an old copy",
+		r.l.seq, least)
+}
+
 // dropTornSegment deletes the last segment, which was torn while it was created. The segment before it becomes active again.
 // That one must be intact and must not name a next segment yet, or the deleted one was damaged instead of torn.
 func (r *recovery) dropTornSegment(s *segment) error {
 	rest := r.l.segments[:len(r.l.segments)-1]
 	if n := len(rest); n > 0 && (rest[n-1].hasNext || !r.clean) {
 		return s.corrupt(0, "its header or its first record, which were synced, are damaged")
+	}
+	if err := r.checkLength(s); err != nil {
+		return err
 	}
 	r.l.segments, r.torn = rest, false
 	if err := s.file.Close(); err != nil {
@@ -310,6 +327,9 @@ func (r *recovery) finish() error {
 				return front.corrupt(0, "entry %d of group %d is in no segment", g.compactedIndex+1+uint64(i), g.id)
 			}
 		}
+	}
+	if err := r.checkLength(active); err != nil {
+		return err
 	}
 	if r.torn {
 		if err := active.file.Truncate(active.end); err != nil {

@@ -45,7 +45,7 @@ type step struct {
 func (s *script) run(path, text string) {
 	commands := map[string]func(step) string{
 		"open": s.open, "write": s.write, "reclaim": s.reclaim, "kill": s.kill, "crash": s.crash,
-		"close": s.close, "show": s.show, "files": s.files, "damage": s.damage, "remove": s.remove,
+		"close": s.close, "show": s.show, "files": s.files, "damage": s.damage, "remove": s.remove, "forget": s.forget,
 	}
 	for block := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
 		for strings.HasPrefix(block, "#") {
@@ -181,7 +181,9 @@ func (s *script) show(step) string {
 func (s *script) files(step) string {
 	var out strings.Builder
 	for _, name := range must(s.fs.List(dir)) {
-		fmt.Fprintf(&out, "%s: %v\n", name, records(s.fs.Content(dir+"/"+name)))
+		if filepath.Ext(name) == ".seg" {
+			fmt.Fprintf(&out, "%s: %v\n", name, records(s.fs.Content(dir+"/"+name)))
+		}
 	}
 	return out.String()
 }
@@ -217,6 +219,12 @@ func (s *script) remove(d step) string {
 		return err.Error()
 	}
 	return errText(s.fs.SyncDir(dir))
+}
+
+// forget: empties the witness.
+func (s *script) forget(step) string {
+	forgetWitness(s.fs)
+	return "ok"
 }
 
 func errText(err error) string {

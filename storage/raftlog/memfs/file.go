@@ -29,6 +29,10 @@ func (n *inode) change(c change) {
 		n.current, n.durable, n.shared = bytes.Clone(n.current), bytes.Clone(n.durable), false
 	}
 	n.current = c.apply(n.current)
+	// A write replaces the last one if that has the same place, as in a page cache. So rewriting a file does not grow the list.
+	if last := len(n.changes) - 1; last >= 0 && c.data != nil && n.changes[last].off == c.off && len(n.changes[last].data) == len(c.data) {
+		n.changes = n.changes[:last]
+	}
 	n.changes = append(n.changes, c)
 }
 
