@@ -12,6 +12,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/wire"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -77,7 +78,7 @@ func (l *loop) run(ctx context.Context) (err error) {
 	defer close(l.done)
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("broken invariant: %v\n%s", r, debug.Stack())
+			err = panicError(r)
 		}
 		l.err = err
 		l.close()
@@ -128,6 +129,14 @@ func (l *loop) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
+}
+
+// panicError describes a panic of the worker. It is a bug, unless raft could not read its log.
+func panicError(reason any) error {
+	if err, ok := reason.(error); ok && errors.Is(err, replica.ErrLogRead) {
+		return err
+	}
+	return fmt.Errorf("broken invariant: %v\n%s", reason, debug.Stack())
 }
 
 func (l *loop) resume() {

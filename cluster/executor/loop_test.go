@@ -3,6 +3,8 @@ package executor
 import (
 	"context"
 	"errors"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -128,6 +130,50 @@ func TestTTLCountsFromArrival(t *testing.T) {
 	it, err := storage.Get(v, 0, []byte("k"))
 	if hour := command.Millis(time.Hour.Milliseconds()); err != nil || it.ExpiresAt < hour+1000 {
 		t.Errorf("deadline %d, want at least an hour and a second; %v", it.ExpiresAt, err)
+	}
+}
+
+// The entries are on disk only, and the worker must apply them after a restart. With a commit index in the log, it reads them as it opens.
+func TestUnreadableLogIsADiskFailure(t *testing.T) {
+	for _, committed := range []uint64{0, 1} {
+		files, engine, options := memfs.New(), memdb.New(), raftlog.Options{ID: 1, SegmentBytes: 4096}
+		disk, err := raftlog.Open(files, "log", options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		state, err := meta.Bootstrap("c", 1, 3, meta.Node{UUID: "u", Name: "a", Weight: 1})
+		if err == nil {
+			err = worker.Bootstrap(disk, engine, state, 1, feature.Newest)
+		}
+		hard, _ := disk.HardState(0)
+		hard.Commit = disk.LastIndex(0) + committed
+		var b raftlog.Batch
+		b.Append(0, []raftlog.Entry{{Index: disk.LastIndex(0) + 1, Term: hard.Term}})
+		b.SetHardState(0, hard)
+		if err := errors.Join(err, disk.Write(&b, true), disk.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if disk, err = raftlog.Open(files, "log", options); err != nil {
+			t.Fatal(err)
+		}
+		files.Fail = func(op memfs.Op, _ string) error {
+			if op == memfs.OpRead {
+				return syscall.EIO
+			}
+			return nil
+		}
+		l := newLoop(time.Millisecond, time.Now())
+		l.reads = newReads(nil, l)
+		l.worker, err = worker.Open(worker.Config{Node: 1, Log: disk, Engine: engine, Outbox: nowhere{}, ElectionTicks: 4, HeartbeatTicks: 1}, 0)
+		if (err != nil) != (committed > 0) {
+			t.Fatalf("%d entries are known as committed: Open returns %v", committed, err)
+		}
+		if err == nil {
+			err = l.run(t.Context())
+		}
+		if !errors.Is(err, syscall.EIO) || !strings.HasPrefix(err.Error(), "disk failure") || strings.Contains(err.Error(), "\n") {
+			t.Errorf("the worker ends with: %v", err)
+		}
 	}
 }
 

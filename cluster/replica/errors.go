@@ -12,6 +12,8 @@ var (
 	ErrDropped = errors.New("dropped by the group before it took effect")
 	// ErrOutcomeUnknown is returned if an entry may have been applied, or may be applied later.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
+	// ErrLogRead matches the value with which raft panics when the disk cannot read an entry, or returns a damaged one.
+	ErrLogRead = errors.New("disk failure: read raft log")
 )
 
 // NotLeaderError is returned by a replica that does not lead its group. The request had no effect. Leader is the known leader,

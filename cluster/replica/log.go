@@ -174,7 +174,7 @@ func ToLog(dst []raftlog.Entry, ents []*raftpb.Entry) []raftlog.Entry {
 	return dst
 }
 
-// raftError converts errors of the shared log to those that raft knows.
+// raftError converts errors of the shared log to those that raft knows. raft panics with any other.
 func raftError(err error) error {
 	switch {
 	case err == nil:
@@ -184,7 +184,7 @@ func raftError(err error) error {
 	case errors.Is(err, raftlog.ErrUnavailable):
 		return raft.ErrUnavailable
 	}
-	return fmt.Errorf("read raft log: %w", err)
+	return fmt.Errorf("%w: %w", ErrLogRead, err)
 }
 
 func (r *Replica) lastIndex() uint64 {

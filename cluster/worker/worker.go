@@ -7,6 +7,7 @@ package worker
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -41,7 +42,8 @@ type Worker struct {
 }
 
 // Open starts the replicas that the log and the engine hold, and finishes what a crash interrupted.
-func Open(cfg Config, now time.Duration) (*Worker, error) {
+func Open(cfg Config, now time.Duration) (_ *Worker, err error) {
+	defer recoverLogRead(&err) // the only voter of a group campaigns at once, and reads entries for that
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	w := &Worker{host: host{workerTime: workerTime{now: now}, cfg: cfg}, groupCommit: groupCommit{delay: cfg.GroupCommitDelay}}
 	w.disk = durability{log: cfg.Log, engine: cfg.Engine, logger: cfg.Logger, retention: logRetention{
@@ -70,6 +72,16 @@ func Open(cfg Config, now time.Duration) (*Worker, error) {
 	}
 	w.elections.awaitLeaders(w.replicas.sorted, cfg.Log)
 	return w, nil
+}
+
+// recoverLogRead turns raft's panic about an unreadable log into an error. It must be deferred.
+func recoverLogRead(err *error) {
+	reason := recover()
+	if cause, ok := reason.(error); ok && errors.Is(cause, replica.ErrLogRead) {
+		*err = cause
+	} else if reason != nil {
+		panic(reason)
+	}
 }
 
 // SetTime advances the clock before requests and messages are passed in, so that they are not stamped with the time of the last
