@@ -1,6 +1,6 @@
 // Command apidiff compares the exported Go API of packages with that of released commits, and fails if a program that uses a
 // released one would no longer compile. It also fails if a name outside api and the SDK is exported that the latest release lacks,
-// unless new-names.txt gives the reason. It needs the history of the repository.
+// unless new-names.txt gives the reason. The simulator and new constants of released types need none. It needs the history of the repository.
 //
 //	apidiff -released DIR [-root DIR]
 //

@@ -11,9 +11,10 @@ import (
 // listName is the file with the new names that are meant, beside corrections.txt.
 const listName = "new-names.txt"
 
-// mayGrow reports whether a package, named relative to the module, needs no reason for a new name: the wire types and the SDK.
+// mayGrow reports whether a package, named relative to the module, needs no reason for a new name: the wire types, the SDK, and the simulator,
+// whose external test reads every count.
 func mayGrow(pkg string) bool {
-	return pkg == "api" || pkg == "api/client" || strings.HasPrefix(pkg, "api/client/")
+	return pkg == "api" || pkg == "api/client" || strings.HasPrefix(pkg, "api/client/") || pkg == "cluster/sim"
 }
 
 // newNames returns the exported names of today that old lacks, sorted and relative to the module: "cluster/gossip", "cluster.Node" or
@@ -43,7 +44,9 @@ func newInPackage(old, today *types.Package) (names []string) {
 			continue
 		}
 		if was == nil {
-			names = append(names, name)
+			if !isValueOfReleasedType(is, old) {
+				names = append(names, name)
+			}
 			continue
 		}
 		for _, m := range members(is) {
@@ -54,6 +57,17 @@ func newInPackage(old, today *types.Package) (names []string) {
 		}
 	}
 	return names
+}
+
+// isValueOfReleasedType reports whether obj is a constant that extends an enumeration of its package, which old has too.
+func isValueOfReleasedType(obj types.Object, old *types.Package) bool {
+	_, constant := obj.(*types.Const)
+	named, ok := types.Unalias(obj.Type()).(*types.Named)
+	if !constant || !ok {
+		return false
+	}
+	typ := named.Obj()
+	return typ.Pkg() == obj.Pkg() && typ.Exported() && old.Scope().Lookup(typ.Name()) != nil
 }
 
 // members returns the exported methods and fields of a type, including promoted ones. Other objects have none.

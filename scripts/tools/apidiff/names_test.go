@@ -24,6 +24,9 @@ func TestNewNames(t *testing.T) {
 		{name: "a removal", old: wider, today: item},
 		{name: "unexported names", old: item, today: "type Item struct{ Key, n string }\nfunc (Item) m() {}\ntype t struct{ A int }"},
 		{name: "declarations", today: "const C = 1\nvar V int\nfunc F() {}", want: "store.C store.F store.V"},
+		{name: "a value of a released type", old: "type K int", today: "type K int\nconst A K = 1\nvar V K", want: "store.V"},
+		{name: "a value of a new type", today: "type K int\nconst A K = 1", want: "store.A store.K"},
+		{name: "a value of an unexported type", old: "type k int", today: "type k int\nconst A k = 1", want: "store.A"},
 		{name: "a type stands for its members", today: wider, want: "store.Item"},
 		{name: "a field and a method", old: item, today: wider, want: "store.Item.New store.Item.Size"},
 		{name: "a method of an interface", old: "type I interface{ m() }", today: "type I interface{ m(); M() }", want: "store.I.M"},
@@ -53,9 +56,9 @@ func TestNewNames(t *testing.T) {
 	}
 }
 
-func TestOnlyWireTypesAndSDKMayGrow(t *testing.T) {
+func TestPackagesThatMayGrow(t *testing.T) {
 	today := make(map[string]*types.Package)
-	for _, path := range []string{"m/api", "m/api/client", "m/api/client/clienttest", "m/api/clients", "m/api/server", "m/cluster"} {
+	for _, path := range []string{"m/api", "m/api/client", "m/api/client/clienttest", "m/api/clients", "m/api/server", "m/cluster", "m/cluster/sim"} {
 		today[path] = check(t, path, "func F() {}", nil)
 	}
 	if got, want := newNames("m", nil, today), []string{"api/clients", "api/server", "cluster"}; !slices.Equal(got, want) {
