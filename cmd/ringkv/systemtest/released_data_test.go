@@ -34,6 +34,8 @@ type record struct {
 	Archives map[string][]archivedState `json:"archives,omitempty"`
 	// ArchiveProblem is what an archiver has reported and health must name, from release 0.5.0 on.
 	ArchiveProblem string `json:"archive_problem,omitempty"`
+	// Journals has the entries of each journal, from release 0.6.0 on.
+	Journals map[string][]journalEntry `json:"journals,omitempty"`
 }
 
 // TestReleasedData shows that today's build can open the data directories that released builds wrote, and returns the
@@ -95,6 +97,7 @@ func checkRecord(t *testing.T, f *fleet.Fleet, r *record) {
 		})
 	}
 	checkTransfers(t, c, r.Transfers)
+	checkLedgers(t, f, r)
 	for key, before := range r.Versions {
 		now, err := c.Put(t.Context(), key, []byte("new"))
 		if err != nil || int64(now.Version) <= before {

@@ -28,7 +28,7 @@ const (
 
 func transferCount(worker int) string { return fmt.Sprintf("transfers/%d", worker) }
 
-// TestWriteReleasedData writes the data of TestReleasedData, TestReleasedArchives and TestReleasedChangedNames with a release from 0.5.0 on.
+// TestWriteReleasedData writes the data of TestReleasedData, TestReleasedArchives and TestReleasedChangedNames with a release from 0.6.0 on.
 // It is not a test; scripts/snapshot-release.sh runs it.
 func TestWriteReleasedData(t *testing.T) {
 	if !*writeReleased || fleet.ReleasedFlag() == "" {
@@ -50,6 +50,7 @@ func TestWriteReleasedData(t *testing.T) {
 		rest := func() {
 			w.locks()
 			w.transactions()
+			w.ledgers()
 			w.redisValues(redis)
 			w.archiveProblem()
 		}
