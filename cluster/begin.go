@@ -47,6 +47,7 @@ func (n *Node) begin() error {
 		func() { n.balancer.RunPlanner(n.ctx, n.monitor.Load) },
 		func() { n.router.Announce(n.ctx, n.leading) },
 		n.addresses.SitOutQuarantine,
+		n.addressCheck.Watch,
 		func() { n.addresses.Watch(n.cfg.Join) },
 		func() { n.router.WatchReach(n.ctx, n.onReach) },
 	} {

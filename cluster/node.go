@@ -81,9 +81,10 @@ type Node struct {
 	checker   *selfcheck.Checker
 	lost      *lostkeys.Service
 
-	liveness *membership.Liveness
-	balancer *balancer.Balancer
-	monitor  *monitor.Monitor
+	liveness     *membership.Liveness
+	addressCheck *membership.AddressCheck
+	balancer     *balancer.Balancer
+	monitor      *monitor.Monitor
 
 	store        *keys.Store
 	clusterState *membership.ClusterState

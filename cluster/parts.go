@@ -98,6 +98,7 @@ func (n *Node) buildUpkeep() {
 
 func (n *Node) buildMonitor() {
 	n.liveness = membership.NewLiveness(n.proc, n.router, n.peers, n.gossip)
+	n.addressCheck = membership.NewAddressCheck(n.proc, n.router, n.peers, n.gossip, n.duplicates)
 	n.balancer = balancer.New(balancer.Config{
 		Self: n.proc.ID, Now: n.executor.Now, Router: n.router, Peers: n.peers, Alive: n.liveness.Alive, LowDisk: n.disk.LowDiskNodes,
 		Advise: func(a leaders.Advice) {
@@ -114,6 +115,7 @@ func (n *Node) buildMonitor() {
 		Lacks:          n.snapshots.Lacks,
 		MetadataBehind: n.tokens.Behind,
 		Archives:       n.archiveLags,
+		WrongAddresses: n.addressCheck.Wrong,
 		CPUThrottled:   n.cfg.CPUThrottled,
 		Jobs:           n.proc.Jobs,
 		Traffic:        n.traffic,
@@ -132,7 +134,7 @@ func (n *Node) buildMembership() {
 		Process: n.proc, Peers: n.peers, Gossip: n.gossip, Formation: n.formation, Request: n.joinRequest,
 		Join: n.cfg.Join, Expect: n.cfg.Expect, ForceReplace: n.cfg.ForceReplace,
 	})
-	admitter := membership.NewAdmitter(n.router, n.peers, n.clusterState, n.liveness, n.monitor, n.groups, n.duplicates)
+	admitter := membership.NewAdmitter(n.router, n.peers, n.clusterState, n.liveness, n.monitor, n.groups, n.addressCheck)
 	n.controller = membership.NewController(membership.ControllerConfig{
 		Process: n.proc, Router: n.router, Executor: n.executor, Peers: n.peers, Gossip: n.gossip, State: n.clusterState,
 		Liveness: n.liveness, Groups: n.groups, Admitter: admitter, Addresses: n.addresses, Incarnation: n.incarnation, Upgrades: n.upgrades,

@@ -2,10 +2,13 @@ package cluster
 
 import (
 	"net/netip"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 )
@@ -36,6 +39,109 @@ func TestOnlyOneNodeIsAdmittedAtAnAddress(t *testing.T) {
 			t.Errorf("members: %+v", nodes)
 		}
 	})
+}
+
+// sharing starts a node on machine i that advertises sharedHost, and joins the node on machine 1.
+func (m *machines) sharing(name string, i int) *Node {
+	c := m.node(name, i, 1)
+	c.Advertise = sharedHost
+	return start(m.t, c)
+}
+
+// Three containers with one name run before the first node does.
+func TestNodeIsRefusedIfItsAddressLeadsToAnother(t *testing.T) {
+	t.Parallel()
+	var dials atomic.Int64
+	for name, c := range map[string]struct {
+		shared   func(from int) int
+		admitted []string
+	}{
+		"the name leads to the last one": {func(int) int { return 4 }, []string{"c"}},
+		"the name leads to each in turn": {func(int) int { return 2 + int(dials.Add(1)%3) }, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				m := newMachines(t)
+				m.shared = c.shared
+				nodes := []*Node{m.sharing("a", 2), m.sharing("b", 3), m.sharing("c", 4)}
+				first := m.run(m.node("first", 1))
+				time.Sleep(25 * time.Second)
+				for _, n := range nodes {
+					if want := slices.Contains(c.admitted, n.cfg.Name); n.proc.IsMember() != want {
+						t.Errorf("%s is a member: %v, want %v", n.cfg.Name, !want, want)
+					}
+				}
+				select {
+				case <-nodes[0].Done():
+					m.says(nodes[0].Err(), takenAddress, sharedHost+":7947 leads to node", "--advertise")
+				case <-time.After(time.Minute):
+					t.Error("a still runs")
+				}
+				if got := m.wrongAddress(first); got != nil {
+					t.Errorf("health has %+v", got)
+				}
+			})
+		})
+	}
+}
+
+// wrongAddress returns the problem about a wrong address in the health at n, or nil.
+func (m *machines) wrongAddress(n *Node) *health.Problem {
+	m.t.Helper()
+	report, err := n.Health(m.t.Context())
+	m.must("health", err)
+	if i := slices.IndexFunc(report.Problems, func(p health.Problem) bool { return p.Code == "wrong_address" }); i >= 0 {
+		return &report.Problems[i]
+	}
+	return nil
+}
+
+// The first container is admitted before the others with its name start.
+func TestHealthNamesAnAddressThatLeadsToAnotherNode(t *testing.T) {
+	t.Parallel()
+	var dials atomic.Int64
+	for name, c := range map[string]struct {
+		before, after func() int
+		lasts         bool // after the other containers have stopped
+	}{
+		"the name leads to the last one": {func() int { return 3 }, func() int { return 3 }, true},
+		"the name leads to each in turn": {func() int { return 2 }, func() int { return 2 + int(dials.Add(1)%2) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				m := newMachines(t)
+				var both atomic.Bool
+				m.shared = func(int) int {
+					if both.Load() {
+						return c.after()
+					}
+					return c.before()
+				}
+				first := m.run(m.node("first", 1))
+				a := m.sharing("a", 2)
+				m.wait("a is admitted", a.proc.IsMember)
+				time.Sleep(5 * time.Second)
+				both.Store(true)
+				b := m.sharing("b", 3)
+				time.Sleep(10 * time.Second)
+				const want = "The peer address of a, " + sharedHost + ":7947, has led to another node, b."
+				if p := m.wrongAddress(first); p == nil || p.Summary != want || !strings.Contains(p.Steps[0].Text, "--advertise") {
+					t.Fatalf("the problem is %+v, want %q", p, want)
+				}
+				m.ends(b, takenAddress)
+				time.Sleep(20 * time.Second)
+				if p := m.wrongAddress(first); (p != nil) != c.lasts {
+					t.Errorf("after b has stopped, the problem is %+v", p)
+				}
+
+				m.must("close", a.Close())
+				corrected := m.move(a.cfg, 2, 1)
+				corrected.Advertise = ""
+				m.run(corrected)
+				m.wait("the problem to end", func() bool { return m.wrongAddress(first) == nil })
+			})
+		})
+	}
 }
 
 func TestContainerThatAdvertisesLoopbackIsRefused(t *testing.T) {

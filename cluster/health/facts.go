@@ -82,6 +82,8 @@ type Figures struct {
 
 	ThrottledShare float64       `json:",omitempty"` // of the last 10 s: the periods in which its CPU quota ran out
 	ThrottledFor   time.Duration `json:",omitempty"` // for how long that share has been high; 0 unless for minutes
+
+	WrongAddresses []WrongAddress `json:",omitempty"` // of other members, as this node has found them
 }
 
 // Partition is where a partition's replicas are. Nodes are indexes in Facts.Nodes.

@@ -8,8 +8,8 @@ import (
 // rules are all rules, the most important first. A rule returns no check if the facts are not sufficient. Judge makes a check
 // as bad as the worst problem of its rule.
 var rules = []func(f *Facts) (Check, []Problem){
-	checkLeaders, checkRestore, checkMetadata, checkNodes, checkLossy, checkReplicas, checkDisks, checkCopySpace, checkFsync, checkSick,
-	checkThrottling, checkBehind, checkWrites, checkEquality, checkJobs, checkArchives, checkCertificates, checkVersions,
+	checkLeaders, checkRestore, checkMetadata, checkAddresses, checkNodes, checkLossy, checkReplicas, checkDisks, checkCopySpace, checkFsync,
+	checkSick, checkThrottling, checkBehind, checkWrites, checkEquality, checkJobs, checkArchives, checkCertificates, checkVersions,
 }
 
 // Judge applies all rules. The worst problem comes first.

@@ -42,8 +42,9 @@ var problemOf = map[string]string{
 // onlyAlerts are alerts without a problem on the dashboard: no node answers there either, or the problem has ended.
 var onlyAlerts = []string{"RingkvNoNodeAnswers", "RingkvReplacedReplicas"}
 
-// withoutAlert is the one problem that only health reports: clients do not notice it, and no metric has it.
-const withoutAlert = "metadata_behind warning"
+// withoutAlert are the problems that only health reports, since no metric has them. Clients do not notice the first. The consequences of
+// the second have alerts.
+var withoutAlert = []string{"metadata_behind warning", "wrong_address warning"}
 
 // TestSeveritiesAgree shows that every problem has the same severity on the dashboard, in "ringkv status", and as an alert.
 func TestSeveritiesAgree(t *testing.T) {
@@ -52,7 +53,10 @@ func TestSeveritiesAgree(t *testing.T) {
 		t.Fatal(err)
 	}
 	states := map[string]health.State{"warning": health.Warning, "critical": health.Outage}
-	alerted := map[string]bool{withoutAlert: true} // code and state
+	alerted := make(map[string]bool) // code and state
+	for _, problem := range withoutAlert {
+		alerted[problem] = true
+	}
 	for _, m := range regexp.MustCompile(`(?s)- alert: (\w+)\n.*?severity: (\w+)\n`).FindAllStringSubmatch(string(rules), -1) {
 		name, severity := m[1], m[2]
 		if slices.Contains(onlyAlerts, name) {
@@ -94,6 +98,7 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.Partitions[0].Leader = -1 },
 	func(f *health.Facts) { f.Nodes[1].Figures.Restoring = true },
 	func(f *health.Facts) { f.Nodes[1].Answers = false },
+	func(f *health.Facts) { f.Nodes[1].Figures.WrongAddresses = []health.WrongAddress{{Member: "n3"}} },
 	func(f *health.Facts) { f.Partitions[0].Voters = []int{0, 1} },
 	func(f *health.Facts) { f.Nodes[1].Figures.DiskFullIn = time.Hour },
 	func(f *health.Facts) { f.Nodes[1].Figures.DiskLevel = 1 },

@@ -35,6 +35,9 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 		f.FailingJobs = m.failingJobs()
 		f.ThrottledShare, f.ThrottledFor = m.throttled()
 	}
+	if m.cfg.WrongAddresses != nil && m.hasLevel(feature.AddressReports) {
+		f.WrongAddresses = m.cfg.WrongAddresses()
+	}
 	return &f
 }
 

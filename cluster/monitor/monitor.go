@@ -69,6 +69,8 @@ type Config struct {
 	MetadataBehind    func() time.Duration // see health.Figures
 	CPUThrottled      func() time.Duration // see cluster.Config
 
+	WrongAddresses func() []health.WrongAddress // see health.Figures
+
 	Traffic *traffic.Board // nil: reports have no clients
 
 	Jobs  *jobs.Board

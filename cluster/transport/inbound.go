@@ -281,3 +281,11 @@ func (in *inbound) queueResponse(r wire.Response, inline bool) {
 		return wire.AppendResponse(dst, r)
 	})
 }
+
+// HasStreamFrom reports whether a node has a stream to this one. Then it runs, even if this node cannot reach it.
+func (t *Transport) HasStreamFrom(id ring.NodeID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	in := t.inbound[id]
+	return in != nil && in.ctx.Err() == nil
+}

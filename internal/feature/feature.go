@@ -69,6 +69,8 @@ const (
 
 	NumberedSessions Level = 15 // each update for the arbiter has the number of its session
 
+	AddressReports Level = 15 // a node reports the members whose peer addresses lead to other nodes
+
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.
 )

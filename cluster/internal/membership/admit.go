@@ -15,19 +15,19 @@ import (
 
 // Admitter admits nodes to this node's cluster.
 type Admitter struct {
-	router     *router.Router
-	state      *ClusterState
-	liveness   *Liveness
-	monitor    *monitor.Monitor
-	groups     *Groups
-	duplicates *Duplicates
+	router    *router.Router
+	state     *ClusterState
+	liveness  *Liveness
+	monitor   *monitor.Monitor
+	groups    *Groups
+	addresses *AddressCheck
 }
 
 // NewAdmitter returns an Admitter, which answers on the peer port.
 func NewAdmitter(
-	r *router.Router, t *transport.Transport, s *ClusterState, l *Liveness, m *monitor.Monitor, g *Groups, duplicates *Duplicates,
+	r *router.Router, t *transport.Transport, s *ClusterState, l *Liveness, m *monitor.Monitor, g *Groups, addresses *AddressCheck,
 ) *Admitter {
-	d := &Admitter{r, s, l, m, g, duplicates}
+	d := &Admitter{r, s, l, m, g, addresses}
 	t.Handle("POST "+joinPath, d)
 	return d
 }
@@ -59,10 +59,12 @@ func (d *Admitter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // admit makes a node a member, or updates its addresses if it is one. force is the node's ForceReplace.
 func (d *Admitter) admit(ctx context.Context, a meta.JoinRequest, force string) (*Admission, error) {
+	var wrongAddress error // is returned after the other refusals, which may name the member that has the address
 	if s := d.router.State(); s != nil {
 		if _, known := s.Member(a.UUID); !known {
-			if err := d.duplicates.checkWhoAnswers(ctx, s, a); err != nil {
-				return nil, err
+			var isMember bool
+			if isMember, wrongAddress = d.addresses.checkNewNode(ctx, s, a); isMember {
+				return nil, wrongAddress
 			}
 		}
 	}
@@ -71,7 +73,7 @@ func (d *Admitter) admit(ctx context.Context, a meta.JoinRequest, force string) 
 		if next, node, err = s.Admit(a, d.liveness.runs); err != nil {
 			return nil, err
 		}
-		if err := d.liveness.checkAddressFree(s, a); err != nil {
+		if err := cmp.Or(d.liveness.checkAddressFree(s, a), wrongAddress); err != nil {
 			return nil, err
 		}
 		return next, d.checkReplacement(ctx, s, a, force) // again if another node is admitted meanwhile

@@ -168,7 +168,15 @@ var (
 
 // ask asks who is at a peer address. The error is errNoAnswer or errNoConnection if a process may still run there, and another
 // one if no node does.
-func (d *Duplicates) ask(ctx context.Context, peer string) (who process, err error) {
+func (d *Duplicates) ask(ctx context.Context, peer string) (process, error) {
+	return d.askOver(ctx, peer, keepConnection)
+}
+
+// Values of http.Request.Close.
+const keepConnection, closeConnection = false, true
+
+// askOver is ask with the choice of closing the connection afterwards.
+func (d *Duplicates) askOver(ctx context.Context, peer string, closeAfter bool) (who process, err error) {
 	ctx, cancel := context.WithTimeout(ctx, selfTimeout)
 	defer cancel()
 	var connected atomic.Bool
@@ -178,6 +186,7 @@ func (d *Duplicates) ask(ctx context.Context, peer string) (who process, err err
 	if err != nil {
 		return process{}, err
 	}
+	req.Close = closeAfter
 	resp, err := d.client.Do(req)
 	if err == nil {
 		defer resp.Body.Close()

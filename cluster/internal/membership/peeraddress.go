@@ -12,7 +12,7 @@ import (
 // Each node needs a peer address of its own: streams and snapshots that reach another node are refused. These checks run before a change
 // of the cluster state is proposed. The address of a dead member is free.
 
-// errAddressTaken is returned for a node whose peer address belongs to a member that is alive.
+// errAddressTaken is returned for a node whose peer address belongs to a member that is alive, or leads to another node.
 var errAddressTaken = errors.New("peer address is taken")
 
 const advertiseRemedy = "give each node its own --advertise (RINGKV_ADVERTISE), under which the other nodes reach it"
@@ -41,7 +41,7 @@ func (l *Liveness) checkAddressFree(s *meta.State, a meta.JoinRequest) error {
 	return nil
 }
 
-// checkWhoAnswers refuses a node if another member answers at its peer address. That member may be known under another address: for
+// checkWhoAnswers refuses a member if another one answers at its new peer address. That one may be known under another address: for
 // example, 127.0.0.1 leads to whoever dials it. No answer is fine.
 func (d *Duplicates) checkWhoAnswers(ctx context.Context, s *meta.State, a meta.JoinRequest) error {
 	who, _ := d.ask(ctx, a.Peer) // after an error it is no member

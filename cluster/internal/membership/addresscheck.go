@@ -1,0 +1,159 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/gossip"
+	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
+	"github.com/ringkv/ringkv/cluster/internal/local"
+	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/routine"
+)
+
+// A name that several machines share leads to any of them, also to the right one. So a check opens several connections, and a wrong
+// answer counts for longer than the time between two checks.
+const (
+	checkConnections   = 3
+	checkInterval      = 2 * time.Second
+	wrongAnswerExpires = 10 * time.Second
+)
+
+// AddressCheck finds peer addresses that lead to another node than the one that advertises them. Such a node is not admitted. If it is a
+// member already, health names it. An address at which nobody answers is no finding: the network may be at fault.
+type AddressCheck struct {
+	proc       *local.Process
+	router     *router.Router
+	peers      *transport.Transport
+	gossip     *gossip.Gossip
+	duplicates *Duplicates
+
+	mu    sync.Mutex           // guards wrong
+	wrong map[answer]time.Time // when it was last given instead of the expected one
+}
+
+// answer says which node has answered at a peer address.
+type answer struct{ addr, uuid string }
+
+// NewAddressCheck returns an AddressCheck. Watch must run.
+func NewAddressCheck(p *local.Process, r *router.Router, t *transport.Transport, g *gossip.Gossip, d *Duplicates) *AddressCheck {
+	return &AddressCheck{proc: p, router: r, peers: t, gossip: g, duplicates: d, wrong: make(map[answer]time.Time)}
+}
+
+// check asks who is at the address of the node with a UUID, and records the answers of other nodes.
+func (c *AddressCheck) check(ctx context.Context, addr, uuid string) {
+	fanout.All(checkConnections, func(int) {
+		// A kept connection would give the same answer again, and would take the next snapshot to that node.
+		who, err := c.duplicates.askOver(ctx, addr, closeConnection)
+		if err != nil || who.UUID == "" || who.UUID == uuid {
+			return
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.wrong[answer{addr, who.UUID}] = time.Now()
+	})
+}
+
+// othersAt returns the UUIDs of the nodes that have lately answered at the address of the node with a UUID, sorted.
+func (c *AddressCheck) othersAt(addr, uuid string) (others []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for a := range c.wrong {
+		if a.addr == addr && a.uuid != uuid {
+			others = append(others, a.uuid)
+		}
+	}
+	slices.Sort(others)
+	return others
+}
+
+// checkNewNode returns an error if the address of a node that asks to join leads to another node. isMember says whether that is a member.
+func (c *AddressCheck) checkNewNode(ctx context.Context, s *meta.State, a meta.JoinRequest) (isMember bool, err error) {
+	c.check(ctx, a.Peer, a.UUID)
+	others := c.othersAt(a.Peer, a.UUID)
+	for _, uuid := range others {
+		if m, ok := s.Member(uuid); ok && m.State != meta.Left {
+			return true, addressTaken(a.Peer, m.Name)
+		}
+	}
+	if len(others) > 0 {
+		return false, fmt.Errorf("%w: %s leads to node %q instead of this one; %s", errAddressTaken, a.Peer, c.nameOf(s, others[0]), advertiseRemedy)
+	}
+	return false, nil
+}
+
+// nameOf returns the name of the node with a UUID, or the UUID if the name is not known.
+func (c *AddressCheck) nameOf(s *meta.State, uuid string) string {
+	if m, ok := s.Member(uuid); ok {
+		return m.Name
+	}
+	for _, g := range c.gossip.Members() {
+		if g.UUID == GossipUUID(uuid) {
+			return g.Name
+		}
+	}
+	return uuid
+}
+
+// Watch checks the addresses of suspect members, until the node stops.
+func (c *AddressCheck) Watch() {
+	for range routine.Ticks(c.proc.Context(), checkInterval) {
+		suspects := c.suspects()
+		fanout.All(len(suspects), func(i int) { c.check(c.proc.Context(), suspects[i].Peer, suspects[i].UUID) })
+		c.expire(suspects)
+	}
+}
+
+// suspects returns the members that have a stream to this node, while this node has none to them, or gossip has another node with their
+// address. A healthy cluster has none, and a member that is down is none: its address is free.
+func (c *AddressCheck) suspects() (suspects []meta.Node) {
+	s := c.router.State()
+	if s == nil {
+		return nil
+	}
+	advertisers := make(map[string][][16]byte)
+	for _, g := range c.gossip.Members() {
+		if g.Alive || time.Since(g.Since) < wrongAnswerExpires { // nodes with one gossip address keep seeming dead
+			advertisers[g.Peer] = append(advertisers[g.Peer], g.UUID)
+		}
+	}
+	for _, m := range s.Present() {
+		shared := slices.ContainsFunc(advertisers[m.Peer], func(uuid [16]byte) bool { return uuid != GossipUUID(m.UUID) })
+		if c.peers.HasStreamFrom(m.ID) && (shared || !c.peers.Connected(m.ID)) {
+			suspects = append(suspects, m)
+		}
+	}
+	return suspects
+}
+
+// expire forgets old answers, unless their address still does not lead to its member. The node that has answered there may have stopped.
+func (c *AddressCheck) expire(suspects []meta.Node) {
+	unreached := make(map[string]bool)
+	for _, m := range suspects {
+		unreached[m.Peer] = !c.peers.Connected(m.ID)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.wrong, func(a answer, at time.Time) bool { return time.Since(at) > wrongAnswerExpires && !unreached[a.addr] })
+}
+
+// Wrong returns the running members at whose addresses another node has answered.
+func (c *AddressCheck) Wrong() (wrong []health.WrongAddress) {
+	s := c.router.State()
+	if s == nil {
+		return nil
+	}
+	for _, m := range s.Present() {
+		if others := c.othersAt(m.Peer, m.UUID); len(others) > 0 && c.peers.HasStreamFrom(m.ID) {
+			wrong = append(wrong, health.WrongAddress{Member: m.Name, Addr: m.Peer, Other: c.nameOf(s, others[0])})
+		}
+	}
+	return wrong
+}
