@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/ringkv/ringkv/internal/dirsync"
 	"github.com/ringkv/ringkv/internal/textfile"
 )
 
@@ -25,7 +27,7 @@ func Create(path string) (Secret, error) {
 	}
 	s := New()
 	_, err = fmt.Fprintln(f, s.Line())
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err = errors.Join(err, f.Sync(), f.Close(), dirsync.Sync(filepath.Dir(path))); err != nil {
 		return Secret{}, errors.Join(fmt.Errorf("write the secret file: %w", err), os.Remove(path))
 	}
 	return s, nil

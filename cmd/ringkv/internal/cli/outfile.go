@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/dirsync"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -95,10 +97,8 @@ func ReplaceFile(path string, write func(io.Writer) error) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	// This makes the rename durable. Windows and some file systems cannot sync a directory; a crash then leaves the former file.
-	if d, err := os.Open(dir); err == nil {
-		_ = d.Sync()
-		_ = d.Close()
+	if err := dirsync.Sync(dir); err != nil {
+		return fmt.Errorf("%s is written, but a crash may undo that: %w", path, err)
 	}
 	return nil
 }

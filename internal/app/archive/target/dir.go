@@ -11,12 +11,12 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/dirsync"
 	"github.com/ringkv/ringkv/storage/datasync"
 )
 
@@ -79,23 +79,14 @@ func (d *dir) Put(_ context.Context, name string, r io.Reader, _ int64) error {
 		_ = os.Remove(f.Name()) // or tidy does
 		return err
 	}
-	return ignoreUnsyncable(datasync.SyncDir(filepath.Dir(final)))
+	return dirsync.IgnoreUnsupported(datasync.SyncDir(filepath.Dir(final)))
 }
 
 func mkdirAll(dir string) error {
-	if err := datasync.MkdirAll(dir, 0o700); ignoreUnsyncable(err) != nil || err == nil {
+	if err := datasync.MkdirAll(dir, 0o700); dirsync.IgnoreUnsupported(err) != nil || err == nil {
 		return err
 	}
 	return os.MkdirAll(dir, 0o700)
-}
-
-// ignoreUnsyncable drops the error with which Windows and some network file systems refuse to sync a directory.
-func ignoreUnsyncable(err error) error {
-	failed, ok := errors.AsType[*fs.PathError](err)
-	if ok && failed.Op == "sync" && (runtime.GOOS == "windows" || errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported)) {
-		return nil
-	}
-	return err
 }
 
 // tidy deletes, now and then, the partial files of archivers that were killed.
