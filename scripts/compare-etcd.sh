@@ -27,6 +27,7 @@
 #   callers      callers of Txn with a client each; --rows txn-hot,txn-few; --clients 4,16,128,2000
 #   hotkeys      orders with idempotency keys, sales at the Redis port, and Txn on a shared client; --clients 600,2000;
 #                --rows hot,idempotent-hot,order,idempotent-order,lua,multi,txn-hot,txn-few,pipeline
+#   puts         puts over plain HTTP, beside --commit; --clients 1,64
 #   uncontended  the CPU time of a transfer over plain HTTP, beside --commit
 #   ledgers      orders with journals and documents, beside those with plain counters; --clients 600
 #
@@ -59,7 +60,7 @@ unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 
 readonly server_version=v3.7.3
 readonly etcd_tables='goals operations sizes nodes values connections watchers listings orders scale'
-readonly all_tables="$etcd_tables shop neighbors outage crowds callers hotkeys uncontended ledgers"
+readonly all_tables="$etcd_tables shop neighbors outage crowds callers hotkeys puts uncontended ledgers"
 
 rounds=2
 seconds=5

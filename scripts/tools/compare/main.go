@@ -122,7 +122,7 @@ func (cfg *config) measure(ctx context.Context, name string) error {
 		"operations": operations, "sizes": sizes, "nodes": nodes, "values": values, "connections": connections, "watchers": watchers,
 		"listings": listings, "orders": orders, "scale": scale, "hotkeys": hotkeysTable,
 		"shop": shopTable, "neighbors": neighborsTable, "outage": outageTable, "crowds": crowdsTable, "callers": callersTable,
-		"uncontended": uncontendedTable, "ledgers": ledgersTable,
+		"puts": putsTable, "uncontended": uncontendedTable, "ledgers": ledgersTable,
 	}[name]
 	if !found {
 		return errors.New("no such table")

@@ -213,8 +213,19 @@ func (n *neighbors) measure(ctx context.Context, t *table, c crowd) error {
 // uncontendedTable compares the CPU time of two builds for a transfer over plain HTTP that reads two keys and writes both.
 func uncontendedTable(ctx context.Context, cfg *config) (*table, error) {
 	t := &table{about: "64 clients, 100,000 keys, 256-byte values", columns: []column{perSecond, nodesCPU, p99, rateRatio, cpuRatio}}
-	l := load{clients: clients, keys: keys, valueBytes: valueBytes, warmup: warmup / 2, duration: cfg.duration, step: swap, noMemory: true}
-	return t, cfg.withBuilds(ctx, localNodes, func(shops []shop) error {
+	return t, cfg.alternateBuilds(ctx, t, swap, []int{clients}, func(int) string { return "read two keys, write both if unchanged" })
+}
+
+// putsTable compares the puts of two builds. One client shows the latency of the write path, and many show its cost.
+func putsTable(ctx context.Context, cfg *config) (*table, error) {
+	t := &table{about: "100,000 keys, 256-byte values", columns: []column{perSecond, nodesCPU, p99, rateRatio, cpuRatio}}
+	return t, cfg.alternateBuilds(ctx, t, put, cfg.clientCounts(1, clients), func(n int) string { return fmt.Sprintf("put, clients: %d", n) })
+}
+
+// alternateBuilds measures a step with each number of clients, on the builds in turn. row names the row of a number.
+func (cfg *config) alternateBuilds(ctx context.Context, t *table, measured step, counts []int, row func(clients int) string) error {
+	l := load{clients: clients, keys: keys, valueBytes: valueBytes, warmup: warmup / 2, duration: cfg.duration, step: measured, noMemory: true}
+	return cfg.withBuilds(ctx, localNodes, func(shops []shop) error {
 		var stores []store
 		defer func() { closeAll(stores) }()
 		for _, s := range shops {
@@ -224,12 +235,14 @@ func uncontendedTable(ctx context.Context, cfg *config) (*table, error) {
 			}
 			stores = append(stores, store)
 		}
-		for round := range cfg.rounds {
-			err := alternate(t, "read two keys, write both if unchanged", round, shops, func(i int) (*result, error) {
-				return l.run(ctx, shops[i].(ringkvShop).cluster, stores[i:i+1])
-			})
-			if err != nil {
-				return err
+		for _, l.clients = range counts {
+			for round := range cfg.rounds {
+				err := alternate(t, row(l.clients), round, shops, func(i int) (*result, error) {
+					return l.run(ctx, shops[i].(ringkvShop).cluster, stores[i:i+1])
+				})
+				if err != nil {
+					return err
+				}
 			}
 		}
 		return nil
