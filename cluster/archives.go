@@ -10,8 +10,8 @@ import (
 )
 
 // BackupChanges is Backup for the keys that have changed since the position in the header of an earlier file. It may first wait, so that
-// archives delay writers for at most 2% of the time, or up to 20% if a reported maxLag needs that. Errors before the first byte: those of
-// Backup and of package position, ErrUpgradePending.
+// archives delay writers for at most 2% of the time. Errors before the first byte: those of Backup and of package position,
+// ErrUpgradePending.
 func (n *Node) BackupChanges(ctx context.Context, since []byte, start func() io.Writer) error {
 	return n.backups.WriteChanges(ctx, since, start)
 }

@@ -272,39 +272,3 @@ func TestArchivesHoldWritersForAFiftiethOfTheTime(t *testing.T) {
 		}
 	})
 }
-
-// Every cut takes 100 ms, so that the 2% allow one in 5 s.
-func TestMaxLagWinsOverThePaceOfArchives(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
-		c := newTestCluster(t, 2, func(c *Config) { c.Tick = 100 * time.Millisecond })
-		a := c.beginArchive()
-		for i := range c.nodes {
-			c.askThrough(i, func(_ ring.NodeID, r backups.Request, ask func() ([]byte, error)) ([]byte, error) {
-				if r.Step == "view" {
-					time.Sleep(100 * time.Millisecond)
-				}
-				return ask()
-			})
-		}
-		for _, tt := range []struct {
-			name           string
-			maxLag, period time.Duration
-		}{
-			{"first", time.Minute, 5 * time.Second},
-			{"first", 6 * time.Second, 2 * time.Second},
-			{"second", time.Minute, time.Second},
-			{"second", time.Millisecond, 500 * time.Millisecond},
-		} {
-			c.must("report", c.nodes[0].ReportArchive(t.Context(), tt.name, 0, tt.maxLag))
-			c.extend(0, a)
-			began := time.Now()
-			c.extend(1, a)
-			c.extend(0, a)
-			if period := time.Since(began) / 2; period < tt.period*9/10 || period > tt.period*5/4 {
-				t.Errorf("after a report of %v for %s: a cut every %v, want %v", tt.maxLag, tt.name, period, tt.period)
-			}
-		}
-	})
-}

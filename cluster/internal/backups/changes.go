@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -21,12 +20,8 @@ import (
 const (
 	// maxWholeBytes limits the partitions that a file of changes copies whole (A4). Beyond it, a full backup streams beside the changes.
 	maxWholeBytes = 64 << 20
-	// holdShare is the time from one hold for changes to the next, as a multiple of the first one's length (A5). The limits of archives
-	// can shorten it, down to leastHoldShare.
-	holdShare      = 50
-	leastHoldShare = 5
-	// cutsPerMaxLag is how many cuts each archive may take within its limit, so that it keeps the limit even if one fails.
-	cutsPerMaxLag = 3
+	// holdShare is the least time from one hold for changes to the next, as a multiple of the first one's length (A5).
+	holdShare = 50
 )
 
 // WriteChanges writes the keys that have changed since a position, as Write does a backup. Errors before the first byte: those of Write,
@@ -61,16 +56,15 @@ func (b *Taker) WriteChanges(ctx context.Context, encoded []byte, start func() i
 
 // pacedCut makes one attempt, when it is likely to succeed and writers have run for long enough (A5).
 func (b *Taker) pacedCut(ctx context.Context) (*taken, error) {
-	wanted := b.cfg.wantedPeriod()
 	for {
-		if !b.pace.await(ctx, wanted) {
+		if !b.pace.await(ctx) {
 			return nil, context.Cause(ctx)
 		}
 		s, err := b.awaitLeaders(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if b.pace.left(wanted) <= 0 { // otherwise another archive has come first
+		if b.pace.left() <= 0 { // otherwise another archive has come first
 			return b.cutOnce(ctx, s, true)
 		}
 	}
@@ -129,84 +123,63 @@ func follows(now, since *position.Position) error {
 	return nil
 }
 
-// wantedPeriod returns the longest time between two cuts with which all archives keep the limits that they have reported.
-func (c *Config) wantedPeriod() time.Duration {
-	archives, wanted := NewArchives(*c).List(), time.Duration(math.MaxInt64)
-	for _, a := range archives {
-		wanted = min(wanted, a.MaxLag/time.Duration(cutsPerMaxLag*len(archives)))
-	}
-	return wanted
-}
-
-// pause is a time in which writers may have been held. In the methods of pause and pace, wanted is a result of wantedPeriod.
-type pause struct {
-	began  time.Time
-	length time.Duration
-}
-
-// period returns the time from its beginning to the next cut.
-func (p pause) period(wanted time.Duration) time.Duration {
-	return max(min(holdShare*p.length, wanted), leastHoldShare*p.length)
-}
-
-func (p pause) left(wanted time.Duration) time.Duration {
-	return time.Until(p.began.Add(p.period(wanted)))
-}
-
 // pace says when this node may begin the next cut for changes. Every node is held by every cut, so each keeps the pace of the whole
 // cluster by itself, whichever nodes the archivers ask. The zero value is ready.
 type pace struct {
 	mu     sync.Mutex // guards what follows
 	hold   uint64     // the ID of this node's hold, until that ends
-	own    pause      // its last hold
-	others pause      // the longest that a recent cut may have held any node
+	began  time.Time  // of its last hold
+	length time.Duration
+
+	longest time.Duration // that the last cut may have held any node
+	until   time.Time     // of the rest after that
 }
 
 // begin notes a hold of this node. Until it ends it counts as lasting for its limit.
 func (p *pace) begin(id uint64, limit time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.hold, p.own = id, pause{time.Now(), limit}
+	p.hold, p.began, p.length = id, time.Now(), limit
 }
 
 func (p *pace) end(id uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.hold == id {
-		p.hold, p.own.length = 0, min(p.own.length, time.Since(p.own.began))
+		p.hold, p.length = 0, min(p.length, time.Since(p.began))
 	}
 }
 
 // rest notes for how long a cut that has ended may have held other nodes.
-func (p *pace) rest(held, wanted time.Duration) {
+func (p *pace) rest(held time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if last := (pause{time.Now().Add(-held), held}); last.left(wanted) > p.others.left(wanted) {
-		p.others = last
+	if until := time.Now().Add((holdShare - 1) * held); held > 0 && until.After(p.until) {
+		p.longest, p.until = held, until
 	}
 }
 
 // left returns the time until the next cut may begin.
-func (p *pace) left(wanted time.Duration) time.Duration {
+func (p *pace) left() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return max(p.own.left(wanted), p.others.left(wanted))
+	return max(time.Until(p.began.Add(holdShare*p.length)), time.Until(p.until))
 }
 
-// spread is the time over which waiting requests go on: a tenth of the period.
-func (p *pace) spread(wanted time.Duration) time.Duration {
+// spread is the time over which waiting requests go on: a few holds.
+func (p *pace) spread() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return max(p.own.period(wanted), p.others.period(wanted))/10 + 1
+	return 5*max(p.length, p.longest) + 1
 }
 
 // await waits until a cut may begin, and returns false if ctx ends before. Requests that wait together go on at different times, or their
 // holds would refuse each other.
-func (p *pace) await(ctx context.Context, wanted time.Duration) bool {
-	for left := p.left(wanted); left > 0; left = p.left(wanted) {
+func (p *pace) await(ctx context.Context) bool {
+	for left := p.left(); left > 0; left = p.left() {
 		wait := router.MaxPause // a hold that ends before its limit shortens the rest
 		if left <= wait {
-			wait = left + rand.N(p.spread(wanted))
+			wait = left + rand.N(p.spread())
 		}
 		if !routine.Sleep(ctx, wait) {
 			return false

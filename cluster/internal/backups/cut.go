@@ -59,7 +59,7 @@ func (b *Taker) cutOnce(ctx context.Context, s *meta.State, paced bool) (*taken,
 	}
 	if paced {
 		t.held = min(time.Since(began), b.cfg.holdLimit())
-		b.pace.rest(t.held, b.cfg.wantedPeriod())
+		b.pace.rest(t.held)
 	}
 	if err == nil {
 		return t, nil

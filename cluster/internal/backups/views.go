@@ -151,9 +151,7 @@ func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]by
 	case stepView:
 		return nil, b.openView(ctx, r.ID, r.Led)
 	case stepClose:
-		if r.Held > 0 {
-			b.pace.rest(r.Held, b.cfg.wantedPeriod())
-		}
+		b.pace.rest(r.Held)
 		b.close(r.ID)
 		return nil, nil
 	}
