@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
+	"github.com/ringkv/ringkv/txn/internal/line"
 )
 
 // A request is admitted when the lines of its keys start it (lines.go). One that cannot succeed leaves them without a prepare (PROTOCOL.md,
@@ -18,7 +19,7 @@ import (
 // The limits of the time until a waiting request checks again whether it can still finish, and whether a running one has lost its place.
 const (
 	minRecheck = 10 * time.Millisecond
-	maxRecheck = minPatience / 2
+	maxRecheck = line.MinPatience / 2
 )
 
 // admit waits until the request may prepare. The caller must pass the ticket to contention.leave. Without a ticket, the other results are
@@ -30,7 +31,7 @@ func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time)
 			o, err := s.refuse(ctx, plan.Request, deadline)
 			return nil, o, err
 		}
-		if t.state != ticketOutdated {
+		if t.State != line.Outdated {
 			return t, nil, nil
 		}
 		s.contention.leave(t, s.sched.Now())
@@ -51,11 +52,8 @@ func (s *Service) waitInLine(ctx context.Context, plan *txn.Plan, deadline time.
 		mayHaveLastAgent: plan.Protocol == command.Auto && !s.cfg.NoLastAgents && level >= feature.LastAgents,
 		mayFailByRead:    mayRead && level >= feature.Turns && canFailByRead(plan.Request),
 	}
-	if len(plan.Parts) == 1 {
-		return t // it holds no locks
-	}
-	if plan.Request.Reserved {
-		return t // those ahead of it in a line wait for it at a leader
+	if len(plan.Parts) == 1 || plan.Request.Reserved {
+		return t // it holds no locks, or those ahead of it in a line wait for it at a leader
 	}
 	arrived := s.sched.Now()
 	s.contention.arrive(t, plan, arrived)
@@ -99,8 +97,7 @@ func (s *Service) awaitTurn(ctx context.Context, t *ticket, deadline time.Time) 
 	mostNeeded := deadline.Sub(s.sched.Now()) * 2 / 3
 	for ctx.Err() == nil && s.ctx.Err() == nil {
 		now := s.sched.Now()
-		s.contention.releaseOverdue(t, now)
-		spare := deadline.Sub(now) - min(s.contention.needs(t, now), mostNeeded)
+		spare := deadline.Sub(now) - min(s.contention.recheck(t, now), mostNeeded)
 		if spare <= 0 {
 			return false
 		}

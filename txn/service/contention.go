@@ -1,7 +1,6 @@
 package service
 
 import (
-	"bytes"
 	"cmp"
 	"hash/maphash"
 	"maps"
@@ -13,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
+	"github.com/ringkv/ringkv/txn/internal/line"
 )
 
 // contention knows the keys that this node's transactions over several groups write. It decides which groups are contended, which one is
@@ -24,15 +24,12 @@ type contention struct {
 	keys    map[uint64]*keyState // by the key's hash
 	sweepAt int                  // the number of keys at which the calm ones are dropped
 	issued  uint64               // number of the last ticket
+	lines   line.Lines
 	turns   turns
 }
 
 func newContention() *contention {
-	return &contention{
-		seed:  maphash.MakeSeed(),
-		keys:  make(map[uint64]*keyState),
-		turns: turns{waiting: make(map[uint64]*ticket), changed: make(chan struct{}, 1)},
-	}
+	return &contention{seed: maphash.MakeSeed(), keys: make(map[uint64]*keyState), turns: turns{changed: make(chan struct{}, 1)}}
 }
 
 const (
@@ -50,20 +47,14 @@ const (
 type keyState struct {
 	writers    int       // tickets that have not ended
 	lastWriter uint64    // the number of the last one
+	lastUse    int       // its index in the uses of that ticket
 	calmAt     time.Time // until then it is contended
 	score      int       // rises while the key is much more popular than the keys that are written with it
-	line       line
+	line       line.Line
 }
 
 func (k *keyState) contended(now time.Time) bool {
 	return k.writers >= crowdSize || now.Before(k.calmAt)
-}
-
-// checkLine panics unless each running ticket is in the line, and each ticket in the line is a writer. It compares only their numbers.
-func (k *keyState) checkLine() {
-	if len(k.line.running) > len(k.line.tickets) || len(k.line.tickets) > k.writers {
-		panic("txn: the line of a key has a ticket that has left")
-	}
 }
 
 func (k *keyState) hot(now time.Time) bool { return k.score >= hotScore && k.contended(now) }
@@ -90,37 +81,26 @@ func (c *contention) issue(t *ticket, p *txn.Plan, now time.Time) {
 		part := &p.Parts[i]
 		for _, ops := range [...][]command.TxnOp{part.Prepare.Then, part.Prepare.Else} {
 			for j := range ops {
-				c.use(t, part.Partition, ops[j].Key, ops[j].Kind.Exclusive(), now)
+				c.use(t, part.Partition, ops[j].Key, ops[j].Kind.Exclusive(), false, now)
 			}
 		}
 		for j := range part.Prepare.If {
-			condition := &part.Prepare.If[j]
-			c.use(t, part.Partition, condition.Key, false, now)
-			if t.mayFailByRead && condition.Test.Traits().Compares {
-				t.markCompared(part.Partition, condition.Key)
-			}
+			c.use(t, part.Partition, part.Prepare.If[j].Key, false, t.mayFailByRead && part.Prepare.If[j].Test.Traits().Compares, now)
 		}
 	}
 	t.score(now)
 }
 
-// markCompared marks a key of t's last group as compared, if t writes it.
-func (t *ticket) markCompared(group ring.PartitionID, key []byte) {
-	for i := len(t.uses) - 1; i >= 0 && t.uses[i].group == group; i-- {
-		if u := &t.uses[i]; u.writes && bytes.Equal(u.key, key) {
-			u.compared = true
-			return
-		}
-	}
-}
-
 // use adds a key to t. Reading makes no key contended, since readers share their locks.
-func (c *contention) use(t *ticket, group ring.PartitionID, key []byte, writes bool, now time.Time) {
+func (c *contention) use(t *ticket, group ring.PartitionID, key []byte, writes, compares bool, now time.Time) {
 	hash := maphash.Bytes(c.seed, key)
 	k := c.keys[hash]
 	if k == nil && writes {
 		k = &keyState{}
 		c.keys[hash] = k
+	}
+	if k != nil && k.lastWriter == t.number && compares {
+		t.uses[k.lastUse].compared = true
 	}
 	if k == nil || k.lastWriter == t.number {
 		return
@@ -133,7 +113,7 @@ func (c *contention) use(t *ticket, group ring.PartitionID, key []byte, writes b
 	if !writes {
 		return
 	}
-	k.lastWriter = t.number
+	k.lastWriter, k.lastUse = t.number, len(t.uses)-1
 	if k.writers++; k.writers >= crowdSize {
 		k.calmAt = now.Add(contentionTime)
 	}
@@ -172,8 +152,8 @@ func (t *ticket) score(now time.Time) {
 	}
 }
 
-// hotGroup returns the group that would be the last agent of t: the highest one with a hot key.
-func (t *ticket) hotGroup(now time.Time) (ring.PartitionID, bool) {
+// HotGroup implements line.Owner. It returns the group that would be the last agent of t: the highest one with a hot key.
+func (t *ticket) HotGroup(now time.Time) (ring.PartitionID, bool) {
 	for _, u := range slices.Backward(t.uses) {
 		if t.mayHaveLastAgent && u.hot(now) {
 			return u.group, true
@@ -184,11 +164,11 @@ func (t *ticket) hotGroup(now time.Time) (ring.PartitionID, bool) {
 
 // chooseGroups sets t.contended and t.lastAgent. Rivals rarely write the keys of a ticket with a turn, so those do not count as contended.
 func (t *ticket) chooseGroups(now time.Time) {
-	if group, ok := t.hotGroup(now); ok {
+	if group, ok := t.HotGroup(now); ok {
 		t.contended, t.lastAgent = []ring.PartitionID{group}, true
 	}
 	for _, u := range t.uses {
-		hasTurn := u.writes && t.wave != nil
+		hasTurn := u.writes && !t.turnAt.IsZero()
 		if u.contended(now) && !hasTurn && !slices.Contains(t.contended, u.group) {
 			t.contended = append(t.contended, u.group)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 	"github.com/ringkv/ringkv/txn/internal/arbiter"
+	"github.com/ringkv/ringkv/txn/internal/line"
 )
 
 type contentionTest struct {
@@ -59,11 +60,11 @@ func (c *contentionTest) crowd(keys ...string) (all []*ticket) {
 	return all[1:]
 }
 
-func (c *contentionTest) want(state ticketState, tickets ...*ticket) {
+func (c *contentionTest) want(state line.State, tickets ...*ticket) {
 	c.Helper()
 	for _, t := range tickets {
-		if t.state != state {
-			c.Fatalf("ticket %d has the state %d, want %d", t.number, t.state, state)
+		if t.State != state {
+			c.Fatalf("ticket %d has the state %d, want %d", t.number, t.State, state)
 		}
 	}
 }
@@ -71,7 +72,7 @@ func (c *contentionTest) want(state ticketState, tickets ...*ticket) {
 func (c *contentionTest) wantLastAgent(key string, tickets ...*ticket) {
 	c.Helper()
 	for _, t := range tickets {
-		if c.want(ticketRuns, t); !t.lastAgent || t.contended[0] != c.ring.Partition([]byte(key)) {
+		if c.want(line.Runs, t); !t.lastAgent || t.contended[0] != c.ring.Partition([]byte(key)) {
 			c.Fatalf("ticket %d: last agent %t, contended groups %v", t.number, t.lastAgent, t.contended)
 		}
 	}
@@ -120,7 +121,7 @@ func TestEquallyPopularKeysGetNoLastAgent(t *testing.T) {
 			if len(open) < 50 {
 				continue
 			}
-			if c.want(ticketRuns, open[0]); open[0].lastAgent {
+			if c.want(line.Runs, open[0]); open[0].lastAgent {
 				t.Fatalf("%d of 20 accounts led: ticket %d has a last agent", led, open[0].number)
 			}
 			c.leave(open[0], c.now)
@@ -133,8 +134,8 @@ func TestLockersStartInOrderOfArrival(t *testing.T) {
 	c := newContentionTest(t)
 	all := c.crowd("a", "b")
 	for i, t := range all {
-		c.want(ticketRuns, t)
-		c.want(ticketWaits, all[i+1:]...)
+		c.want(line.Runs, t)
+		c.want(line.Waits, all[i+1:]...)
 		c.leave(t, c.now)
 		c.leave(t, c.now)
 	}
@@ -143,11 +144,11 @@ func TestLockersStartInOrderOfArrival(t *testing.T) {
 func TestWaitingRequestKeepsNoKeyIdleAndDoesNotStarve(t *testing.T) {
 	c := newContentionTest(t)
 	first, wide, passing, behind := c.request("a", "*"), c.request("a", "b"), c.request("b", "*"), c.request("a", "*")
-	c.want(ticketWaits, wide, behind)
-	c.want(ticketRuns, passing, c.request("?a", "?b", "*"))
+	c.want(line.Waits, wide, behind)
+	c.want(line.Runs, passing, c.request("?a", "?b", "*"))
 	c.leave(first, c.now)
-	c.want(ticketRuns, wide)
-	c.want(ticketWaits, behind)
+	c.want(line.Runs, wide)
+	c.want(line.Waits, behind)
 }
 
 func TestCalmKeysAreForgotten(t *testing.T) {
@@ -164,15 +165,34 @@ func TestCalmKeysAreForgotten(t *testing.T) {
 // The arbiter answers at once if it has no waiting request of a node. So the node would call it in a loop until the ticket has left.
 func TestOutdatedTicketIsNoReasonToCallTheArbiter(t *testing.T) {
 	c := newContentionTest(t)
-	c.beginSession()
+	c.setSession(true, c.now)
 	c.request("a", "b")
 	c.request("a", "b")
 	third := c.request("a", "b")
-	if u, due := c.nextUpdate(); !due || len(u.Arrived) != 1 {
-		t.Fatalf("the first update is %+v, due: %t", u, due)
+	if u, wait := c.nextUpdate(c.now); wait > 0 || len(u.Arrived) != 1 {
+		t.Fatalf("the first update is %+v, after %v", u, wait)
 	}
 	c.startWave(arbiter.Answer{Turns: []arbiter.Turn{{Number: third.number, Verdict: arbiter.Outdated}}}, c.now)
-	if u, due := c.nextUpdate(); due {
+	if u, wait := c.nextUpdate(c.now); wait == 0 {
 		t.Errorf("the update %+v is due", u)
+	}
+}
+
+func TestLinesTakeOverFromTheArbiter(t *testing.T) {
+	c := newContentionTest(t)
+	c.setSession(true, c.now)
+	first, second := c.request("a", "b"), c.request("a", "b")
+	third, fourth := c.request("a", "b"), c.request("a", "b")
+	c.leave(first, c.now)
+	c.leave(second, c.now)
+	c.nextUpdate(c.now)
+	c.want(line.Waits, third, fourth)
+	c.setSession(false, c.now)
+	c.want(line.Runs, third)
+	c.want(line.Waits, fourth)
+	c.setSession(true, c.now)
+	c.leave(third, c.now)
+	if u, _ := c.nextUpdate(c.now); len(u.Arrived) != 1 || u.Arrived[0].Number != fourth.number || len(u.Ended) > 0 {
+		t.Errorf("the next session begins with %+v", u)
 	}
 }

@@ -83,8 +83,8 @@ func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline,
 	if t == nil {
 		return o, err
 	}
-	if t.wave != nil {
-		arrived = t.wave.at // for its rank: it must be able to wait for those that had their turns before it
+	if !t.turnAt.IsZero() {
+		arrived = t.turnAt // for its rank: it must be able to wait for those that had their turns before it
 	}
 	for ; ; restarts++ {
 		if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {

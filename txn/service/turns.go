@@ -1,20 +1,17 @@
 package service
 
 import (
+	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn/internal/arbiter"
+	"github.com/ringkv/ringkv/txn/internal/line"
 )
-
-// A request for contended keys waits in this node's lines as any other. But while the node has a session with the arbiter, only the arbiter
-// starts it. Without a session the lines do, so the loss of the arbiter costs only time (PROTOCOL.md, rule C4).
 
 const (
 	arbiterTimeout = 500 * time.Millisecond // of a call; a slower arbiter ends the session
@@ -29,122 +26,51 @@ type arbiterFinder interface {
 
 var _ arbiterFinder = nodeGroups{}
 
-// turns is this node's side of its session with the arbiter. contention.mu guards it.
+// turns is this node's side of its session with the arbiter. contention.mu guards it. Without a session the node's own lines start the
+// tickets, so the loss of the arbiter costs only time (PROTOCOL.md, rule C4).
 type turns struct {
-	active  bool               // there is a session
-	waiting map[uint64]*ticket // all waiting tickets that are for the arbiter, also without a session
-	arrived []*ticket          // for the next update; may contain tickets that have stopped waiting
-	ended   []uint64           // for the next update
-	changed chan struct{}      // holds a token when the next update has something to tell
-}
-
-// wave is the tickets of this node that the arbiter has started together.
-type wave struct {
-	at      time.Time // by the arbiter's clock
-	running int
-	changed chan struct{} // holds a token when one of them has ended
-	ended   chan struct{} // closed when all have
-}
-
-// needsArbiter reports whether t writes a contended key. With a hot key it is better off with a last agent.
-func (t *ticket) needsArbiter(now time.Time) bool {
-	written, contended := 0, false
-	for _, u := range t.uses {
-		if u.writes {
-			written++
-			contended = contended || u.contended(now)
-		}
-	}
-	_, hot := t.hotGroup(now)
-	return contended && !hot && written <= maxTurnKeys
-}
-
-// add notes a ticket that waits for the arbiter.
-func (q *turns) add(t *ticket) {
-	q.waiting[t.number] = t
-	if q.active {
-		q.arrived = append(q.arrived, t)
-		routine.Signal(q.changed)
-	}
-}
-
-// remove notes the end of a ticket that was for the arbiter.
-func (q *turns) remove(t *ticket) {
-	delete(q.waiting, t.number)
-	if t.asked && q.active {
-		q.ended = append(q.ended, t.number)
-		routine.Signal(q.changed)
-	}
-	if w := t.wave; w != nil {
-		routine.Signal(w.changed)
-		w.running--
-		if w.running == 0 {
-			close(w.ended)
-		}
-	}
-}
-
-// oldestFirst returns the tickets that wait for the arbiter.
-func (q *turns) oldestFirst() []*ticket {
-	return slices.SortedFunc(maps.Values(q.waiting), byArrival)
+	active  bool          // there is a session
+	tickets []*ticket     // those for the arbiter, in order of arrival; each update drops the ended ones
+	changed chan struct{} // holds a token when one of them has arrived or ended
 }
 
 // takeTurns keeps a session with the arbiter whenever the cluster has one, until ctx ends.
 func (s *Service) takeTurns(ctx context.Context) {
 	finder, ok := s.cfg.Groups.(arbiterFinder)
-	for ok && sched.Sleep(ctx, s.sched, sessionPause) {
-		if s.cfg.Level() < feature.Turns {
-			continue
+	for sched.Sleep(ctx, s.sched, sessionPause) {
+		if ok && s.cfg.Level() >= feature.Turns {
+			s.runSession(ctx, finder, finder.Arbiter())
 		}
-		if node := finder.Arbiter(); node != 0 {
-			s.contention.beginSession()
-			s.runSession(ctx, finder, node)
-			s.contention.endSession(s.sched.Now())
-		}
+		s.contention.setSession(false, s.sched.Now())
 	}
 }
 
-// runSession exchanges updates for turns until a call fails, or the node is not the arbiter any more. It reports the ends of a wave together,
-// since the arbiter waits for all of them.
+// runSession exchanges updates for turns until a call fails, or the node is not the arbiter any more. The node 0 is none.
 func (s *Service) runSession(ctx context.Context, finder arbiterFinder, node ring.NodeID) {
-	for seq := uint64(0); ; seq++ {
-		update, ok := s.awaitUpdate(ctx)
-		if !ok || finder.Arbiter() != node {
+	s.contention.setSession(node != 0, s.sched.Now())
+	seq := uint64(0)
+	if s.cfg.Level() >= feature.NumberedSessions {
+		seq = s.sched.Seed() << arbiter.CountBits
+	}
+	for node != 0 && ctx.Err() == nil {
+		update, wait := s.contention.nextUpdate(s.sched.Now())
+		if wait > 0 {
+			limited, cancel := sched.WithTimeout(ctx, s.sched, wait)
+			s.sched.Wait(s.contention.turns.changed, limited.Done(), nil)
+			cancel()
+			continue
+		}
+		if finder.Arbiter() != node {
 			return
 		}
 		update.Seq = seq
+		seq++
 		answer, err := s.askArbiter(ctx, node, update)
 		if err != nil {
 			s.cfg.Logger.Debug("the arbiter has failed; contended transactions wait at this node", "arbiter", node, "err", err)
 			return
 		}
-		if w := s.contention.startWave(answer, s.sched.Now()); w != nil {
-			s.awaitWave(ctx, w)
-		}
-	}
-}
-
-// awaitWave waits until the tickets of w have ended, or the wave has run out of time.
-func (s *Service) awaitWave(ctx context.Context, w *wave) {
-	started := s.sched.Now()
-	wait := func(event <-chan struct{}, limit time.Duration) {
-		limited, cancel := s.sched.WithDeadline(ctx, started.Add(limit))
-		defer cancel()
-		s.sched.Wait(event, limited.Done(), nil)
-	}
-	wait(w.changed, arbiter.MaxWave)
-	wait(w.ended, arbiter.WaveTime(s.sched.Now().Sub(started)))
-}
-
-// awaitUpdate waits until there is a reason to call the arbiter. It returns false if ctx has ended.
-func (s *Service) awaitUpdate(ctx context.Context) (arbiter.Update, bool) {
-	for {
-		if update, due := s.contention.nextUpdate(); due {
-			return update, ctx.Err() == nil
-		}
-		if s.sched.Wait(s.contention.turns.changed, ctx.Done(), nil) != 0 {
-			return arbiter.Update{}, false
-		}
+		s.contention.startWave(answer, s.sched.Now())
 	}
 }
 
@@ -171,81 +97,77 @@ func (s *Service) arbitrate(from ring.NodeID, message []byte) ([]byte, error) {
 	return answer.Encode(), nil
 }
 
-// beginSession hands the waiting tickets over to the arbiter.
-func (c *contention) beginSession() {
+// setSession hands the waiting tickets over to the arbiter, or back to this node's lines, in which they have kept their places.
+func (c *contention) setSession(active bool, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.turns.active = true
-	c.turns.arrived = c.turns.oldestFirst()
+	c.turns.active = active
+	c.turns.tickets = slices.DeleteFunc(c.turns.tickets, func(t *ticket) bool {
+		t.asked = false
+		c.lines.Consider(&t.Ticket)
+		return t.State != line.Waits
+	})
+	c.lines.StartCandidates(now)
 }
 
-// endSession lets this node's lines start the tickets that have waited for the arbiter. They keep their places.
-func (c *contention) endSession(now time.Time) {
+// nextUpdate returns what the arbiter does not know yet, or else how long to wait for a change. It reports the ends of a wave together.
+func (c *contention) nextUpdate(now time.Time) (u arbiter.Update, wait time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.turns.active = false
-	c.turns.arrived, c.turns.ended = nil, nil
-	var next candidates
-	next.add(c.turns.oldestFirst()...)
-	c.startCandidates(next, now)
-}
-
-// nextUpdate returns what the arbiter does not know yet. due is false if there is nothing to tell it, and nothing to wait for.
-func (c *contention) nextUpdate() (u arbiter.Update, due bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	q := &c.turns
-	for _, t := range q.arrived {
-		if t.state == ticketWaits {
+	if left := c.lines.WaveLeft(now); left > 0 {
+		return u, left
+	}
+	waits := false
+	c.turns.tickets = slices.DeleteFunc(c.turns.tickets, func(t *ticket) bool {
+		c.lines.LeaveWave(&t.Ticket, now)
+		switch {
+		case t.State == line.Waits && !t.asked:
 			t.asked = true
 			u.Arrived = append(u.Arrived, t.request())
+		case t.State == line.Ended && t.asked:
+			u.Ended = append(u.Ended, t.number)
 		}
+		waits = waits || t.State == line.Waits // an outdated one gets no turn, so the arbiter would answer at once
+		return t.State == line.Ended
+	})
+	if !waits && len(u.Ended) == 0 {
+		return u, time.Minute
 	}
-	u.Ended = q.ended
-	q.arrived, q.ended = nil, nil
-	for _, t := range q.waiting {
-		if t.state == ticketWaits { // an outdated one gets no turn, so the arbiter would answer at once
-			return u, true
-		}
-	}
-	return u, len(u.Ended) > 0
+	return u, 0
 }
 
 // request describes t for the arbiter.
 func (t *ticket) request() arbiter.Request {
 	r := arbiter.Request{Number: t.number, Keys: make([]arbiter.Key, 0, len(t.uses))}
 	for _, u := range t.uses {
-		if !u.writes {
-			continue
-		}
-		r.Keys = append(r.Keys, arbiter.KeyOf(u.key))
-		if last := len(r.Keys) - 1; u.compared {
-			r.Keys[r.Compared], r.Keys[last] = r.Keys[last], r.Keys[r.Compared]
+		if u.compared {
+			r.Keys = slices.Insert(r.Keys, 0, arbiter.KeyOf(u.key))
 			r.Compared++
+		} else if u.writes {
+			r.Keys = append(r.Keys, arbiter.KeyOf(u.key))
 		}
 	}
 	return r
 }
 
-// startWave carries out the arbiter's answer. It returns nil if that starts no ticket.
-func (c *contention) startWave(answer arbiter.Answer, now time.Time) *wave {
+// startWave carries out the arbiter's answer.
+func (c *contention) startWave(answer arbiter.Answer, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	w := &wave{at: answer.At, changed: make(chan struct{}, 1), ended: make(chan struct{})}
+	c.lines.BeginWave(now)
 	for _, turn := range answer.Turns {
-		t := c.turns.waiting[turn.Number]
-		switch {
-		case t == nil || t.state != ticketWaits: // the next update tells the arbiter of its end
+		i, found := slices.BinarySearchFunc(c.turns.tickets, turn.Number, func(t *ticket, n uint64) int { return cmp.Compare(t.number, n) })
+		if !found {
+			continue
+		}
+		switch t := c.turns.tickets[i]; {
+		case t.State != line.Waits: // the next update tells the arbiter of its end
 		case turn.Verdict == arbiter.Outdated:
-			t.outdate()
+			t.Outdate(now)
 		default:
-			t.wave = w
-			w.running++
-			c.start(t, now)
+			t.turnAt = answer.At
+			c.lines.JoinWave(&t.Ticket)
+			t.Start(now)
 		}
 	}
-	if w.running == 0 {
-		return nil
-	}
-	return w
 }

@@ -20,7 +20,7 @@ var layers = []string{
 	"cluster/wire", "cluster/gossip", "cluster/deadline", "cluster/transport", "cluster/replica", "cluster/meta",
 	"cluster/bootstrap", "cluster/readindex", "cluster/watch", "cluster/worker/lockqueue",
 	"cluster/internal/leaders", "cluster/worker", "cluster/backup/backupfile", "internal/backuplevel", "cluster/backup", "txn",
-	"txn/internal/arbiter",
+	"txn/internal/line", "txn/internal/arbiter",
 
 	// The parts of a node, and the node.
 	"cluster/datadir", "cluster/diskspace", "cluster/formation", "cluster/replicacheck", "cluster/scrub", "cluster/transfer",

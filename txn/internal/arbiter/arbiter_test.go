@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/txn/internal/line"
 )
 
 // bench steps an arbiter by a clock of its own.
@@ -47,7 +48,7 @@ func (b *bench) send(node ring.NodeID, ended []uint64, arrived ...Request) *call
 
 // timeOut lets the time of a call run out.
 func (b *bench) timeOut(c *call) *call {
-	b.now = b.now.Add(MaxWave)
+	b.now = b.now.Add(line.MaxWave)
 	b.finish(c, b.now)
 	return c
 }
@@ -81,18 +82,59 @@ func TestSlowRequestDelaysOneWaveAndKeepsItsKeysBriefly(t *testing.T) {
 	b.want(b.timeOut(b.send(2, nil, writes(1, "a"), writes(2, "b"))), Turn{2, Start})
 	b.want(b.send(2, []uint64{2}, writes(3, "b")), Turn{3, Start})
 	b.want(b.timeOut(b.send(2, []uint64{3})))
-	b.now = b.now.Add(maxTurn)
+	b.now = b.now.Add(line.MinPatience)
 	b.want(b.send(2, nil), Turn{1, Start})
 }
 
-func TestWaveWaitsBrieflyForItsSlowRequests(t *testing.T) {
+// waveOfTwoNodes starts a wave in which node 1 writes a and node 2 writes b, after a request that has written the given keys.
+func waveOfTwoNodes(t *testing.T, earlier string) *bench {
 	b := newBench(t)
-	b.want(b.send(1, nil, writes(1, "a"), writes(2, "b")), Turn{1, Start}, Turn{2, Start})
+	b.want(b.send(1, nil, writes(1, earlier)), Turn{1, Start})
+	other := b.send(2, nil, writes(1, "b"))
+	b.want(b.send(1, []uint64{1}, writes(2, "a")), Turn{2, Start})
+	b.want(other, Turn{1, Start})
+	return b
+}
+
+func TestWaveWaitsBrieflyForItsSlowRequests(t *testing.T) {
+	for earlier, wait := range map[string]time.Duration{"ab": 8 * time.Millisecond, "ac": time.Millisecond} {
+		b := waveOfTwoNodes(t, earlier)
+		b.now = b.now.Add(4 * time.Millisecond)
+		next := b.send(1, []uint64{2}, writes(3, "a"))
+		b.finish(next, b.now.Add(wait-1))
+		b.wantOpen(next)
+		b.finish(next, b.now.Add(wait))
+		b.want(next, Turn{3, Start})
+	}
+}
+
+// The requests of node 1 are a family of their own, and are faster. The next request of node 3 still waits for the other one of its family.
+func TestFamilyKeepsItsWaveBesideAFasterOne(t *testing.T) {
+	b := newBench(t)
+	b.want(b.send(3, nil, writes(1, "bc")), Turn{1, Start})
+	fast, slow := b.send(1, nil, writes(1, "a")), b.send(2, nil, writes(1, "b"))
+	b.want(b.send(3, []uint64{1}, writes(2, "c")), Turn{2, Start})
+	b.want(fast, Turn{1, Start})
+	b.want(slow, Turn{1, Start})
+	b.now = b.now.Add(4 * time.Millisecond)
+	next := b.send(3, []uint64{2}, writes(3, "c"))
+	fast = b.send(1, []uint64{1}, writes(2, "a"))
 	b.now = b.now.Add(time.Millisecond)
-	next := b.send(1, []uint64{1}, writes(3, "a"))
-	b.wantOpen(next)
-	b.finish(next, b.now.Add(2*time.Millisecond))
+	b.finish(fast, b.now)
+	b.want(fast, Turn{2, Start})
+	b.want(next)
+	next = b.send(3, nil)
+	b.send(2, []uint64{1})
+	b.finish(next, b.now)
 	b.want(next, Turn{3, Start})
+}
+
+// A node has one call at a time, so it could not report the end.
+func TestWaveDoesNotWaitForANodeThatHasCalled(t *testing.T) {
+	b := waveOfTwoNodes(t, "ab")
+	b.now = b.now.Add(time.Millisecond)
+	b.wantOpen(b.send(2, nil, writes(2, "b")))
+	b.want(b.send(1, []uint64{2}, writes(3, "a")), Turn{3, Start})
 }
 
 func TestWaitingRequestKeepsNoKeyIdleAndDoesNotStarve(t *testing.T) {
@@ -119,8 +161,10 @@ func TestNewSessionEndsTheOldOne(t *testing.T) {
 	if _, _, err := b.open(1, Update{Seq: 2}, b.now); !errors.Is(err, ErrNoSession) {
 		t.Errorf("after a lost update: %v", err)
 	}
+	old := b.send(1, nil)
 	b.seq[1] = 0
 	b.want(b.send(1, nil, writes(1, "a")), Turn{1, Start})
+	b.want(old)
 }
 
 func TestRequestIsOutdatedOnlyByAKeyThatItCompares(t *testing.T) {
@@ -129,13 +173,6 @@ func TestRequestIsOutdatedOnlyByAKeyThatItCompares(t *testing.T) {
 	loser.Compared, bystander.Compared = 1, 1
 	b.want(b.send(1, nil, writes(1, "a"), loser, bystander), Turn{1, Start})
 	b.want(b.send(1, []uint64{1}), Turn{2, Outdated}, Turn{3, Start})
-}
-
-// holds reports whether a request runs with a key. It may share the key with one other request, if the older one has started later.
-func (b *bench) holds(number uint64, k Key) bool {
-	holders := slices.Compact(slices.Clone(b.holders[k])) // a request may name a key twice
-	fair := len(holders) == 1 || len(holders) == 2 && holders[1].arrival < holders[0].arrival
-	return fair && slices.ContainsFunc(holders, func(r *request) bool { return r.Number == number })
 }
 
 // Nodes call in any order. Each request gets one turn, none starts beside an older one with the same key, and nothing is left.
@@ -151,6 +188,25 @@ func TestEachRequestGetsATurnOfItsOwn(t *testing.T) {
 			unsent[node] = append(unsent[node], all[n])
 		}
 		calls := make(map[ring.NodeID]*call)
+		var arrived []uint64                    // in order, until their nodes end them
+		startedAt := make(map[uint64]time.Time) // of those whose answers have come
+		checkStarts := func() {
+			for _, c := range calls {
+				for _, turn := range c.answer.Turns {
+					startedAt[turn.Number] = c.answer.At
+				}
+			}
+			for i, younger := range arrived {
+				for _, older := range arrived[:i] {
+					first, olderRuns := startedAt[older]
+					second, youngerRuns := startedAt[younger]
+					shares := slices.ContainsFunc(all[older].Keys, func(k Key) bool { return slices.Contains(all[younger].Keys, k) })
+					if shares && olderRuns && youngerRuns && !second.Before(first) {
+						r.Fatalf("request %d has started beside the older request %d", younger, older)
+					}
+				}
+			}
+		}
 		for step := 0; len(all) > 0; step++ {
 			if step > 200 {
 				r.Fatalf("%v get no turn", all)
@@ -161,20 +217,29 @@ func TestEachRequestGetsATurnOfItsOwn(t *testing.T) {
 			}
 			var ended []uint64
 			if c := calls[node]; c != nil {
-				for _, turn := range b.timeOut(c).answer.Turns {
-					request, open := all[turn.Number]
-					if !open || slices.ContainsFunc(request.Keys, func(k Key) bool { return !b.holds(turn.Number, k) }) {
-						r.Fatalf("request %d has a second turn, or shares a key out of order", turn.Number)
+				b.timeOut(c)
+				checkStarts()
+				for _, turn := range c.answer.Turns {
+					if _, open := all[turn.Number]; !open {
+						r.Fatalf("request %d has a second turn", turn.Number)
 					}
 					ended = append(ended, turn.Number)
 					delete(all, turn.Number)
 				}
 			}
+			arrived = slices.DeleteFunc(arrived, func(number uint64) bool { return slices.Contains(ended, number) })
+			for _, request := range unsent[node] {
+				arrived = append(arrived, request.Number)
+			}
+			b.now = b.now.Add(time.Microsecond) // so that no two waves have the same time
 			calls[node] = b.send(node, ended, unsent[node]...)
 			unsent[node] = nil
 		}
-		if len(b.waiting)+len(b.running)+len(b.holders) > 0 {
-			r.Fatalf("%d requests wait, %d run, and %d keys are held", len(b.waiting), len(b.running), len(b.holders))
+		b.startWave(b.now)
+		for k, l := range b.keys {
+			if l.Len() > 0 {
+				r.Fatalf("%d requests are left in the line of key %d", l.Len(), k)
+			}
 		}
 	})
 }

@@ -23,9 +23,13 @@ type Request struct {
 	Compared int    // it fails if another transaction changes one of the first so many Keys
 }
 
+// CountBits is the number of the low bits of Update.Seq, which count the updates of a session. The others are the session's random number,
+// or 0 below feature.NumberedSessions.
+const CountBits = 40
+
 // Update is what has changed at a coordinator since its previous update.
 type Update struct {
-	Seq     uint64 // counts the updates of a session; 0 begins a new session, and ends the node's previous one
+	Seq     uint64 // see CountBits; the count 0 begins a new session, and ends the node's previous one
 	Arrived []Request
 	Ended   []uint64 // the numbers of requests that are decided, or have stopped waiting
 }
