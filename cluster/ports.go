@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -29,3 +30,6 @@ func (n *Node) ReserveKeys(ctx context.Context, p ring.PartitionID, keys [][]byt
 
 // DisksFull reports whether full disks keep p from taking any write, as far as this node has heard.
 func (n *Node) DisksFull(p ring.PartitionID) bool { return n.disk.Full(p) }
+
+// LongestRoundTrip returns the longest round trip to another node.
+func (n *Node) LongestRoundTrip() time.Duration { return n.router.LongestRoundTrip() }

@@ -29,7 +29,8 @@ func (l *leader) admitRead(op *Op) {
 		l.applyDecision(lockqueue.Decision{Request: r, Verdict: v})
 		return
 	}
-	op.Waited = true
+	// A read after a transaction of the same client usually meets its locks. That is no contention.
+	op.Waited = op.Waited || !l.lockQueue.OnlyCommitsHold(r, l.g.part.Locks())
 }
 
 // locked reports whether a transaction exclusively holds a key or name that op reads.

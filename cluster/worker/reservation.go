@@ -11,7 +11,8 @@ import (
 
 // A reservation lets a node read keys and commit on their versions, although others keep writing them. The leader delays writes of
 // these keys before they reach the lock queue. It answers the read when the earlier ones are applied. Until the release it lets only those
-// transactions write that the node coordinates and that compare the version of a reserved key.
+// transactions write that the node coordinates and that compare the version of a reserved key. After the first of these, all of that node's
+// transactions pass: its next one may overtake the release.
 //
 // It ignores shared locks, which change no version. A delayed reader would keep its locks in other partitions, where the holder may need them.
 //
@@ -35,7 +36,8 @@ type reservation struct {
 	Reservation
 
 	keys    [][]byte
-	read    *Op // nil once the earlier writes are applied
+	read    *Op  // nil once the earlier writes are applied
+	used    bool // the holder's transaction has arrived
 	until   time.Duration
 	delayed []delayedOp // in the order of arrival
 }
@@ -73,9 +75,13 @@ func (l *leader) reserve(op *Op) {
 	}
 	for _, key := range op.Keys {
 		if r := s.byKey[string(key)]; r != nil {
+			// A node's next reservation may overtake the release of its last one. That is no contention.
+			waited := op.Waited || r.Node != op.Reserve.Node
 			if !l.delayBehind(r, delayedOp{op: op}) {
 				op.finish(ErrLocked)
+				return
 			}
+			op.Waited = waited
 			return
 		}
 	}
@@ -109,7 +115,13 @@ func (l *leader) delayReserved(op *Op, h *command.Header) bool {
 	if len(l.reserved.all) == 0 || op.passes || !startsWork(h.Kind) || h.RejectReason != command.ReasonNone {
 		return false
 	}
-	r := l.reserved.of(op.Data, func(r *reservation) bool { return r.read == nil && h.ID.Node == r.Node && l.comparesVersion(op, r) })
+	r := l.reserved.of(op.Data, func(r *reservation) bool {
+		if r.read != nil || h.ID.Node != r.Node {
+			return false
+		}
+		r.used = r.used || l.comparesVersion(op, r)
+		return r.used
+	})
 	switch {
 	case r == nil:
 		return false

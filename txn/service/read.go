@@ -9,6 +9,7 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/sched"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -94,6 +95,7 @@ func (s *Service) readStable(
 		if unchanged(first, second) {
 			return first, round, true, nil
 		}
+		traffic.Of(ctx).Waited(traffic.Lock)
 		if round == maxReadRounds {
 			return second, round, false, nil
 		}

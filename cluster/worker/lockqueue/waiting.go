@@ -36,6 +36,18 @@ func (q *Queue) ConflictOf(r *Request, h Holders) (c Conflict) {
 	return c
 }
 
+// OnlyCommitsHold reports whether the commits of all holders that r waits for are proposed.
+func (q *Queue) OnlyCommitsHold(r *Request, h Holders) bool {
+	only := true
+	for i := 0; i < len(r.Locks) && only; i++ {
+		q.eachHolderOf(r, &r.Locks[i], h, func(o *command.InDoubtTxn) bool {
+			_, only = q.committing[o.ID]
+			return only
+		})
+	}
+	return only
+}
+
 // ahead returns the request that gets a conflicting lock on the key before r, nil if there is none.
 func (q *Queue) ahead(r *Request, lock *Lock) (first *Request) {
 	q.eachGranted(r, lock, func(g *Request) bool { first = g; return false })
