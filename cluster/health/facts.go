@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/jobs"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // Facts are what one node knows of the cluster and was told by the others.
@@ -84,6 +85,9 @@ type Figures struct {
 	ThrottledFor   time.Duration `json:",omitempty"` // for how long that share has been high; 0 unless for minutes
 
 	WrongAddresses []WrongAddress `json:",omitempty"` // of other members, as this node has found them
+
+	// HangUps are the clients of its Redis port that have recently left without the replies to executed writes.
+	HangUps []traffic.HangUps `json:",omitempty"`
 }
 
 // Partition is where a partition's replicas are. Nodes are indexes in Facts.Nodes.

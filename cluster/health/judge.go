@@ -9,7 +9,8 @@ import (
 // as bad as the worst problem of its rule.
 var rules = []func(f *Facts) (Check, []Problem){
 	checkLeaders, checkRestore, checkMetadata, checkAddresses, checkNodes, checkLossy, checkReplicas, checkDisks, checkCopySpace, checkFsync,
-	checkSick, checkThrottling, checkBehind, checkWrites, checkEquality, checkJobs, checkArchives, checkCertificates, checkVersions,
+	checkSick, checkThrottling, checkBehind, checkWrites, checkHangUps, checkEquality, checkJobs, checkArchives, checkCertificates,
+	checkVersions,
 }
 
 // Judge applies all rules. The worst problem comes first.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/internal/jobs"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // problemOf names the problem on the dashboard that each alert of deploy/prometheus is about.
@@ -29,6 +30,7 @@ var problemOf = map[string]string{
 	"RingkvCPUThrottled":       "cpu_throttled",
 	"RingkvNodeSick":           "sick_node",
 	"RingkvRefusedWrites":      "refused_writes",
+	"RingkvRedisHangUps":       "redis_hangups",
 	"RingkvCertificateExpires": "certificate",
 	"RingkvCertificateExpired": "certificate",
 	"RingkvArchiveBehind":      "archive_behind",
@@ -114,6 +116,7 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.Archives = []health.Archive{{Name: "a", Problem: "full backups fail"}} },
 	func(f *health.Facts) { f.Nodes[1].Figures.FailingJobs = []jobs.Failure{{Job: jobs.Scrub}} },
 	func(f *health.Facts) { f.Nodes[1].Figures.ThrottledFor = time.Hour },
+	func(f *health.Facts) { f.Nodes[1].Figures.HangUps = []traffic.HangUps{{Client: "shop", Count: 1}} },
 	func(f *health.Facts) { f.UnequalReplicas = new(1) },
 	func(f *health.Facts) { f.Nodes[1].Figures.DamagedReplicas = 1 },
 }

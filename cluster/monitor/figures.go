@@ -38,6 +38,9 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	if m.cfg.WrongAddresses != nil && m.hasLevel(feature.AddressReports) {
 		f.WrongAddresses = m.cfg.WrongAddresses()
 	}
+	if m.cfg.Traffic != nil && m.hasLevel(feature.HangUpReports) {
+		f.HangUps = m.cfg.Traffic.HangUps()
+	}
 	return &f
 }
 

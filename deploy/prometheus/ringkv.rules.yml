@@ -188,6 +188,16 @@ groups:
             {{ $labels.member }} refused {{ $value | printf "%.0f" }} {{ if lt $value 1.5 }}write{{ else }}writes{{ end }} in the last minute.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#refused-writes
 
+      - alert: RingkvRedisHangUps
+        expr: |
+          (increase(ringkv_redis_hangups_total[10m]) > 0)
+            * on (job, instance) group_left (member) ringkv_build_info
+        labels:
+          severity: warning
+        annotations:
+          summary: A Redis client of {{ $labels.member }} hung up on executed writes.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-redis-client-hung-up
+
       - alert: RingkvCertificateExpires
         expr: |
           (ringkv_https_certificate_expiry_seconds - time() > 0 < 14 * 24 * 3600)

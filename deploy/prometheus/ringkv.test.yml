@@ -261,6 +261,22 @@ tests:
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-cpu-quota-throttles-a-node
       - {alertname: RingkvCPUThrottled, eval_time: 7m, exp_alerts: []}
 
+  - name: a Redis client hangs up once
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_build_info{job="ringkv", instance="b", member="n2", version="v1"}', values: 1x20}
+      - {series: 'ringkv_redis_hangups_total{job="ringkv", instance="b"}', values: 0 0 0 1x17}
+    alert_rule_test:
+      - {alertname: RingkvRedisHangUps, eval_time: 2m, exp_alerts: []}
+      - alertname: RingkvRedisHangUps
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: ringkv, instance: b, member: n2, severity: warning}
+            exp_annotations:
+              summary: A Redis client of n2 hung up on executed writes.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-redis-client-hung-up
+      - {alertname: RingkvRedisHangUps, eval_time: 15m, exp_alerts: []}
+
   - name: a background job that keeps failing, and one that recovers
     interval: 1m
     input_series:

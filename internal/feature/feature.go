@@ -68,6 +68,7 @@ const (
 	Ledgers Level = 14 // journals; conditions on numbers and on fields of JSON values; patches, and additions to fields
 
 	NumberedSessions Level = 15 // each update for the arbiter has the number of its session
+	HangUpReports    Level = 15 // a node reports the Redis clients that have hung up on executed writes
 
 	AddressReports Level = 15 // a node reports the members whose peer addresses lead to other nodes
 

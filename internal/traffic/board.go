@@ -79,13 +79,15 @@ func (t Tally) Keep(n int) {
 	}
 }
 
-// Board has the recent usage of a node's clients, and the keys at which they queue. It is safe for concurrent use.
+// Board has the recent usage of a node's clients, their hang-ups, and the keys at which they queue. It is safe for concurrent use.
 //
 // It sums where a hotkeys.Log lists events: there a busy second would push out a client with one large request every few seconds.
 type Board struct {
 	start  time.Time
 	queued hotkeys.Log
 	busy   atomic.Bool // the latest second has had its exactEvents
+
+	hangUps hangUpLog
 
 	mu      sync.Mutex // guards the fields below
 	second  int64      // the latest, since start

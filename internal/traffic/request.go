@@ -1,5 +1,5 @@
 // Package traffic follows the requests of clients through a node: who causes how much work, and what a request has waited for. It serves
-// only operators, so nothing that it records may change an answer.
+// operators. Only the Redis port acts on it: the waits decide which time a pipeline has lost to other writers.
 //
 // A port puts a Request into the context of each request. The code that reads, writes or waits on its behalf reports to that Request.
 // Work is added to the node's Board at once, so a long stream shows while it runs.
@@ -18,7 +18,7 @@ type Waits uint8
 
 // What a request may wait for.
 const (
-	Lock     Waits = 1 << iota // a key that a transaction, a snapshot or a backup holds, or the turn on a contended key
+	Lock     Waits = 1 << iota // a key that a transaction, a snapshot or a backup holds, the turn on a contended key, or a repeated attempt
 	Memory                     // a pool of package budget
 	Leader                     // a partition without a leader, or whose leader does not answer
 	ByDesign                   // what its client has asked to wait for, so the request is never slow

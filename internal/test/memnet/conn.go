@@ -145,6 +145,9 @@ func (c *conn) Write(b []byte) (written int, err error) {
 		if c.writeClosed {
 			return written, opError("write", syscall.EPIPE)
 		}
+		if len(b) == 0 {
+			return 0, c.probe()
+		}
 		if written += c.put(b[written:]); written == len(b) {
 			return written, nil
 		}
@@ -152,6 +155,14 @@ func (c *conn) Write(b []byte) (written int, err error) {
 			n.wait(&c.writable, c.writeDeadline)
 		}
 	}
+}
+
+// probe returns the error of an empty write. With TCP, that shows the reset of a peer that has closed with unread bytes.
+func (c *conn) probe() error {
+	if c.refused() && c.peer.unread > 0 {
+		return opError("write", syscall.ECONNRESET)
+	}
+	return nil
 }
 
 // TryWrite writes what fits into the window, as package transport does with a socket.

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package conns
+
+// HasUnacknowledged is always false on this system.
+func (*Open) HasUnacknowledged() bool { return false }
