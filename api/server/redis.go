@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"runtime/debug"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
@@ -42,6 +43,7 @@ type portPeers interface {
 	AnswerPorts(answer func(question []byte) []byte)
 	Partition(key []byte) (ring.PartitionID, error)
 	DisksFull(p ring.PartitionID) bool
+	LongestRoundTrip() time.Duration
 	Level() feature.Level
 }
 

@@ -55,6 +55,16 @@ func (c *redisClient) Cut() { _ = c.open.Close() }
 func (c *redisClient) ReadWouldBlock() bool  { return c.open.ReadWouldBlock() }
 func (c *redisClient) WriteWouldBlock() bool { return c.open.WriteWouldBlock() }
 
+func (c *redisClient) IsReset() bool           { return c.open.IsReset() }
+func (c *redisClient) HasUnacknowledged() bool { return c.open.HasUnacknowledged() }
+
+func (c *redisClient) HungUp(writes int) {
+	sender := senderAt(c.addr, c.sender, c.alias)
+	c.metrics.hangUps.Inc()
+	c.metrics.hangUpLog.add(c.server.cfg.Logger, &sender, writes)
+	c.server.traffic.HungUp(&sender)
+}
+
 func (c *redisClient) ShouldEnd() bool {
 	return c.server.cfg.ShouldEnd != nil && c.server.cfg.ShouldEnd(c.addr)
 }

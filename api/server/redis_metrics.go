@@ -17,6 +17,8 @@ type redisMetrics struct {
 	commands    *prometheus.CounterVec
 	seconds     *prometheus.HistogramVec
 	connections prometheus.Gauge
+	hangUps     prometheus.Counter
+	hangUpLog   hangUpLog
 	byLabels    sync.Map // of *statusMetrics by redisLabels, since a label lookup costs more than the counting
 	unsupported unsupportedLog
 	// Commands on keys count in the node's history as requests for keys do.
@@ -38,6 +40,10 @@ func newRedisMetrics(f promauto.Factory, all *metrics, monitor Monitor) *redisMe
 		}, []string{"command"}),
 		connections: f.NewGauge(prometheus.GaugeOpts{
 			Name: "ringkv_redis_connections", Help: "Open connections to the Redis port. They count in ringkv_http_connections too, whose limit they share.",
+		}),
+		hangUps: f.NewCounter(prometheus.CounterOpts{
+			Name: "ringkv_redis_hangups_total",
+			Help: "Redis connections that ended before their client had read the replies to executed writes. It may send these again.",
 		}),
 		reads: all.loadOf(http.MethodGet, keys, monitor), writes: all.loadOf(http.MethodPut, keys, monitor),
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
@@ -88,6 +89,8 @@ func (s *redisStore) Partition(key []byte) ring.PartitionID {
 }
 
 func (s *redisStore) DisksFull(p ring.PartitionID) bool { return s.peers.DisksFull(p) }
+
+func (s *redisStore) LongestRoundTrip() time.Duration { return s.peers.LongestRoundTrip() }
 
 func (s *redisStore) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
 	if s.restoring() {

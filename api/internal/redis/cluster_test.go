@@ -3,6 +3,7 @@
 package redis_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +50,8 @@ type settings struct {
 	level feature.Level // at which several nodes found the cluster; 0 means the newest
 	free  *atomic.Int64 // bytes on each disk; nil means plenty
 
-	replicas int // 0 means the default
+	replicas   int // 0 means the default
+	partitions int // 0 means 4
 }
 
 func (s settings) freeBytes(string) (int64, error) {
@@ -109,7 +111,7 @@ func (c *testCluster) start(s settings, ip netip.Addr, join []string) *testNode 
 	host := c.net.Host(ip)
 	cfg := cluster.Config{
 		Name: ip.String(), DataDir: c.t.TempDir(), HTTP: ip.String() + ":8080", Peer: ip.String() + ":7947", Gossip: ip.String() + ":7946",
-		Partitions: 4, Replicas: s.replicas, MemoryBytes: budget.MinBytes,
+		Partitions: cmp.Or(s.partitions, 4), Replicas: s.replicas, MemoryBytes: budget.MinBytes,
 		Machine: machine.Of(machine.Parts{Network: network.Of(host), FreeBytes: s.freeBytes, FoundingLevel: s.level}),
 	}
 	if len(join) > 1 {

@@ -31,8 +31,10 @@ type conn struct {
 	cancel  context.CancelFunc
 	in      input
 	out     output
-	waited  time.Duration // for commands, since the session has halted
-	closing bool          // no further command is read
+
+	pipeline pipeline
+	waited   time.Duration // for commands, since the session has halted
+	closing  bool          // no further command is read
 
 	ending    atomic.Pointer[ending] // nil until end; set with mu held
 	mu        sync.Mutex             // guards the fields below
@@ -81,6 +83,9 @@ func (c *conn) serve() {
 			if !c.out.flush() {
 				return
 			}
+			if c.in.hasMore() {
+				c.out.failIfReset()
+			}
 		case len(c.in.arrived) > 0:
 			c.execute()
 		case c.closing:
@@ -104,7 +109,7 @@ func (c *conn) await() {
 		c.end()
 	}
 	if c.endIdle(); c.ending.Load() == nil {
-		c.closing = err != nil || !c.in.read()
+		c.closing = err != nil || !c.read()
 	}
 }
 
@@ -113,7 +118,7 @@ func (c *conn) drain() {
 	began := time.Now()
 	err := c.in.awaitFor(pipelineGap)
 	if c.waited += min(time.Since(began), pipelineGap); err == nil && c.waited < maxGaps {
-		c.closing = !c.in.read()
+		c.closing = !c.read()
 		return
 	}
 	c.waited, c.closing = 0, err != nil && !isTimeout(err)
@@ -144,6 +149,9 @@ func (c *conn) execute() {
 		c.in.drop(len(c.in.arrived))
 	}
 	c.ctx.Claim.Set(c.in.memory + c.session.Memory())
+	if len(c.in.arrived) == 0 && !c.closing {
+		c.notePipelineEnd()
+	}
 }
 
 // close sends why the input was not understood, waits until the replies are written, and closes the connection.
@@ -152,7 +160,9 @@ func (c *conn) close() {
 	_ = c.sock.SetWriteDeadline(time.Now().Add(c.port.cfg.WriteTimeout))
 	c.in.stopPace()
 	c.ctx.Claim.Release()
-	if c.out.wait(); c.in.broken != nil && !c.out.failed.Load() {
+	c.out.wait()
+	c.reportHangUp()
+	if c.in.broken != nil && !c.out.failed.Load() {
 		_, _ = c.sock.Write(resp.Errorf("ERR %v", c.in.broken).Append(nil, resp.RESP2))
 	}
 	if c.ending.Load() != nil {

@@ -72,7 +72,7 @@ func (c *conn) seekEnd(e *ending) (serving bool) {
 	if err == nil && len(c.out.gathered) > 0 && !c.in.reader.Ready() { // the rest of the command may take long
 		return c.out.flush()
 	}
-	c.closing = err != nil || !c.in.read()
+	c.closing = err != nil || !c.read()
 	e.emptied = time.Since(e.began) >= pauseWait && c.in.burstWait() <= 0 && !c.in.isPending()
 	return true
 }

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"errors"
+	"io"
 	"net"
 	"os"
 	"sync/atomic"
@@ -21,6 +22,9 @@ const (
 	strangerArgs  = 64
 	// readAhead is the memory of commands up to which a pipeline is read beyond the buffer.
 	readAhead = 256 << 10
+	// deepRead multiplies both limits of a read while the connection loses time to rivals. One that many callers share must get to the
+	// end of its input now and then. Otherwise it looks like one endless pipeline, whose budget of lost time runs out.
+	deepRead = 4
 	// readAheadTime is how long whole commands wait for the rest of the next one.
 	readAheadTime = time.Millisecond
 	// A burst is input that ends where a read of the socket ends with a command. One of largeBurst bytes may have filled a buffer of the
@@ -44,6 +48,8 @@ type input struct {
 	memory  int64         // of arrived
 	starved time.Duration // spent in take since the last command was executed
 	broken  error         // a resp.ErrProtocol that follows arrived
+	ended   bool          // the client has closed its sending direction
+	deep    bool          // see deepRead
 
 	awaiting   bool      // a read of the socket would begin a burst
 	burst      int       // bytes of the last burst, up to largeBurst
@@ -80,7 +86,12 @@ func (in *input) awaitFor(d time.Duration) error {
 func isTimeout(err error) bool { return errors.Is(err, os.ErrDeadlineExceeded) }
 
 // isPending reports whether a further command has begun to arrive. It reads, because TLS has a buffer of its own.
-func (in *input) isPending() bool { return in.awaitFor(time.Microsecond) == nil }
+func (in *input) isPending() bool { return in.awaitFor(time.Nanosecond) == nil }
+
+// hasMore reports whether commands are read and not executed, or in the buffer.
+func (in *input) hasMore() bool {
+	return len(in.arrived) > 0 || in.reader.Partial() || in.reader.Ready()
+}
 
 // burstWait returns how much longer the client must be silent until a large burst has ended. It is not positive without one.
 func (in *input) burstWait() time.Duration {
@@ -118,12 +129,16 @@ func (in *input) read() bool {
 // hasNext reports whether another command has arrived whole, and can share a commit with those before it.
 func (in *input) hasNext() bool {
 	in.reader.Grow() // strangers do not get here
+	depth := 1
+	if in.deep {
+		depth = deepRead
+	}
 	switch {
-	case len(in.arrived) >= keyspace.MaxShared:
+	case len(in.arrived) >= depth*keyspace.MaxShared:
 		return false
 	case in.reader.Ready():
 		return true
-	case in.memory >= readAhead, !in.reader.Partial():
+	case in.memory >= int64(depth)*readAhead, !in.reader.Partial():
 		return false
 	}
 	_ = in.sock.SetReadDeadline(time.Now().Add(readAheadTime))
@@ -156,6 +171,7 @@ func (in *input) take(n int64) error {
 func (in *input) Read(b []byte) (int, error) {
 	n, err := in.readPaced(b)
 	if n == 0 {
+		in.ended = in.ended || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 		return 0, err
 	}
 	if in.awaiting {

@@ -153,6 +153,13 @@ func (o *output) allow(n int) {
 	}
 }
 
+// failIfReset notices a client that is gone without another write, for whose replies further commands would be executed first.
+func (o *output) failIfReset() {
+	if !o.isWriting() && o.client.IsReset() {
+		o.fail()
+	}
+}
+
 func (o *output) fail() {
 	o.failed.Store(true)
 	o.client.Cut()

@@ -54,6 +54,12 @@ type Client interface {
 	// ReadWouldBlock reports whether the socket has no unread bytes, and WriteWouldBlock whether it has no room. Any goroutine may call them.
 	ReadWouldBlock() bool
 	WriteWouldBlock() bool
+	// IsReset reports whether the client's host has reset the connection. No write may be running.
+	IsReset() bool
+	// HasUnacknowledged reports whether the client's host has yet to acknowledge bytes that were written.
+	HasUnacknowledged() bool
+	// HungUp reports that the connection ends with unread replies, after so many writes of its last pipeline were executed.
+	HungUp(writes int)
 	// Cut closes the socket, without a last message of TLS. It does not block, and any goroutine may call it.
 	Cut()
 	// Release is called when the last goroutine of the connection ends.

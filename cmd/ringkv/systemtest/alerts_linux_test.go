@@ -38,6 +38,7 @@ func TestAlerts(t *testing.T) {
 	needProgram(t, "strace")
 	f := newSecuredFleet(t, 3)
 	useSmallDisks(f)
+	f.OpenRedisPorts()
 	f.Extra = append(f.Extra, "--scrub-interval", "10s") // the shortest; replicas are compared as often
 	w := alertWatch{f: f, fired: make(map[string]bool)}
 	other := make(chan error, 1)
@@ -64,6 +65,8 @@ func TestAlerts(t *testing.T) {
 	f.Start(2)
 	f.Ready(1, 2)
 	w.load(c)
+	_ = sendIncrement(t, f.Nodes[0]).Close()
+	w.wants("RingkvRedisHangUps")
 	w.alter(f.Nodes[2])
 	f.Start(2)
 	w.wants("RingkvReplacedReplicas")

@@ -35,6 +35,22 @@ func startRedisNodes(t *testing.T) (clients []*redis.Client) {
 	return clients
 }
 
+// TestRedisImportHasNoLimit: each commit meets the locks of the one before it, in whatever order real nodes handle the messages.
+func TestRedisImportHasNoLimit(t *testing.T) {
+	tier.Search(t)
+	c := startRedisNodes(t)[0].WithTimeout(10 * time.Minute)
+	pipeline := c.Pipeline()
+	for n := range 200_000 {
+		pipeline.HIncrBy(t.Context(), fmt.Sprint("account:", n%500), "balance", 1)
+	}
+	if _, err := pipeline.Exec(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := c.HGet(t.Context(), "account:7", "balance").Result(); got != "400" {
+		t.Errorf("the balance is %q, %v", got, err)
+	}
+}
+
 // TestRedisPipelinesAreAppliedOnce: go-redis sends a whole pipeline again if its last reply is late, and reports no error.
 func TestRedisPipelinesAreAppliedOnce(t *testing.T) {
 	tier.Search(t)

@@ -132,7 +132,7 @@ var vendors = []vendor{
 	{"filippo.io/age", []string{"internal/app/archive", "internal/test/archivetest"}},
 	{"github.com/labstack/echo/v4", []string{"api/server"}},
 	{"github.com/yuin/gopher-lua", []string{"api/internal/redis/script"}},
-	{"github.com/redis/go-redis/v9", []string{"cmd/ringkv/internal/redissource", "cmd/ringkv/systemtest"}},
+	{"github.com/redis/go-redis/v9", []string{"api/internal/redis", "cmd/ringkv/internal/redissource", "cmd/ringkv/systemtest"}},
 	{"github.com/prometheus", []string{"api/server"}},
 	{"go.opentelemetry.io/otel", []string{"api/client/otelringkv"}},
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},

@@ -126,8 +126,8 @@ func (db *DB) Add(b *Batch, w Blind, keys int) bool {
 }
 
 // Write runs a batch, and returns the reply of each write. It returns neither replies nor an error if an operation has cancelled the
-// transaction, and a Job must find the reply.
-func (db *DB) Write(ctx context.Context, b *Batch) ([]resp.Value, error) {
+// transaction, and a Job must find the reply. committed is false too if a write has a reply for its cancellation.
+func (db *DB) Write(ctx context.Context, b *Batch) (replies []resp.Value, committed bool, err error) {
 	request := b.request // the store keeps it
 	keys := make([][]byte, len(request.Then))
 	for i := range keys {
@@ -138,18 +138,18 @@ func (db *DB) Write(ctx context.Context, b *Batch) ([]resp.Value, error) {
 	defer db.hot.count(keys, -1)
 	out, err := db.transact(ctx, &request, b.bytes)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	if out.Attempts > 1 && len(keys) <= fewKeys { // among more, a conflict says little about each
 		db.hot.mark(keys...)
 	}
 	if out.Decision != command.DecideThen {
 		if cancelled := b.writes[0].Cancelled; len(b.writes) == 1 && cancelled != nil {
-			return []resp.Value{*cancelled}, nil
+			return []resp.Value{*cancelled}, false, nil
 		}
-		return nil, nil
+		return nil, false, nil
 	}
-	return repliesOf(b.writes, out.Results), nil
+	return repliesOf(b.writes, out.Results), true, nil
 }
 
 // repliesOf returns the reply of each write, from the results of all their operations.

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -24,6 +25,8 @@ const (
 	outcomeTime = 400 * time.Millisecond
 	// attemptTime is the least time with which another attempt begins.
 	attemptTime = 2 * outcomeTime
+	// MaxLost is the lost time after which no further attempt fits into Timeout.
+	MaxLost = Timeout - attemptTime
 
 	// MaxKeys limits the keys of a command, a transaction or a script. Each may need a condition and an operation.
 	MaxKeys = api.MaxTxnItems / 2
@@ -50,6 +53,8 @@ type Cluster interface {
 	Partition(key []byte) ring.PartitionID
 	// DisksFull reports whether full disks keep a partition from taking any write.
 	DisksFull(p ring.PartitionID) bool
+	// LongestRoundTrip returns the longest round trip to another node.
+	LongestRoundTrip() time.Duration
 	// Transact runs a transaction.
 	Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error)
 	// List returns up to limit keys with a prefix, from start on, and where the others begin; nil if there are none.
@@ -108,6 +113,9 @@ func (db *DB) transact(ctx context.Context, r *txn.Request, bytes int) (*txn.Out
 		return nil, errNoTime
 	}
 	out, err := db.store.Transact(ctx, r)
+	if out != nil && out.Attempts > 1 {
+		MetRival(ctx)
+	}
 	return out, ErrorOf(err, len(r.Then) > 0)
 }
 
@@ -143,6 +151,9 @@ func AwaitMemory(ctx context.Context, n int64, timeout time.Duration) error {
 	}
 	return claim.WaitWithin(ctx, n, timeout)
 }
+
+// MetRival notes that other writers have cost the commands of ctx time. Waits in queues and for locks note that by themselves.
+func MetRival(ctx context.Context) { traffic.Of(ctx).Waited(traffic.Lock) }
 
 // HasTime reports whether ctx has the time for another attempt.
 func HasTime(ctx context.Context) bool { return timeLeft(ctx) >= attemptTime }

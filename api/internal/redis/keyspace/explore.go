@@ -21,7 +21,7 @@ func (r *round) explore(ctx context.Context) (turns [][]byte) {
 		case r.view.reads == unconfirmed && !r.view.writes():
 			t.mayWrite = false // a read of one moment costs as much as a validation, and cannot lose
 			return nil
-		case len(db.hot.among(turns, true)) > 0:
+		case len(db.hot.among(turns, true)) > 0, len(r.results) > 1 && len(turns) > fewKeys: // see isWide
 			return turns
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync/atomic"
 
@@ -44,13 +43,8 @@ func (db *DB) cut(ctx context.Context, keys [][]byte) (pieces []*piece, err erro
 	if err := AwaitMemory(ctx, int64(len(keys))*manyKeyMemory, 0); err != nil {
 		return nil, ErrorOf(err, false)
 	}
-	byPartition := make(map[ring.PartitionID][][]byte)
-	for _, key := range distinct(keys) {
-		p := db.store.Partition(key)
-		byPartition[p] = append(byPartition[p], key)
-	}
-	for _, p := range slices.Sorted(maps.Keys(byPartition)) {
-		for part := range slices.Chunk(byPartition[p], MaxKeys) {
+	for _, ofPartition := range db.byPartition(distinct(keys)) {
+		for part := range slices.Chunk(ofPartition, MaxKeys) {
 			if len(pieces) == 0 || len(pieces[len(pieces)-1].keys)+len(part) > MaxKeys {
 				pieces = append(pieces, new(piece))
 			}
@@ -140,6 +134,7 @@ func (db *DB) ReadMany(ctx context.Context, keys [][]byte, values bool, body fun
 		case same:
 			return db.replyOf(ctx, append(pieces, &again), body)
 		}
+		MetRival(ctx)
 		again.keys = unsteadyKeys(pieces)
 	}
 	return resp.Value{}, errKeptChanging

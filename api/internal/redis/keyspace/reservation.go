@@ -3,6 +3,7 @@ package keyspace
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/budget"
@@ -12,29 +13,43 @@ import (
 // reservation is a call of Store.Reserve. It can outlast the task that has begun it. Otherwise a node would lose its place at the leader
 // whenever its oldest task runs out of time, and a long queue would never move.
 type reservation struct {
-	keys    [][]byte
-	items   []txn.Item    // nil if nothing is reserved
-	read    time.Time     // the leaders have read items no earlier
-	ready   chan struct{} // closed when items is set
-	release func()        // ends the call or the reservation, and its goroutine
+	keys   [][]byte
+	items  []txn.Item    // nil if nothing is reserved
+	read   time.Time     // the leaders have read items no earlier
+	ready  chan struct{} // closed when items is set
+	end    func()        // the release of the Store; set with items
+	cancel func()        // ends the call and its goroutine
+}
+
+// release ends the call or the reservation. It tells the leaders before it returns, so that the holder's next write does not overtake that.
+func (r *reservation) release() {
+	select {
+	case <-r.ready:
+		r.end()
+	default:
+	}
+	r.cancel()
 }
 
 // answerTime is more than a leader's answer travels in a healthy cluster. After a slower one a round may see a key for that much too long.
 const answerTime = 200 * time.Millisecond
 
-func (db *DB) newReservation(ctx context.Context, keys [][]byte) *reservation {
+// reserveFunc is Store.Reserve.
+type reserveFunc func(ctx context.Context, keys [][]byte) (items []txn.Item, release func())
+
+func (db *DB) newReservation(ctx context.Context, keys [][]byte, reserve reserveFunc) *reservation {
 	var pool *budget.Pool
 	if claim := budget.Of(ctx); claim != nil {
 		pool = claim.Pool
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 4*Timeout)
-	r := &reservation{keys: keys, read: time.Now(), ready: make(chan struct{}), release: cancel}
+	r := &reservation{keys: keys, read: time.Now(), ready: make(chan struct{}), cancel: cancel}
 	go func() {
 		ctx := budget.NewContext(ctx, pool)
 		defer ctx.Claim.Release()
-		items, release := db.store.Reserve(ctx, keys)
-		defer release()
-		r.items = items
+		items, release := reserve(ctx, keys)
+		r.items, r.end = items, sync.OnceFunc(release)
+		defer r.end()
 		if time.Since(r.read) > answerTime && !db.spread(keys) { // the rest was the wait for its turn
 			r.read = time.Now().Add(-answerTime)
 		}
@@ -80,10 +95,17 @@ func (db *DB) findBottlenecks(first *task, waiting []*task) bool {
 	return len(db.bottlenecks.among(first.turns, false)) > 0
 }
 
+// isWide reports whether t is a pipeline that updates many keys. It reserves all of them, hot or not, which takes no longer than a read.
+// Such a commit would lose to any write of one key. And after a conflict it would lock one partition after the other, in everybody's way.
+func (t *task) isWide() bool { return min(len(t.jobs), t.limit) > 1 && len(t.turns) > fewKeys }
+
 // keysToReserve returns the keys that a round of t reserves. Two nodes should not each reserve a key that the other's commit needs. So a
 // transfer reserves both accounts if one is hot. But a sale reserves only its bottleneck, the stock, since another node's round has the
 // wallets of many buyers.
 func (db *DB) keysToReserve(t *task) [][]byte {
+	if t.isWide() {
+		return distinct(slices.Concat(t.turns, t.lost))
+	}
 	keys := db.hot.among(t.turns, false)
 	if len(keys)+len(t.lost) == 0 {
 		return nil
@@ -106,7 +128,10 @@ func (db *DB) reserve(t *task) (*reservation, bool) {
 	case len(keys) == 0:
 		return nil, true
 	default:
-		r = db.newReservation(t.ctx, keys)
+		r = db.newReservation(t.ctx, keys, db.reserveKeys)
+	}
+	if !t.isWide() {
+		MetRival(t.ctx)
 	}
 	select {
 	case <-r.ready:

@@ -135,6 +135,7 @@ func (r *round) read(ctx context.Context) {
 	if r.items != nil {
 		v.store(r.keys, r.items)
 		v.reads += unconfirmed
+		v.reserved = r.reserved
 		for _, key := range r.reserved {
 			v.entry(key).oldTTL = true
 		}
@@ -148,6 +149,9 @@ func (r *round) read(ctx context.Context) {
 		defer cancel()
 		if v.fetchIn(ctx, v.missing(keys), r.apart) == nil {
 			return
+		}
+		if ctx.Err() != nil { // a read that is given up does not report the lock for which it has waited
+			MetRival(ctx)
 		}
 		r.separate()
 		r.jobs = r.jobs[:1]
@@ -247,18 +251,20 @@ var errOthersUnknown = Abort("the command has written nothing, and its reply dep
 // failAll replaces the results of one task by err. A task without writes gets no UNKNOWN: its client would ask for the status of the
 // transaction, and take "committed" for its own success. In a task with writes all jobs get it, since no write may follow an ABORTED.
 func failAll(results []Result, err error) {
-	if IsUnknown(err) && !slices.ContainsFunc(results, func(r Result) bool { return r.wrote }) {
+	if IsUnknown(err) && !slices.ContainsFunc(results, func(r Result) bool { return r.Wrote }) {
 		err = errOthersUnknown
 	}
 	for i := range results {
-		results[i] = Result{Err: err}
+		results[i] = Result{Err: err, Wrote: results[i].Wrote && IsUnknown(err)}
 	}
 }
 
 // lose prepares the round after a conflict. Each loss reserves another key of the first job or halves the jobs, so that job finally wins.
-// The first loss reserves no key that is only read: after one write, all its readers would take turns.
+// The first loss reserves no key that is only read: after one write, all its readers would take turns. It leaves a pipeline all its jobs,
+// since the next round reserves what they update.
 func (r *round) lose(failed []txn.Failure) {
 	t := r.first
+	MetRival(t.ctx)
 	known := len(t.lost)
 	for i := range failed {
 		key := failed[i].Key
@@ -266,15 +272,18 @@ func (r *round) lose(failed []txn.Failure) {
 		if own && !contains(t.lost, key) && (t.hasLost || contains(t.turns, key) || r.view.entry(key).changed()) {
 			t.lost = append(t.lost, key)
 		}
-		if own || len(r.followers) == 0 {
+		if own || len(r.followers) == 0 || contains(t.turns, key) {
 			r.db.hot.mark(key)
 		}
 	}
+	if t.hasLost {
+		t.jobs = t.jobs[:1]
+	}
 	if len(t.lost) == known {
-		t.limit = max(len(r.results)/2, 1)
+		t.limit = min(t.limit, max(len(r.results)/2, len(t.jobs)))
 	}
 	t.lost = t.lost[max(len(t.lost)-MaxKeys, 0):]
-	t.jobs, t.hasLost = t.jobs[:1], true
+	t.hasLost = true
 	if !HasTime(t.ctx) {
 		t.fail(errContended)
 	}

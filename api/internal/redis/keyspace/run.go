@@ -30,7 +30,7 @@ type Job struct {
 type Result struct {
 	Reply resp.Value
 	Err   error
-	wrote bool // the job has writes in the commit
+	Wrote bool // the job has writes that are committed, or may be
 
 	// Only the first result of a call has these.
 	Separated bool // an error has ended the sharing, and any of the remaining jobs may cause it again
@@ -60,7 +60,7 @@ func (t *task) fail(err error) { t.results = []Result{{Err: err}} }
 func (db *DB) Run(ctx context.Context, jobs ...Job) []Result {
 	t := &task{ctx: ctx, limit: MaxShared}
 	var updates [][]byte
-	for i := range jobs {
+	for i, reads := 0, 0; i < len(jobs) && reads < MaxKeys; i++ { // no round has room for more
 		job := &jobs[i]
 		if job.Watches != nil {
 			job.Reads = slices.Concat(job.Reads, job.Watches.keys)
@@ -68,6 +68,7 @@ func (db *DB) Run(ctx context.Context, jobs ...Job) []Result {
 		if job.Reads = distinct(job.Reads); len(job.Reads) > MaxKeys {
 			break
 		}
+		reads += len(job.Reads)
 		t.jobs = jobs[:i+1]
 		t.mayWrite = t.mayWrite || job.MayWrite
 		updates = append(updates, job.Updates...)
@@ -122,7 +123,7 @@ func (j *Job) run(v *View) Result {
 	if v.err != nil {
 		return Result{Err: v.err}
 	}
-	return Result{Reply: reply, wrote: v.writes()}
+	return Result{Reply: reply, Wrote: v.writes()}
 }
 
 // distinct returns keys in order, each once. It does not change its argument.

@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -59,6 +60,9 @@ type View struct {
 	many bool  // ReadMany has read the keys, so MaxKeys does not apply
 
 	missedAt time.Time // end of the last read that has found a key absent
+
+	reserved  [][]byte       // keys whose entries began with oldTTL
+	freshTTLs map[string]TTL // of these; nil until TimeLeft needs one
 
 	entries  map[string]*entry
 	used     []*entry // in the order of their first use
@@ -145,11 +149,27 @@ func (v *View) TimeLeft(key []byte) TTL {
 	if ttl == Forever || !e.oldTTL || e.newTTL {
 		return ttl
 	}
-	items, err := v.db.store.Read(v.ctx, [][]byte{key})
-	if v.Fail(err); err == nil {
-		e.TTL, e.oldTTL = ttlOf(items[0].TTL), false
+	round := cmp.Or(v.base, v)
+	if round.freshTTLs == nil {
+		v.Fail(round.readTTLs(v.ctx))
+	}
+	if v.err == nil {
+		e.TTL, e.oldTTL = round.freshTTLs[string(key)], false
 	}
 	return e.TTL
+}
+
+// readTTLs reads the TTLs of all reserved keys, so that a pipeline needs no read for each.
+func (v *View) readTTLs(ctx context.Context) error {
+	items, err := v.db.store.ReadEach(ctx, v.reserved)
+	if err != nil {
+		return err
+	}
+	v.freshTTLs = make(map[string]TTL, len(items))
+	for i, key := range v.reserved {
+		v.freshTTLs[string(key)] = ttlOf(items[i].TTL)
+	}
+	return nil
 }
 
 // Exists reports whether a key exists. It does not read the values that Prefetch has found too large.

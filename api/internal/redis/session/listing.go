@@ -95,5 +95,7 @@ func (s *Session) flushDB(ctx context.Context, c *call) (resp.Value, error) {
 	_, write := s.client.Prefixes()
 	listing := s.readable(keyspace.MatchAll)
 	listing.Scope = listing.Scope.And(keyspace.NewScope(write...))
-	return command.OK, s.db.Flush(ctx, listing)
+	err := s.db.Flush(ctx, listing)
+	s.countWrites(1, err)
+	return command.OK, err
 }

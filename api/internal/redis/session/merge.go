@@ -1,7 +1,9 @@
 package session
 
 import (
+	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
@@ -11,7 +13,8 @@ import (
 const (
 	// longBatch is the number of blind writes that are worth a commit of their own, although other commands follow.
 	longBatch = 64
-	// longPipeline is the number of commands that are worth locking a hot key together with calm ones.
+	// longPipeline is the number of commands that are worth locking a hot key together with calm ones, and of jobs that are worth
+	// reserving hot keys of several partitions.
 	longPipeline = 32
 	// bulkPipeline is the number of commands that a client would send again if each had a commit of its own. So writes of hot keys end no
 	// merge while that many wait, and for keyspace.Timeout afterwards, which covers the rest of the pipeline.
@@ -28,7 +31,7 @@ func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.
 	}
 	units := s.mergeable(ctx, arrived)
 	if len(arrived) < longPipeline {
-		units = s.equallyHot(units)
+		units = s.equallyHot(ctx, units)
 	}
 	if len(units) < 2 {
 		return 0
@@ -88,11 +91,12 @@ func (s *Session) canMerge(c *call, inMulti bool) bool {
 }
 
 // equallyHot returns the first units that all have a hot key, or all have none.
-func (s *Session) equallyHot(units []unit) []unit {
+func (s *Session) equallyHot(ctx context.Context, units []unit) []unit {
 	isHot := func(u unit) bool { return s.noteHot(new(keyspace.HotPartition), u) }
 	first := len(units) > 0 && isHot(units[0])
 	for i := 1; i < len(units); i++ {
 		if isHot(units[i]) != first {
+			keyspace.MetRival(ctx)
 			return units[:i]
 		}
 	}
@@ -101,7 +105,7 @@ func (s *Session) equallyHot(units []unit) []unit {
 
 // runMerged runs the first units as blind writes or as jobs. Without results, the first command must run alone.
 func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keyspace.Result {
-	batch := s.batchOf(units, bulk)
+	batch := s.batchOf(ctx, units, bulk)
 	if batch.Len() < min(len(units), longBatch) && !batch.Full() {
 		if jobs := s.jobsOf(ctx, units, bulk); len(jobs) > max(batch.Len(), 1) {
 			return s.runJobs(ctx, units, jobs)
@@ -110,7 +114,8 @@ func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keys
 	if batch.Len() < 2 {
 		return nil
 	}
-	replies, err := s.db.Write(ctx, batch)
+	s.tried = countCommands(units[:batch.Len()])
+	replies, err := s.write(ctx, batch)
 	switch {
 	case err == nil && replies == nil: // an operation has failed
 		if jobs := s.jobsOf(ctx, units, bulk); len(jobs) > 1 {
@@ -133,7 +138,8 @@ func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keys
 
 // runJobs runs the jobs of the first units.
 func (s *Session) runJobs(ctx context.Context, units []unit, jobs []keyspace.Job) []keyspace.Result {
-	results := s.db.Run(ctx, jobs...)
+	s.tried = countCommands(units[:len(jobs)])
+	results := s.run(ctx, jobs...)
 	if results[0].Separated {
 		s.singly = countCommands(units[len(results):len(jobs)])
 	}
@@ -141,11 +147,15 @@ func (s *Session) runJobs(ctx context.Context, units []unit, jobs []keyspace.Job
 }
 
 // batchOf returns the first units that can be one transaction of blind writes.
-func (s *Session) batchOf(units []unit, bulk bool) *keyspace.Batch {
+func (s *Session) batchOf(ctx context.Context, units []unit, bulk bool) *keyspace.Batch {
 	batch := keyspace.NewPipelineBatch()
 	var hot keyspace.HotPartition
 	for _, u := range units {
-		if !bulk && s.noteHot(&hot, u) && hot.Several() || !s.addUnit(batch, u) {
+		if !bulk && s.noteHot(&hot, u) && hot.Several() {
+			keyspace.MetRival(ctx)
+			break
+		}
+		if !s.addUnit(batch, u) {
 			break
 		}
 	}
@@ -153,15 +163,20 @@ func (s *Session) batchOf(units []unit, bulk bool) *keyspace.Batch {
 }
 
 // jobsOf returns a job for each of the first units that lose nothing by sharing a commit. A blind write of a hot key would have to take
-// turns, which pays only in bulk. A read of one would spoil the commit.
+// turns, which pays only in bulk. A read of one would spoil the commit, unless the jobs update it, and so reserve it.
 func (s *Session) jobsOf(ctx context.Context, units []unit, bulk bool) (jobs []keyspace.Job) {
 	var hot keyspace.HotPartition
+	var updates [][]byte
+	spoils := func(key []byte) bool {
+		return s.db.NoteHot(&hot, [][]byte{key}) && !slices.ContainsFunc(updates, func(k []byte) bool { return bytes.Equal(k, key) })
+	}
 	writes, readsHot := false, false
 	for _, u := range units {
 		job, err := s.planUnit(ctx, u)
 		if err != nil {
 			break
 		}
+		updates = append(updates, job.Updates...)
 		hasHot := false
 		for i := range u {
 			keys := u[i].keys
@@ -170,11 +185,13 @@ func (s *Session) jobsOf(ctx context.Context, units []unit, bulk bool) (jobs []k
 			}
 			if s.db.NoteHot(&hot, keys) {
 				hasHot = true
-				readsHot = readsHot || !u[i].writes()
+				readsHot = readsHot || !u[i].writes() && slices.ContainsFunc(keys, spoils)
 			}
 		}
 		writes = writes || job.MayWrite
-		if writes && readsHot || !bulk && (hot.Several() || hasHot && s.addUnit(new(keyspace.Batch), u)) {
+		locksSeveral := hot.Several() && len(units) < longPipeline
+		if writes && readsHot || !bulk && (locksSeveral || hasHot && s.addUnit(new(keyspace.Batch), u)) {
+			keyspace.MetRival(ctx)
 			break
 		}
 		jobs = append(jobs, job)

@@ -27,7 +27,11 @@ func (s *Session) runAlone(ctx context.Context, c *call) (resp.Value, error) {
 		return c.data.Run(nil, c.Args), nil
 	}
 	if len(c.keys) > keyspace.MaxKeys {
-		return c.data.Many(ctx, s.db, c.Args)
+		reply, err := c.data.Many(ctx, s.db, c.Args)
+		if c.writes() {
+			s.countWrites(1, err)
+		}
+		return reply, err
 	}
 	replies, err := s.runTogether(ctx, []call{*c}, nil)
 	if err != nil {
@@ -42,11 +46,38 @@ func (s *Session) runTogether(ctx context.Context, calls []call, watches *keyspa
 	for i := 0; watches == nil && i < len(calls) && s.addBlind(&batch, &calls[i]); i++ {
 	}
 	if batch.Len() == len(calls) && len(calls) > 0 {
-		if replies, err := s.db.Write(ctx, &batch); replies != nil || err != nil {
+		if replies, err := s.write(ctx, &batch); replies != nil || err != nil {
 			return resp.Array(replies...), err
 		}
 	}
 	return s.runJob(ctx, calls, watches)
+}
+
+// write is keyspace.DB.Write that counts the writes.
+func (s *Session) write(ctx context.Context, b *keyspace.Batch) ([]resp.Value, error) {
+	replies, committed, err := s.db.Write(ctx, b)
+	if committed || err != nil {
+		s.countWrites(b.Len(), err)
+	}
+	return replies, err
+}
+
+// run is keyspace.DB.Run that counts the writes.
+func (s *Session) run(ctx context.Context, jobs ...keyspace.Job) []keyspace.Result {
+	results := s.db.Run(ctx, jobs...)
+	for i := range results {
+		if results[i].Wrote {
+			s.writes++
+		}
+	}
+	return results
+}
+
+// countWrites counts n writes that have ended with err, unless that says they have had no effect.
+func (s *Session) countWrites(n int, err error) {
+	if err == nil || keyspace.IsUnknown(err) {
+		s.writes += n
+	}
 }
 
 // addBlind adds a command to a batch if it is a blind write that fits.
@@ -70,7 +101,7 @@ func (s *Session) runJob(ctx context.Context, calls []call, watches *keyspace.Wa
 		return resp.Value{}, err
 	}
 	job.Watches = watches
-	result := s.db.Run(ctx, job)[0]
+	result := s.run(ctx, job)[0]
 	return result.Reply, result.Err
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // Client is a connection as the node's access control and metrics know it. The errors of its methods match the sentinels of package api.
@@ -61,6 +62,9 @@ type Session struct {
 	watchErr error // a WATCH has failed, so the next EXEC does
 
 	bulkUntil time.Time // see bulkPipeline
+	lost      lostTime
+	tried     int // commands that the running call of Execute has tried to commit together
+	writes    int // see Writes
 }
 
 // NewSession returns the session of a new connection. send gets each reply.
@@ -72,8 +76,14 @@ func (c *Commands) NewSession(client Client, send func(resp.Value, resp.Version)
 // arrived behind the failed one do not overtake it.
 func (s *Session) Halt(reason error) { s.halted = reason }
 
-// Resume undoes Halt.
-func (s *Session) Resume() { s.halted = nil }
+// Resume undoes Halt. The next commands begin a new pipeline.
+func (s *Session) Resume() {
+	s.halted, s.lost = nil, lostTime{}
+	s.singly, s.window = 0, keyspace.MaxShared
+}
+
+// Writes returns how many commands, transactions and scripts have written, or may have.
+func (s *Session) Writes() int { return s.writes }
 
 // Halted reports whether the session is halted.
 func (s *Session) Halted() bool { return s.halted != nil }
@@ -101,8 +111,23 @@ var errBehindFailure = keyspace.Abort("an earlier command of this pipeline has f
 // how many it has executed. It takes memory from the claim of ctx; the caller gives that back.
 func (s *Session) Execute(ctx context.Context, arrived []resp.Command) int {
 	began := time.Now()
-	ctx, cancel := context.WithDeadline(ctx, began.Add(keyspace.Timeout))
+	deadline := began.Add(keyspace.Timeout)
+	switch {
+	case s.halted != nil:
+	case s.lost.ofArrived > keyspace.MaxLost:
+		s.halted = errLostTime
+	default:
+		deadline = deadline.Add(-s.lost.ofArrived)
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+	s.tried = 0
+	n := s.execute(ctx, arrived, began)
+	s.lost.charge(stepReport{took: time.Since(began), waits: traffic.Of(ctx).Waits(), tried: s.tried, executed: n})
+	return n
+}
+
+func (s *Session) execute(ctx context.Context, arrived []resp.Command, began time.Time) int {
 	if s.singly > 0 {
 		s.singly--
 	} else if n := s.merge(ctx, arrived, began); n > 0 {
