@@ -20,7 +20,7 @@ var layers = []string{
 	"cluster/wire", "cluster/gossip", "cluster/deadline", "cluster/transport", "cluster/replica", "cluster/meta",
 	"cluster/bootstrap", "cluster/readindex", "cluster/watch", "cluster/worker/lockqueue",
 	"cluster/internal/leaders", "cluster/worker", "cluster/backup/backupfile", "internal/backuplevel", "cluster/backup", "txn",
-	"txn/internal/line", "txn/internal/arbiter",
+	"txn/internal/line", "txn/internal/arbiter", "internal/liverestore",
 
 	// The parts of a node, and the node.
 	"cluster/datadir", "cluster/diskspace", "cluster/formation", "cluster/replicacheck", "cluster/scrub", "cluster/transfer",
@@ -36,6 +36,7 @@ var layers = []string{
 	"api/internal/batchwire", "api/client", "api/internal/redis/resp", "api/internal/redis/script", "api/internal/redis/catalog",
 	"api/internal/redis/keyspace", "api/internal/redis/command", "api/internal/redis/session", "api/internal/redis",
 	"api/server/http1", "api/server/internal/conns", "api/web", "api/server", "api/client/clienttest", "api/client/otelringkv",
+	"internal/app/clientrestore",
 
 	// Programs.
 	"internal/app/archive/target", "internal/app/archive", "internal/app/wholenode", "cmd/ringkv/demo", "cmd/ringkv/output",

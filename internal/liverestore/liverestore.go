@@ -1,0 +1,137 @@
+// Package liverestore writes the keys of a backup into a cluster that is in use. It owns the rules for journals, which DESIGN.md
+// explains: a restore never lowers a counter, reports each journal that has two histories, and leaves equal entries as they are.
+//
+// A node and the command line both use it, each with a Cluster of its own. It reads no backup and verifies none. Its memory does not
+// grow with the number of keys.
+package liverestore
+
+import (
+	"context"
+	"iter"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// Item is a key of the source or of the cluster.
+type Item struct {
+	Key         string
+	Value       []byte
+	ContentType string
+	TTL         time.Duration // left; 0 means no expiry
+	Version     uint64        // in the cluster; 0 if the key is absent there
+}
+
+// Counts says what was written.
+type Counts struct {
+	Keys    uint64
+	Bytes   uint64 // of keys and values; complete only if Cluster.Create counts them
+	Skipped uint64 // keys that existed, and were left as they are
+}
+
+// Cluster is the cluster that receives the keys. Its methods are called concurrently, and retry temporary errors.
+type Cluster interface {
+	// Get reads a key. An absent key is no error.
+	Get(ctx context.Context, key string) (Item, error)
+	// List returns the first keys in [start, end) with their values, and the start of the next page, "" after the last one. All keys of
+	// the range begin with prefix, which has a tag.
+	List(ctx context.Context, prefix, start, end string) (page []Item, next string, err error)
+	// Create writes the items whose keys are absent. It returns its counts even after an error.
+	Create(ctx context.Context, items iter.Seq2[Item, error]) (Counts, error)
+	// Swap writes an item if its key has this version, or for 0 is absent. It may return false although it has written.
+	Swap(ctx context.Context, it Item, version uint64) (bool, error)
+}
+
+// Overwriter replaces keys of the Cluster.
+type Overwriter interface {
+	// Replace writes items. Those of one tag become visible in their order. It returns its counts even after an error.
+	Replace(ctx context.Context, items iter.Seq2[Item, error]) (Counts, error)
+	// Raise writes an item if its key is a number below limit.
+	Raise(ctx context.Context, it Item, limit int64) (bool, error)
+}
+
+// Config describes one restore.
+type Config struct {
+	Cluster   Cluster
+	Overwrite Overwriter // nil: keys that exist stay, except counters that are too low
+
+	// Prefix selected the keys of the source, and Into has taken its place. BackupPrefix is the prefix of the backup itself.
+	Prefix, Into, BackupPrefix string
+	// Restarted is called once for each journal that has started again, by one goroutine at a time.
+	Restarted func(key string)
+
+	Workers    int          // journals that are restored at the same time, at least 1
+	TempDir    string       // for the sorted entries; default: that of the system
+	CheckSpace func() error // if set, its error ends a write to TempDir
+}
+
+// Result says what a restore has done.
+type Result struct {
+	Counts
+	Entries        uint64 // how many of the written keys are entries of journals
+	Restarted      uint64 // journals that have started again
+	CounterOmitted bool   // a prefix has selected entries without their counter
+}
+
+// restore is one call of Run.
+type restore struct {
+	Config
+	ordinary chan Item // to the goroutine that writes ordinary keys
+
+	mu     sync.Mutex // guards result
+	result Result
+}
+
+// Run restores the source, whose items have their new keys and may come in any order. It keeps their values. The Result is valid after an
+// error too, and the same restore may then run again.
+func Run(ctx context.Context, cfg Config, source iter.Seq2[Item, error]) (Result, error) {
+	r := &restore{Config: cfg, ordinary: make(chan Item)}
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return r.writeOrdinary(ctx) })
+	g.Go(func() error {
+		defer close(r.ordinary)
+		return r.restoreAll(ctx, source)
+	})
+	err := g.Wait()
+	return r.result, err
+}
+
+func (r *restore) writeOrdinary(ctx context.Context) error {
+	write := r.Cluster.Create
+	if r.Overwrite != nil {
+		write = r.Overwrite.Replace
+	}
+	done, err := write(ctx, func(yield func(Item, error) bool) {
+		for it := range r.ordinary {
+			if !yield(it, nil) {
+				return
+			}
+		}
+	})
+	r.count(done)
+	return err
+}
+
+func (r *restore) sendOrdinary(ctx context.Context, it Item) error {
+	select {
+	case r.ordinary <- it:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (r *restore) count(done Counts) {
+	r.update(func(res *Result) {
+		res.Keys += done.Keys
+		res.Bytes += done.Bytes
+		res.Skipped += done.Skipped
+	})
+}
+
+func (r *restore) update(change func(*Result)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change(&r.result)
+}

@@ -1,0 +1,184 @@
+package liverestore
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"iter"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+)
+
+const (
+	// workBytes is shared by the groups in progress, in proportion to their sizes. At least minWorkers fit.
+	workBytes  = 8 << 20
+	minWorkers = 8
+)
+
+// group is what the source has of a key that may be a journal.
+type group struct {
+	key     string
+	counter *Item             // the key itself, nil if the source lacks it
+	entries *io.SectionReader // the records of the keys that have the form of its entries, nil if there are none
+}
+
+// eachEntry yields the entries in ascending order.
+func (g *group) eachEntry() iter.Seq2[record, error] {
+	return func(yield func(record, error) bool) {
+		if g.entries == nil {
+			return
+		}
+		for in := newRecordReader(g.entries); !in.done(); {
+			rec, err := in.next()
+			if !yield(rec, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+func (g *group) size() (bytes int64) {
+	if g.counter != nil {
+		bytes = int64(len(g.counter.Value))
+	}
+	if g.entries != nil {
+		bytes += g.entries.Size()
+	}
+	return bytes
+}
+
+// round restores groups concurrently, and collects the records that must wait for the next round.
+type round struct {
+	*restore
+	workers *errgroup.Group
+	room    *semaphore.Weighted
+	later   *sorter
+}
+
+// restoreAll runs a round that reads the source, and then one for each depth of journals. A key with the form of an entry can be a
+// counter only if it is no entry, which the round of its parent decides.
+func (r *restore) restoreAll(ctx context.Context, source iter.Seq2[Item, error]) error {
+	sorted, err := r.runRound(ctx, func(ctx context.Context, rd *round) error { return rd.readSource(ctx, source) })
+	for d := 0; err == nil && sorted != nil; d++ {
+		input := sorted
+		sorted, err = r.runRound(ctx, func(ctx context.Context, rd *round) error { return rd.readSorted(ctx, input, d) })
+		input.close()
+	}
+	return err
+}
+
+// runRound returns the sorted records for the next round, nil if there are none.
+func (r *restore) runRound(ctx context.Context, read func(context.Context, *round) error) (*spill, error) {
+	workers, working := errgroup.WithContext(ctx)
+	rd := &round{restore: r, workers: workers, room: semaphore.NewWeighted(workBytes), later: newSorter(&r.Config)}
+	defer rd.later.close()
+	workers.Go(func() error { return read(working, rd) })
+	if err := workers.Wait(); err != nil {
+		return nil, err
+	}
+	return rd.later.finish(ctx)
+}
+
+// start restores a group on a goroutine of its own, as soon as there is room.
+func (r *round) start(ctx context.Context, g *group) error {
+	weight := min(max(g.size(), workBytes/int64(r.Workers)), workBytes/minWorkers)
+	if err := r.room.Acquire(ctx, weight); err != nil {
+		return err
+	}
+	r.workers.Go(func() error {
+		defer r.room.Release(weight)
+		return (&journal{round: r, group: g}).run(ctx)
+	})
+	return nil
+}
+
+func (r *round) readSource(ctx context.Context, source iter.Seq2[Item, error]) error {
+	for it, err := range source {
+		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+		if err := r.route(ctx, it); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// route keeps the keys that may belong to journals for the next round, and restores the others.
+func (r *round) route(ctx context.Context, it Item) error {
+	key, number := splitEntry(it.Key)
+	if number > 0 && number <= maxAppended && len(key) < r.sharedBytes() {
+		r.update(func(res *Result) { res.CounterOmitted = true })
+	}
+	if number > 0 && len(key) >= len(r.Into) {
+		return r.later.add(record{Item: it, number: number})
+	}
+	if _, isNumber := parseNumber(it.Value); !isNumber && r.needsGroup(it) && !isExpiredEntry(&it) {
+		return r.start(ctx, &group{key: it.Key, counter: &it}) // documents would fill the temporary file
+	}
+	return r.routeOther(ctx, it)
+}
+
+// routeOther routes a key that is no entry.
+func (r *round) routeOther(ctx context.Context, it Item) error {
+	if isExpiredEntry(&it) {
+		return nil
+	}
+	if r.needsGroup(it) {
+		return r.later.add(record{Item: it})
+	}
+	return r.sendOrdinary(ctx, it)
+}
+
+// needsGroup reports whether an item may be a counter, or may replace one.
+func (r *restore) needsGroup(it Item) bool {
+	_, isNumber := parseNumber(it.Value)
+	return mayBeCounter(it.Key) && (isNumber || r.Overwrite != nil)
+}
+
+// sharedBytes returns the length of the beginning that the prefixes give to all restored keys.
+func (r *restore) sharedBytes() int {
+	if rest, narrower := strings.CutPrefix(r.BackupPrefix, r.Prefix); narrower {
+		return len(r.Into) + len(rest)
+	}
+	return len(r.Into)
+}
+
+// readSorted starts the groups of one depth, and keeps the deeper ones.
+func (r *round) readSorted(ctx context.Context, sorted *spill, maxDepth int) error {
+	var g *group
+	var begin int64 // of the entries of g
+	for in := newRecordReader(sorted.section(0)); !in.done(); {
+		offset := in.offset
+		rec, err := in.next()
+		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+		if depth(rec.journal()) > maxDepth {
+			if err := r.later.add(rec); err != nil {
+				return err
+			}
+			continue
+		}
+		if g != nil && g.key != rec.journal() {
+			if err := r.start(ctx, g); err != nil {
+				return err
+			}
+			g = nil
+		}
+		if g == nil {
+			g, begin = &group{key: rec.journal()}, offset
+		}
+		if rec.number == 0 {
+			g.counter, begin = &rec.Item, in.offset
+		} else {
+			g.entries = io.NewSectionReader(sorted, begin, in.offset-begin)
+		}
+	}
+	if g == nil {
+		return nil
+	}
+	return r.start(ctx, g)
+}
