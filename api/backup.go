@@ -9,6 +9,24 @@ type Restored struct {
 	Bytes uint64 `json:"bytes"` // of keys and values
 	// Skipped is how many keys an import left as they were, because they existed.
 	Skipped uint64 `json:"skipped,omitempty"`
+	// Journals is nil unless an import has something to report about journals. Nodes of release 0.6.0 and older never set it: they
+	// restore journals as ordinary keys.
+	Journals *RestoredJournals `json:"journals,omitempty"`
+}
+
+// RestoredJournals says what an import of a backup has done about journals.
+type RestoredJournals struct {
+	// Restarted names the journals that have started again since the backup, in byte order. Nothing of them was restored, because that
+	// would mix two histories: import them under another prefix. RestartedB64 has the keys that are not UTF-8. Both together name at
+	// most 10,000 journals, and RestartedCount counts all.
+	Restarted      []string `json:"restarted,omitempty"`
+	RestartedB64   [][]byte `json:"restarted_b64,omitempty"`
+	RestartedCount uint64   `json:"restarted_count,omitempty"`
+	// Entries is how many of the written keys are entries. They have new versions, so a consumer whose position is such an entry N must
+	// continue after N.0.
+	Entries uint64 `json:"entries,omitempty"`
+	// CounterOmitted says that the prefix has selected entries without their counter, which was not restored.
+	CounterOmitted bool `json:"counter_omitted,omitempty"`
 }
 
 // ChangesRequest asks for the keys that have changed since a backup.

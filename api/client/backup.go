@@ -36,8 +36,13 @@ func (c *Client) Restore(ctx context.Context, backup io.Reader) (_ api.Restored,
 }
 
 // ImportBackup writes the keys of a backup that begin with prefix, with into in its place if that is not "", beside those that the
-// cluster has. Keys that exist are left as they are. Nothing is written before the backup is verified. Errors: *Error, with ErrInvalid for an invalid backup,
-// and ErrUnknownOutcome if some keys were written: then the same backup may be sent again.
+// cluster has. Keys that exist are left as they are, but the counter of a journal rises to the backup's. Nothing is written before the
+// backup is verified.
+//
+// A journal that has started again since the backup is not restored, and that is no error: check the result's Journals.
+//
+// Errors: *Error, with ErrInvalid for an invalid backup, and ErrUnknownOutcome if some keys were written: then the same backup may be
+// sent again.
 func (c *Client) ImportBackup(ctx context.Context, backup io.Reader, prefix, into string) (_ api.Restored, err error) {
 	ctx, o := c.observe(ctx, "import backup", prefix)
 	defer o.end(&err)

@@ -20,7 +20,8 @@ type Backups interface {
 	Backup(ctx context.Context, prefix []byte, start func() io.Writer) error
 	// Restore restores a backup into the cluster, which must be empty.
 	Restore(ctx context.Context, backup io.Reader) (api.Restored, error)
-	// Import writes the keys of a backup that begin with prefix, with into in its place. It skips keys that exist.
+	// Import writes the keys of a backup that begin with prefix, with into in its place. It skips keys that exist, and journals that
+	// have started again.
 	Import(ctx context.Context, backup io.Reader, prefix, into []byte) (api.Restored, error)
 	// GiveUpRestore ends an interrupted restore.
 	GiveUpRestore(ctx context.Context) error

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strconv"
 	"time"
+	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
@@ -249,12 +250,29 @@ func (n node) Backup(ctx context.Context, prefix []byte, start func() io.Writer)
 
 func (n node) Restore(ctx context.Context, backup io.Reader) (api.Restored, error) {
 	done, err := n.Node.Restore(ctx, backup)
-	return api.Restored(done), nodeErrorOf(needsRedisForms, err)
+	return restored(done), nodeErrorOf(needsRedisForms, err)
 }
 
 func (n node) Import(ctx context.Context, backup io.Reader, prefix, into []byte) (api.Restored, error) {
 	done, err := n.Node.Import(ctx, backup, prefix, into)
-	return api.Restored(done), nodeErrorOf(needsRedisForms, err)
+	return restored(done), nodeErrorOf(needsRedisForms, err)
+}
+
+func restored(done cluster.Restored) api.Restored {
+	out := api.Restored{Keys: done.Keys, Bytes: done.Bytes, Skipped: done.Skipped}
+	j := done.Journals
+	if j == nil {
+		return out
+	}
+	out.Journals = &api.RestoredJournals{RestartedCount: j.RestartedCount, Entries: j.Entries, CounterOmitted: j.CounterOmitted}
+	for _, key := range j.Restarted {
+		if utf8.ValidString(key) {
+			out.Journals.Restarted = append(out.Journals.Restarted, key)
+		} else {
+			out.Journals.RestartedB64 = append(out.Journals.RestartedB64, []byte(key))
+		}
+	}
+	return out
 }
 
 func (n node) GiveUpRestore(ctx context.Context) error {

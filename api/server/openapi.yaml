@@ -1715,7 +1715,8 @@ paths:
         above the backup's highest, plus the microseconds since the backup, so that a second restore of one file reuses none.
 
         With `prefix` or `into` it is an import beside what is there: only absent keys are written, with new versions, after the whole
-        backup is verified. Clients go on.
+        backup is verified. Clients go on. The counter of a journal rises to the backup's, and is written before the entries. Nothing is
+        restored of a journal that has started again since the backup. The status is 200 even then, so check `journals`.
       parameters:
         - name: prefix
           in: query
@@ -2689,6 +2690,20 @@ components:
         keys: {type: integer}
         bytes: {type: integer, description: Of keys and values.}
         skipped: {type: integer, description: "With `prefix` or `into`: keys that existed and were left as they are."}
+        journals:
+          type: object
+          description: With `prefix` or `into`, if there is something to report about journals.
+          properties:
+            restarted:
+              type: array
+              items: {type: string}
+              description: |
+                Journals that have started again since the backup. Nothing of them was restored: import them with `into`. Together with
+                `restarted_b64` it names at most 10,000.
+            restarted_b64: {type: array, items: {type: string}, description: "The same in base64, for keys that are not UTF-8."}
+            restarted_count: {type: integer, description: The number of all such journals.}
+            entries: {type: integer, description: "Entries that were written. They have new versions: a consumer at such an entry N continues after `N.0`."}
+            counter_omitted: {type: boolean, description: "The prefix has selected entries without their counter, which was not restored."}
     Version:
       description: Increases with every change of the key, even if the key is deleted and created again.
       type: integer

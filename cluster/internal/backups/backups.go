@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -31,6 +32,7 @@ type Config struct {
 	Router   *router.Router
 	Executor *executor.Executor
 	Store    *keys.Store
+	Lister   *listing.Lister
 	Txns     *keys.Txns
 	Tokens   *tokens.Tokens
 	Changes  ChangeLog

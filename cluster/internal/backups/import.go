@@ -8,39 +8,38 @@ import (
 	"io"
 	"os"
 	"slices"
-	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/diskspace"
-	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/backuplevel"
-	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/liverestore"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-const (
-	importWriters = 64               // keys that are written at the same time; more at a distance, see readsAtOnce
-	importBytes   = 8 << 20          // of their values
-	importRetries = 30 * time.Second // for one key
-)
+// maxNamedJournals limits the journals that the result of an import names, and with them its memory.
+const maxNamedJournals = 10_000
 
-// importer writes the keys of a backup beside those that the cluster has.
-type importer struct {
-	*Restorer
-	prefix, into []byte
-	keys, bytes  atomic.Uint64
-	skipped      atomic.Uint64
+// ImportedJournals says what an import has done about journals.
+type ImportedJournals struct {
+	Restarted      []string // journals that have started again and were left as they are, sorted; at most maxNamedJournals
+	RestartedCount uint64   // all of them
+	Entries        uint64   // that were written
+	CounterOmitted bool     // the prefix has selected entries without their counter
 }
 
-// Import writes the keys of a backup that begin with prefix, with into in its place. Keys that exist are left as they are. Nothing is
-// written before the whole backup has been verified: until then it is in a temporary file of this node. After any error Import may be
-// repeated.
+// selection is the keys of a spooled backup that begin with prefix, with into in its place.
+type selection struct {
+	file         *os.File
+	prefix, into []byte
+	header       backupfile.Header // set by eachItem
+}
+
+// Import writes the keys of a backup that begin with prefix, with into in its place. Keys that exist are left as they are, except the
+// counters of journals: see package liverestore. Nothing is written before the whole backup has been verified: until then it is in a
+// temporary file of this node. After any error Import may be repeated.
 func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []byte) (Restored, error) {
 	if r.cfg.Router.State() == nil {
 		return Restored{}, router.ErrNotMember
@@ -54,17 +53,40 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []by
 		return Restored{}, err
 	}
 	defer func() { _ = file.Close() }()
-	i := importer{Restorer: r, prefix: prefix, into: into}
-	if err := i.eachItem(file, i.check); err != nil {
+	s := &selection{file: file, prefix: prefix, into: into}
+	if err := s.eachItem(checkKeyLength); err != nil {
 		return Restored{}, err
 	}
 	if err := r.checkLevel(file, backuplevel.Selection{Prefix: prefix, Into: into}); err != nil {
 		return Restored{}, err
 	}
-	err = i.write(ctx, file)
-	done := Restored{Keys: i.keys.Load(), Bytes: i.bytes.Load(), Skipped: i.skipped.Load()}
-	if err != nil && done.Keys > 0 {
+	done, err := r.write(ctx, s)
+	switch {
+	case err != nil && done.Keys > 0:
 		err = fmt.Errorf("%w: %d keys were written; send the backup again for the others: %s", router.ErrUnknownOutcome, done.Keys, err.Error())
+	case errors.Is(err, liverestore.ErrTempFile):
+		err = fmt.Errorf("%w: %w", router.ErrUnavailable, err)
+	}
+	return done, err
+}
+
+func (r *Restorer) write(ctx context.Context, s *selection) (Restored, error) {
+	var restarted []string
+	live := newLiveCluster(&r.cfg)
+	res, err := liverestore.Run(ctx, liverestore.Config{
+		Cluster: live, Workers: live.writers, TempDir: r.cfg.DataDir,
+		Prefix: string(s.prefix), Into: string(s.into), BackupPrefix: string(s.header.Prefix),
+		CheckSpace: func() error { return checkSpace(r.cfg.DiskUsage) },
+		Restarted: func(key string) {
+			if len(restarted) < maxNamedJournals {
+				restarted = append(restarted, key)
+			}
+		},
+	}, s.items)
+	done := Restored{Keys: res.Keys, Bytes: res.Bytes, Skipped: res.Skipped}
+	if res.Restarted > 0 || res.Entries > 0 || res.CounterOmitted {
+		slices.Sort(restarted)
+		done.Journals = &ImportedJournals{Restarted: restarted, RestartedCount: res.Restarted, Entries: res.Entries, CounterOmitted: res.CounterOmitted}
 	}
 	return done, err
 }
@@ -97,80 +119,59 @@ type spaceGuard struct {
 
 // Read implements io.Reader.
 func (g *spaceGuard) Read(b []byte) (int, error) {
-	if g.usage() >= worker.Tight {
-		return 0, fmt.Errorf("%w: the backup needs space on this node until it is verified", diskspace.ErrFull)
+	if err := checkSpace(g.usage); err != nil {
+		return 0, err
 	}
 	return g.r.Read(b)
 }
 
-// eachItem calls fn for the keys of a backup that begin with the prefix.
-func (i *importer) eachItem(file *os.File, fn func(it *command.RestoredItem) error) error {
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return fmt.Errorf("%w: %w", router.ErrUnavailable, err)
-	}
-	b, err := backupfile.NewReader(file)
-	if err != nil {
-		return badBackup(err)
-	}
-	defer b.Close()
-	return eachRecord(b, func(r *command.RestoredRecord) error {
-		if r.Item == nil || !bytes.HasPrefix(r.Item.Key, i.prefix) {
-			return nil
-		}
-		r.Item.Key = slices.Concat(i.into, r.Item.Key[len(i.prefix):])
-		return fn(r.Item)
-	})
-}
-
-func (i *importer) check(it *command.RestoredItem) error {
-	if len(it.Key) == 0 || len(it.Key) > command.MaxKeyBytes {
-		return fmt.Errorf("%w: with the new prefix a key would be %d bytes long; it must be 1 to %d", ErrBadBackup, len(it.Key), command.MaxKeyBytes)
+func checkSpace(usage func() worker.DiskUsage) error {
+	if usage() >= worker.Tight {
+		return fmt.Errorf("%w: the backup needs space on this node until it is verified and its journals are sorted", diskspace.ErrFull)
 	}
 	return nil
 }
 
-func (i *importer) write(ctx context.Context, file *os.File) error {
-	g, writeCtx := errgroup.WithContext(ctx)
-	room := semaphore.NewWeighted(importBytes)
-	writers := importWriters * i.cfg.readsAtOnce()
-	err := i.eachItem(file, func(it *command.RestoredItem) error {
-		size := int64(min(max(len(it.Value), importBytes/writers), importBytes))
-		if err := room.Acquire(writeCtx, size); err != nil {
-			return err
+// eachItem calls fn for the selected keys.
+func (s *selection) eachItem(fn func(it *command.RestoredItem) error) error {
+	if _, err := s.file.Seek(0, io.SeekStart); err != nil {
+		return fmt.Errorf("%w: %w", router.ErrUnavailable, err)
+	}
+	b, err := backupfile.NewReader(s.file)
+	if err != nil {
+		return badBackup(err)
+	}
+	defer b.Close()
+	s.header = b.Header
+	return eachRecord(b, func(r *command.RestoredRecord) error {
+		if r.Item == nil || !bytes.HasPrefix(r.Item.Key, s.prefix) {
+			return nil
 		}
-		w := keys.Write{
-			Key: it.Key, Value: slices.Clone(it.Value), ContentType: it.ContentType,
-			Cond: command.Condition{IfNoneMatchAny: true}, TTL: time.Duration(it.TTL) * time.Millisecond,
-		}
-		g.Go(func() error {
-			defer room.Release(size)
-			return i.put(writeCtx, w)
-		})
-		return writeCtx.Err()
+		r.Item.Key = slices.Concat(s.into, r.Item.Key[len(s.prefix):])
+		return fn(r.Item)
 	})
-	return errors.Join(g.Wait(), err)
 }
 
-// put writes a key if it is absent. A repetition finds the key that an earlier attempt has written.
-func (i *importer) put(ctx context.Context, w keys.Write) error {
-	ctx, cancel := context.WithTimeout(ctx, importRetries)
-	defer cancel()
-	for attempt := 0; ; attempt++ {
-		_, _, err := i.cfg.Store.Write(ctx, w)
-		failed := (*keys.ConditionError)(nil)
-		switch {
-		case errors.As(err, &failed) && attempt == 0:
-			i.skipped.Add(1)
-			return nil
-		case err == nil || errors.As(err, &failed):
-			i.keys.Add(1)
-			i.bytes.Add(uint64(len(w.Key) + len(w.Value)))
-			return nil
-		case !errors.Is(err, router.ErrUnavailable) && !errors.Is(err, router.ErrOverloaded) && !errors.Is(err, router.ErrUnknownOutcome):
-			return err
+// items yields the selected keys, with copies of their values.
+func (s *selection) items(yield func(liverestore.Item, error) bool) {
+	stopped := errors.New("stopped")
+	err := s.eachItem(func(it *command.RestoredItem) error {
+		item := liverestore.Item{
+			Key: string(it.Key), Value: slices.Clone(it.Value), ContentType: it.ContentType, TTL: time.Duration(it.TTL) * time.Millisecond,
 		}
-		if !routine.Sleep(ctx, router.MaxPause) {
-			return err
+		if !yield(item, nil) {
+			return stopped
 		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, stopped) {
+		yield(liverestore.Item{}, err)
 	}
+}
+
+func checkKeyLength(it *command.RestoredItem) error {
+	if len(it.Key) == 0 || len(it.Key) > command.MaxKeyBytes {
+		return fmt.Errorf("%w: with the new prefix a key would be %d bytes long; it must be 1 to %d", ErrBadBackup, len(it.Key), command.MaxKeyBytes)
+	}
+	return nil
 }

@@ -62,6 +62,8 @@ func NewRestorer(cfg Config) *Restorer {
 type Restored struct {
 	Keys, Bytes uint64
 	Skipped     uint64 // keys that an import left as they were
+	// Journals is nil unless an import has something to report about journals.
+	Journals *ImportedJournals
 }
 
 // awaitLevel waits for the feature level of restores. A new cluster is ready some seconds before its level rises.
