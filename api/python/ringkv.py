@@ -2867,7 +2867,9 @@ class _Call:
             return f"{place}: {subject} has {'too many keys to delete' if first.get('code') else 'another number of keys'}{more}"
         state = f"has version {first['version']}" if first.get("version") else "does not exist"
         if first.get("code") == "exists":
-            state = "is behind its journal: set it to the number of the highest entry, or delete the entries above it"
+            state = ("is behind its journal. Appends may have used numbers again, and consumers skip entries below their positions: "
+                     "stop the writers, and let consumers handle those entries. Only then set it to the number of the highest entry, "
+                     "or save and delete the entries above it")
         return f"{place}: {first.get('code') or 'the condition does not hold'}; {_quoted('key', key)} {state}{more}"
 
 
