@@ -29,6 +29,7 @@ type Moment struct {
 	now      func() time.Time // see ShortenTTLs; nil if TTLs stay
 
 	selects func(key []byte) bool // nil selects all keys
+	marks   func(key []byte) bool // see MarkExpired; may be nil
 }
 
 // Moment selects a moment. It reads no file. Errors: ErrNoMoment.
@@ -60,6 +61,9 @@ func (m *Moment) SkipCheck() { m.checked = true }
 // ShortenTTLs makes Write subtract the moment's age from the TTL of each key, and leave out the keys that have expired. now is the wall
 // clock. Write reads it for each key, since a merge may take hours.
 func (m *Moment) ShortenTTLs(now func() time.Time) { m.now = now }
+
+// MarkExpired makes Write keep the expired keys for which marks is true, with a TTL of 1 ms. They still count as expired.
+func (m *Moment) MarkExpired(marks func(key []byte) bool) { m.marks = marks }
 
 // Select makes Write leave out the keys for which selects is false. They do not count as expired either.
 func (m *Moment) Select(selects func(key []byte) bool) { m.selects = selects }
@@ -104,7 +108,7 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 	if err != nil {
 		return Contents{}, err
 	}
-	out.selects = m.selects
+	out.selects, out.marks = m.selects, m.marks
 	manifest, _, err := m.archive.merge(ctx, m.chain, progress, sink{out.add, out.flushIfDue})
 	if err == nil {
 		err = out.flush()
@@ -141,6 +145,7 @@ type backupWriter struct {
 	*backupfile.Writer
 	prefix  []byte
 	selects func(key []byte) bool // may be nil
+	marks   func(key []byte) bool // may be nil
 	age     func() command.Millis
 	zstd    *backupfile.Compressor
 	records []byte
@@ -173,18 +178,23 @@ func (w *backupWriter) add(r *command.RestoredRecord) error {
 }
 
 func (w *backupWriter) addItem(it *command.RestoredItem) {
+	expired := false
 	if it.TTL > 0 {
 		age := w.age()
-		if it.TTL <= age {
-			w.written.Expired++
-			return
-		}
-		it.TTL -= age
+		expired = it.TTL <= age
+		it.TTL -= min(age, it.TTL-1)
+	}
+	if expired {
+		w.written.Expired++
+	} else {
+		w.written.add(it)
+	}
+	if expired && (w.marks == nil || !w.marks(it.Key)) {
+		return
 	}
 	w.records = command.AppendRestoredItem(w.records, it)
 	w.block.Keys++
 	w.block.Bytes += uint64(len(it.Key) + len(it.Value))
-	w.written.add(it)
 }
 
 func (w *backupWriter) flushIfDue() error {

@@ -7,6 +7,7 @@ import "github.com/ringkv/ringkv/internal/feature"
 const (
 	First  = "8608a3a"  // has no TLS, and is at feature level 0
 	V040   = "9239a88a" // 0.4.0, the last one without sorted sets, numbered databases and batches of transactions
+	V060   = "ad9cd391" // 0.6.0, the last one that restores journals as ordinary keys
 	Latest = "ad9cd391"
 )
 

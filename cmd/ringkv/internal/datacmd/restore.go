@@ -18,6 +18,9 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/app/archive"
 	"github.com/ringkv/ringkv/internal/app/archive/target"
+	"github.com/ringkv/ringkv/internal/app/clientrestore"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/liverestore"
 	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
@@ -32,6 +35,10 @@ restore with --undo, which deletes the keys restored so far.
 With --prefix or --into, the command adds the keys with a prefix to a cluster
 that is in use. Existing keys are not changed, unless you add --overwrite.
 --into replaces --prefix by another prefix. This kind of restore is not atomic.
+
+It never lowers the counter of a journal, and leaves equal entries as they are.
+If a journal has started again since the backup, the command names it, and exits
+with 4. It restores nothing of that journal, unless you add --overwrite.
 
 --database N does the same for the keys of one Redis database, for example to
 undo a FLUSHDB. Database 0 contains all keys that are in no other database.
@@ -137,6 +144,9 @@ type move struct {
 	database0    bool // only keys of Redis database 0, which no prefix selects
 	overwrite    bool
 	keepTTL      bool
+
+	backupPrefix string // with which the backup was taken
+	olderNodes   bool   // the import of a node may lack the rules for journals
 }
 
 // selectDatabase limits m to a Redis database. Its prefixes become prefixes within that database.
@@ -164,7 +174,20 @@ func (m move) isPartial() bool { return m.prefix != "" || m.into != "" || m.allK
 func (m move) shortensTTLs() bool { return m.isPartial() && m.into == "" && !m.keepTTL }
 
 // writesItems reports whether the command writes the keys itself. A node's import replaces no key, and selects only by a prefix.
-func (m move) writesItems() bool { return m.overwrite || m.database0 || m.allKeys && m.into == "" }
+func (m move) writesItems() bool {
+	return m.overwrite || m.database0 || m.allKeys && m.into == "" || m.olderNodes
+}
+
+// checkNodes sets olderNodes, if that decides who writes the keys.
+func (m *move) checkNodes(ctx context.Context, c *client.Client) error {
+	if !m.isPartial() || m.writesItems() {
+		return nil
+	}
+	cluster, err := c.Cluster(ctx)
+	upgrade := cli.UpgradeOf(&cluster)
+	m.olderNodes = max(upgrade.Level, upgrade.Next) < uint32(feature.JournalRestores)
+	return err
+}
 
 // restore verifies a file before it sends it.
 func (a *app) restore(ctx context.Context, c *client.Client, name string, m move) error {
@@ -173,16 +196,45 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 		return err
 	}
 	defer func() { _ = in.Close() }()
-	if file, ok := in.(*os.File); ok && cli.IsRegular(file) {
-		if _, _, err := a.checkBackup(file, "verified"); err != nil {
-			return fmt.Errorf("%s: %w\nNothing was restored", name, err)
-		}
-		if _, err := file.Seek(0, io.SeekStart); err != nil {
-			return err
-		}
+	file, isFile := in.(*os.File)
+	if isFile = isFile && cli.IsRegular(file); isFile {
+		err = a.verifyFirst(name, file, file, &m)
 	} else if m.writesItems() {
-		return &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
+		err = &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
 	}
+	if err == nil {
+		err = m.checkNodes(ctx, c)
+	}
+	if err != nil {
+		return err
+	}
+	if isFile || !m.olderNodes {
+		return a.restoreVerified(ctx, c, in, length, m)
+	}
+	copied, err := spool(ctx, in, false)
+	if err != nil {
+		return err
+	}
+	defer copied.close()
+	if err := a.verifyFirst(name, copied.first, copied.again, &m); err != nil {
+		return err
+	}
+	return a.restoreVerified(ctx, c, copied.again, length, m)
+}
+
+// verifyFirst reads a backup to its end, and rewinds the file from which it is read again.
+func (a *app) verifyFirst(name string, backup io.Reader, again io.Seeker, m *move) error {
+	header, _, err := a.checkBackup(backup, "verified")
+	if err != nil {
+		return fmt.Errorf("%s: %w\nNothing was restored", name, err)
+	}
+	m.backupPrefix = string(header.Prefix)
+	_, err = again.Seek(0, io.SeekStart)
+	return err
+}
+
+// restoreVerified restores a backup that the command has verified, or that a node verifies.
+func (a *app) restoreVerified(ctx context.Context, c *client.Client, in io.Reader, length int64, m move) error {
 	backup, release, err := m.admitBackup(ctx, c, in)
 	defer release()
 	if err != nil {
@@ -190,11 +242,12 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 	}
 	p := a.NewProgress("restored")
 	p.Total = length
-	report, err := m.send(ctx, c, io.TeeReader(backup, p))
+	report := &restoreReport{stderr: a.Stderr, overwrite: m.overwrite}
+	err = m.send(ctx, c, io.TeeReader(backup, p), report)
 	if p.End(); err != nil {
 		return err
 	}
-	return a.Printf("%s\n", report)
+	return a.printReport(report)
 }
 
 // restoreArchive merges a moment once to check it, and again to send it.
@@ -213,10 +266,14 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	moment.Select(m.selects)
 	if m.shortensTTLs() {
 		moment.ShortenTTLs(time.Now)
+		moment.MarkExpired(liverestore.HasEntryForm) // they show which keys are journals
 		if ahead := time.Until(moment.Time); ahead > time.Second {
 			_, _ = fmt.Fprintf(a.Stderr, "the restore point is %v ahead of this machine's clock, so TTLs are not shortened\n",
 				ahead.Round(time.Second))
 		}
+	}
+	if err := m.checkNodes(ctx, c); err != nil {
+		return m.adviseMoment(err, f.at, moment)
 	}
 	if err := m.admitMoment(ctx, c, moment); err != nil {
 		return m.adviseMoment(err, f.at, moment)
@@ -232,15 +289,16 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 		merged <- err
 		w.CloseWithError(err)
 	}()
-	report, err := m.send(ctx, c, backup)
+	report := &restoreReport{stderr: a.Stderr, overwrite: m.overwrite}
+	err = m.send(ctx, c, backup, report)
 	stop()
 	_ = backup.Close()
 	failed := <-merged
 	if err == nil {
 		if written.Expired > 0 {
-			report += fmt.Sprintf("\nskipped %d keys that have expired since the restore point; --keep-ttl restores them", written.Expired)
+			report.addf("skipped %d keys that have expired since the restore point; --keep-ttl restores them", written.Expired)
 		}
-		return a.Printf("%s\n", report)
+		return a.printReport(report)
 	}
 	if failed != nil && !errors.Is(failed, io.ErrClosedPipe) && !errors.Is(failed, context.Canceled) && !errors.Is(err, failed) {
 		err = fmt.Errorf("%w\n%w", failed, err)
@@ -273,24 +331,41 @@ func (m move) adviseMoment(err error, at string, moment *archive.Moment) error {
 	return err
 }
 
-// send sends a backup to the cluster, and says what that brought.
-func (m move) send(ctx context.Context, c *client.Client, backup io.Reader) (report string, err error) {
+// send sends a backup to the cluster, and reports what that brought.
+func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
 	switch {
 	case m.writesItems():
-		done, err := c.Import(ctx, m.items(backup), client.ImportOptions{IfAbsent: !m.overwrite})
-		if err != nil {
-			return "", fmt.Errorf("%d keys were restored; run the command again, which is safe: %w", done.Written, err)
-		}
-		if !m.overwrite {
-			return fmt.Sprintf("restored %d keys; %d existed and were left as they are", done.Written, done.Existed), nil
-		}
-		return fmt.Sprintf("restored %d keys; those that existed were replaced", done.Written), nil
+		return m.writeItems(ctx, c, backup, report)
 	case m.isPartial():
 		done, err := c.ImportBackup(ctx, backup, m.prefix, m.into)
-		return fmt.Sprintf("restored %s; %d existed and were left as they are", contents(done.Keys, done.Bytes), done.Skipped), err
+		report.addf("restored %s; %d existed and were left as they are", contents(done.Keys, done.Bytes), done.Skipped)
+		report.addJournals(done.Journals)
+		return err
 	}
 	done, err := c.Restore(ctx, backup)
-	return "restored " + contents(done.Keys, done.Bytes), err
+	report.addf("restored %s", contents(done.Keys, done.Bytes))
+	return err
+}
+
+func (m move) writeItems(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
+	done, err := clientrestore.Run(ctx, c, m.items(backup), clientrestore.Options{
+		Prefix: m.prefix, Into: cmp.Or(m.into, m.prefix), BackupPrefix: m.backupPrefix, Overwrite: m.overwrite, Restarted: report.name,
+	})
+	if errors.Is(err, liverestore.ErrTempFile) {
+		err = fmt.Errorf("%w; set TMPDIR to a directory with enough space", err)
+	}
+	switch {
+	case err != nil:
+		return report.interrupted(fmt.Errorf("%d keys were restored; run the command again, which is safe: %w", done.Keys, err))
+	case !m.overwrite:
+		report.addf("restored %d keys; %d existed and were left as they are", done.Keys, done.Skipped)
+	case done.Skipped > 0:
+		report.addf("restored %d keys; those that existed were replaced, except %d counters and equal entries of journals", done.Keys, done.Skipped)
+	default:
+		report.addf("restored %d keys; those that existed were replaced", done.Keys)
+	}
+	report.addJournals(&api.RestoredJournals{Entries: done.Entries, CounterOmitted: done.CounterOmitted})
+	return nil
 }
 
 // items yields the selected keys of a backup, under their new names.
