@@ -107,6 +107,9 @@ func TestWholeNodes(t *testing.T) {
 				if passed && (total[workload.CountReplayed] == 0 || total[workload.CountReplayedInBackups] == 0) {
 					t.Error("no entry of a journal was replayed, or none of a backup or a restore point")
 				}
+				if passed && (total[workload.CountTrims] == 0 || total[workload.CountExpiring] == 0) {
+					t.Error("no journal was trimmed, or no entry had a TTL")
+				}
 				if passed && *crowdsFlag > 0 && total[workload.CountOrders] == 0 {
 					t.Error("no order of a crowd was acknowledged")
 				}

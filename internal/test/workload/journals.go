@@ -21,6 +21,8 @@ import (
 const (
 	journalPrefix  = "journal/"
 	journalWorkers = 4
+	// maxEntryTTL lets some entries expire while their book is in use, and the others before later backups.
+	maxEntryTTL = time.Second
 )
 
 // journals checks transfers that append to journals. Package journal has the accounts and the checks.
@@ -35,6 +37,10 @@ type book struct {
 	*journal.Book
 	open atomic.Bool // its documents exist
 }
+
+// forgets reports whether clients trim an account's journal, and give its entries TTLs. The other two journals keep all entries, so their
+// replay is exact.
+func (b *book) forgets(a *journal.Account) bool { return a == &b.Accounts[2] || a == &b.Accounts[3] }
 
 func (j *journals) current() *book {
 	j.mu.Lock()
@@ -89,8 +95,13 @@ func addLegs(txn *client.Txn, t *journal.Transfer) *client.Txn {
 		} else {
 			txn.Add(a.Balance, leg.Amount, client.AtLeast(journal.MinBalance))
 		}
-		txn.AppendJSON(a.Journal, json.RawMessage(leg.Value),
-			client.Include(journal.MemberBalance, a.Balance), client.Include(journal.MemberRate, a.Rate), client.Stamp(journal.MemberStamp))
+		options := []client.AppendOption{
+			client.Include(journal.MemberBalance, a.Balance), client.Include(journal.MemberRate, a.Rate), client.Stamp(journal.MemberStamp),
+		}
+		if leg.TTL > 0 {
+			options = append(options, client.TTL(leg.TTL))
+		}
+		txn.AppendJSON(a.Journal, json.RawMessage(leg.Value), options...)
 	}
 	return txn
 }
@@ -99,6 +110,12 @@ func addLegs(txn *client.Txn, t *journal.Transfer) *client.Txn {
 func (j *journals) transfer(ctx context.Context, c *worker, b *book) {
 	began := j.Now()
 	t := b.Begin(c.rng, began)
+	for i := range t.Legs {
+		if b.forgets(t.Legs[i].Account) && c.rng.IntN(3) == 0 {
+			b.Expire(&t.Legs[i], between(c.rng, time.Millisecond, maxEntryTTL).Truncate(time.Millisecond))
+			j.Add(CountExpiring, 1)
+		}
+	}
 	result, err := c.Transact(ctx, addLegs(client.NewTxn(AnyProtocol(c.rng)...), t))
 	j.request(c, journalTransfer, began, err, "%d of %s", t.ID, b.Prefix)
 	if outcomeOf(err) == serial.Aborted {
@@ -118,11 +135,18 @@ func (j *journals) transfer(ctx context.Context, c *worker, b *book) {
 	}
 	j.Add(fmt.Sprintf("transfers with journals in protocol %q", result.Protocol), 1)
 	leg := c.rng.IntN(len(t.Legs))
+	var number int64 // of that leg's entry; 0 if the results were lost
+	if len(values) == 2*len(t.Legs) {
+		number, _ = strconv.ParseInt(string(values[2*leg+1]), 10, 64) // Commit has checked it
+	}
 	switch a, n := t.Legs[leg].Account, c.rng.IntN(4); {
 	case n == 0:
 		j.raiseRates(ctx, c, b)
-	case n == 1 && len(values) == 2*len(t.Legs):
-		j.readUpTo(ctx, c, a, string(values[2*leg+1]))
+	case n == 1 && number > 0:
+		j.readUpTo(ctx, c, b, a, number)
+	case number > 0 && b.forgets(a):
+		j.trim(ctx, c, b, a, 1+c.rng.Int64N(number))
+		fallthrough
 	default:
 		j.snapshot(ctx, c, b, entriesSnapshot, a.Entries())
 	}
@@ -139,8 +163,12 @@ func (j *journals) rewind(ctx context.Context, c *worker, b *book) {
 	began := j.Now()
 	t := b.Begin(c.rng, began)
 	b.Abort(t)
-	key := t.Legs[0].Account.Journal
-	_, err := c.Transact(ctx, addLegs(client.NewTxn(AnyProtocol(c.rng)...).Add(key, -1), t))
+	leg := slices.IndexFunc(t.Legs, func(leg journal.Leg) bool { return !b.forgets(leg.Account) })
+	if leg < 0 { // entry 1 may be gone
+		return
+	}
+	key := t.Legs[leg].Account.Journal
+	_, err := c.Transact(ctx, addLegs(client.NewTxn(AnyProtocol(c.rng)...).IfNumber(key, client.AtLeast(1)).Put(key, []byte("0")), t))
 	j.request(c, "append behind the last entry", began, err, "%d of %s", t.ID, b.Prefix)
 	refused, ok := errors.AsType[*client.TxnFailedError](err)
 	switch {
@@ -148,6 +176,18 @@ func (j *journals) rewind(ctx context.Context, c *worker, b *book) {
 		j.Fail("an append has replaced the last entry of %s", key)
 	case ok && slices.ContainsFunc(refused.Failed, func(f api.TxnFailure) bool { return f.Code == api.FailedExists }):
 		j.Add("appends whose entry exists", 1)
+	}
+}
+
+// trim deletes the entries of a journal up to a number that was acknowledged.
+func (j *journals) trim(ctx context.Context, c *worker, b *book, a *journal.Account, upTo int64) {
+	began := j.Now()
+	t := b.BeginTrim(a, upTo, began)
+	_, err := c.Transact(ctx, client.NewTxn(AnyProtocol(c.rng)...).DeleteRange(client.Range{Prefix: a.Entries(), End: a.Entry(upTo + 1)}))
+	j.request(c, "trim of a journal", began, err, "%s up to %d", a.Journal, upTo)
+	if err == nil {
+		b.Trimmed(t, j.Now())
+		j.Add(CountTrims, 1)
 	}
 }
 
@@ -211,23 +251,32 @@ func snapshotValues(ctx context.Context, c *worker, prefix string) (map[string][
 	return values, nil
 }
 
-// readUpTo reads a journal as a consumer does. It must get to an acknowledged number, and nobody trims or restores these journals.
-func (j *journals) readUpTo(ctx context.Context, c *worker, a *journal.Account, acknowledged string) {
-	began, reached := j.Now(), false
+// readUpTo reads a journal as a consumer does. It must get to an acknowledged number, or report that the next entry is gone. Nobody restores
+// these journals.
+func (j *journals) readUpTo(ctx context.Context, c *worker, b *book, a *journal.Account, acknowledged int64) {
+	began := j.Now()
 	var last int64
 	var err error
+	allGone := func(upTo int64) bool {
+		for upTo > 0 && b.MayBeGone(a, upTo, j.Now()) {
+			upTo--
+		}
+		return upTo == 0
+	}
 	for e, failed := range c.Entries(ctx, a.Journal, client.JournalPosition{}) {
 		if err = failed; err != nil {
 			break
 		}
-		if last++; e.Position.Number != last {
-			j.Fail("a consumer of %s gets entry %d in the place of %d", a.Journal, e.Position.Number, last)
+		if n := e.Position.Number; n != last+1 && (last > 0 || !allGone(n-1)) {
+			j.Fail("a consumer of %s gets entry %d in the place of %d", a.Journal, n, last+1)
 		}
-		reached = reached || strconv.FormatInt(last, 10) == acknowledged
+		last = e.Position.Number
 	}
-	j.request(c, "read of a journal", began, err, "%s: %d entries", a.Journal, last)
-	if err == nil && !reached || errors.Is(err, client.ErrTrimmed) || errors.Is(err, client.ErrJournalChanged) {
-		j.Fail("a consumer of %s ends at entry %d after %s was acknowledged: %v", a.Journal, last, acknowledged, err)
+	j.request(c, "read of a journal", began, err, "%s: up to entry %d", a.Journal, last)
+	endsEarly := err == nil && last < acknowledged && (last > 0 || !allGone(acknowledged))
+	falseGap := errors.Is(err, client.ErrTrimmed) && !b.MayBeGone(a, last+1, j.Now())
+	if endsEarly || falseGap || errors.Is(err, client.ErrJournalChanged) {
+		j.Fail("a consumer of %s ends at entry %d after %d was acknowledged: %v", a.Journal, last, acknowledged, err)
 	}
 }
 

@@ -21,6 +21,8 @@ const (
 	CountRedisWrites = "writes acknowledged at the Redis port"
 	CountOrders      = "orders acknowledged in crowds"
 	CountReplayed    = "entries of journals that were replayed"
+	CountTrims       = "trims of journals"
+	CountExpiring    = "appends with a TTL"
 	CountDecided     = "histories of ranges, in order"
 	CountUndecided   = "histories of ranges, undecided"
 	countEvents      = "events of watches"

@@ -3,6 +3,7 @@
 //
 // A Book has a few accounts. Each has a balance, a journal and a rate under one tag. A leg of a transfer adds to a balance, and appends an
 // entry that includes the new balance and the rate. No transfer writes a rate. Other transactions add 1 to all rates of a book together.
+// Entries may be trimmed or expire. A view may lack only those, and their numbers stay taken.
 package journal
 
 import (
@@ -55,6 +56,7 @@ type Book struct {
 	mu        sync.Mutex // guards what follows, and the unexported fields of transfers and legs
 	transfers []*Transfer
 	raises    []raise
+	trims     []*Trim
 }
 
 // Transfer is one transaction.
@@ -82,6 +84,7 @@ type Leg struct {
 	Account      *Account
 	Amount       int64
 	Value, Patch []byte
+	TTL          time.Duration // of the entry, 0 for none
 
 	told   *Result // by the transfer's answer
 	number int64   // of the entry in the first view that had it, 0 before

@@ -35,6 +35,9 @@ type entry struct {
 type state struct {
 	number, balance, rate int64
 	last                  int // the transfer of the last entry
+
+	lostTrack bool // an entry of an unknown transfer is gone, so balance and last are unknown until the next entry
+	expiries  int  // how many such entries only a TTL explains
 }
 
 // replay compares one view with its book.
@@ -42,6 +45,9 @@ type replay struct {
 	*Book
 	View
 	found map[*Leg]state // after the entry of each leg
+
+	gone        map[*Leg]bool     // legs whose numbers the replay has passed without finding their entries
+	unknownGone map[*Account]bool // it has passed such a number whose leg is unknown
 }
 
 // Check replays each journal of a view, and returns the first contradiction to the answers and to earlier views. It also returns the
@@ -50,7 +56,7 @@ type replay struct {
 func (b *Book) Check(v View) (entries int, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	r := &replay{Book: b, View: v, found: map[*Leg]state{}}
+	r := &replay{Book: b, View: v, found: map[*Leg]state{}, gone: map[*Leg]bool{}, unknownGone: map[*Account]bool{}}
 	for i := range b.Accounts {
 		if a := &b.Accounts[i]; v.covers(a.Entries()) {
 			if err := r.account(a); err != nil {
@@ -63,7 +69,7 @@ func (b *Book) Check(v View) (entries int, err error) {
 			return 0, b.wrap(fmt.Errorf("transfer %d: %w", t.ID, err))
 		}
 	}
-	return len(r.found), nil
+	return len(r.found), b.wrap(b.checkPlaces())
 }
 
 // account replays a journal, and compares the result with the other keys of its account.
@@ -75,10 +81,16 @@ func (r *replay) account(a *Account) error {
 		}
 	}
 	slices.Sort(keys)
+	r.notePlaces(a, keys)
 	var s state
 	for _, key := range keys {
-		if s.number++; key != a.Entry(s.number) {
-			return fmt.Errorf("a gap: %s is in the place of entry %d", key, s.number)
+		number := a.numberOf(key)
+		if number == 0 || !r.skipTo(a, &s, number-1) {
+			return fmt.Errorf("a gap: %s is in the place of entry %d", key, s.number+1)
+		}
+		s.number = number
+		if r.mustBeTrimmed(a, number, r.Began) {
+			return fmt.Errorf("%s exists after it was trimmed", key)
 		}
 		if err := r.entry(a, &s, r.Values[key]); err != nil {
 			return fmt.Errorf("%w: %s is %s", err, key, r.Values[key])
@@ -89,14 +101,47 @@ func (r *replay) account(a *Account) error {
 	switch err := cmp.Or(badCounter, badRate); {
 	case err != nil:
 		return fmt.Errorf("beside %s: %w", a.Journal, err)
-	case r.covers(a.Journal) && counter != s.number:
-		return fmt.Errorf("the counter %s is %d beside %d entries", a.Journal, counter, s.number)
+	case r.covers(a.Journal) && (counter < s.number || !r.skipTo(a, &s, counter)):
+		return fmt.Errorf("the counter %s is %d, but the entries end at %d", a.Journal, counter, s.number)
 	case r.covers(a.Rate) && rate < s.rate:
 		return fmt.Errorf("%s is %d, but an entry includes %d", a.Rate, rate, s.rate)
-	case r.covers(a.Balance) && !s.matches(a, r.Values[a.Balance]):
+	case r.covers(a.Balance) && !s.lostTrack && !s.matches(a, r.Values[a.Balance]):
 		return fmt.Errorf("%s is %s, but its journal gives %d after transfer %d", a.Balance, r.Values[a.Balance], s.balance, s.last)
 	}
 	return nil
+}
+
+// numberOf returns the number of an entry, 0 if the key is none.
+func (a *Account) numberOf(key string) int64 {
+	number, _ := strconv.ParseInt(strings.TrimPrefix(key, a.Entries()), 10, 64)
+	if number < 0 || key != a.Entry(number) {
+		return 0
+	}
+	return number
+}
+
+// notePlaces gives the legs in the view their numbers before the replay, so that none of them can explain a gap.
+func (r *replay) notePlaces(a *Account, keys []string) {
+	for _, key := range keys {
+		var e entry
+		if json.Unmarshal(r.Values[key], &e) != nil {
+			continue // the replay reports it
+		}
+		if leg := r.legOf(&e); leg != nil && leg.Account == a && leg.number == 0 {
+			leg.number, leg.stored = a.numberOf(key), string(r.Values[key])
+		}
+	}
+}
+
+// includedBalance decodes the balance in an entry, or returns 0.
+func includedBalance(a *Account, e *entry) int64 {
+	var document struct{ Balance int64 }
+	if a.IsDocument {
+		_ = json.Unmarshal(e.Balance, &document) // matches compares the bytes
+	} else {
+		_ = json.Unmarshal(e.Balance, &document.Balance)
+	}
+	return document.Balance
 }
 
 // numberOf decodes the value of a key, 0 for an absent one.
@@ -130,6 +175,9 @@ func (r *replay) entry(a *Account, s *state, value []byte) error {
 	}
 	before := s.rate
 	s.balance += leg.Amount
+	if s.lostTrack {
+		s.balance, s.lostTrack = includedBalance(a, &e), false
+	}
 	s.rate, s.last = e.Rate, e.Transfer
 	switch first, twice := r.found[leg]; {
 	case twice:
@@ -140,10 +188,10 @@ func (r *replay) entry(a *Account, s *state, value []byte) error {
 		return fmt.Errorf("the rate falls from %d", before)
 	case leg.told != nil && *leg.told != Result{s.balance, s.number}:
 		return fmt.Errorf("the client was told %+v", *leg.told)
-	case leg.number != 0 && (leg.number != s.number || leg.stored != string(value)):
+	case leg.number != s.number || leg.stored != string(value):
 		return fmt.Errorf("an entry has changed from number %d with %s", leg.number, leg.stored)
 	}
-	r.found[leg], leg.number, leg.stored = *s, s.number, string(value)
+	r.found[leg] = *s
 	return nil
 }
 
@@ -158,6 +206,7 @@ func (b *Book) legOf(e *entry) *Leg {
 func (r *replay) transfer(t *Transfer) error {
 	var found []state
 	var missing *Leg
+	gone := false
 	previous := map[*Account]int64{}
 	for i := range t.Legs {
 		leg := &t.Legs[i]
@@ -167,12 +216,14 @@ func (r *replay) transfer(t *Transfer) error {
 			return fmt.Errorf("its entries in %s have the numbers %d and %d", leg.Account.Journal, n, s.number)
 		case ok:
 			found, previous[leg.Account] = append(found, s), s.number
-		case r.covers(leg.Account.Entries()):
+		case r.gone[leg]:
+			gone = true
+		case r.covers(leg.Account.Entries()) && !r.excuses(t, leg):
 			missing = leg
 		}
 	}
 	switch {
-	case missing != nil && len(found) > 0:
+	case missing != nil && (len(found) > 0 || gone):
 		return fmt.Errorf("a view has only a part of it: %s lacks an entry", missing.Account.Journal)
 	case missing != nil && t.visible < r.Began:
 		return fmt.Errorf("it was visible at %v, but %s lacks its entry at %v", t.visible, missing.Account.Journal, r.Began)

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -57,6 +58,27 @@ func (x *example) only(without ...int64) {
 	}
 }
 
+// trim deletes the payer's entries up to a number, between the times 40 and 45.
+func (x *example) trim(upTo int64) {
+	x.Trimmed(x.BeginTrim(x.payer, upTo, 40), 45)
+	for number := range upTo {
+		x.remove(x.payer, number+1)
+	}
+}
+
+// expire gives all entries of a transfer a TTL.
+func (x *example) expire(id int, ttl time.Duration) {
+	for i := range x.transfers[id].Legs {
+		x.Expire(&x.transfers[id].Legs[i], ttl)
+	}
+}
+
+func (x *example) remove(a *Account, numbers ...int64) {
+	for _, number := range numbers {
+		delete(x.Values, a.Entry(number))
+	}
+}
+
 func TestCheck(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(x *example)
@@ -90,6 +112,32 @@ func TestCheck(t *testing.T) {
 			_, _ = x.Check(x.View)
 			x.put(x.payer, 3, 1, 2, "-8", "2")
 		}, "has changed"},
+		"a trim":                         {func(x *example) { x.trim(1) }, ""},
+		"a trim of unseen legs":          {func(x *example) { x.trim(2) }, ""},
+		"a trim of all entries":          {func(x *example) { x.trim(3) }, ""},
+		"that without a counter":         {func(x *example) { x.trim(3); x.only() }, ""},
+		"a trim under way":               {func(x *example) { x.BeginTrim(x.payer, 1, 40) }, ""},
+		"a gap after a trim":             {func(x *example) { x.trim(1); x.remove(x.payer, 2) }, "a gap"},
+		"a gap before a trim":            {func(x *example) { x.BeginTrim(x.payer, 1, 61); x.remove(x.payer, 1) }, "a gap"},
+		"a gap beside a trim":            {func(x *example) { x.trim(1); x.remove(x.payee, 1) }, "a gap"},
+		"a lost end after a trim":        {func(x *example) { x.trim(2); x.remove(x.payer, 3) }, "the counter"},
+		"a trim without effect":          {func(x *example) { x.Trimmed(x.BeginTrim(x.payer, 1, 40), 45) }, "after it was trimmed"},
+		"a wrong balance after a trim":   {func(x *example) { x.trim(1); x.put(x.payer, 2, 1, 0, "-1", "1") }, "the replay gives"},
+		"a duplicate of a trimmed entry": {func(x *example) { x.trim(1); x.put(x.payer, 4, 0, 1, "-13", "1") }, "was told"},
+		"a trimmed number twice": {func(x *example) {
+			x.trim(3)
+			x.only()
+			_ = x.Commit(x.transfers[1], bytes.Fields([]byte("-6 1 8 2 -8 2")), 35)
+		}, "a duplicate"},
+		"expired entries":        {func(x *example) { x.expire(0, 30); x.remove(x.payer, 1) }, ""},
+		"expired unseen entries": {func(x *example) { x.expire(1, 30); x.remove(x.payer, 2, 3); x.remove(x.payee, 2) }, ""},
+		"an early expiry":        {func(x *example) { x.expire(0, 51); x.remove(x.payer, 1) }, "a gap"},
+		"a gap beside a TTL":     {func(x *example) { x.expire(1, 30); x.remove(x.payer, 1) }, "a gap"},
+		"more gaps than TTLs": {func(x *example) {
+			x.expire(1, 30)
+			x.remove(x.payer, 2, 3)
+			x.put(x.payer, 4, 1, 2, "-8", "1")
+		}, "a gap"},
 		"an entry that vanishes": {func(x *example) {
 			_, _ = x.Check(x.View)
 			x.Began, x.End = 70, 80
