@@ -158,7 +158,7 @@ const (
 	entriesSnapshot = "snapshot of the entries of a journal"
 )
 
-// rewind sends a transfer that first takes 1 from the counter of a journal. It must fail, because it would replace the last entry.
+// rewind sends a transfer that first sets the counter of a journal with entries to 0. It must fail, because it would replace entry 1.
 func (j *journals) rewind(ctx context.Context, c *worker, b *book) {
 	began := j.Now()
 	t := b.Begin(c.rng, began)
@@ -173,7 +173,7 @@ func (j *journals) rewind(ctx context.Context, c *worker, b *book) {
 	refused, ok := errors.AsType[*client.TxnFailedError](err)
 	switch {
 	case err == nil:
-		j.Fail("an append has replaced the last entry of %s", key)
+		j.Fail("an append has replaced the first entry of %s", key)
 	case ok && slices.ContainsFunc(refused.Failed, func(f api.TxnFailure) bool { return f.Code == api.FailedExists }):
 		j.Add("appends whose entry exists", 1)
 	}
