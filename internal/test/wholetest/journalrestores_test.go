@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/app/archive"
 	"github.com/ringkv/ringkv/internal/app/clientrestore"
@@ -389,6 +390,32 @@ func TestAppendsDuringARestoreOfEntries(t *testing.T) {
 				if after.entries[n].Version != it.Version {
 					w.fail("%s: entry %d has a new version", way, n)
 				}
+			}
+		}
+	})
+}
+
+// A restore that cannot read a counter must not overwrite it. Permission for the prefix is enough.
+func TestRestoreOfJournalsWithATokenForThePrefix(t *testing.T) {
+	restoreScript(t, 2, func(w *world) {
+		const key = "shop/{7}"
+		n := w.nodes[0]
+		h := &journalHistory{world: w, c: n.admin, prefix: "shop/", consumers: map[string]*journalConsumer{key: {}}}
+		h.appendTo(key)
+		file := h.backup()
+		h.appendTo(key)
+		w.must(h.c.Delete(w.within(patience), client.EntryKey(key, 1)))
+		for entries, read := range [][]string{nil, {h.prefix}} {
+			token, err := h.c.CreateToken(w.within(patience), api.TokenRequest{Name: fmt.Sprint("shop", entries), Read: read, Write: []string{h.prefix}})
+			w.must(err)
+			c := w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Token: token.Token})
+			_, err = clientrestore.Run(w.within(patience), c, archive.Items(bytes.NewReader(file), h.prefix, h.prefix),
+				clientrestore.Options{Prefix: h.prefix, Into: h.prefix, Overwrite: true, Restarted: func(string) { w.fail("a restart") }})
+			if read == nil && (!errors.Is(err, client.ErrForbidden) || !strings.Contains(err.Error(), key)) || read != nil && err != nil {
+				w.fail("with permission to read %q: %v", read, err)
+			}
+			if s := h.live(key); s.counter != 2 || len(s.entries) != 1+entries {
+				w.fail("with permission to read %q the journal is %v", read, s)
 			}
 		}
 	})
