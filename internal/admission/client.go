@@ -1,0 +1,196 @@
+package admission
+
+import (
+	"cmp"
+	"container/list"
+	"maps"
+	"strings"
+	"time"
+)
+
+// Client identifies who gets a fair share: a token, or else an address with the name that the program gives itself.
+type Client struct {
+	TokenID, TokenName string
+	Host, Alias        string // "" with a token
+}
+
+// Kind separates the requests of a client whose work and duration differ.
+type Kind uint8
+
+// The kinds of requests.
+const (
+	Get Kind = iota
+	Write
+	Txn
+	Page
+	Batch
+	Redis
+	kinds
+)
+
+// forgetAfter is how long a client must be idle before a Gate forgets it. It exceeds the time that a request's body may take to arrive,
+// so the limit that was set at its authentication is still known.
+const forgetAfter = time.Minute
+
+type client struct {
+	id      Client
+	account *account
+	seen    time.Duration // when a request last arrived or ended
+	recent  [kinds]recent
+
+	running  int64     // the sum of its shares
+	queue    list.List // of *Share
+	queued   float64   // the work in queue that is expected to start
+	slot     int       // in Gate.ready
+	lastTurn uint64    // Gate.turns when it last started a request
+
+	limit     int64   // work a second; 0 for none
+	allowance float64 // at most limit; negative after a request that has cost more than was left
+	refilled  time.Duration
+	refill    *time.Timer // set while only the allowance is missing
+
+	busySince, busyAt time.Duration // first and last time in a row at which it wanted the whole bound
+}
+
+// clientOf returns the client with an id, and notes that it is active.
+func (g *Gate) clientOf(id *Client, now time.Duration) *client {
+	c := g.clients[*id]
+	if c == nil {
+		g.forgetIdle(now)
+		g.turns++ // a new client joins the end of the round
+		c = &client{id: *id, account: g.accountOf(id.TokenName), slot: noSlot, lastTurn: g.turns}
+		c.id.Alias = strings.Clone(id.Alias) // it may be a part of a long header
+		g.clients[c.id] = c
+	}
+	c.seen = now
+	return c
+}
+
+// maxIdleClients is the number of clients beyond which a Gate forgets idle ones without a token within a second. A program can give each
+// request another name.
+const maxIdleClients = 10_000
+
+func (g *Gate) forgetIdle(now time.Duration) {
+	if now < g.forgetAt {
+		return
+	}
+	g.forgetAt = now + time.Second
+	crowded := len(g.clients) > maxIdleClients
+	maps.DeleteFunc(g.clients, func(id Client, c *client) bool {
+		old := now-c.seen > forgetAfter && c.hasAllowance(now) || crowded && id.TokenID == ""
+		return old && c.running == 0 && c.queue.Len() == 0
+	})
+}
+
+func (c *client) enqueue(s *Share) {
+	s.turn = make(chan struct{})
+	s.place = c.queue.PushBack(s)
+	c.queued += s.queued
+}
+
+func (c *client) dequeue(s *Share, now time.Duration) {
+	c.queue.Remove(s.place)
+	s.place = nil
+	c.queued -= s.queued
+	if c.queue.Len() == 0 {
+		c.queued = 0 // without the errors of rounding
+	}
+	c.account.waits++
+	c.account.waited += now - s.arrived
+}
+
+// charge brings the allowance up to date, and takes work from it.
+func (c *client) charge(work float64, now time.Duration) {
+	if c.limit == 0 {
+		return
+	}
+	limit := float64(c.limit)
+	if now > c.refilled {
+		c.allowance = min(c.allowance+limit*(now-c.refilled).Seconds(), limit)
+		c.refilled = now
+	}
+	c.allowance = min(c.allowance-work, limit)
+}
+
+func (c *client) hasAllowance(now time.Duration) bool {
+	c.charge(0, now)
+	return c.limit == 0 || c.allowance > 0
+}
+
+// timeFor returns how long the limit takes to allow so much work, at most an hour.
+func (c *client) timeFor(work float64) time.Duration {
+	return time.Duration(min(work/float64(c.limit), time.Hour.Seconds()) * float64(time.Second))
+}
+
+// untilAllowance returns the time until the next request may start. The added millisecond lets a fast client start several at once.
+func (c *client) untilAllowance() time.Duration { return c.timeFor(-c.allowance) + time.Millisecond }
+
+// delay returns how long the limit would hold back one more request.
+func (c *client) delay() time.Duration {
+	if c.limit == 0 {
+		return 0
+	}
+	return c.timeFor(c.queued - c.allowance)
+}
+
+func (c *client) setLimit(limit int64, now time.Duration) {
+	c.charge(0, now)
+	if c.limit == 0 {
+		c.allowance = float64(limit)
+	}
+	c.limit = limit
+	c.refilled = now
+	c.charge(0, now)
+}
+
+// recent describes a client's recent requests of one kind.
+type recent struct {
+	count   int           // up to memory
+	surplus float64       // their mean work beyond what was known at their start
+	took    time.Duration // the longest of their durations, which fades with each further one
+}
+
+const (
+	// memory is about how many requests count as recent.
+	memory = 16
+	// maxTook limits how long one slow request lets the shares of the next ones last.
+	maxTook = time.Second
+)
+
+func (r *recent) addWork(surplus float64) {
+	r.count = min(r.count+1, memory)
+	r.surplus += (max(surplus, 0) - r.surplus) / float64(r.count)
+}
+
+func (r *recent) addTime(took time.Duration) {
+	r.took = min(max(took, r.took-r.took/memory), maxTook)
+}
+
+// readyClients is a heap. First comes the client with the least work running, and among equals the one whose last turn is longest ago.
+type readyClients []*client
+
+func (h readyClients) Len() int { return len(h) }
+
+func (h readyClients) Less(i, j int) bool {
+	return cmp.Or(cmp.Compare(h[i].running, h[j].running), cmp.Compare(h[i].lastTurn, h[j].lastTurn)) < 0
+}
+
+func (h readyClients) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].slot, h[j].slot = i, j
+}
+
+func (h *readyClients) Push(x any) {
+	c, _ := x.(*client)
+	c.slot = len(*h)
+	*h = append(*h, c)
+}
+
+func (h *readyClients) Pop() any {
+	last := len(*h) - 1
+	c := (*h)[last]
+	(*h)[last] = nil
+	*h = (*h)[:last]
+	c.slot = noSlot
+	return c
+}
