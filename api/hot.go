@@ -21,6 +21,11 @@ type ClientLoad struct {
 	RequestsPerSecond float64 `json:"requests_per_second"` // each Redis command is one, and so is a batch
 	KeysPerSecond     float64 `json:"keys_per_second"`     // that were read, listed or written
 	BytesPerSecond    float64 `json:"bytes_per_second"`    // of these keys and their values
+	// WorkPerSecond is its work at the node where it has the most, in units of about 30 µs of CPU time. MaxWork limits that figure.
+	// Nodes of release 0.6.0 and earlier leave these three out.
+	WorkPerSecond float64 `json:"work_per_second,omitempty"`
+	MaxWork       int64   `json:"max_work,omitempty"` // the limit of its token; 0 for none
+	WaitMs        float64 `json:"wait_ms,omitempty"`  // the mean time that its requests have waited for admission or for that limit
 }
 
 // PartitionLoad is the load of a partition.

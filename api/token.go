@@ -12,6 +12,7 @@ type Token struct {
 	Admin   bool     `json:"admin"`   // everything
 
 	ExpiresInMs int64 `json:"expires_in_ms,omitempty"` // 0: it does not expire
+	MaxWork     int64 `json:"max_work,omitempty"`      // units of work a second that each node allows it; 0: no limit
 }
 
 // TokenRequest is the body of POST /v1/auth/tokens.
@@ -21,7 +22,16 @@ type TokenRequest struct {
 	Write   []string `json:"write,omitempty"`
 	Monitor bool     `json:"monitor,omitempty"`
 	Admin   bool     `json:"admin,omitempty"`
-	TTL     string   `json:"ttl,omitempty"` // a Go duration such as "720h"; "" for a token that does not expire
+	TTL     string   `json:"ttl,omitempty"`      // a Go duration such as "720h"; "" for a token that does not expire
+	MaxWork int64    `json:"max_work,omitempty"` // as in Token
+}
+
+// TokenLimitPath follows PathTokens and the id of a token in the path of its limit.
+const TokenLimitPath = "limit"
+
+// TokenLimit is the body of PUT /v1/auth/tokens/{id}/limit.
+type TokenLimit struct {
+	MaxWork *int64 `json:"max_work"` // as in Token; it is required, so that a forgotten value removes no limit
 }
 
 // Tokens is the response to GET /v1/auth/tokens.
@@ -32,5 +42,6 @@ type Tokens struct {
 // Limits of access tokens.
 const (
 	MaxTokenNameBytes = 64
-	MaxTokenPrefixes  = 64 // read and write together
+	MaxTokenPrefixes  = 64            // read and write together
+	MaxTokenWork      = 1_000_000_000 // the highest MaxWork
 )

@@ -33,7 +33,7 @@ func (n *Node) Get(ctx context.Context, key []byte, stale bool) (Item, error) {
 // Write executes a put or a delete. Errors: *ConditionError, ErrUnavailable, ErrOverloaded, ErrLocked and ErrDiskFull (nothing was
 // done), ErrUnknownOutcome.
 func (n *Node) Write(ctx context.Context, w Write) (command.Result, ring.PartitionID, error) {
-	traffic.Of(ctx).Used(traffic.Keys{Written: 1, Bytes: len(w.Key) + len(w.Value)})
+	traffic.Of(ctx).Used(traffic.Write(len(w.Key) + len(w.Value)))
 	return n.store.Write(ctx, w)
 }
 
@@ -98,18 +98,21 @@ func (n *Node) Restoring() bool { return n.executor.ClientsWait() }
 // Errors: *LockHeldError when the wait is over; ErrUnavailable, ErrOverloaded, ErrLocked, ErrDiskFull (nothing was done);
 // ErrUnknownOutcome (the lock may be held now, or later, until its TTL ends).
 func (n *Node) AcquireLock(ctx context.Context, r LockRequest) (Lock, error) {
+	traffic.Of(ctx).Used(traffic.Write(len(r.Name)))
 	return n.locks.Acquire(ctx, r)
 }
 
 // RenewLock restarts a lock's TTL, with ttl if it is not 0. Errors: ErrLockLost, ErrUnavailable, ErrOverloaded (nothing was done),
 // ErrUnknownOutcome.
 func (n *Node) RenewLock(ctx context.Context, name []byte, token command.Version, ttl time.Duration) (Lock, error) {
+	traffic.Of(ctx).Used(traffic.Write(len(name)))
 	return n.locks.Renew(ctx, name, token, ttl)
 }
 
 // ReleaseLock releases a lock. Errors: as RenewLock. ErrUnknownOutcome also if an attempt was lost and the next one finds that the
 // lock has ended.
 func (n *Node) ReleaseLock(ctx context.Context, name []byte, token command.Version) error {
+	traffic.Of(ctx).Used(traffic.Write(len(name)))
 	return n.locks.Release(ctx, name, token)
 }
 
@@ -383,6 +386,12 @@ func (n *Node) FindToken(ctx context.Context, hash [32]byte) (Token, error) {
 
 // Tokens returns all access tokens, as this node knows them.
 func (n *Node) Tokens() ([]Token, error) { return n.tokens.List(time.Now()) }
+
+// LimitToken sets the work a second that each node allows an access token; 0 removes the limit. Errors: ErrNotFound, ErrUpgradePending,
+// and as Write.
+func (n *Node) LimitToken(ctx context.Context, id string, maxWork int64) (Token, error) {
+	return n.tokens.Limit(ctx, id, maxWork)
+}
 
 // RevokeToken deletes an access token. Errors: ErrNotFound, and as Write.
 func (n *Node) RevokeToken(ctx context.Context, id string) error { return n.tokens.Revoke(ctx, id) }

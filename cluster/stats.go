@@ -143,7 +143,8 @@ func (n *Node) Metrics(ctx context.Context) []metric.Sample {
 	v := n.engine.View()
 	defer v.Close()
 	index, err := layout.ReadIndexState(v)
-	return append(st.Metrics(), metric.Flag("ringkv_key_index_complete", err == nil && index.Phase == layout.IndexComplete,
+	all := append(st.Metrics(), n.traffic.Gate.Metrics()...)
+	return append(all, metric.Flag("ringkv_key_index_complete", err == nil && index.Phase == layout.IndexComplete,
 		"1 if the node's index of keys is complete. Otherwise listings read each partition."),
 		metric.Counter("ringkv_peer_frames_sent_total", n.peers.Stats().FramesSent,
 			"Frames sent to other nodes. A frame has one or more messages."))

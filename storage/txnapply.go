@@ -53,7 +53,11 @@ func (p *Partition) applyTxn(b engine.Batch, c *command.Command, buf *prepareBuf
 	if err := p.gcRecords(newBudget(b, gcPerEntry, gcBytesPerEntry), n, n.incarnation(t.ID.Incarnation)); err != nil {
 		return command.Result{}, err
 	}
-	return command.Result{Status: command.StatusTxn, Txn: reply}, nil
+	res := command.Result{Status: command.StatusTxn, Txn: reply}
+	if buf != nil {
+		res.Examined = uint32(min(buf.touched, engine.MaxApplyBytes))
+	}
+	return res, nil
 }
 
 func (p *Partition) dispatchTxn(b engine.Batch, c *command.Command, buf *prepareBuf) (*command.TxnReply, error) {

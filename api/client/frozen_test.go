@@ -194,6 +194,7 @@ var steps = map[string]step{
 	}},
 	"Tokens":      {call: func(ctx context.Context, c *client.Client) error { _, err := c.Tokens(ctx); return err }},
 	"OwnToken":    {call: func(ctx context.Context, c *client.Client) error { _, err := c.OwnToken(ctx); return err }},
+	"LimitToken":  {call: func(ctx context.Context, c *client.Client) error { return c.LimitToken(ctx, "0000000000000001", 5) }},
 	"RevokeToken": {call: func(ctx context.Context, c *client.Client) error { return c.RevokeToken(ctx, "0000000000000001") }},
 }
 

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 
@@ -24,6 +25,14 @@ func (c *Client) Tokens(ctx context.Context) ([]api.Token, error) {
 // cluster has no access control.
 func (c *Client) OwnToken(ctx context.Context) (api.Token, error) {
 	return fetch[api.Token](ctx, c, getCall("own token", api.PathSelf))
+}
+
+// LimitToken sets the units of work a second that each node allows the access token with this id; 0 removes the limit. A unit is about
+// 30 µs of CPU time. It needs the permission admin, and takes effect within 5 s. Errors: *Error with api.ErrNotFound, api.ErrInvalid or
+// api.ErrUpgradePending.
+func (c *Client) LimitToken(ctx context.Context, id string, maxWork int64) error {
+	path := api.PathTokens + "/" + url.PathEscape(id) + "/" + api.TokenLimitPath
+	return c.change(ctx, "limit token", http.MethodPut, path, fmt.Appendf(nil, `{"max_work":%d}`, maxWork))
 }
 
 // RevokeToken ends the access token with this id (api.Token.ID). It needs the right admin. Errors: *Error with api.ErrNotFound.

@@ -173,6 +173,7 @@ func TestRights(t *testing.T) {
 		{&monitor, "GET", "/v1/kv/a", "", 403},
 		{&monitor, "GET", "/v1/kv?limit=1", "", 403},
 		{&monitor, "POST", api.PathTokens, "{}", 403},
+		{&monitor, "PUT", api.PathTokens + "/1/limit", `{"max_work":0}`, 403},
 		{&admin, "GET", "/v1/kv/a", "", 0},
 		{&admin, "GET", api.PathTokens, "", 0},
 	} {

@@ -15,8 +15,10 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -91,17 +93,39 @@ func (h *batchHandler) batch(c echo.Context) error {
 	ctx.Context = limited
 	answer := h.s.bodies.newBatchAnswer(c, &ctx.Claim, len(b.Ops))
 	defer answer.release()
-	h.run(ctx, b, func(indexes []int, last bool) {
+	ended := func(indexes []int, last bool) {
 		took := time.Since(started)
 		for _, i := range indexes {
 			answer.add(h.result(c, i, &b.Ops[i], took))
 			b.Ops[i].Item = cluster.Item{}
 		}
+		if last {
+			traffic.Of(ctx).End()
+		} else if answer.valueBytes() > budget.Small { // its client may take long to read it
+			traffic.Of(ctx).Release()
+		}
 		if answer.send(last) != nil {
 			cancel()
 		}
+	}
+	return admitted(ctx, admission.Batch, batchKeys(b.Ops), func() error {
+		h.run(ctx, b, ended)
+		return nil
 	})
-	return nil
+}
+
+// batchKeys is what the operations of a batch are known to use.
+func batchKeys(ops []cluster.BatchOp) (known traffic.Keys) {
+	for i := range ops {
+		if op := &ops[i]; op.Get {
+			known.Read++
+		} else {
+			known.Written++
+			known.Stored += len(op.Key) + len(op.Value)
+		}
+	}
+	known.Bytes = known.Stored
+	return known
 }
 
 // readBatch reads and validates a batch, for which claim gets the memory. It takes any body for JSON that is not of api.TypeBatch,

@@ -61,15 +61,20 @@ func (a *batchAnswer) add(r api.BatchResult) {
 	}
 }
 
+// valueBytes returns the length of the values that are not sent yet.
+func (a *batchAnswer) valueBytes() (size int64) {
+	for i := range a.results {
+		size += int64(len(a.results[i].Value))
+	}
+	return size
+}
+
 // send sends the results that were added, if the media type allows that yet. It fails if the client has disconnected.
 func (a *batchAnswer) send(last bool) error {
 	if a.mediaType == api.TypeJSON && !last {
 		return nil
 	}
-	size := int64(0)
-	for i := range a.results {
-		size += int64(len(a.results[i].Value))
-	}
+	size := a.valueBytes()
 	if a.err == nil {
 		stop := evictIfSlow(a.c, a.claim)
 		if a.mediaType == api.TypeBatch {

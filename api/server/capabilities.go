@@ -42,6 +42,7 @@ type capabilities struct {
 	archiveProblems archiveProblemStore
 	opener          WatchOpener
 	tokens          replicatedTokens
+	limiter         tokenLimiter
 }
 
 // findCapabilities has all type assertions on the parts of s. Each needs a check at compile time below.
@@ -64,6 +65,7 @@ func (s *Server) findCapabilities() capabilities {
 	c.archiveProblems, _ = s.backups.(archiveProblemStore)
 	c.opener, _ = s.watches.(WatchOpener)
 	c.tokens, _ = s.access.tokens.stored.(replicatedTokens)
+	c.limiter, _ = s.access.tokens.stored.(tokenLimiter)
 	return c
 }
 
@@ -83,4 +85,5 @@ var (
 	_ archiveProblemStore = node{}
 	_ WatchOpener         = node{}
 	_ replicatedTokens    = node{}
+	_ tokenLimiter        = node{}
 )

@@ -59,17 +59,21 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, c *conns.Open) {
 }
 
 // admit gives the connection of an accepted request a place among the clients. Monitoring needs none, so that it works while there is
-// none. Errors: api.ErrOverloaded, and that of the request's context.
+// none. Errors: api.ErrOverloaded, api.ErrTooManyRequests for a watch, and that of the request's context.
 func (s *Server) admit(r *http.Request, c *conns.Open) error {
 	if path := r.URL.Path; !c.IsStranger() || path == api.PathHealth || path == api.PathReady || path == api.PathMetrics {
 		return nil
 	}
-	return s.admitClient(r.Context(), c)
+	sender := senderAt(r.RemoteAddr, senderOf(r), aliasOf(r.Header))
+	return s.admitClient(r.Context(), c, conns.Request{Client: sender.Client(), IsWatch: r.URL.Path == api.PathWatch})
 }
 
 // admitClient is admit for a connection that needs a place.
-func (s *Server) admitClient(ctx context.Context, c *conns.Open) error {
-	err := s.conns.Admit(ctx, c, s.closeIdleClient)
+func (s *Server) admitClient(ctx context.Context, c *conns.Open, r conns.Request) error {
+	err := s.conns.Admit(ctx, c, r, s.closeIdleClient)
+	if errors.Is(err, conns.ErrTooManyWatches) {
+		return tooManyWatches(s.conns)
+	}
 	if errors.Is(err, conns.ErrFull) {
 		err = detailed{api.ErrOverloaded, fmt.Sprintf("all %d client connections of this node are busy: "+
 			"use another node, or raise its limit of open files (ulimit -n) and --memory-bytes", s.conns.Clients())}
@@ -100,7 +104,11 @@ func (s *Server) wrap(m *routeMetrics, handle echo.HandlerFunc) echo.HandlerFunc
 	return func(c echo.Context) error {
 		started := time.Now()
 		s.metrics.inFlight.Inc()
-		defer s.finish(c, m, s.trace(c, m), started)
+		traced := s.trace(c, m)
+		defer s.finish(c, m, traced, started)
+		if traced != nil && traced.Sender.Limit > 0 { // each check tells admission the token's limit, for which the request may wait long
+			defer s.access.whileValid(s.access.credential(c.Request()), func() {})()
+		}
 		c.Response().Header()[headerCacheControl] = valueNoStore // default, which handlers may replace
 		if err := handle(c); err != nil {
 			s.fail(c, err)

@@ -29,7 +29,9 @@
 // stop. Connections without an accepted request have a limit of their own, so that they keep no client out: see conns.Limiter. Health and
 // metrics are served on those too.
 //
-// A transaction continues if its client disconnects. Its context ends 2 s after its timeout, or with the server.
+// Requests for keys wait for admission: see admission.go.
+//
+// A transaction that has started continues if its client disconnects. Its context ends 2 s after its timeout, or with the server.
 //
 // Shutdown closes idle connections, ends all watches with a cursor, and waits for running requests until its context ends.
 // Then it cancels them. It returns after the last goroutine of a connection.

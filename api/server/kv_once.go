@@ -61,11 +61,16 @@ func (h *keyHandler) writeOnce(c echo.Context, same *command.Command, op command
 		If: conditionsOf(op.Key, &same.Cond), Then: []command.TxnOp{{Kind: command.OpStat, Key: op.Key}, op}, Timeout: timeout,
 		IdempotencyKey: hashIdempotencyKey(principal(c.Request()), key, command.Append(nil, same)),
 	}
-	ctx, cancel := context.WithTimeout(traffic.Of(c.Request().Context()).Attach(h.ctx), timeout+responseGrace)
-	defer cancel()
 	h.cfg.extendWriteDeadline(c, timeout+responseGrace)
+	traced := traffic.Of(c.Request().Context())
+	if err := admitTxn(traced, req); err != nil {
+		return nil, 0, err
+	}
+	defer traced.End()
+	ctx, cancel := context.WithTimeout(traced.Attach(h.ctx), req.Timeout+responseGrace)
+	defer cancel()
 	out, err := h.txns.Transact(ctx, req)
-	noteTxn(traffic.Of(ctx), out, err)
+	noteTxn(traced, out, err)
 	if ignoresKey(err) {
 		return nil, 0, err
 	}

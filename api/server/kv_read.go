@@ -3,15 +3,16 @@ package server
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"strconv"
 
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 const (
@@ -44,13 +45,12 @@ func (h *keyHandler) get(c echo.Context) error {
 	ctx := budget.NewContext(limited, h.bodies.memory.Clients)
 	defer ctx.Claim.Release()
 	var item Item
-	err := ctx.Claim.Run(ctx, func() (err error) {
-		item, err = h.store.Get(ctx, key, consistency)
-		return err
+	err := admitted(ctx, admission.Get, traffic.Keys{Read: 1}, func() error {
+		return readWithMemory(ctx, func() (err error) {
+			item, err = h.store.Get(ctx, key, consistency)
+			return err
+		})
 	})
-	if errors.Is(err, budget.ErrExhausted) {
-		return errNoMemory
-	}
 	if err != nil {
 		return err
 	}

@@ -11,8 +11,10 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -44,7 +46,11 @@ func (h *keyHandler) put(c echo.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
-	res, err := h.store.Put(ctx, p)
+	var res WriteResult
+	err = admitted(ctx, admission.Write, traffic.Write(len(p.Key)+len(p.Value)), func() (err error) {
+		res, err = h.store.Put(ctx, p)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -92,7 +98,11 @@ func (h *keyHandler) remove(c echo.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
-	res, err := h.store.Delete(ctx, d)
+	var res WriteResult
+	err := admitted(ctx, admission.Write, traffic.Write(len(key)), func() (err error) {
+		res, err = h.store.Delete(ctx, d)
+		return err
+	})
 	if err != nil {
 		return err
 	}

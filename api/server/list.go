@@ -14,7 +14,9 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // listing is the decoded query of GET /v1/kv.
@@ -148,11 +150,19 @@ func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, 
 	return res, nil
 }
 
-// listPage reads a page, which takes the memory that it needs from the claim of ctx. After an error the claim has none.
+// listPage waits for admission and reads a page, which takes the memory that it needs from the claim of ctx. After an error the claim has none.
 //
 // needed is what the previous page of a stream took, and becomes what this one takes. The page waits for a little more than that first:
 // a run that ends for lack of memory has cost every node a scan.
 func listPage(ctx *budget.Context, store Store, q ListQuery, needed *int64) (res ListResult, err error) {
+	err = admitted(ctx, admission.Page, traffic.Keys{Pages: 1}, func() (err error) {
+		res, err = listWithMemory(ctx, store, q, needed)
+		return err
+	})
+	return res, err
+}
+
+func listWithMemory(ctx *budget.Context, store Store, q ListQuery, needed *int64) (res ListResult, err error) {
 	if ctx.Claim.Wait(ctx, *needed+*needed/8) != nil {
 		return ListResult{}, errNoMemory
 	}

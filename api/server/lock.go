@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -74,8 +75,13 @@ func (h *lockHandler) acquireLock(c echo.Context) error {
 	ctx, cancel := context.WithTimeout(r.Context(), req.Wait+h.cfg.RequestTimeout)
 	defer cancel()
 	defer context.AfterFunc(h.waitCtx, cancel)()
+	traced := traffic.Of(ctx)
+	if _, err := traced.Admit(ctx, admission.Write, traffic.Write(len(name)), h.cfg.RequestTimeout/2); err != nil {
+		return admissionError(err)
+	}
+	defer traced.End()
 	if req.Wait > 0 {
-		traffic.Of(ctx).Waited(traffic.ByDesign)
+		traced.Waited(traffic.ByDesign)
 		defer h.access.whileValid(h.access.credential(r), cancel)()
 	}
 	lock, err := h.acquire(ctx, c, name, req)
@@ -212,7 +218,11 @@ func (h *lockHandler) readLock(c echo.Context) error {
 	}
 	ctx, cancel := h.cfg.withTimeout(r)
 	defer cancel()
-	lock, err := h.store.ReadLock(ctx, name)
+	var lock api.Lock
+	err = admitted(ctx, admission.Get, traffic.Keys{Read: 1}, func() (err error) {
+		lock, err = h.store.ReadLock(ctx, name)
+		return err
+	})
 	return reply(c, &lock, err)
 }
 

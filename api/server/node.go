@@ -211,9 +211,16 @@ func (n node) TxnID(e *watch.Event) string { return n.idKeys().Format(e.Txn, e.P
 func (n node) idKeys() txn.IDKeys { return txn.IDKeys{Cluster: n.ClusterID(), Private: n.TxnKey()} }
 
 func (n node) CreateToken(ctx context.Context, hash [32]byte, t api.Token, ttl time.Duration) (api.Token, error) {
-	rights := cluster.TokenRights{Name: t.Name, Read: t.Read, Write: t.Write, Monitor: t.Monitor, Admin: t.Admin}
+	rights := cluster.TokenRights{Name: t.Name, Read: t.Read, Write: t.Write, Monitor: t.Monitor, Admin: t.Admin, MaxWork: t.MaxWork}
 	created, err := n.Node.CreateToken(ctx, hash, rights, ttl)
-	return nodeToken(&created), nodeError(err)
+	return nodeToken(&created), nodeErrorOf(needsLimits, err)
+}
+
+const needsLimits = "a limit for a token"
+
+func (n node) LimitToken(ctx context.Context, id string, maxWork int64) (api.Token, error) {
+	t, err := n.Node.LimitToken(ctx, id, maxWork)
+	return nodeToken(&t), nodeErrorOf(needsLimits, err)
 }
 
 func (n node) FindToken(ctx context.Context, hash [32]byte) (api.Token, error) {
@@ -237,7 +244,9 @@ func (n node) RevokeToken(ctx context.Context, id string) error {
 }
 
 func nodeToken(t *cluster.Token) api.Token {
-	token := api.Token{ID: t.ID, Name: t.Name, Read: orEmpty(t.Read), Write: orEmpty(t.Write), Monitor: t.Monitor, Admin: t.Admin}
+	token := api.Token{
+		ID: t.ID, Name: t.Name, Read: orEmpty(t.Read), Write: orEmpty(t.Write), Monitor: t.Monitor, Admin: t.Admin, MaxWork: t.MaxWork,
+	}
 	if t.TTL > 0 {
 		token.ExpiresInMs = api.TTLMillis(t.TTL)
 	}

@@ -19,14 +19,17 @@ info:
     too. If it names another cluster, the response is 421 with code `wrong_cluster`, and nothing happens. A node that is no member
     yet answers such a request with 503. Older builds neither send nor check the header.
 
-    Any request may have the headers `traceparent` and `Ringkv-Client`, for the log of slow requests and for hot spots. They never
-    change a response.
+    Any request may have the headers `traceparent` and `Ringkv-Client`, for the log of slow requests and for hot spots. Without
+    a token, `Ringkv-Client` also tells the programs at one address apart for admission.
 
     A node that runs with `--secret-file` serves HTTPS only. Every request but those to `/healthz` and `/readyz` then needs an
     access token. Without a valid one the response is 401 with code `unauthorized`; if the token lacks a permission, it is 403 with
     code `forbidden`, and `detail` names the permission. An address that sends more than 10 wrong tokens a second gets 429 in place of 401.
     With `--transition` the node also serves plain HTTP without a token, except for `/v1/auth/tokens` (401) and the restore of a
     backup that has tokens (403).
+
+    Requests for keys, transactions, watches and locks may wait for admission, for up to half of their timeout. Then they get 503
+    `overloaded`, or 429 `too_many_requests` if the `max_work` of their token holds them back. Nothing has happened in both cases.
   license:
     name: Apache-2.0
     identifier: Apache-2.0
@@ -81,6 +84,7 @@ paths:
         "404": {$ref: "#/components/responses/KeyNotFound"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
+        "429": {$ref: "#/components/responses/OverLimit"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
@@ -107,6 +111,7 @@ paths:
         "404": {description: The key does not exist.}
         "412": {description: If-Match does not hold.}
         "413": {description: The key is too long.}
+        "429": {description: The token has reached its limit.}
         "500": {description: Internal error.}
         "503": {description: "No quorum, or overloaded."}
     put:
@@ -159,6 +164,7 @@ paths:
         "412": {$ref: "#/components/responses/ConditionFailedWrite"}
         "413": {$ref: "#/components/responses/TooLargeWrite"}
         "422": {$ref: "#/components/responses/KeyReused"}
+        "429": {$ref: "#/components/responses/OverLimitWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -254,6 +260,7 @@ paths:
                 retryable: false
                 outcome: aborted
         "422": {$ref: "#/components/responses/KeyReused"}
+        "429": {$ref: "#/components/responses/OverLimitWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -282,6 +289,7 @@ paths:
         "412": {$ref: "#/components/responses/ConditionFailedWrite"}
         "413": {$ref: "#/components/responses/TooLargeWrite"}
         "422": {$ref: "#/components/responses/KeyReused"}
+        "429": {$ref: "#/components/responses/OverLimitWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -384,7 +392,7 @@ paths:
                 retryable: true
         "413": {$ref: "#/components/responses/TooLarge"}
         "429":
-          description: The node serves 16 streams with `consistency=snapshot` already.
+          description: The node serves 16 streams with `consistency=snapshot` already, or the token has reached its limit.
           headers:
             Retry-After: {$ref: "#/components/headers/RetryAfter"}
           content:
@@ -466,6 +474,7 @@ paths:
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "408": {$ref: "#/components/responses/RequestTimeout"}
         "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "429": {$ref: "#/components/responses/OverLimitWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
 
@@ -643,6 +652,7 @@ paths:
                 actual: 1025
                 unit: conditions and operations
         "422": {$ref: "#/components/responses/KeyReused"}
+        "429": {$ref: "#/components/responses/OverLimitWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504":
@@ -754,6 +764,7 @@ paths:
                 code: lock_not_found
                 retryable: false
         "413": {$ref: "#/components/responses/TooLarge"}
+        "429": {$ref: "#/components/responses/OverLimit"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
@@ -767,6 +778,7 @@ paths:
         "403": {description: Not allowed.}
         "404": {description: The lock is free.}
         "413": {description: The name is too long.}
+        "429": {description: The token has reached its limit.}
         "500": {description: Internal error.}
         "503": {description: "No quorum, or overloaded."}
     post:
@@ -853,6 +865,7 @@ paths:
                 retryable: true
                 outcome: aborted
                 holder: {owner: worker-3, ttl_ms: 12500}
+        "429": {$ref: "#/components/responses/OverLimitWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -1198,7 +1211,7 @@ paths:
                   - {name: nightly, owner: worker-7, ttl_ms: 21000, waiting: 2}
                 transactions: []
                 clients:
-                  - {name: crawler, share: 0.82, requests_per_second: 40, keys_per_second: 40000, bytes_per_second: 880000}
+                  - {name: crawler, share: 0.82, requests_per_second: 40, keys_per_second: 40000, bytes_per_second: 880000, work_per_second: 950}
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -2134,6 +2147,7 @@ paths:
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409": {$ref: "#/components/responses/NoLimitsYet"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -2153,19 +2167,37 @@ paths:
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
-        "404":
-          description: No token has this id.
+        "404": {$ref: "#/components/responses/NoSuchToken"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+
+  /v1/auth/tokens/{id}/limit:
+    parameters:
+      - {name: id, in: path, required: true, schema: {type: string}}
+    put:
+      operationId: limitToken
+      tags: [access]
+      summary: Set or remove the limit of an access token
+      description: Each node enforces the limit alone. A change takes effect within 5 s, on open connections too.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/TokenLimit"}
+            example: {max_work: 1500}
+      responses:
+        "200":
+          description: The token with its new limit.
           content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#not_found
-                title: Key not found
-                status: 404
-                detail: no access token has this id
-                code: not_found
-                retryable: false
-                outcome: aborted
+            application/json:
+              schema: {$ref: "#/components/schemas/Token"}
+              example: {id: 3f1c9a6b2d7e8054, name: reports, read: [shop/], write: [], monitor: false, admin: false, max_work: 1500}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "404": {$ref: "#/components/responses/NoSuchToken"}
+        "409": {$ref: "#/components/responses/NoLimitsYet"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -2627,6 +2659,65 @@ components:
             code: internal
             retryable: false
             outcome: unknown
+    NoSuchToken:
+      description: No token has this id.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#not_found
+            title: Key not found
+            status: 404
+            detail: no access token has this id
+            code: not_found
+            retryable: false
+            outcome: aborted
+    NoLimitsYet:
+      description: A limit needs a higher feature level.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+            title: Upgrade not finished
+            status: 409
+            detail: a limit for a token needs a higher feature level
+            code: upgrade_pending
+            retryable: false
+            outcome: aborted
+    OverLimit:
+      description: The limit of the token did not let the request start in time.
+      headers:
+        Retry-After: {$ref: "#/components/headers/RetryAfter"}
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#too_many_requests
+            title: Too many requests
+            status: 429
+            detail: 'the token "reports" has reached its limit of 1500 units of work a second at this node: send less, or raise the limit with ringkv token limit'
+            code: too_many_requests
+            retryable: true
+            limit: 1500
+            unit: units of work a second for this token at each node
+    OverLimitWrite:
+      description: The limit of the token did not let the request start in time. Nothing has happened.
+      headers:
+        Retry-After: {$ref: "#/components/headers/RetryAfter"}
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#too_many_requests
+            title: Too many requests
+            status: 429
+            detail: 'the token "reports" has reached its limit of 1500 units of work a second at this node: send less, or raise the limit with ringkv token limit'
+            code: too_many_requests
+            retryable: true
+            outcome: aborted
+            limit: 1500
+            unit: units of work a second for this token at each node
     Unavailable:
       description: The partition has no quorum, or a queue of the node is full.
       headers:
@@ -2814,6 +2905,17 @@ components:
         monitor: {type: boolean, description: Metrics and moves.}
         admin: {type: boolean, description: Everything.}
         ttl: {type: string, description: "A duration such as 720h; without it, the token does not expire."}
+        max_work: {$ref: "#/components/schemas/MaxWork"}
+    TokenLimit:
+      type: object
+      required: [max_work]
+      properties:
+        max_work: {$ref: "#/components/schemas/MaxWork"}
+    MaxWork:
+      type: integer
+      minimum: 0
+      maximum: 1000000000
+      description: Units of work a second that each node allows the token, or 0 for no limit. A unit is about 30 µs of CPU time.
     Token:
       type: object
       required: [id, name, read, write, monitor, admin]
@@ -2826,6 +2928,7 @@ components:
         monitor: {type: boolean}
         admin: {type: boolean}
         expires_in_ms: {type: integer}
+        max_work: {$ref: "#/components/schemas/MaxWork"}
     Tokens:
       type: object
       required: [tokens]
@@ -2851,8 +2954,8 @@ components:
                 description: >-
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
                   damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions, job_failing,
-                  cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address and redis_hangups.
-                  Later versions may have more.
+                  cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address, redis_hangups
+                  and busy_client. Later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}
@@ -2979,6 +3082,9 @@ components:
               requests_per_second: {type: number, description: "Each Redis command is one, and so is a batch."}
               keys_per_second: {type: number, description: "That were read, listed or written."}
               bytes_per_second: {type: number, description: Of these keys and their values.}
+              work_per_second: {type: number, description: At the node where it has the most.}
+              max_work: {$ref: "#/components/schemas/MaxWork"}
+              wait_ms: {type: number, description: The mean time that its requests have waited for admission or for its limit.}
         silent_nodes: {type: array, items: {type: string}, description: "Members that did not answer. Their clients and keys are missing."}
     Replication:
       type: object

@@ -144,6 +144,7 @@ func TestExamples(t *testing.T) {
 		"POST /v1/admin/nodes/{id}/remove":  func() any { return new(api.Node) },
 		"GET /v1/auth/tokens":               func() any { return new(api.Tokens) },
 		"POST /v1/auth/tokens":              func() any { return new(api.Token) },
+		"PUT /v1/auth/tokens/{id}/limit":    func() any { return new(api.Token) },
 		"GET /v1/auth/self":                 func() any { return new(api.Token) },
 		"POST /v1/admin/restore":            func() any { return new(api.Restored) },
 		"GET /v1/ring":                      func() any { return new(api.Ring) },

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ringkv/ringkv/api/internal/redis"
 	"github.com/ringkv/ringkv/api/internal/redis/catalog"
-	"github.com/ringkv/ringkv/api/server/internal/conns"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn"
@@ -85,8 +84,7 @@ func (s *Server) ServeRedis(l net.Listener) error {
 	return s.redis.Serve(s.conns.Listen(l, s.cfg.secure))
 }
 
-// closeIdleClient closes the connection of a client that is idle, and reports whether there was one. Clients of HTTP go first, because
-// they expect that.
-func (s *Server) closeIdleClient() bool {
-	return s.httpServer.CloseLongestIdle(conns.IsClient) || s.redis != nil && s.redis.EndLongestIdle(conns.IsClient)
+// closeIdleClient is a conns.CloseIdle. Clients of HTTP go first, because they expect that.
+func (s *Server) closeIdleClient(match func(net.Conn) bool) bool {
+	return s.httpServer.CloseLongestIdle(match) || s.redis != nil && s.redis.EndLongestIdle(match)
 }

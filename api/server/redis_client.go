@@ -142,7 +142,8 @@ func (c *redisClient) Admit(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, redisPlaceTimeout, conns.ErrFull)
 	defer cancel()
-	return c.server.admitClient(ctx, c.open)
+	sender := senderAt(c.addr, c.sender, c.alias)
+	return c.server.admitClient(ctx, c.open, conns.Request{Client: sender.Client()})
 }
 
 func (c *redisClient) MayRead(key []byte) error  { return c.may("read", key) }

@@ -123,6 +123,7 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 			"POST /v1/admin/nodes/{id}/drain", "DELETE /v1/admin/nodes/{id}/drain", "POST /v1/admin/nodes/{id}/remove", "PUT " + api.PathReplicas,
 			"POST /v1/admin/upgrade/hold", "DELETE /v1/admin/upgrade/hold", "POST /v1/admin/upgrade/finish",
 			"GET /v1/admin/lost", "DELETE /v1/admin/lost/{id}", "GET /v1/auth/tokens", "POST /v1/auth/tokens", "DELETE /v1/auth/tokens/{id}",
+			"PUT /v1/auth/tokens/{id}/limit",
 			"POST /v1/admin/changes", "PUT /v1/admin/archives/{name}", "DELETE /v1/admin/archives/{name}",
 			"POST /v1/admin/backup", "POST /v1/admin/restore", "DELETE /v1/admin/restore", "GET " + api.PathDiagnostics, "GET " + api.PathProfile,
 		},

@@ -58,7 +58,7 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 	cluster, monitor := &clusterHandler{s.store}, &monitorHandler{s.cfg, s.monitor}
 	admin := &adminHandler{s.cfg, s.store, s.optional.replicas}
-	tokens, diagnostics := &tokenHandler{s.access.tokens.stored}, &diagnosticsHandler{s.diagnose, s.waitCtx}
+	tokens, diagnostics := &tokenHandler{s.access.tokens.stored, s.optional.limiter}, &diagnosticsHandler{s.diagnose, s.waitCtx}
 	backups := &backupHandler{
 		backups: s.backups, archiveStore: s.optional.archives, problems: s.optional.archiveProblems,
 		access: s.access, log: s.cfg.Logger, fail: s.fail,
@@ -88,6 +88,7 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 		{"GET", api.PathTokens, rightAdmin, secured(tokens.list)},
 		{"POST", api.PathTokens, rightAdmin, secured(tokens.create)},
 		{"DELETE", api.PathTokens + "/{id}", rightAdmin, secured(tokens.revoke)},
+		{"PUT", api.PathTokens + "/{id}/" + api.TokenLimitPath, rightAdmin, secured(tokens.limit)},
 		{"GET", api.PathSelf, rightAny, secured(self)},
 		{"POST", api.PathBackup, rightAdmin, backups.backup},
 		{"POST", api.PathChanges, rightAdmin, backups.changes},

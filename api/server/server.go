@@ -85,6 +85,7 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	s.optional = s.findCapabilities()
 	if s.optional.traffic != nil {
 		s.traffic = s.optional.traffic.Traffic()
+		s.access.tokens.gate = s.traffic.Gate
 	}
 	memory := budgetOf(s.optional.budget)
 	s.bodies = &bodies{cfg: &cfg, memory: memory, turns: newTurns()}

@@ -27,7 +27,7 @@ func senderAt(remoteAddr string, token *api.Token, alias string) traffic.Sender 
 	if token == nil {
 		return traffic.Sender{Addr: remoteAddr, Alias: alias}
 	}
-	return traffic.Sender{Token: token.Name, Shared: token.ID == operator, Addr: remoteAddr, Alias: alias}
+	return traffic.Sender{Token: token.Name, TokenID: token.ID, Limit: token.MaxWork, Shared: token.ID == operator, Addr: remoteAddr, Alias: alias}
 }
 
 // aliasOf returns the name that the client of a request gives itself, "" for none.

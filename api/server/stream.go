@@ -75,7 +75,7 @@ func (h *listHandler) streamPages(c echo.Context, l *listing, long *longRequest)
 // mayRepeat reports whether a stream asks for a page again after an error. A client cannot continue a snapshot, so that also waits for
 // other nodes that are overloaded.
 func (l *listing) mayRepeat(err error) bool {
-	return errors.Is(err, errNoMemory) || l.snapshot && errors.Is(err, api.ErrOverloaded)
+	return errors.Is(err, errNoMemory) || isNotAdmitted(err) || l.snapshot && errors.Is(err, api.ErrOverloaded)
 }
 
 // mayWait reports whether a stream that has begun goes on waiting. It cannot be refused any more, only broken off.

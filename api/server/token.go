@@ -16,6 +16,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/admission"
 )
 
 // Tokens stores access tokens by their hashes. Its methods must be safe for concurrent use.
@@ -35,7 +36,8 @@ func WithTokens(t Tokens) Option { return func(s *Server) { s.access.tokens.stor
 
 // tokenCache finds tokens, and keeps each for up to cachedFor.
 type tokenCache struct {
-	stored Tokens // may be nil
+	stored Tokens          // may be nil
+	gate   *admission.Gate // gets the limit of each token that is looked up; may be nil
 
 	mu    sync.Mutex // guards what follows
 	known map[[32]byte]cachedToken
@@ -68,6 +70,9 @@ func (c *tokenCache) find(ctx context.Context, text string) (*api.Token, error) 
 	if err != nil {
 		return nil, err
 	}
+	if c.gate != nil {
+		c.gate.SetLimit(admission.Client{TokenID: token.ID, TokenName: token.Name}, token.MaxWork)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.known == nil || len(c.known) >= maxCachedTokens {
@@ -82,7 +87,15 @@ func (c *tokenCache) find(ctx context.Context, text string) (*api.Token, error) 
 }
 
 // tokenHandler manages access tokens.
-type tokenHandler struct{ tokens Tokens }
+type tokenHandler struct {
+	tokens  Tokens
+	limiter tokenLimiter // may be nil
+}
+
+// tokenLimiter is a Tokens that can change the limit of a token.
+type tokenLimiter interface {
+	LimitToken(ctx context.Context, id string, maxWork int64) (api.Token, error)
+}
 
 var errNoTokens = detailed{api.ErrNotReady, "this cluster has no access control: start its nodes with --secret-file"}
 
@@ -107,7 +120,9 @@ func (h *tokenHandler) create(ctx context.Context, c echo.Context) error {
 	var random [32]byte
 	_, _ = rand.Read(random[:]) // never fails
 	text := "rkv-" + base64.RawURLEncoding.EncodeToString(random[:])
-	token := api.Token{Name: req.Name, Read: orEmpty(req.Read), Write: orEmpty(req.Write), Monitor: req.Monitor, Admin: req.Admin}
+	token := api.Token{
+		Name: req.Name, Read: orEmpty(req.Read), Write: orEmpty(req.Write), Monitor: req.Monitor, Admin: req.Admin, MaxWork: req.MaxWork,
+	}
 	if token, err = h.tokens.CreateToken(ctx, sha256.Sum256([]byte(text)), token, ttl); err != nil {
 		return err
 	}
@@ -135,8 +150,36 @@ func decodeTokenRequest(body []byte) (api.TokenRequest, error) {
 			return req, err
 		}
 	}
-	return req, nil
+	return req, checkMaxWork(&req.MaxWork)
 }
+
+func checkMaxWork(maxWork *int64) error {
+	if maxWork == nil || *maxWork < 0 || *maxWork > api.MaxTokenWork {
+		detail := fmt.Sprintf("must be a whole number from 1 to %d units of work a second, or 0 for no limit", api.MaxTokenWork)
+		return &api.InvalidError{Where: "max_work", Detail: detail}
+	}
+	return nil
+}
+
+// limit answers PUT /v1/auth/tokens/{id}/limit.
+func (h *tokenHandler) limit(ctx context.Context, c echo.Context) error {
+	id := c.Param("id")
+	c.Set(auditSubject, id)
+	req, err := decodeBody(c.Request(), maxTokenBody, decodeObject[api.TokenLimit])
+	if err := cmp.Or(err, checkMaxWork(req.MaxWork)); err != nil {
+		return err
+	}
+	if h.limiter == nil {
+		return detailed{api.ErrNotReady, "this node cannot limit tokens"}
+	}
+	token, err := h.limiter.LimitToken(ctx, id, *req.MaxWork)
+	if errors.Is(err, api.ErrNotFound) {
+		return errNoSuchToken
+	}
+	return reply(c, &token, err)
+}
+
+var errNoSuchToken = detailed{api.ErrNotFound, "no access token has this id"}
 
 // orEmpty returns a list whose JSON is an array, never null.
 func orEmpty[T any](list []T) []T {
@@ -152,7 +195,7 @@ func (h *tokenHandler) revoke(ctx context.Context, c echo.Context) error {
 	c.Set(auditSubject, id)
 	err := h.tokens.RevokeToken(ctx, id)
 	if errors.Is(err, api.ErrNotFound) {
-		return detailed{api.ErrNotFound, "no access token has this id"}
+		return errNoSuchToken
 	}
 	return reply(c, nil, err)
 }

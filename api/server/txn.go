@@ -89,6 +89,10 @@ func (h *txnHandler) run(ctx *budget.Context, traced *traffic.Request, req *txn.
 		}
 		defer leave()
 	}
+	if err := admitTxn(traced, req); err != nil {
+		return nil, err
+	}
+	defer traced.End()
 	// The context does not depend on the request's, so the transaction continues if the client disconnects.
 	started := time.Now()
 	completeEdits(req, h.cfg.MaxValueBytes, started)

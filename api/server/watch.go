@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/traffic"
 )
 
@@ -82,25 +83,56 @@ func (h *watchHandler) watch(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	traced := traffic.Of(c.Request().Context())
-	traced.Waited(traffic.ByDesign)
-	w, fill, err := h.beginWatch(c.Request(), &q)
+	traffic.Of(c.Request().Context()).Waited(traffic.ByDesign)
+	open := conns.Of(c.Request().Context())
+	ctx, end := context.WithCancelCause(context.Background())
+	if h.conns.BeginWatch(open, func() { end(errStopped) }) != nil {
+		end(nil)
+		c.Response().Header().Set("Connection", "close") // its client tries again too soon for the connection to count as idle
+		return tooManyWatches(h.conns)
+	}
+	conn, err := h.connect(c, &q)
+	if err != nil {
+		h.conns.EndWatch(open)
+		end(nil)
+		return err
+	}
+	go h.streamWatch(ctx, end, conn, h.access.credential(c.Request()))
+	return nil
+}
+
+func tooManyWatches(l *conns.Limiter) error {
+	return &api.QuotaError{What: "connections with a watch on this node", Limit: int64(l.Watches())}
+}
+
+// connect starts a watch, and takes the connection of its request.
+func (h *watchHandler) connect(c echo.Context, q *watchQuery) (*watchConn, error) {
+	ctx, cancel := h.cfg.withTimeout(c.Request())
+	defer cancel()
+	var (
+		w    Watch
+		fill FillingWatch
+	)
+	err := admitted(ctx, admission.Get, traffic.Keys{Pages: 1}, func() (err error) {
+		traffic.Of(ctx).Used(traffic.Keys{Pages: 1}) // it may ask each node
+		w, fill, err = h.beginWatch(ctx, q)
+		return err
+	})
 	if errors.Is(err, errBadWatchCursor) {
 		err = q.badCursor()
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	conn, err := h.hijack(c, w)
 	if err != nil {
 		w.Close()
-		return err
+		return nil, err
 	}
 	if fill != nil {
-		conn.state = &initialState{conn: conn, watch: fill, traced: traced, prefix: q.Prefix, exact: q.Exact}
+		conn.state = &initialState{conn: conn, watch: fill, traced: traffic.Of(ctx), prefix: q.Prefix, exact: q.Exact}
 	}
-	go h.streamWatch(conn, h.access.credential(c.Request()))
-	return nil
+	return conn, nil
 }
 
 // watchQuery is a decoded request for a watch.
@@ -153,9 +185,7 @@ func (q *watchQuery) badCursor() error {
 }
 
 // beginWatch starts a watch. If the stream must begin with the state, it returns the watch as fill too.
-func (h *watchHandler) beginWatch(r *http.Request, q *watchQuery) (w Watch, fill FillingWatch, err error) {
-	ctx, cancel := h.cfg.withTimeout(r)
-	defer cancel()
+func (h *watchHandler) beginWatch(ctx context.Context, q *watchQuery) (w Watch, fill FillingWatch, err error) {
 	switch {
 	case h.watches == nil:
 		return nil, nil, errNoWatches

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/traffic"
@@ -83,13 +84,14 @@ func (s *initialState) Apply(e *watch.Event) error {
 // ListNext implements watch.Copy. A page takes memory as that of a listing does, and a slow client loses it in the same way.
 func (s *initialState) ListNext(ctx context.Context) (more bool, err error) {
 	h := s.conn.h
-	memory := budget.NewContext(s.traced.Attach(ctx), h.bodies.memory.Clients)
+	ctx = s.traced.Attach(ctx)
+	memory := budget.NewContext(ctx, h.bodies.memory.Clients)
 	defer memory.Claim.Release()
 	if err := s.flush(""); err != nil {
 		return false, err
 	}
 	page, err := s.readPage(ctx, memory)
-	for since := time.Now(); errors.Is(err, api.ErrOverloaded) && time.Since(since) < h.cfg.WriteTimeout; {
+	for since := time.Now(); (errors.Is(err, api.ErrOverloaded) || isNotAdmitted(err)) && time.Since(since) < h.cfg.WriteTimeout; {
 		memory.Claim.Release()
 		if err = s.Idle(); err == nil {
 			routine.Sleep(ctx, overloadPause)
@@ -134,9 +136,11 @@ func (s *initialState) readPage(ctx context.Context, memory *budget.Context) (Li
 // readKey reads the state of a watch of a single key.
 func (s *initialState) readKey(ctx *budget.Context) (ListResult, error) {
 	var item Item
-	err := readWithMemory(ctx, func() (err error) {
-		item, err = s.conn.h.store.Get(ctx, s.prefix, api.Linearizable)
-		return err
+	err := admitted(ctx, admission.Get, traffic.Keys{Read: 1}, func() error {
+		return readWithMemory(ctx, func() (err error) {
+			item, err = s.conn.h.store.Get(ctx, s.prefix, api.Linearizable)
+			return err
+		})
 	})
 	if errors.Is(err, api.ErrNotFound) {
 		return ListResult{}, nil

@@ -11,10 +11,9 @@ import (
 
 // streamWatch sends events as text/event-stream until the watch ends, the client disconnects or the server stops. It sends the end of
 // the chunked response only after a regular end; otherwise clients could not detect an error.
-func (h *watchHandler) streamWatch(conn *watchConn, credential string) {
+func (h *watchHandler) streamWatch(ctx context.Context, cancel context.CancelCauseFunc, conn *watchConn, credential string) {
 	defer h.conns.End()
 	defer conn.watch.Close()
-	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	defer context.AfterFunc(h.waitCtx, func() { cancel(errStopped) })()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(endGrace, conn.abort) })() // a write may wait for the client
@@ -69,7 +68,7 @@ func (l *watchConn) sendReason(ctx context.Context, err error) error {
 	case errors.Is(err, watch.ErrLagged):
 		return l.position(api.EventLagged)
 	case errors.Is(err, watch.ErrClosed), errors.Is(context.Cause(ctx), errStopped):
-		return l.heartbeat() // the node stops: send the cursor to continue from
+		return l.heartbeat() // the node stops, or needs the connection: send the cursor to continue from
 	}
 	return err
 }

@@ -7,6 +7,7 @@ package health
 import (
 	"time"
 
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/traffic"
 )
@@ -88,6 +89,8 @@ type Figures struct {
 
 	// HangUps are the clients of its Redis port that have recently left without the replies to executed writes.
 	HangUps []traffic.HangUps `json:",omitempty"`
+
+	Saturation *admission.Saturation `json:",omitempty"` // nil unless one client keeps it saturated
 }
 
 // Partition is where a partition's replicas are. Nodes are indexes in Facts.Nodes.

@@ -9,8 +9,8 @@ import (
 // as bad as the worst problem of its rule.
 var rules = []func(f *Facts) (Check, []Problem){
 	checkLeaders, checkRestore, checkMetadata, checkAddresses, checkNodes, checkLossy, checkReplicas, checkDisks, checkCopySpace, checkFsync,
-	checkSick, checkThrottling, checkBehind, checkWrites, checkHangUps, checkEquality, checkJobs, checkArchives, checkCertificates,
-	checkVersions,
+	checkSick, checkSaturation, checkThrottling, checkBehind, checkWrites, checkHangUps, checkEquality, checkJobs, checkArchives,
+	checkCertificates, checkVersions,
 }
 
 // Judge applies all rules. The worst problem comes first.
@@ -28,6 +28,7 @@ func Judge(f *Facts) Report {
 		}
 		r.Problems = append(r.Problems, problems...)
 	}
+	r.Problems = withoutLoadOnly(f, r.Problems)
 	slices.SortStableFunc(r.Problems, func(a, b Problem) int { return cmp.Compare(b.State.rank(), a.State.rank()) })
 	if len(r.Problems) > 0 {
 		worst := &r.Problems[0]

@@ -16,6 +16,7 @@ type Token struct {
 	Write   []string `json:"write,omitempty"` // prefixes of keys
 	Monitor bool     `json:"monitor,omitempty"`
 	Admin   bool     `json:"admin,omitempty"`
+	MaxWork int64    `json:"max_work,omitempty"` // units of work a second at each node, 0 for no limit; since feature.TokenLimits
 }
 
 // Encode returns the stored form of a token that has no end by the wall clock.

@@ -63,6 +63,9 @@ type ClientLoad struct {
 	Name                                             string
 	Share                                            float64 // of the estimated work of all clients, 0 to 1
 	RequestsPerSecond, KeysPerSecond, BytesPerSecond float64
+	WorkPerSecond                                    float64 // at the node where it has the most
+	MaxWork                                          int64   // the limit of its token
+	WaitMs                                           float64 // the mean wait of its requests for admission
 }
 
 type (
@@ -148,6 +151,7 @@ func (m *Monitor) Hot(ctx context.Context) (Hot, error) {
 		h.Partitions[p] = PartitionLoad{Partition: ring.PartitionID(p), RequestsPerSecond: load}
 	}
 	keys, clients := make(map[string]KeyLoad), make(traffic.Tally)
+	mostWork := make(map[string]float64)
 	for _, a := range answers {
 		if a.report == nil {
 			h.Silent = append(h.Silent, a.node.Name)
@@ -159,10 +163,13 @@ func (m *Monitor) Hot(ctx context.Context) (Hot, error) {
 		if a.report.Hot != nil {
 			a.report.Hot.addTo(keys)
 			clients.Add(a.report.Hot.Clients, 1)
+			for name, u := range a.report.Hot.Clients {
+				mostWork[name] = max(mostWork[name], u.Work)
+			}
 		}
 	}
 	if m.namesClients() {
-		h.Clients = busiestClients(clients)
+		h.Clients = busiestClients(clients, mostWork)
 	}
 	h.Keys = slices.AppendSeq([]KeyLoad{}, maps.Values(keys))
 	slices.SortFunc(h.Keys, func(a, b KeyLoad) int {
@@ -174,8 +181,8 @@ func (m *Monitor) Hot(ctx context.Context) (Hot, error) {
 	return h, nil
 }
 
-// busiestClients returns the first clients of t. The result is never nil.
-func busiestClients(t traffic.Tally) []ClientLoad {
+// busiestClients returns the first clients of t. mostWork has the work of each at its busiest node. The result is never nil.
+func busiestClients(t traffic.Tally, mostWork map[string]float64) []ClientLoad {
 	total := 0.0
 	for _, u := range t {
 		total += u.Work
@@ -184,7 +191,14 @@ func busiestClients(t traffic.Tally) []ClientLoad {
 	out := []ClientLoad{}
 	for _, name := range t.Busiest() {
 		u := t[name]
-		out = append(out, ClientLoad{name, u.Work / total, u.Requests, u.Keys, u.Bytes})
+		load := ClientLoad{
+			Name: name, Share: u.Work / total, RequestsPerSecond: u.Requests, KeysPerSecond: u.Keys, BytesPerSecond: u.Bytes,
+			WorkPerSecond: mostWork[name], MaxWork: u.Limit,
+		}
+		if u.Requests > 0 {
+			load.WaitMs = 1000 * u.Waited / u.Requests
+		}
+		out = append(out, load)
 	}
 	return out
 }

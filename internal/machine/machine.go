@@ -21,6 +21,8 @@ type Parts struct {
 	Abandon func(io.Closer)
 	// FoundingLevel is the feature level at which nodes with --expect begin their cluster, as those of an earlier build would.
 	FoundingLevel feature.Level
+	// Cores is the number of cores by which admission bounds the work. It may be a fraction.
+	Cores float64
 	// ChangeLogBytes is the size of the change log.
 	ChangeLogBytes int64
 	// Thresholds replace those of the engine. OnEngine shows that they take effect: any goroutine may call it, and it must not block.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/hotkeys"
+	"github.com/ringkv/ringkv/internal/admission"
 )
 
 const (
@@ -31,10 +32,15 @@ type Usage struct {
 	Keys     float64 `json:"keys"`
 	Bytes    float64 `json:"bytes"`
 	Work     float64 `json:"work"`
+	Waited   float64 `json:"waited,omitempty"` // for admission, in seconds
+	Limit    int64   `json:"limit,omitempty"`  // of its token, in work a second; of a sum the highest
 }
 
 func (u Usage) plus(v Usage, times float64) Usage {
-	return Usage{u.Requests + times*v.Requests, u.Keys + times*v.Keys, u.Bytes + times*v.Bytes, u.Work + times*v.Work}
+	return Usage{
+		Requests: u.Requests + times*v.Requests, Keys: u.Keys + times*v.Keys, Bytes: u.Bytes + times*v.Bytes, Work: u.Work + times*v.Work,
+		Waited: u.Waited + times*v.Waited, Limit: max(u.Limit, v.Limit),
+	}
 }
 
 // Others is the name of the sum of all clients that a Tally does not name.
@@ -83,6 +89,8 @@ func (t Tally) Keep(n int) {
 //
 // It sums where a hotkeys.Log lists events: there a busy second would push out a client with one large request every few seconds.
 type Board struct {
+	Gate *admission.Gate // that the requests pass; nil admits all. Set it before the first request.
+
 	start  time.Time
 	queued hotkeys.Log
 	busy   atomic.Bool // the latest second has had its exactEvents
@@ -106,6 +114,7 @@ func NewBoard() *Board {
 }
 
 func (b *Board) add(s *Sender, u Usage) {
+	u.Limit = s.Limit
 	times := 1.0
 	if u.Work < heavyWork && b.busy.Load() {
 		if rand.Uint32()%sampling != 0 {

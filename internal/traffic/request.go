@@ -1,5 +1,5 @@
 // Package traffic follows the requests of clients through a node: who causes how much work, and what a request has waited for. It serves
-// operators. Only the Redis port acts on it: the waits decide which time a pipeline has lost to other writers.
+// operators, admission, and the Redis port's budget for a pipeline. So it may delay or refuse a request, but never changes what one does.
 //
 // A port puts a Request into the context of each request. The code that reads, writes or waits on its behalf reports to that Request.
 // Work is added to the node's Board at once, so a long stream shows while it runs.
@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/admission"
 )
 
 // Waits is a set of things that a request has waited for. The values of Lock and Memory travel between nodes.
@@ -18,16 +20,17 @@ type Waits uint8
 
 // What a request may wait for.
 const (
-	Lock     Waits = 1 << iota // a key that a transaction, a snapshot or a backup holds, the turn on a contended key, or a repeated attempt
-	Memory                     // a pool of package budget
-	Leader                     // a partition without a leader, or whose leader does not answer
-	ByDesign                   // what its client has asked to wait for, so the request is never slow
+	Lock      Waits = 1 << iota // a key that a transaction, a snapshot or a backup holds, the turn on a contended key, or a repeated attempt
+	Memory                      // a pool of package budget
+	Leader                      // a partition without a leader, or whose leader does not answer
+	Admission                   // its turn among the node's requests, or the limit of its token
+	ByDesign                    // what its client has asked to wait for, so the request is never slow
 )
 
 // String returns names such as "lock,leader", or "none".
 func (w Waits) String() string {
 	var names []string
-	for i, name := range [...]string{"lock", "memory", "leader"} {
+	for i, name := range [...]string{"lock", "memory", "leader", "admission"} {
 		if w&(1<<i) != 0 {
 			names = append(names, name)
 		}
@@ -40,10 +43,12 @@ func (w Waits) String() string {
 
 // Sender is who has sent a request.
 type Sender struct {
-	Token  string // its name; "" if the request has none
-	Shared bool   // the credential does not tell programs apart
-	Addr   string // host and port
-	Alias  string // the name that the client gives itself, as CleanAlias returns it; "" for none
+	Token   string // its name; "" if the request has none
+	TokenID string
+	Limit   int64  // of the token, in work a second; 0 for none
+	Shared  bool   // the credential does not tell programs apart
+	Addr    string // host and port
+	Alias   string // the name that the client gives itself, as CleanAlias returns it; "" for none
 }
 
 // Name returns the name of the token, else the host. A shared credential gives "name@host".
@@ -70,6 +75,8 @@ type Request struct {
 	Txn    string // the id of its transaction, if it has one; only the port uses it
 
 	waits atomic.Uint32
+	work  atomic.Int64                    // since the last End, times workScale
+	share atomic.Pointer[admission.Share] // between Admit and End
 }
 
 type requestKey struct{}
@@ -96,10 +103,11 @@ func (r *Request) Attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, requestKey{}, r)
 }
 
-// Waited adds to what the request has waited for.
+// Waited adds to what the request has waited for, and releases its share. Call it before the wait if that is possible.
 func (r *Request) Waited(w Waits) {
 	if r != nil && w != 0 {
 		r.waits.Or(uint32(w))
+		r.Release()
 	}
 }
 
@@ -116,44 +124,5 @@ func (r *Request) Queued(key []byte, wait time.Duration) {
 	r.Waited(Lock)
 	if r != nil && r.Board != nil {
 		r.Board.queued.Add(key, time.Since(r.Board.start), wait)
-	}
-}
-
-// Work is an estimate of CPU time, in units of one request without keys: about 30 µs. It is not the time that requests take, which grows
-// most for the victims of a noisy client.
-const (
-	readWork        = 1.0 / 2
-	listWork        = 1.0 / 8
-	pageWork        = 2.0 // even an empty page has cost a scan on each node
-	writeWork       = 3.0
-	byteWork        = 1.0 / (8 << 10)
-	instructionWork = 1.0 / 1000
-)
-
-// Keys counts the keys that a request has used.
-type Keys struct {
-	Read, Listed, Written int
-	Bytes                 int // of these keys and their values
-	Pages                 int // of listings
-}
-
-// Count counts one request, or one command of a pipeline.
-func (r *Request) Count() { r.add(Usage{Requests: 1, Work: 1}) }
-
-// Used counts keys.
-func (r *Request) Used(k Keys) {
-	read, listed, written, bytes := float64(k.Read), float64(k.Listed), float64(k.Written), float64(k.Bytes)
-	work := read*readWork + listed*listWork + written*writeWork + bytes*byteWork + float64(k.Pages)*pageWork
-	r.add(Usage{Keys: read + listed + written, Bytes: bytes, Work: work})
-}
-
-// Computed counts the instructions of a script.
-func (r *Request) Computed(instructions int) {
-	r.add(Usage{Work: float64(instructions) * instructionWork})
-}
-
-func (r *Request) add(u Usage) {
-	if r != nil && r.Board != nil && u.Work > 0 {
-		r.Board.add(&r.Sender, u)
 	}
 }

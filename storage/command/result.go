@@ -61,6 +61,9 @@ type Result struct {
 	Lease   *LeaseReply // StatusLease
 	// Waited says that the command has waited for a lock. Only callbacks without a context get it; it is not encoded.
 	Waited bool
+	// Examined is the length of the stored values that a transaction has parsed or rewritten without returning them, for the estimate of
+	// its work. It is not encoded either.
+	Examined uint32
 }
 
 const resultFormat = 1

@@ -60,6 +60,7 @@ func (s *Service) waitInLine(ctx context.Context, plan *txn.Plan, deadline time.
 	if t.turn == nil {
 		return t
 	}
+	traffic.Of(ctx).Release()
 	inTime := s.awaitTurn(ctx, t, deadline)
 	traffic.Of(ctx).Queued(t.queuedAt, s.sched.Now().Sub(arrived))
 	if !inTime {

@@ -35,6 +35,7 @@ func (c *pendingCommand) encode() []byte {
 }
 
 func (c *pendingCommand) firstTryDone(res command.Result, err error) {
+	c.task.request.Used(traffic.Keys{Examined: int(res.Examined)})
 	if res.Waited {
 		c.task.request.Waited(traffic.Lock)
 	} else if errors.Is(err, cluster.ErrUnknownOutcome) {

@@ -48,7 +48,7 @@ func (s *Service) Transact(ctx context.Context, r *txn.Request) (o *txn.Outcome,
 	if err := plan.Fits(command.MaxTxnBytes); err != nil {
 		return nil, &txn.Error{Err: err}
 	}
-	defer func() { countTxn(ctx, r, o) }()
+	defer func() { countTxn(ctx, plan, o) }()
 	if s.cfg.Level() >= feature.FullDiskWrites {
 		plan.DeclareSpace()
 	}

@@ -9,8 +9,12 @@ import (
 )
 
 // countTxn adds a transaction to the usage of its client. o is nil after an error.
-func countTxn(ctx context.Context, r *txn.Request, o *txn.Outcome) {
+func countTxn(ctx context.Context, plan *txn.Plan, o *txn.Outcome) {
+	r := plan.Request
 	used := traffic.Keys{Read: len(r.If)}
+	if !r.ReadOnly() {
+		used.Commits = len(plan.Parts)
+	}
 	branch := r.Then
 	if o != nil && o.Decision == command.DecideElse {
 		branch = r.Else
@@ -18,6 +22,7 @@ func countTxn(ctx context.Context, r *txn.Request, o *txn.Outcome) {
 	for i := range branch {
 		if branch[i].Kind.Exclusive() {
 			used.Written++
+			used.Stored += len(branch[i].Key) + len(branch[i].Value)
 		} else {
 			used.Read++
 		}

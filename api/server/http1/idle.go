@@ -30,6 +30,13 @@ type idleConn struct {
 	netHTTP net.Conn
 }
 
+func (c idleConn) socket() net.Conn {
+	if c.conn != nil {
+		return c.conn.sock
+	}
+	return c.netHTTP
+}
+
 // record tracks the state of a connection that net/http serves.
 func (i *idleConns) record(conn net.Conn, state http.ConnState) {
 	i.mu.Lock()
@@ -87,7 +94,7 @@ func (i *idleConns) heard(r *http.Request) bool {
 
 // CloseLongestIdle closes the connection that has been idle for the longest time, of those that match reports, to make
 // room for another one. It returns false if none has been idle for a second. A connection that receives a request at
-// this moment is either kept, or closed before the request is read. match must always be the same function.
+// this moment is either kept, or closed before the request is read.
 func (s *Server) CloseLongestIdle(match func(net.Conn) bool) bool {
 	s.idle.mu.Lock()
 	defer s.idle.mu.Unlock()
@@ -102,7 +109,7 @@ func (s *Server) CloseLongestIdle(match func(net.Conn) bool) bool {
 		last := len(s.idle.found) - 1
 		longest := s.idle.found[last]
 		s.idle.found = s.idle.found[:last]
-		if s.close(longest) {
+		if match(longest.socket()) && s.close(longest) { // the list may be of another match
 			return true
 		}
 	}

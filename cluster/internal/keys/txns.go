@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -77,6 +78,9 @@ func (t *Txns) Begin(p ring.PartitionID, cmd []byte, until time.Time, done func(
 				res, err = command.DecodeResult(resp)
 			}
 			res.Waited = w&traffic.Lock != 0
+			if res.Status == command.StatusTxn {
+				res.Examined, res.Count = res.Count, 0
+			}
 			done(res, t.attemptError(p, to, err))
 		})
 	}
@@ -112,6 +116,9 @@ func (t *Txns) handleTransact(p ring.PartitionID, cmd []byte, within time.Durati
 			status, body := router.EncodeError(err)
 			respond(t.cfg.Router.WithWaits(status, waitsOf(&res)), body)
 			return
+		}
+		if res.Examined > 0 && t.cfg.Level() >= feature.TokenLimits {
+			res.Count = res.Examined // the result of a transaction has no other use for it
 		}
 		respond(t.cfg.Router.WithWaits(transport.StatusOK, waitsOf(&res)), router.EncodeResult(res))
 	})

@@ -95,6 +95,9 @@ func (t *storedToken) at(now time.Time) (Token, bool) {
 
 // Create stores a token. ttl 0 means that it does not expire.
 func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, ttl time.Duration) (Token, error) {
+	if err := t.checkLimit(token.MaxWork); err != nil {
+		return Token{}, err
+	}
 	value, err := encodeToken(token, ttl)
 	if err != nil {
 		return Token{}, err
@@ -211,16 +214,25 @@ func tokenRange(prefix string) listing.List {
 	return listing.List{Start: []byte(start), End: []byte(start + "g"), Limit: 10_000, MaxBytes: 1 << 20} // g follows the digits of hex
 }
 
-// Revoke deletes the token with this ID. It looks for it at the leader, since this node may not have heard of it. Errors: ErrNotFound.
-func (t *Tokens) Revoke(ctx context.Context, id string) error {
+// withID returns the record of a token. It looks for it at the leader, since this node may not have heard of it. Errors: ErrNotFound.
+func (t *Tokens) withID(ctx context.Context, id string) (keys.Item, error) {
 	if len(id) != tokenIDLength {
-		return engine.ErrNotFound
+		return keys.Item{}, engine.ErrNotFound
 	}
 	found, err := t.atLeader(ctx, id)
 	if len(found) == 0 {
-		return cmp.Or(err, engine.ErrNotFound)
+		return keys.Item{}, cmp.Or(err, engine.ErrNotFound)
 	}
-	res, err := t.store.WriteMeta(ctx, keys.Write{Delete: true, Key: found[0].Key})
+	return found[0], nil
+}
+
+// Revoke deletes the token with this ID. Errors: ErrNotFound.
+func (t *Tokens) Revoke(ctx context.Context, id string) error {
+	item, err := t.withID(ctx, id)
+	if err != nil {
+		return err
+	}
+	res, err := t.store.WriteMeta(ctx, keys.Write{Delete: true, Key: item.Key})
 	if err == nil && res.Status == command.StatusAbsent {
 		return engine.ErrNotFound
 	}

@@ -174,6 +174,7 @@ func (w *world) checkHealthy(n *node) error {
 		switch {
 		case p.Code == "slow_fsync", p.Code == "refused_writes": // about the last minutes
 		case p.Code == "sick_node" && strings.Contains(p.Summary, "on probation"): // which lasts minutes after relapses
+		case p.Code == "busy_client" && w.shape.cores == tinyBound:
 		case p.Code == "few_replicas" && len(w.filter((*node).takesReplicas)) < w.replicas:
 		default:
 			return fmt.Errorf("%v reports %s: %s", n, p.Code, p.Summary)

@@ -62,6 +62,7 @@ func (w *world) startProcess(n *node) *process {
 			FreeBytes:      func(string) (int64, error) { return p.disk.free.Load(), nil },
 			FoundingLevel:  w.foundingLevel,
 			Abandon:        func(c io.Closer) { abandoned = c },
+			Cores:          w.shape.cores,
 			ChangeLogBytes: w.shape.changeLogBytes,
 			Thresholds:     w.shape.thresholds,
 			OnEngine:       func(e machine.EngineEvent) { w.add(engineCount(e), 1) },
@@ -107,7 +108,7 @@ func (p *process) serve(ctx context.Context, cfg cluster.Config, serverCfg serve
 	return errors.Join(p.serveClients(ctx, ln, redis, n, serverCfg), n.Close())
 }
 
-// checkMemory fails the test if a node that has stopped has not got all its memory back.
+// checkMemory fails the test if a node that has stopped has not got all its memory and all shares of admission back.
 func (w *world) checkMemory(name string, p *process) {
 	if n := p.node.Load(); n != nil {
 		for pool, memory := range n.Memory().Pools() {
@@ -115,6 +116,11 @@ func (w *world) checkMemory(name string, p *process) {
 				w.t.Errorf("%s has stopped with %d bytes taken from its pool %s", name, memory.Used(), pool)
 			}
 		}
+		if held, waiting := admissionMetric(n, "running"), admissionMetric(n, "waiting"); held+waiting != 0 {
+			w.t.Errorf("%s has stopped with shares of %v units, and %v requests that wait for admission", name, held, waiting)
+		}
+		w.add(countRefused, int(admissionMetric(n, "refusals_total")))
+		w.add(countQueued, int(admissionMetric(n, "waits_total")))
 	}
 }
 

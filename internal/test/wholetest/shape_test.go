@@ -29,6 +29,7 @@ type shape struct {
 	raftLogBytes                       int64             // of each node; 0 for the minimum
 	weights                            map[string]uint32 // by name; the default for the others
 	thresholds                         machine.Thresholds
+	cores                              float64 // for admission; 0 for those of the process
 	steps                              int
 	actions                            []string // the steps are drawn from these
 }

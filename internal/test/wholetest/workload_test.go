@@ -33,13 +33,13 @@ func (w *world) workloadConfig(parts workload.Parts) workload.Config {
 		Pause: s.pause, Latency: s.latency, Fsync: s.fsync, LargestValue: s.largestValue,
 	}
 	if s.tls {
-		cfg.RedisPassword = w.secret.Operator()
+		cfg.RedisPassword = cmp.Or(w.loadToken, w.secret.Operator())
 	}
 	return cfg
 }
 
 func (w *world) connect(id int, direct bool, rng *rand.Rand) *client.Client {
-	cfg := client.Config{Direct: direct}
+	cfg := client.Config{Direct: direct, Token: w.loadToken}
 	for _, i := range rng.Perm(w.maxNodes()) {
 		if i < w.shape.nodes {
 			cfg.Nodes = append(cfg.Nodes, nodeIP(i+1).String()+":8080")

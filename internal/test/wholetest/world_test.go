@@ -50,6 +50,7 @@ type world struct {
 	clients   []*client.Client
 	load      *workload.Workload
 	tokens    []*token
+	loadToken string    // of the workload's clients; "" for the operator's credential
 	backups   []*backup // those that succeeded
 
 	replicas      int   // the cluster's number; shape.replicas is the first one, and stays the flag of all nodes

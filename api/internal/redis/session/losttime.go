@@ -14,7 +14,7 @@ const rivalWaits = traffic.Lock
 // fullStep is the number of commands from which on steps take about equally long without rivals.
 const fullStep = keyspace.MaxShared / 2
 
-var errLostTime = keyspace.Abort("the pipeline has waited too long for other writers of its keys: send its rest again")
+var errLostTime = keyspace.Abort("the pipeline has waited too long for other writers of its keys, or for admission: send its rest again")
 
 // lostTime is the time that a pipeline has lost to other writers. Its budget is keyspace.Timeout, as for one command. go-redis sends a
 // whole pipeline again after 5 s, so one that alone takes under 2 s is answered in time.
@@ -31,16 +31,20 @@ type lostTime struct {
 
 // stepReport describes a call of Session.Execute.
 type stepReport struct {
-	took     time.Duration
+	queued   time.Duration // for admission
+	took     time.Duration // after that
 	waits    traffic.Waits
 	tried    int // commands that it has tried to commit together
 	executed int
 }
 
-// charge is the only place that uses up the budget. Nobody measures the waits within a step, so all of it counts. Only a full step is
-// credited with the time that it would have taken anyway, up to half. Otherwise a single write of a rival, after which a key is hot for
-// seconds, would end a long import.
+// charge is the only place that uses up the budget. A wait for admission counts with its length.
+//
+// Nobody measures the other waits within a step, so all of it counts. Only a full step is credited with the time that it would have taken
+// anyway, up to half. Otherwise a single write of a rival, after which a key is hot for seconds, would end a long import.
 func (l *lostTime) charge(s stepReport) {
+	l.ofArrived += s.queued
+	l.ofPending += s.queued
 	metRival := s.waits&rivalWaits != 0
 	lost := s.took
 	switch isFull := s.executed >= fullStep; {

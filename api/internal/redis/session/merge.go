@@ -33,7 +33,7 @@ func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.
 	if len(arrived) < longPipeline {
 		units = s.equallyHot(ctx, units)
 	}
-	if len(units) < 2 {
+	if len(units) < 2 || s.enter(ctx, arrived[:countCommands(units)]) != nil {
 		return 0
 	}
 	results := s.runMerged(ctx, units, began.Before(s.bulkUntil))

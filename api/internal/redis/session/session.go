@@ -63,8 +63,10 @@ type Session struct {
 
 	bulkUntil time.Time // see bulkPipeline
 	lost      lostTime
-	tried     int // commands that the running call of Execute has tried to commit together
-	writes    int // see Writes
+	tried     int           // commands that the running call of Execute has tried to commit together
+	entered   bool          // the node has admitted that call
+	queued    time.Duration // how long it has waited for that
+	writes    int           // see Writes
 }
 
 // NewSession returns the session of a new connection. send gets each reply.
@@ -121,9 +123,11 @@ func (s *Session) Execute(ctx context.Context, arrived []resp.Command) int {
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	s.tried = 0
+	request := traffic.Of(ctx)
+	defer request.End()
+	s.tried, s.entered, s.queued = 0, false, 0
 	n := s.execute(ctx, arrived, began)
-	s.lost.charge(stepReport{took: time.Since(began), waits: traffic.Of(ctx).Waits(), tried: s.tried, executed: n})
+	s.lost.charge(stepReport{took: time.Since(began) - s.queued, queued: s.queued, waits: request.Waits(), tried: s.tried, executed: n})
 	return n
 }
 
@@ -138,6 +142,9 @@ func (s *Session) execute(ctx context.Context, arrived []resp.Command, began tim
 	var reply resp.Value
 	if err == nil {
 		err = s.permit(ctx, &c)
+	}
+	if err == nil && c.usesKeys && !queued {
+		err = s.enter(ctx, arrived[:1])
 	}
 	switch {
 	case err != nil:

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -22,7 +23,7 @@ import (
 // strangers have separate limits, so that neither can keep the other out.
 //
 // A connection begins as a stranger. With its first accepted request that is not for monitoring, it takes a place among the clients. If
-// none is free, the client that has been idle longest is closed, or else the request waits. When there are too many strangers, the oldest
+// none is free, an idle connection or a watch is closed (makeRoom), or else the request waits. When there are too many strangers, the oldest
 // are closed.
 //
 //	stranger ──► client ──► closed
@@ -41,6 +42,8 @@ type Limiter struct {
 	mu        sync.Mutex // guards the fields below, and those of Open that say so
 	all       map[*Open]struct{}
 	clients   int
+	owners    map[admission.Client]*owner
+	watches   int        // of all owners
 	strangers *list.List // of *Open, the oldest first
 	waiting   []*Open    // in order of arrival
 }
@@ -56,6 +59,8 @@ type Open struct {
 	stranger *list.Element // nil if it is no stranger
 	place    chan struct{} // closed when it gets a place for which it waits
 	closed   bool
+	request  Request
+	owner    *owner // nil until it has a place
 }
 
 // IsStranger reports whether c has no place among the clients. It is false for nil.
@@ -94,7 +99,7 @@ var ErrFull = errors.New("all client connections are busy")
 func NewLimiter(clients, files int) *Limiter {
 	return &Limiter{
 		clientLimit: clients, strangerLimit: min(max(files/4, 2), maxStrangers), left: make(chan struct{}, 1),
-		all: make(map[*Open]struct{}), strangers: list.New(),
+		all: make(map[*Open]struct{}), owners: make(map[admission.Client]*owner), strangers: list.New(),
 	}
 }
 
@@ -109,7 +114,7 @@ func (l *Limiter) Metrics() []metric.Sample {
 		metric.Counter("ringkv_http_evicted_connections_total", l.evicted.Load(),
 			"Connections without an accepted request that were closed because there were too many of them."),
 		metric.Counter("ringkv_http_displaced_connections_total", l.displaced.Load(),
-			"Idle client connections, of HTTP and of the Redis port, that were closed at the limit to make room for new ones."),
+			"Watches and idle client connections, of HTTP and of the Redis port, that were closed at the limit to make room for new ones."),
 	}
 }
 
@@ -145,6 +150,7 @@ func (l *Limiter) removeStranger(c *Open) {
 func (l *Limiter) addClient(c *Open) {
 	l.removeStranger(c)
 	l.clients++
+	l.own(c)
 	c.isClient.Store(true)
 }
 
@@ -162,6 +168,7 @@ func (l *Limiter) remove(c *Open) {
 		return
 	}
 	l.clients--
+	l.disown(c)
 	if len(l.waiting) > 0 {
 		next := l.waiting[0]
 		l.addClient(next)
@@ -189,13 +196,19 @@ func (l *Limiter) oldestStranger() (c *Open, full bool) {
 	return nil, true
 }
 
-// Admit gives the stranger c a place among the clients. closeIdle closes a client that is idle, if there is one. Errors: ErrFull, and that
-// of ctx.
-func (l *Limiter) Admit(ctx context.Context, c *Open, closeIdle func() bool) error {
+// Admit gives the stranger c a place among the clients. Errors: ErrFull, ErrTooManyWatches, and that of ctx.
+func (l *Limiter) Admit(ctx context.Context, c *Open, r Request, closeIdle CloseIdle) error {
 	if !c.IsStranger() {
 		return nil
 	}
 	l.mu.Lock()
+	c.request = r
+	if r.IsWatch { // one that BeginWatch would refuse must displace no connection
+		if _, err := l.roomForWatch(r.Client); err != nil {
+			l.mu.Unlock()
+			return err
+		}
+	}
 	if l.clients < l.clientLimit && !c.closed {
 		l.addClient(c)
 		l.mu.Unlock()
@@ -215,12 +228,12 @@ func (l *Limiter) Admit(ctx context.Context, c *Open, closeIdle func() bool) err
 // idleCheckInterval is how often a request that waits for a place checks for idle clients.
 const idleCheckInterval = 250 * time.Millisecond
 
-func (l *Limiter) await(ctx context.Context, c *Open, closeIdle func() bool) error {
+func (l *Limiter) await(ctx context.Context, c *Open, closeIdle CloseIdle) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, placeTimeout, ErrFull)
 	defer cancel()
 	ticks := time.Tick(idleCheckInterval)
 	for {
-		if closeIdle() {
+		if l.makeRoom(c, closeIdle) {
 			l.displaced.Add(1)
 		}
 		select {

@@ -1,0 +1,55 @@
+package traffic
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/admission"
+)
+
+// Client returns who gets a fair share for the requests of s. A shared credential counts as none.
+func (s *Sender) Client() admission.Client {
+	if s.Token != "" && !s.Shared {
+		return admission.Client{TokenID: s.TokenID, TokenName: s.Token}
+	}
+	host, _, _ := net.SplitHostPort(s.Addr)
+	return admission.Client{Host: host, Alias: s.Alias}
+}
+
+// Admit waits up to patience until the request may start, or the next piece of a stream. known is what it is known to use. Unless there is
+// an error, the caller must call End as soon as the cluster's part is over, and before it waits for its client. Errors: those of
+// admission.Gate.Enter.
+func (r *Request) Admit(ctx context.Context, kind admission.Kind, known Keys, patience time.Duration) (waited time.Duration, _ error) {
+	if r == nil || r.Board == nil || r.Board.Gate == nil {
+		return 0, nil
+	}
+	work := float64(r.work.Load())/workScale + known.work()
+	share, waited, err := r.Board.Gate.Enter(ctx, &admission.Request{Client: r.Sender.Client(), Kind: kind, Work: work, Patience: patience})
+	if waited > 0 {
+		r.waits.Or(uint32(Admission))
+		r.Board.add(&r.Sender, Usage{Waited: waited.Seconds()})
+	}
+	r.share.Store(share)
+	return waited, err
+}
+
+// End ends what Admit has begun, and reports the work that was counted since the last call.
+func (r *Request) End() {
+	if r == nil {
+		return
+	}
+	if share := r.share.Swap(nil); share != nil {
+		share.End(float64(r.work.Swap(0)) / workScale)
+	}
+}
+
+// Release lets other requests start in the place of this one, which is about to wait or has waited.
+func (r *Request) Release() {
+	if r == nil {
+		return
+	}
+	if share := r.share.Load(); share != nil {
+		share.Release()
+	}
+}
