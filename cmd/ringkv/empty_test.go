@@ -69,8 +69,9 @@ var emptyFlags = map[string]struct {
 	"token":           {},
 	"token create": {
 		args: "shop --monitor", emptyArgs: []int{0},
-		refused: "monitor admin ttl json" + clientFlags + credentialFlags, all: "read write",
+		refused: "monitor admin ttl max-work json" + clientFlags + credentialFlags, all: "read write",
 	},
+	"token limit":    {args: "0000000000000001 --max-work=1", refused: "max-work" + clientFlags + credentialFlags},
 	"token revoke":   {args: "0000000000000001", refused: clientFlags + credentialFlags},
 	"drain":          {args: "n1", refused: "undo no-wait" + clientFlags + credentialFlags},
 	"remove":         {args: "n1", refused: "no-wait" + clientFlags + credentialFlags},

@@ -64,6 +64,7 @@ var asked = []struct {
 	{command: "archive forget", args: "archive forget none", code: cli.ExitError, unsafe: true},
 	{command: "token create", args: "token create x --admin", unsafe: true},
 	{command: "token list", args: "token list"},
+	{command: "token limit", args: "token limit 0000000000000001 --max-work 5"},
 	{command: "token revoke", args: "token revoke 0000000000000001"},
 	{command: "secret status", args: "secret status"},
 	{command: "bench", args: "bench get --duration 50ms --clients 1 --keys 1"},

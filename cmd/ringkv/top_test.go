@@ -63,6 +63,14 @@ Not included, because they do not answer: n3
 		{busy, "--json --limit 1", `{"clients":[{"name":"crawler","share":0.9,"requests_per_second":40,"keys_per_second":40000,` +
 			`"bytes_per_second":900}],"keys":[{"key_b64":"/wk=","requests_per_second":500,"conflicts_per_minute":0,"wait_p99_ms":0}],` +
 			`"contended_keys":[{"key":"stock","requests_per_second":30,"conflicts_per_minute":212,"wait_p99_ms":48}],"silent_nodes":["n3"]}` + "\n"},
+		{hotNode(t, api.Hot{Clients: []api.ClientLoad{{Name: "reports", Share: 1, WorkPerSecond: 1480, MaxWork: 1500, WaitMs: 812.4}}}), "",
+			`SHARE  REQUESTS/S  KEYS/S  DATA/S   WORK/S  LIMIT  WAIT    CLIENT
+100%   0.0         0.0     0 bytes  1480    1500   812 ms  reports
+
+No key that you may read is busy.
+
+No key that you may read is contended.
+`},
 		{hotNode(t, api.Hot{}), "", `Clients are not counted until the upgrade is finished: see "ringkv upgrade".
 
 No key that you may read is busy.

@@ -73,9 +73,10 @@ const figure = (x, unit = '') => h('td', { class: `num ${x ? '' : 'muted'}` }, x
 const SHOWN_CLIENTS = 5;
 const rate = x => h('td', { class: 'num' }, num(x, x < 10 ? 1 : 0));
 
-// clients lists who causes the most work, over HTTP and the Redis port.
-const clients = (list, silent) => panel('Clients', table(['Client', 'Work', 'Requests/s', 'Keys/s', 'Data/s'], list.slice(0, SHOWN_CLIENTS).map(c => h('tr', { key: c.name },
-  h('td', {}, long(clientText(c))), h('td', { class: 'num' }, percent(c.share)), rate(c.requests_per_second), rate(c.keys_per_second), h('td', { class: 'num' }, bytes(c.bytes_per_second)))),
+// clients lists who causes the most work, over HTTP and the Redis port. Work/s is that at the client's busiest node, to which its limit applies.
+const clients = (list, silent) => panel('Clients', table(['Client', 'Share', 'Work/s', 'Limit', 'Wait', 'Requests/s', 'Keys/s', 'Data/s'], list.slice(0, SHOWN_CLIENTS).map(c => h('tr', { key: c.name },
+  h('td', {}, long(clientText(c))), h('td', { class: 'num' }, percent(c.share)), figure(c.work_per_second), figure(c.max_work), figure(Math.round(c.wait_ms ?? 0), ' ms'),
+  rate(c.requests_per_second), rate(c.keys_per_second), h('td', { class: 'num' }, bytes(c.bytes_per_second)))),
 'None has sent requests in the last 10 s.'), silent && h('p', { class: 'muted' }, `Not included, because they do not answer: ${silent.join(', ')}.`));
 
 // busyKeys lists keys that many requests want, or that transactions wait for.

@@ -17,8 +17,8 @@ import (
 func (a *app) tokenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
-		Short: "Create, list and revoke access tokens",
-		Long: `Create, list and revoke the access tokens of a cluster that runs with
+		Short: "Create, list, limit and revoke access tokens",
+		Long: `Create, list, limit and revoke the access tokens of a cluster that runs with
 --secret-file. Give each program its own token, with only the permissions that
 it needs. These commands need --secret-file, or a token with the permission
 "admin".`,
@@ -27,7 +27,7 @@ it needs. These commands need --secret-file, or a token with the permission
 		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.tokenCreateCommand(), a.tokenListCommand(), a.tokenRevokeCommand())
+	cmd.AddCommand(a.tokenCreateCommand(), a.tokenListCommand(), a.tokenLimitCommand(), a.tokenRevokeCommand())
 	return cmd
 }
 
@@ -71,6 +71,7 @@ cluster stores only its hash. A prefix of "" permits all keys.`,
 	cmd.Flags().BoolVar(&r.Monitor, "monitor", false, "allow the token to read metrics and health")
 	cmd.Flags().BoolVar(&r.Admin, "admin", false, "grant all permissions")
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until the token expires (default: never)")
+	cmd.Flags().Var((*maxWork)(&r.MaxWork), "max-work", "units of work a second that each node allows the token (default: no limit)")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON, with the token's id")
 	return cmd
 }
@@ -86,7 +87,8 @@ func (a *app) tokenListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.PrintResult(&api.Tokens{Tokens: tokens}, "%s", cli.Table("ID\tNAME\tREAD\tWRITE\tRIGHTS\tEXPIRES IN\n", tokens, tokenLine))
+			const header = "ID\tNAME\tREAD\tWRITE\tRIGHTS\tEXPIRES IN\tMAX WORK\n"
+			return a.PrintResult(&api.Tokens{Tokens: tokens}, "%s", cli.Table(header, tokens, tokenLine))
 		}),
 	})
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
@@ -111,7 +113,8 @@ func tokenLine(t *api.Token) string {
 	if t.ExpiresInMs > 0 {
 		expires = (time.Duration(t.ExpiresInMs) * time.Millisecond).Round(time.Second).String()
 	}
-	return strings.Join([]string{t.ID, orDash(t.Name), prefixes(t.Read), prefixes(t.Write), orDash(strings.Join(rights, " ")), expires}, "\t")
+	cells := []string{t.ID, orDash(t.Name), prefixes(t.Read), prefixes(t.Write), orDash(strings.Join(rights, " ")), expires, limitText(t.MaxWork)}
+	return strings.Join(cells, "\t")
 }
 
 func (a *app) tokenRevokeCommand() *cobra.Command {

@@ -32,7 +32,9 @@ until Ctrl-C.
 A client is identified by the name of its token, or else by its address. A name
 that it gives itself follows in parentheses. SHARE is its part of the work of
 all clients, estimated from requests, keys, bytes and scripts. KEYS/S counts
-keys that were read, listed or written. Keys are sampled, so their rates are
+keys that were read, listed or written. WORK/S is its work at the node where it
+has the most, which "ringkv token limit" limits. WAIT is the mean time that its
+requests have waited to start. Keys are sampled, so their rates are
 approximate. A key is listed as busy from about 20 requests a second.
 
 The token needs the permission "monitor". The output contains only keys that the
@@ -124,16 +126,29 @@ func highestKeys(all []api.ContendedKey, limit int, figure func(api.ContendedKey
 	return keys[:min(limit, len(keys))]
 }
 
-func (t *topLists) text() string {
-	noClients := "No client has sent requests in the last 10 s."
-	if t.Clients == nil {
-		noClients = `Clients are not counted until the upgrade is finished: see "ringkv upgrade".`
+// clientsText returns the table of clients. It leaves out the columns of admission if the node that has answered has none.
+func clientsText(clients []api.ClientLoad) string {
+	if clients == nil {
+		return `Clients are not counted until the upgrade is finished: see "ringkv upgrade".` + "\n"
 	}
+	header := "SHARE\tREQUESTS/S\tKEYS/S\tDATA/S\t"
+	hasWork := slices.ContainsFunc(clients, func(c api.ClientLoad) bool { return c.WorkPerSecond > 0 })
+	if hasWork {
+		header += "WORK/S\tLIMIT\tWAIT\t"
+	}
+	return tableOr("No client has sent requests in the last 10 s.", header+"CLIENT\n", clients, func(c *api.ClientLoad) string {
+		line := fmt.Sprintf("%.0f%%\t%s\t%s\t%s\t",
+			100*c.Share, rateText(c.RequestsPerSecond), rateText(c.KeysPerSecond), cli.Size(int64(c.BytesPerSecond)))
+		if hasWork {
+			line += fmt.Sprintf("%s\t%s\t%.0f ms\t", rateText(c.WorkPerSecond), limitText(c.MaxWork), c.WaitMs)
+		}
+		return line + string(cli.AppendPlain(nil, c.Name))
+	})
+}
+
+func (t *topLists) text() string {
 	parts := []string{
-		tableOr(noClients, "SHARE\tREQUESTS/S\tKEYS/S\tDATA/S\tCLIENT\n", t.Clients, func(c *api.ClientLoad) string {
-			return fmt.Sprintf("%.0f%%\t%s\t%s\t%s\t%s",
-				100*c.Share, rateText(c.RequestsPerSecond), rateText(c.KeysPerSecond), cli.Size(int64(c.BytesPerSecond)), cli.AppendPlain(nil, c.Name))
-		}),
+		clientsText(t.Clients),
 		tableOr("No key that you may read is busy.", "REQUESTS/S\tBUSY KEY\n", t.Keys, func(k *api.ContendedKey) string {
 			return fmt.Sprintf("%s\t%s", rateText(k.RequestsPerSecond), hotKeyText(k))
 		}),
