@@ -30,6 +30,10 @@
 #   puts         puts over plain HTTP, beside --commit; --clients 1,64
 #   uncontended  the CPU time of a transfer over plain HTTP, beside --commit
 #   ledgers      orders with journals and documents, beside those with plain counters; --clients 600
+#   floods       payments beside the flood of another token; --clients 256,2000;
+#                --rows small,values,listing,field,wide,sdk-values,sdk-wide,redis-values,redis-pipeline
+#   work         the estimate of work beside the CPU time, for these floods and for
+#                --rows read,pay,page,put-mib,get-mib,include,lock,sdk-put,sdk-get,redis-get,script
 #
 # The flags behind each table show its defaults. --deadline, such as 5s, limits each call of the Go SDK and of Python.
 # --quota, such as 0.25, gives each node of these tables that share of a core, and leaves out PostgreSQL. It needs root or a
@@ -60,7 +64,7 @@ unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 
 readonly server_version=v3.7.3
 readonly etcd_tables='goals operations sizes nodes values connections watchers listings orders scale'
-readonly all_tables="$etcd_tables shop neighbors outage crowds callers hotkeys puts uncontended ledgers"
+readonly all_tables="$etcd_tables shop neighbors outage crowds callers hotkeys puts uncontended ledgers floods work"
 
 rounds=2
 seconds=5

@@ -44,6 +44,7 @@ type node struct {
 	cgroup  *sizetest.Cgroup    // that limits its CPU time; nil for none
 	owner   *syscall.Credential // of its process; nil: this user
 	forks   bool                // its children do its work
+	secured *secured            // nil without a secret
 }
 
 // cluster is a running cluster of one system.
@@ -160,8 +161,8 @@ func (c *cluster) profile(ctx context.Context, d time.Duration) (wait func()) {
 	second := time.Since(began).Seconds()
 	for _, n := range c.nodes {
 		wg.Go(func() {
-			url := fmt.Sprintf("http://%s%s?%s=%.0f", n.addr, api.PathProfile, api.QuerySeconds, d.Seconds())
-			if err := download(ctx, url, filepath.Join(c.profiles, fmt.Sprintf("%04.0fs-%s.pprof", second, n.name))); err != nil {
+			path := fmt.Sprintf("%s?%s=%.0f", api.PathProfile, api.QuerySeconds, d.Seconds())
+			if err := n.download(ctx, path, filepath.Join(c.profiles, fmt.Sprintf("%04.0fs-%s.pprof", second, n.name))); err != nil {
 				say("no profile:", err.Error())
 			}
 		})
@@ -169,8 +170,8 @@ func (c *cluster) profile(ctx context.Context, d time.Duration) (wait func()) {
 	return wg.Wait
 }
 
-func download(ctx context.Context, url, file string) error {
-	resp, err := request(ctx, url)
+func (n *node) download(ctx context.Context, path, file string) error {
+	resp, err := n.request(ctx, path)
 	if err != nil {
 		return err
 	}
@@ -254,7 +255,7 @@ func (n *node) check() error {
 // await waits until the node reports that it is ready.
 func (n *node) await(ctx context.Context) error {
 	for {
-		resp, err := request(ctx, "http://"+n.addr+"/readyz")
+		resp, err := n.request(ctx, "/readyz")
 		if err == nil {
 			_ = resp.Body.Close()
 			return nil
@@ -288,9 +289,11 @@ func (n *node) heap(ctx context.Context) (int64, error) {
 	return n.metric(ctx, "go_memstats_heap_inuse_bytes")
 }
 
-// metric returns the value of a metric without labels.
+var errNoMetric = errors.New("no metric")
+
+// metric returns the value of a metric. name includes its labels.
 func (n *node) metric(ctx context.Context, name string) (int64, error) {
-	resp, err := request(ctx, "http://"+n.addr+"/metrics")
+	resp, err := n.request(ctx, "/metrics")
 	if err != nil {
 		return 0, err
 	}
@@ -301,16 +304,21 @@ func (n *node) metric(ctx context.Context, name string) (int64, error) {
 			return int64(value), err
 		}
 	}
-	return 0, fmt.Errorf("node %s has no metric %s", n.name, name)
+	return 0, fmt.Errorf("node %s: %w %s", n.name, errNoMetric, name)
 }
 
 // request sends a GET on a connection of its own. It fails unless the status is 200.
-func request(ctx context.Context, url string) (*http.Response, error) {
+func (n *node) request(ctx context.Context, path string) (*http.Response, error) {
+	url := "http://" + n.addr + path
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	var once http.RoundTripper = &http.Transport{DisableKeepAlives: true}
+	if s := n.secured; s != nil {
+		once = &bearerTransport{&http.Transport{DisableKeepAlives: true, TLSClientConfig: s.tls}, s.operator}
+	}
+	resp, err := once.RoundTrip(req)
 	if err != nil {
 		return nil, err
 	}

@@ -24,9 +24,11 @@ type load struct {
 	warmup      time.Duration
 	duration    time.Duration // measured after the warm-up
 	step        step
-	noMemory    bool // is not sampled: the metrics of 1,024 partitions cost as much as hundreds of requests
-	counted     bool // the result has counts
-	cancelAtEnd bool // requests that outlast the measured time are canceled, not awaited
+	pause       time.Duration // of a client after each operation
+	countsWork  bool          // the result has the work of floods
+	noMemory    bool          // is not sampled: the metrics of 1,024 partitions cost as much as hundreds of requests
+	counted     bool          // the result has counts
+	cancelAtEnd bool          // requests that outlast the measured time are canceled, not awaited
 }
 
 // step is the operation that all clients repeat.
@@ -54,6 +56,7 @@ func swap(ctx context.Context, w *worker) error {
 // worker is one client.
 type worker struct {
 	load  *load
+	index int
 	store store
 	rand  *rand.Rand
 	text  []byte // values are parts of it
@@ -169,7 +172,7 @@ func (l *load) run(ctx context.Context, c *cluster, stores []store) (*result, er
 	text := newText(l.valueBytes)
 	workers := make([]*worker, l.clients)
 	for i := range workers {
-		w := &worker{load: l, store: stores[i%len(stores)], rand: rand.New(rand.NewPCG(uint64(i), rand.Uint64())), text: text}
+		w := &worker{load: l, index: i, store: stores[i%len(stores)], rand: rand.New(rand.NewPCG(uint64(i), rand.Uint64())), text: text}
 		workers[i] = w
 		wg.Go(func() { w.loop(ctx, &began, &ended) })
 	}
@@ -200,6 +203,7 @@ func (w *worker) loop(ctx context.Context, began *atomic.Pointer[time.Time], end
 		default:
 			w.done = append(w.done, operation{uint32(now.Sub(*from).Microseconds()), uint32(now.Sub(start).Microseconds())})
 		}
+		time.Sleep(w.load.pause)
 	}
 }
 
@@ -209,6 +213,10 @@ func (l *load) measure(ctx context.Context, c *cluster, began *atomic.Pointer[ti
 		return nil, context.Cause(ctx)
 	}
 	counted, err := l.counts(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	work, err := l.floodWork(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -237,6 +245,10 @@ func (l *load) measure(ctx context.Context, c *cluster, began *atomic.Pointer[ti
 		return nil, err
 	}
 	r.serverCPU = after - servers
+	if r.shared.work, err = l.floodWork(ctx, c); err != nil {
+		return nil, err
+	}
+	r.shared.work = (r.shared.work - work) / r.elapsed.Seconds()
 	r.counts, err = l.counts(ctx, c)
 	r.counts.subtract(counted)
 	return r, err
@@ -253,6 +265,7 @@ type result struct {
 	counts               counts  // only if the load is counted
 	baseline             *result // with which it is compared; only if the table has one
 	outage               outage  // only if the table has it
+	shared               shared  // only if the table has it
 	outcomes             outcomes
 
 	ops, failed        int

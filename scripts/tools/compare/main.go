@@ -36,7 +36,7 @@ type config struct {
 }
 
 // allRows are the names for -rows.
-const allRows = goalRows + "," + shopRows
+const allRows = goalRows + "," + shopRows + "," + floodRows + "," + workRows
 
 // warmup is the load's time before each measurement.
 const warmup = time.Second
@@ -122,7 +122,7 @@ func (cfg *config) measure(ctx context.Context, name string) error {
 		"operations": operations, "sizes": sizes, "nodes": nodes, "values": values, "connections": connections, "watchers": watchers,
 		"listings": listings, "orders": orders, "scale": scale, "hotkeys": hotkeysTable,
 		"shop": shopTable, "neighbors": neighborsTable, "outage": outageTable, "crowds": crowdsTable, "callers": callersTable,
-		"puts": putsTable, "uncontended": uncontendedTable, "ledgers": ledgersTable,
+		"puts": putsTable, "uncontended": uncontendedTable, "ledgers": ledgersTable, "floods": floodsTable, "work": workTable,
 	}[name]
 	if !found {
 		return errors.New("no such table")
