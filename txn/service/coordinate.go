@@ -104,6 +104,14 @@ func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline,
 // coordinate runs the request as one transaction. Without an answer and an error it must run again as a new one, and keeps its
 // ticket. Otherwise the ticket ends when the transaction is decided, which may be after its client has left.
 func (s *Service) coordinate(ctx context.Context, plan *txn.Plan, t *ticket, deadline, arrived time.Time, restarts int) (*txn.Response, error) {
+	weight, err := s.enterWide(ctx, plan, deadline)
+	if err != nil {
+		s.contention.leave(t, s.sched.Now())
+		return nil, err
+	}
+	if weight > 0 {
+		defer s.wide.Release(weight)
+	}
 	c, publicID, err := s.register(plan, t, deadline, arrived, restarts)
 	if err != nil {
 		s.contention.leave(t, s.sched.Now())
