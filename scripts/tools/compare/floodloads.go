@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
 
@@ -35,6 +36,7 @@ type tenant struct {
 	*httpStore
 	sdk   *client.Client
 	redis []*redis.Client // one for each node
+	wide  *atomic.Uint32  // counts the wide writes of all tenants
 }
 
 // newTenant connects with a token, for up to so many clients.
@@ -43,7 +45,7 @@ func newTenant(s *secured, addrs []string, token string, clients int) (*tenant, 
 	if err != nil {
 		return nil, err
 	}
-	t := &tenant{httpStore: &httpStore{addrs: addrs, transport: s.transport(token)}, sdk: sdk}
+	t := &tenant{httpStore: &httpStore{addrs: addrs, transport: s.transport(token)}, sdk: sdk, wide: &s.wide}
 	for _, addr := range s.redisAddrs {
 		t.redis = append(t.redis, redis.NewClient(&redis.Options{Addr: addr, Password: token, TLSConfig: s.tls, PoolSize: clients, MaxRetries: -1}))
 	}
@@ -90,9 +92,7 @@ func floods() []*flood {
 		{row: "values", what: "puts of 32 KiB", valueBytes: 32 << 10, send: putOver(largeKeys)},
 		{row: "listing", what: "listings of 1,000 keys", prepare: putListed, send: listPage(pageKeys)},
 		{row: "field", what: "add on a field of 512 KiB", prepare: putDocuments(512 << 10), send: addToField},
-		{row: "wide", what: "transactions of 200 puts", valueBytes: 10, send: func(ctx context.Context, t *tenant, w *worker) error {
-			return t.putAll(ctx, wideKeysOf(w), w.value)
-		}},
+		{row: "wide", what: "transactions of 200 puts", valueBytes: 10, send: httpWide},
 		{row: "sdk-values", what: "SDK: puts of 32 KiB", valueBytes: 32 << 10, send: sdkPutOver(largeKeys)},
 		{row: "sdk-wide", what: "SDK: transactions of 200 puts", valueBytes: 10, send: sdkWide},
 		{row: "redis-values", what: "Redis: SET of 32 KiB", valueBytes: 32 << 10, send: func(ctx context.Context, t *tenant, w *worker) error {
@@ -194,18 +194,36 @@ func appendDocument(ctx context.Context, t *tenant, w *worker) error {
 	return t.transact(ctx, &api.Txn{Then: []api.TxnOp{{Kind: api.OpAppend, Key: []byte(key + "-log"), Value: []byte("{}"), Include: include}}})
 }
 
-// wideKeysOf returns keys that no other client writes.
-func wideKeysOf(w *worker) []string {
-	keys := make([]string, wideKeys)
+// wideSets is how many sets of keys the wide writes use in turn. So those that run at once rarely share a key, and the number of clients
+// does not change the amount of data.
+const wideSets = 512
+
+func (t *tenant) widePrefix() string {
+	return floodPrefix + "wide/" + strconv.Itoa(int(t.wide.Add(1)%wideSets)) + "/"
+}
+
+func (t *tenant) nextWideKeys() []string {
+	keys, prefix := make([]string, wideKeys), t.widePrefix()
 	for i := range keys {
-		keys[i] = fmt.Sprintf("%swide/%d/%d", floodPrefix, w.index, i)
+		keys[i] = prefix + strconv.Itoa(i)
 	}
 	return keys
 }
 
+// httpWide writes its JSON by hand, because the clients share the cores with the nodes, and pay for refused requests too.
+func httpWide(ctx context.Context, t *tenant, w *worker) error {
+	body, prefix := append(make([]byte, 0, 64*wideKeys), `{"then":[`...), t.widePrefix()
+	for i := range wideKeys {
+		body = append(append(body, `{"op":"put","key":"`...), prefix...)
+		body = append(strconv.AppendInt(body, int64(i), 10), `","value":"`...)
+		body = append(append(body, w.value()...), `"},`...)
+	}
+	return t.call(ctx, http.MethodPost, api.PathTxn, append(body[:len(body)-1], "]}"...))
+}
+
 func sdkWide(ctx context.Context, t *tenant, w *worker) error {
 	txn := client.NewTxn()
-	for _, key := range wideKeysOf(w) {
+	for _, key := range t.nextWideKeys() {
 		txn.Put(key, w.value())
 	}
 	_, err := t.sdk.Transact(ctx, txn)
@@ -214,7 +232,7 @@ func sdkWide(ctx context.Context, t *tenant, w *worker) error {
 
 func redisPipeline(ctx context.Context, t *tenant, w *worker) error {
 	pipe := t.anyRedis(w).Pipeline()
-	for _, key := range wideKeysOf(w) {
+	for _, key := range t.nextWideKeys() {
 		pipe.Set(ctx, key, w.value(), 0)
 	}
 	_, err := pipe.Exec(ctx)

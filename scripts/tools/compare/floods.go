@@ -127,10 +127,13 @@ func (c *sharedCluster) measureFlood(ctx context.Context, t *table, f *flood) er
 		floodShape
 	}
 	var variants []variant
+	hasAdmission := few.shared.work > 0
 	for _, n := range c.cfg.clientCounts(manyClients, 2000) {
-		variants = append(variants, variant{fmt.Sprint(n, " clients"), floodShape{clients: n, tokens: 1}})
+		if hasAdmission || n <= manyClients { // otherwise the nodes may need minutes to recover
+			variants = append(variants, variant{fmt.Sprint(n, " clients"), floodShape{clients: n, tokens: 1}})
+		}
 	}
-	if few.shared.work > 0 { // the build has admission
+	if hasAdmission {
 		tenth := int64(few.shared.work/10) / int64(len(c.nodes))
 		variants = append(variants,
 			variant{"256 clients of 20 tokens", floodShape{clients: manyClients, tokens: spreadTokens}},
@@ -181,8 +184,11 @@ func (c *sharedCluster) run(ctx context.Context, f *flood, shape floodShape) (*r
 		warmup:   warmup * time.Duration(1+shape.clients/500), // TLS handshakes take long
 		duration: c.cfg.duration,
 	}
-	if shape.limit > 0 {
+	switch {
+	case shape.limit > 0:
 		l.duration = limitedFor
+	case shape.clients == 0:
+		l.duration = min(l.duration, 2*time.Second)
 	}
 	awaitPayments := func() (*result, error) { return nil, nil } //nolint:nilnil // nobody pays
 	if !shape.alone {

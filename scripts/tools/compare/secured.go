@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
@@ -22,6 +23,7 @@ type secured struct {
 	tls        *tls.Config // of clients
 	operator   string      // the credential of the secret
 	redisAddrs []string
+	wide       atomic.Uint32 // see tenant
 }
 
 func (s *secured) layout(ctx context.Context, n int, dir string) ([]*node, error) {
