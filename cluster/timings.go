@@ -12,24 +12,20 @@ type timings struct {
 	fsync histogram
 	apply histogram
 
-	// The shortest fsync since the last call of commitTime, 0 if there was none, and the last one that this call has found.
-	shortestFsync, idleFsync atomic.Int64
+	// shortFsync follows the shortest of the recent fsyncs: it falls at once, and rises by a quarter of the difference.
+	shortFsync atomic.Int64
 }
 
-// commitTime estimates how long a commit takes without queues: the shortest recent fsync, and a round trip to the farthest node.
+// commitTime estimates how long a commit takes: a short fsync, and a round trip to the farthest node.
 func (n *Node) commitTime() time.Duration {
-	if d := n.timings.shortestFsync.Swap(0); d > 0 {
-		n.timings.idleFsync.Store(d)
-	}
-	return time.Duration(n.timings.idleFsync.Load()) + n.router.LongestRoundTrip()
+	return time.Duration(n.timings.shortFsync.Load()) + n.router.LongestRoundTrip()
 }
 
 // observeFsync counts an fsync of the raft log for the metrics, the history, admission and the node's health.
 func (n *Node) observeFsync(d time.Duration) {
 	n.timings.fsync.observe(d)
-	if shortest := n.timings.shortestFsync.Load(); shortest == 0 || int64(d) < shortest {
-		n.timings.shortestFsync.Store(max(int64(d), 1))
-	}
+	short := n.timings.shortFsync.Load()
+	n.timings.shortFsync.Store(min(int64(d), short+(int64(d)-short)/4))
 	n.recorder.Fsync.Observe(d)
 	if n.balancer != nil { // the log is opened first
 		n.balancer.Fsync(d)

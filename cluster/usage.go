@@ -27,6 +27,7 @@ func countOps(ctx context.Context, ops []BatchOp, ended []int) {
 			used.Read++
 		} else {
 			used.Written++
+			used.Commits++
 			used.Stored += len(op.Key) + len(op.Value)
 		}
 		used.Bytes += len(op.Key) + len(op.Value) + len(op.Item.Value)

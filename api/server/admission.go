@@ -1,8 +1,10 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"net/http"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -16,12 +18,12 @@ import (
 
 var errNotAdmitted = detailed{api.ErrOverloaded, admission.ErrOverloaded.Error()}
 
-// admitted calls run once the request of ctx may start. It waits for half of the time that ctx has left, so that the request can still
+// admitted calls run once the request of ctx may start. It gives up before the deadline of ctx, so that a request that starts can still
 // finish. Errors: api.ErrOverloaded and api.ErrTooManyRequests if run was not called, else its own.
 func admitted(ctx context.Context, kind admission.Kind, known traffic.Keys, run func() error) error {
 	deadline, _ := ctx.Deadline()
 	request := traffic.Of(ctx)
-	if _, err := request.Admit(ctx, kind, known, time.Until(deadline)/2); err != nil {
+	if _, err := request.Admit(ctx, kind, known, time.Until(deadline)); err != nil {
 		return admissionError(err)
 	}
 	defer request.End()
@@ -34,11 +36,31 @@ func admitTxn(request *traffic.Request, req *txn.Request) error {
 	if request == nil {
 		return nil
 	}
-	waited, err := request.Admit(request, admission.Txn, knownKeys(req), req.Timeout/2)
+	waited, err := request.Admit(request, admission.Txn, knownKeys(req), req.Timeout)
 	if err != nil {
 		return admissionError(err)
 	}
-	req.Timeout -= min(waited, req.Timeout/2)
+	req.Timeout = max(req.Timeout-waited, api.MinTxnTimeout)
+	return nil
+}
+
+// largeTxnBody is the size in bytes from which on decoding a transaction costs more than receiving it.
+const largeTxnBody = 4 << 10
+
+// admitUndecoded is admitTxn before a large body is decoded. Otherwise 2,000 clients whose requests are refused would use half of the node
+// for decoding. It does nothing if the body may have its own timeout. The caller must call End of the request in any case.
+func admitUndecoded(r *http.Request, body []byte) error {
+	if len(body) < largeTxnBody || isBackground(r.Header) || bytes.Contains(body, []byte(`"timeout"`)) {
+		return nil
+	}
+	timeout, err := shortenTimeout(r.Header, api.DefaultTxnTimeout)
+	if err != nil {
+		return err
+	}
+	known := traffic.Keys{Written: bytes.Count(body, []byte(`"op"`)), Bytes: len(body), Stored: len(body)}
+	if _, err := traffic.Of(r.Context()).Admit(r.Context(), admission.Txn, known, timeout); err != nil {
+		return admissionError(err)
+	}
 	return nil
 }
 

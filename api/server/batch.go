@@ -121,6 +121,7 @@ func batchKeys(ops []cluster.BatchOp) (known traffic.Keys) {
 			known.Read++
 		} else {
 			known.Written++
+			known.Commits++
 			known.Stored += len(op.Key) + len(op.Value)
 		}
 	}

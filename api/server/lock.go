@@ -76,7 +76,7 @@ func (h *lockHandler) acquireLock(c echo.Context) error {
 	defer cancel()
 	defer context.AfterFunc(h.waitCtx, cancel)()
 	traced := traffic.Of(ctx)
-	if _, err := traced.Admit(ctx, admission.Write, traffic.Write(len(name)), h.cfg.RequestTimeout/2); err != nil {
+	if _, err := traced.Admit(ctx, admission.Write, traffic.Write(len(name)), h.cfg.RequestTimeout); err != nil {
 		return admissionError(err)
 	}
 	defer traced.End()

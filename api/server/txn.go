@@ -54,6 +54,7 @@ type txnHandler struct {
 func (h *txnHandler) transact(c echo.Context) error {
 	ctx := budget.NewContext(context.Background(), h.bodies.memory.Clients) // it gets its deadline below
 	defer ctx.Claim.Release()
+	defer traffic.Of(c.Request().Context()).End()
 	req, err := h.readTxn(c, &ctx.Claim)
 	if err != nil {
 		return err
@@ -162,6 +163,9 @@ func (h *txnHandler) readTxn(c echo.Context, claim *budget.Claim) (*txn.Request,
 	}
 	body, err := h.bodies.readBody(c, h.bodies.jsonBody(), claim, make([]byte, 0, bodyHint(r, txnMemory)))
 	if err != nil {
+		return nil, err
+	}
+	if err := admitUndecoded(r, body); err != nil {
 		return nil, err
 	}
 	return h.decode(r, body, key)

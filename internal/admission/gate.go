@@ -14,18 +14,15 @@ import (
 const Unit = 30 * time.Microsecond
 
 const (
-	// Each core may have the work of leastSpan plus spanCommits commits running. A transaction takes up to about that many.
-	leastSpan   = 2500 * time.Microsecond
-	spanCommits = 4
-	// measureInterval is how often a Gate with requests asks for the time of a commit.
-	measureInterval = 250 * time.Millisecond
-
-	// A client is alone if no other one has sent a request for aloneAfter. The bound is then aloneFactor times as high.
-	aloneAfter  = 10 * time.Second
-	aloneFactor = 8
+	// A client is alone if no other one has sent a request for aloneAfter. Each core may then have aloneSpan more.
+	aloneAfter = 10 * time.Second
+	aloneSpan  = 35 * time.Millisecond
 	// expressPart is the part of the bound that a client may have running when it uses the express lane: a quarter.
 	expressPart = 4
 
+	// A request gives up when only leastLeft of its timeout and the time of its share are left, or half of a shorter timeout. So one that
+	// starts can still finish.
+	leastLeft = time.Second
 	// refusalPause is how long a request waits that its client's limit cannot admit in time. A refused client soon returns, so refusing at
 	// once would let it spend the node's CPU time on refusals.
 	refusalPause = time.Second
@@ -47,10 +44,10 @@ func (e *LimitError) Error() string {
 
 // Request is what a Gate knows of a request before it starts.
 type Request struct {
-	Client   Client
-	Kind     Kind
-	Work     float64       // as far as it is known; the Gate adds what recent requests of this client and kind have needed beyond that
-	Patience time.Duration // how long it may wait
+	Client  Client
+	Kind    Kind
+	Work    float64       // as far as it is known; the Gate adds what recent requests of this client and kind have needed beyond that
+	Timeout time.Duration // within which it must end
 }
 
 // Gate admits the requests of one node. It is safe for concurrent use.
@@ -59,9 +56,10 @@ type Gate struct {
 	commitTime func() time.Duration
 	epoch      time.Time    // all times are durations since then
 	measureAt  atomic.Int64 // when commitTime is called next
-	span       atomic.Int64 // the time for which each core may have work running
 
-	mu       sync.Mutex // guards the fields below, and those of all clients and shares
+	mu       sync.Mutex    // guards the fields below, and those of all clients and shares
+	span     time.Duration // for which each core may have work running
+	commits  lowest
 	clients  map[Client]*client
 	forgetAt time.Duration
 	accounts map[string]*account // by the name of a token
@@ -78,13 +76,11 @@ type Gate struct {
 	sharedUntil time.Duration // latest is not alone until then
 }
 
-// New returns the Gate of a node with so many cores. commitTime returns the time of a commit without queues.
+// New returns the Gate of a node with so many cores. commitTime returns the time that a commit takes at present.
 func New(cores float64, commitTime func() time.Duration) *Gate {
-	g := &Gate{
-		cores: cores, commitTime: commitTime, epoch: time.Now(), clients: make(map[Client]*client), accounts: make(map[string]*account),
+	return &Gate{
+		cores: cores, commitTime: commitTime, span: leastSpan, epoch: time.Now(), clients: make(map[Client]*client), accounts: make(map[string]*account),
 	}
-	g.span.Store(int64(leastSpan))
-	return g
 }
 
 func (g *Gate) now() time.Duration { return time.Since(g.epoch) }
@@ -92,7 +88,7 @@ func (g *Gate) now() time.Duration { return time.Since(g.epoch) }
 // Enter waits until r may start. The caller must end the share. Errors: ErrOverloaded, also if ctx ends; *LimitError.
 func (g *Gate) Enter(ctx context.Context, r *Request) (_ *Share, waited time.Duration, _ error) {
 	arrived := g.now()
-	g.measure(arrived)
+	g.renewSpan(arrived)
 	s := &Share{gate: g, kind: r.Kind, known: r.Work, slot: noSlot}
 	patience, started := g.arrive(s, r, arrived)
 	if started {
@@ -102,30 +98,28 @@ func (g *Gate) Enter(ctx context.Context, r *Request) (_ *Share, waited time.Dur
 	defer timer.Stop()
 	select {
 	case <-s.turn:
-		return s, s.since - arrived, nil
+		return s, s.Waited(), nil
 	case <-timer.C:
 	case <-ctx.Done():
 	}
 	if err := g.giveUp(s); err != nil {
 		return nil, g.now() - arrived, err
 	}
-	return s, s.since - arrived, nil
+	return s, s.Waited(), nil
 }
 
-// measure renews span if it is time. It calls commitTime without mu, because that takes the locks of other parts.
-func (g *Gate) measure(now time.Duration) {
-	if at := g.measureAt.Load(); int64(now) >= at && g.measureAt.CompareAndSwap(at, int64(now+measureInterval)) {
-		g.span.Store(int64(leastSpan + spanCommits*g.commitTime()))
-	}
-}
+// sharedBound returns the work that may run while several clients are active.
+func (g *Gate) sharedBound() int64 { return g.boundOf(g.span) }
 
-// sharedBound returns the work that may run while several clients are active. It is at least 2, so that half of it is a share.
-func (g *Gate) sharedBound() int64 { return max(int64(g.cores*float64(g.span.Load()))/int64(Unit), 2) }
+// boundOf returns the work that keeps all cores busy for a span. It is at least 2, so that half of it is a share.
+func (g *Gate) boundOf(span time.Duration) int64 {
+	return max(int64(g.cores*float64(span))/int64(Unit), 2)
+}
 
 // bound returns the work that may run now.
 func (g *Gate) bound(now time.Duration) int64 {
 	if now >= g.sharedUntil {
-		return aloneFactor * g.sharedBound()
+		return g.boundOf(g.span + aloneSpan)
 	}
 	return g.sharedBound()
 }
@@ -145,7 +139,7 @@ func (g *Gate) arrive(s *Share, r *Request, now time.Duration) (patience time.Du
 	if c.queue.Len() == 0 && c.hasAllowance(now) && g.startAtOnce(s, now) {
 		return 0, true
 	}
-	patience = r.Patience
+	patience = r.Timeout - min(r.Timeout/2, leastLeft+g.hold(s))
 	if c.delay() > patience {
 		patience = min(patience, refusalPause)
 	} else {

@@ -18,11 +18,13 @@ import (
 // testBound is the bound of newGate while several clients are active.
 const testBound = 100
 
+func instant() time.Duration { return 0 }
+
 func token(name string) Client { return Client{TokenID: name, TokenName: name} }
 
 // newGate returns a Gate on which no client is alone for the next 10 s.
 func newGate(t *testing.T) *Gate {
-	g := New(testBound*float64(Unit)/float64(leastSpan), func() time.Duration { return 0 })
+	g := New(testBound*float64(Unit)/float64(leastSpan), instant)
 	for _, name := range []string{"first", "second"} {
 		enter(t, g, name, 1).End(1)
 	}
@@ -30,7 +32,7 @@ func newGate(t *testing.T) *Gate {
 }
 
 func enter(t *testing.T, g *Gate, name string, work float64) *Share {
-	s, _, err := g.Enter(t.Context(), &Request{Client: token(name), Work: work, Patience: time.Hour})
+	s, _, err := g.Enter(t.Context(), &Request{Client: token(name), Work: work, Timeout: time.Hour})
 	if err != nil {
 		t.Errorf("%s is refused: %v", name, err)
 	}
@@ -137,7 +139,7 @@ func TestBoundFollowsCommitsAndCompany(t *testing.T) {
 		want    float64
 	}{
 		"two clients":            {clients: 2, known: 10, want: 10_000},
-		"alone":                  {clients: 1, known: 10, want: 10_000 * aloneFactor},
+		"alone":                  {clients: 1, known: 10, want: 10_000 * float64(1+aloneSpan/leastSpan)},
 		"slow commits":           {commit: leastSpan, clients: 2, known: 10, want: 10_000 * (1 + spanCommits)},
 		"work that shows itself": {clients: 2, known: 1, want: 10_000},
 	} {
@@ -147,8 +149,8 @@ func TestBoundFollowsCommitsAndCompany(t *testing.T) {
 				ctx := within(t, 2*time.Second)
 				var totals []*atomic.Int64
 				for i := range c.clients {
-					r := Request{Client: token(fmt.Sprint(i)), Work: c.known, Patience: time.Second}
-					total, wait := runLoop(ctx, g, r, 100*(i+1), 10, 10*time.Millisecond)
+					r := Request{Client: token(fmt.Sprint(i)), Work: c.known, Timeout: 2 * time.Second}
+					total, wait := runLoop(ctx, g, r, 200*(i+1), 10, 10*time.Millisecond)
 					defer wait()
 					totals = append(totals, total)
 				}
@@ -165,6 +167,35 @@ func TestBoundFollowsCommitsAndCompany(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Load makes commits longer, but not all of them. Distance makes all longer.
+func TestLoadDoesNotRaiseTheBound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var distance, measured atomic.Int64
+		g := New(1, func() time.Duration {
+			queues := time.Duration(measured.Add(1)-1) % 10 * 10 * time.Millisecond
+			return time.Duration(distance.Load()) + queues
+		})
+		long := enter(t, g, "app", 1)
+		defer long.End(1)
+		spanAfter := func(d time.Duration) time.Duration {
+			for range d / measureInterval {
+				time.Sleep(measureInterval)
+				enter(t, g, "app", 1).End(1)
+			}
+			return g.span
+		}
+		for range 60 {
+			if got := spanAfter(time.Second); got != leastSpan {
+				t.Fatalf("under load the span is %v", got)
+			}
+		}
+		distance.Store(int64(100 * time.Millisecond))
+		if got, want := spanAfter(2*commitPeriod+time.Second), leastSpan+spanCommits*100*time.Millisecond; got != want {
+			t.Errorf("at a distance the span is %v, want %v", got, want)
+		}
+	})
 }
 
 func TestWaitingRequestsLoseTheirShares(t *testing.T) {
@@ -197,7 +228,7 @@ func TestLimitHoldsAndChanges(t *testing.T) {
 	for _, work := range []float64{1, 70, 2500} { // the last is more than a second allows
 		synctest.Test(t, func(t *testing.T) {
 			g, id := newGate(t), token("reports")
-			total, wait := runLoop(within(t, 151*time.Second), g, Request{Client: id, Work: 1, Patience: 5 * time.Second}, 1+int(500/work), work, time.Millisecond)
+			total, wait := runLoop(within(t, 151*time.Second), g, Request{Client: id, Work: 1, Timeout: 5 * time.Second}, 1+int(500/work), work, time.Millisecond)
 			defer wait()
 			for _, limit := range []int64{1000, 300, 2000} {
 				g.SetLimit(id, limit)
@@ -217,17 +248,17 @@ func TestRefusals(t *testing.T) {
 		g, id := newGate(t), token("reports")
 		g.SetLimit(id, 100)
 		enter(t, g, "reports", 1100).End(1100) // the next one may start in 10 s
-		_, waited, err := g.Enter(t.Context(), &Request{Client: id, Work: 1, Patience: 5 * time.Second})
+		_, waited, err := g.Enter(t.Context(), &Request{Client: id, Work: 1, Timeout: 5 * time.Second})
 		if limit, ok := errors.AsType[*LimitError](err); !ok || limit.Limit != 100 || waited != refusalPause {
 			t.Errorf("over the limit: %v after %v", err, waited)
 		}
 		time.AfterFunc(time.Second, func() { g.SetLimit(id, 0) })
-		s, waited, err := g.Enter(t.Context(), &Request{Client: id, Work: 1e6, Patience: time.Minute})
+		s, waited, err := g.Enter(t.Context(), &Request{Client: id, Work: 1e6, Timeout: time.Minute})
 		if err != nil || waited != time.Second {
 			t.Fatalf("while the limit is removed: %v after %v", err, waited)
 		}
 		other := enter(t, g, "reports", 1e6)
-		if _, waited, err = g.Enter(t.Context(), &Request{Client: id, Work: 1, Patience: time.Second}); !errors.Is(err, ErrOverloaded) || waited != time.Second {
+		if _, waited, err = g.Enter(t.Context(), &Request{Client: id, Work: 1, Timeout: 2 * time.Second}); !errors.Is(err, ErrOverloaded) || waited != time.Second {
 			t.Errorf("over the bound: %v after %v", err, waited)
 		}
 		s.End(1)
@@ -243,7 +274,7 @@ func TestSaturationNamesTheFloodUntilItHasALimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, ctx := newGate(t), within(t, 9*time.Second)
 		for name, callers := range map[string]int{"flood": 100, "shop": 2} {
-			_, wait := runLoop(ctx, g, Request{Client: token(name), Work: 10, Patience: time.Second}, callers, 10, 10*time.Millisecond)
+			_, wait := runLoop(ctx, g, Request{Client: token(name), Work: 10, Timeout: 2 * time.Second}, callers, 10, 10*time.Millisecond)
 			defer wait()
 		}
 		time.Sleep(time.Second)
@@ -280,7 +311,7 @@ func TestClientsAndLabelsAreBounded(t *testing.T) {
 	})
 }
 
-// Requests of any size start, wait, are canceled and end at random, while limits change. Those with enough patience all start.
+// Requests of any size start, wait, are canceled and end at random, while limits change. Those with enough time all start.
 func TestRandomRequestsLeakNothing(t *testing.T) {
 	for s := range seed.Series(t, 30) {
 		synctest.Test(t, func(t *testing.T) {
@@ -296,8 +327,8 @@ func TestRandomRequestsLeakNothing(t *testing.T) {
 							g.SetLimit(r.Client, int64(rng.IntN(3))*5000)
 						}
 						ctx, patient := t.Context(), rng.IntN(2) == 0
-						if r.Patience = time.Hour; !patient {
-							ctx, r.Patience = within(t, pause()), pause()
+						if r.Timeout = time.Hour; !patient {
+							ctx, r.Timeout = within(t, pause()), pause()
 						}
 						share, _, err := g.Enter(ctx, &r)
 						if err != nil {
@@ -323,7 +354,7 @@ func TestRandomRequestsLeakNothing(t *testing.T) {
 }
 
 func BenchmarkEnter(b *testing.B) {
-	g := New(2, func() time.Duration { return 0 })
+	g := New(2, instant)
 	r := Request{Client: Client{Host: "192.0.2.1"}, Work: 2}
 	for b.Loop() {
 		s, _, _ := g.Enter(b.Context(), &r)

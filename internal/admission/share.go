@@ -10,11 +10,6 @@ import (
 // noSlot is the index of what is not in its slice.
 const noSlot = -1
 
-// A share expires after the span of the bound, twice the time of its client's recent requests, and holdWork times its own work. Requests
-// that stand in the node's queues take about as long as the recent ones, so their shares last. Those that wait for a frozen node do not
-// end, so they do not raise that time, and a crowd of them passes the gate quickly.
-const holdWork = 8
-
 // Share is the part of the bound that a request holds. Its methods are safe for concurrent use.
 type Share struct {
 	gate   *Gate
@@ -38,6 +33,16 @@ type Share struct {
 
 func (s *Share) estimate() float64 { return s.known + s.client.recent[s.kind].surplus }
 
+// holdWork is how many times its own work a request may take on a busy node.
+const holdWork = 8
+
+// hold returns the time after which the share of a request expires. Requests that stand in the node's queues take about as long as the
+// recent ones of their client, so their shares last. Those that wait for a frozen node do not end, so they do not raise that time, and a
+// crowd of them passes the gate quickly.
+func (g *Gate) hold(s *Share) time.Duration {
+	return g.span + 2*s.client.recent[s.kind].took + time.Duration(holdWork*s.estimate())*Unit
+}
+
 // start gives s its share. That is at most half of the bound, so that a large request overlaps with another one's waits for disk and
 // network.
 func (g *Gate) start(s *Share, lane *int64, now time.Duration) {
@@ -47,7 +52,7 @@ func (g *Gate) start(s *Share, lane *int64, now time.Duration) {
 	s.size = min(int64(math.Ceil(s.charged)), g.bound(now)/2)
 	s.lane = lane
 	s.slot = len(g.running)
-	s.expireAt = now + time.Duration(g.span.Load()) + 2*c.recent[s.kind].took + time.Duration(holdWork*s.charged)*Unit
+	s.expireAt = now + g.hold(s)
 	g.running = append(g.running, s)
 	g.expireAt = min(g.expireAt, s.expireAt)
 	g.turns++
@@ -90,6 +95,9 @@ func (g *Gate) expire(now time.Duration) {
 		}
 	}
 }
+
+// Waited returns how long its request has waited to start.
+func (s *Share) Waited() time.Duration { return s.since - s.arrived }
 
 // Release lets other requests use the share, because its request waits for something else.
 func (s *Share) Release() {

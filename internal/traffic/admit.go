@@ -17,15 +17,18 @@ func (s *Sender) Client() admission.Client {
 	return admission.Client{Host: host, Alias: s.Alias}
 }
 
-// Admit waits up to patience until the request may start, or the next piece of a stream. known is what it is known to use. Unless there is
-// an error, the caller must call End as soon as the cluster's part is over, and before it waits for its client. Errors: those of
-// admission.Gate.Enter.
-func (r *Request) Admit(ctx context.Context, kind admission.Kind, known Keys, patience time.Duration) (waited time.Duration, _ error) {
+// Admit waits until a request with this timeout may start, or the next piece of a stream. known is what it is known to use. Unless there is
+// an error, the caller must call End as soon as the cluster's part is over, and before it waits for its client. Until then, a
+// further call only returns the first one's wait. Errors: those of admission.Gate.Enter.
+func (r *Request) Admit(ctx context.Context, kind admission.Kind, known Keys, timeout time.Duration) (waited time.Duration, _ error) {
 	if r == nil || r.Board == nil || r.Board.Gate == nil {
 		return 0, nil
 	}
+	if share := r.share.Load(); share != nil {
+		return share.Waited(), nil
+	}
 	work := float64(r.work.Load())/workScale + known.work()
-	share, waited, err := r.Board.Gate.Enter(ctx, &admission.Request{Client: r.Sender.Client(), Kind: kind, Work: work, Patience: patience})
+	share, waited, err := r.Board.Gate.Enter(ctx, &admission.Request{Client: r.Sender.Client(), Kind: kind, Work: work, Timeout: timeout})
 	if waited > 0 {
 		r.waits.Or(uint32(Admission))
 		r.Board.add(&r.Sender, Usage{Waited: waited.Seconds()})

@@ -3,14 +3,14 @@ package traffic
 // Work is an estimate of the CPU time of all nodes, in units of one request without keys (admission.Unit). It is not the time that
 // requests take, which grows most for the victims of a noisy client. The table "work" of scripts/compare-etcd.sh checks these weights.
 const (
-	readWork        = 1.0 / 4
+	readWork        = 1.0 / 2
 	listWork        = 1.0 / 16
 	pageWork        = 4.0 // even an empty page has cost a scan on each node
 	writeWork       = 3.0 / 4
-	commitWork      = 2.0
+	commitWork      = 2.5
 	byteWork        = 1.0 / (8 << 10)
 	storedWork      = 1.0 / (1 << 10) // every replica logs it, and writes it to tables several times
-	examinedWork    = 1.0 / (2 << 10) // every replica reads and parses it, and may write it again
+	examinedWork    = 1.0 / 1280      // every replica reads and parses it, and may write it again
 	instructionWork = 1.0 / 1000
 )
 
@@ -21,7 +21,7 @@ type Keys struct {
 	Stored                int // the part of Bytes that was written
 	Examined              int // further bytes, of values that were only used at their replicas, such as a document with a changed field
 	Pages                 int // of listings
-	Commits               int // rounds of replication in single partitions, unless a batch shares them
+	Commits               int // one for each partition that replicates a write
 }
 
 // Write returns the Keys of a single put or delete with so many bytes of key and value.

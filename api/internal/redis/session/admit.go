@@ -12,8 +12,8 @@ import (
 	"github.com/ringkv/ringkv/internal/traffic"
 )
 
-// enter waits until the node admits the running step, which is about to use keys for these commands. It waits for half of the step's
-// time, and only once for each step. A refusal halts the session, so that no later command overtakes the refused ones.
+// enter waits until the node admits the running step, which is about to use keys for these commands. It waits only once for each
+// step. A refusal halts the session, so that no later command overtakes the refused ones.
 func (s *Session) enter(ctx context.Context, commands []resp.Command) error {
 	if s.entered {
 		return nil
@@ -23,7 +23,7 @@ func (s *Session) enter(ctx context.Context, commands []resp.Command) error {
 		known.Stored += commands[i].Bytes
 	}
 	deadline, _ := ctx.Deadline()
-	waited, err := traffic.Of(ctx).Admit(ctx, admission.Redis, known, time.Until(deadline)/2)
+	waited, err := traffic.Of(ctx).Admit(ctx, admission.Redis, known, time.Until(deadline))
 	s.queued = waited
 	if err == nil {
 		s.entered = true
