@@ -51,10 +51,20 @@ type Overwriter interface {
 	Raise(ctx context.Context, it Item, limit int64) (bool, error)
 }
 
+// Batcher writes several keys with one request, if they are no journals. It saves the reads of each key.
+type Batcher interface {
+	// Partition returns the partition of a key.
+	Partition(key string) int
+	// WriteBatch writes up to batchKeys items of one partition, each on the condition that no key has the form of its entries. It replaces
+	// a key only with overwrite. It returns the items that it has neither written nor skipped, for whatever reason.
+	WriteBatch(ctx context.Context, items []Item, overwrite bool) (done Counts, rest []Item)
+}
+
 // Config describes one restore.
 type Config struct {
 	Cluster   Cluster
 	Overwrite Overwriter // nil: keys that exist stay, except counters that are too low
+	Batcher   Batcher    // may be nil
 
 	// Prefix selected the keys of the source, and Into has taken its place. BackupPrefix is the prefix of the backup itself.
 	Prefix, Into, BackupPrefix string

@@ -55,6 +55,7 @@ type round struct {
 	workers *errgroup.Group
 	room    *semaphore.Weighted
 	later   *sorter
+	batches map[int]batch // by partition; only the goroutine that reads the round's input uses it
 }
 
 // restoreAll runs a round that reads the source, and then one for each depth of journals. A key with the form of an entry can be a
@@ -72,24 +73,37 @@ func (r *restore) restoreAll(ctx context.Context, source iter.Seq2[Item, error])
 // runRound returns the sorted records for the next round, nil if there are none.
 func (r *restore) runRound(ctx context.Context, read func(context.Context, *round) error) (*spill, error) {
 	workers, working := errgroup.WithContext(ctx)
-	rd := &round{restore: r, workers: workers, room: semaphore.NewWeighted(workBytes), later: newSorter(&r.Config)}
+	rd := &round{restore: r, workers: workers, room: semaphore.NewWeighted(workBytes), later: newSorter(&r.Config), batches: map[int]batch{}}
 	defer rd.later.close()
-	workers.Go(func() error { return read(working, rd) })
+	workers.Go(func() error {
+		if err := read(working, rd); err != nil {
+			return err
+		}
+		return rd.startBatches(working)
+	})
 	if err := workers.Wait(); err != nil {
 		return nil, err
 	}
 	return rd.later.finish(ctx)
 }
 
-// start restores a group on a goroutine of its own, as soon as there is room.
+// start restores a group in the background.
 func (r *round) start(ctx context.Context, g *group) error {
-	weight := min(max(g.size(), workBytes/int64(r.Workers)), workBytes/minWorkers)
+	if g.entries == nil && r.Batcher != nil {
+		return r.addToBatch(ctx, *g.counter)
+	}
+	return r.startWorker(ctx, g.size(), func() error { return (&journal{round: r, group: g}).run(ctx) })
+}
+
+// startWorker calls work on a goroutine of its own, as soon as there is room for so many bytes.
+func (r *round) startWorker(ctx context.Context, bytes int64, work func() error) error {
+	weight := min(max(bytes, workBytes/int64(r.Workers)), workBytes/minWorkers)
 	if err := r.room.Acquire(ctx, weight); err != nil {
 		return err
 	}
 	r.workers.Go(func() error {
 		defer r.room.Release(weight)
-		return (&journal{round: r, group: g}).run(ctx)
+		return work()
 	})
 	return nil
 }

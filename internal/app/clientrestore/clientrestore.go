@@ -29,8 +29,13 @@ type Options struct {
 
 // Run restores items, which have their new keys. The result has no count of bytes, and is valid after an error too.
 func Run(ctx context.Context, c *client.Client, items iter.Seq2[client.Item, error], o Options) (liverestore.Result, error) {
+	b, err := newBatcher(ctx, c)
+	if err != nil {
+		return liverestore.Result{}, err
+	}
 	cfg := liverestore.Config{
-		Cluster: cluster{c}, Workers: workers, Prefix: o.Prefix, Into: o.Into, BackupPrefix: o.BackupPrefix, Restarted: o.Restarted,
+		Cluster: cluster{c}, Batcher: b, Workers: workers,
+		Prefix: o.Prefix, Into: o.Into, BackupPrefix: o.BackupPrefix, Restarted: o.Restarted,
 	}
 	if o.Overwrite {
 		cfg.Overwrite = cluster{c}
@@ -120,13 +125,17 @@ func (c cluster) Raise(ctx context.Context, it liverestore.Item, limit int64) (b
 }
 
 func (c cluster) put(ctx context.Context, condition *client.Txn, it liverestore.Item) (bool, error) {
-	var life []client.Lifetime
-	if it.TTL > 0 {
-		life = append(life, client.TTL(it.TTL))
-	}
-	_, err := c.c.Transact(ctx, condition.PutAs(it.Key, it.ContentType, it.Value, life...))
+	_, err := c.c.Transact(ctx, addPut(condition, it))
 	if errors.Is(err, client.ErrConditionFailed) || errors.Is(err, client.ErrConflict) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+func addPut(t *client.Txn, it liverestore.Item) *client.Txn {
+	var life []client.Lifetime
+	if it.TTL > 0 {
+		life = append(life, client.TTL(it.TTL))
+	}
+	return t.PutAs(it.Key, it.ContentType, it.Value, life...)
 }

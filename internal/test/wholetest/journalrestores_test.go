@@ -420,3 +420,48 @@ func TestRestoreOfJournalsWithATokenForThePrefix(t *testing.T) {
 		}
 	})
 }
+
+// balances writes numbers with tags, and returns their backup.
+func (w *world) balances(n int) []byte {
+	h := &journalHistory{world: w, c: w.nodes[0].admin, prefix: "acct/"}
+	_, err := h.c.Import(w.within(patience), func(yield func(client.Item, error) bool) {
+		for i := 0; i < n && yield(client.Item{Key: fmt.Sprintf("acct/{%d}", i), Value: []byte("5")}, nil); i++ {
+		}
+	}, client.ImportOptions{})
+	w.must(err)
+	return h.backup()
+}
+
+// Any number with a tag may be a counter. The command must not pay for that with requests for each balance.
+func TestBalancesAreRestoredInBatches(t *testing.T) {
+	const balances = 640
+	restoreScript(t, 2, func(w *world) {
+		file, n := w.balances(balances), w.nodes[0]
+		var calls atomic.Int64
+		c := w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Hook: func(ctx context.Context, _ *client.Call) (context.Context, func()) {
+			calls.Add(1)
+			return ctx, nil
+		}})
+		h := &journalHistory{world: w, c: n.admin}
+		for _, overwrite := range []bool{false, true} {
+			_, err := h.c.DeletePrefix(w.within(patience), "acct/{1") // 111 keys
+			w.must(err)
+			_, err = h.c.Transact(w.within(patience), client.NewTxn().Append("acct/{1}", nil).Put("acct/{2}", []byte("9")))
+			w.must(err)
+			calls.Store(0)
+			var restarted []string
+			done, err := clientrestore.Run(w.within(patience), c, archive.Items(bytes.NewReader(file), "acct/", "acct/"), clientrestore.Options{
+				Prefix: "acct/", Into: "acct/", Overwrite: overwrite, Restarted: func(key string) { restarted = append(restarted, key) },
+			})
+			w.must(err)
+			got := [...]int64{int64(done.Keys), int64(done.Skipped), h.live("acct/{1}").counter, h.live("acct/{2}").counter, h.live("acct/{10}").counter}
+			want := [...]int64{110, balances - 111, 1, 9, 5}
+			if overwrite {
+				want = [...]int64{balances, 0, 5, 5, 5}
+			}
+			if got != want || !slices.Equal(restarted, []string{"acct/{1}"}) || calls.Load() > balances/8 {
+				w.fail("overwrite %t: %v, want %v; restarted %q; %d calls", overwrite, got, want, restarted, calls.Load())
+			}
+		}
+	})
+}
