@@ -3,14 +3,17 @@
 package clientrestore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/liverestore"
 	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 const (
@@ -18,6 +21,9 @@ const (
 	// pageKeys and pageBytes limit a page of entries. Each worker holds one.
 	pageKeys  = 500
 	pageBytes = 1 << 20
+	// retryFor is for how long a request is retried, as a batch of client.Import is.
+	retryFor   = time.Minute
+	retryPause = 200 * time.Millisecond
 )
 
 // Options describe a restore. Package liverestore documents the fields.
@@ -63,7 +69,7 @@ type cluster struct{ c *client.Client }
 
 // Get implements liverestore.Cluster.
 func (c cluster) Get(ctx context.Context, key string) (liverestore.Item, error) {
-	it, err := c.c.Get(ctx, key)
+	it, err := retry(ctx, func() (client.Item, error) { return c.c.Get(ctx, key) })
 	if errors.Is(err, client.ErrNotFound) {
 		return liverestore.Item{}, nil
 	}
@@ -71,7 +77,16 @@ func (c cluster) Get(ctx context.Context, key string) (liverestore.Item, error) 
 }
 
 // List implements liverestore.Cluster.
-func (c cluster) List(ctx context.Context, prefix, start, end string) (page []liverestore.Item, next string, _ error) {
+func (c cluster) List(ctx context.Context, prefix, start, end string) ([]liverestore.Item, string, error) {
+	var next string
+	page, err := retry(ctx, func() (page []liverestore.Item, err error) {
+		page, next, err = c.listPage(ctx, prefix, start, end)
+		return page, err
+	})
+	return page, next, err
+}
+
+func (c cluster) listPage(ctx context.Context, prefix, start, end string) (page []liverestore.Item, next string, _ error) {
 	size := 0
 	for it, err := range c.c.List(ctx, client.ListOptions{Prefix: prefix, Start: start, End: end, PageSize: pageKeys}) {
 		if err != nil {
@@ -97,14 +112,24 @@ func (c cluster) Replace(ctx context.Context, items iter.Seq2[liverestore.Item, 
 }
 
 func (c cluster) write(ctx context.Context, items iter.Seq2[liverestore.Item, error], o client.ImportOptions) (liverestore.Counts, error) {
-	done, err := c.c.Import(ctx, func(yield func(client.Item, error) bool) {
+	begun := false
+	converted := func(yield func(client.Item, error) bool) {
+		begun = true
 		for it, err := range items {
 			if !yield(client.Item{Key: it.Key, Value: it.Value, ContentType: it.ContentType, TTL: it.TTL}, err) {
 				return
 			}
 		}
-	}, o)
-	return liverestore.Counts{Keys: uint64(done.Written), Skipped: uint64(done.Existed)}, err
+	}
+	var failed error // after the first item, which cannot be taken again. Import retries its batches itself, but not its request for the ring
+	done, err := retry(ctx, func() (client.ImportResult, error) {
+		done, err := c.c.Import(ctx, converted, o)
+		if begun {
+			failed, err = err, nil
+		}
+		return done, err
+	})
+	return liverestore.Counts{Keys: uint64(done.Written), Skipped: uint64(done.Existed)}, cmp.Or(err, failed)
 }
 
 // Swap implements liverestore.Cluster.
@@ -125,7 +150,8 @@ func (c cluster) Raise(ctx context.Context, it liverestore.Item, limit int64) (b
 }
 
 func (c cluster) put(ctx context.Context, condition *client.Txn, it liverestore.Item) (bool, error) {
-	_, err := c.c.Transact(ctx, addPut(condition, it))
+	txn := addPut(condition, it)
+	_, err := retry(ctx, func() (*client.TxnResult, error) { return c.c.Transact(ctx, txn) }) // the condition prevents a second write
 	if errors.Is(err, client.ErrConditionFailed) || errors.Is(err, client.ErrConflict) {
 		return false, nil
 	}
@@ -138,4 +164,22 @@ func addPut(t *client.Txn, it liverestore.Item) *client.Txn {
 		life = append(life, client.TTL(it.TTL))
 	}
 	return t.PutAs(it.Key, it.ContentType, it.Value, life...)
+}
+
+// retry calls request until the cluster is available, for up to retryFor. The SDK gives up after a few attempts, which a restart outlasts.
+func retry[T any](ctx context.Context, request func() (T, error)) (T, error) {
+	for until := time.Now().Add(retryFor); ; {
+		result, err := request()
+		if !isTemporary(err) || time.Now().After(until) || !routine.Sleep(ctx, retryPause) {
+			return result, err
+		}
+	}
+}
+
+func isTemporary(err error) bool {
+	if errors.Is(err, client.ErrConflict) || errors.Is(err, api.ErrUpgradePending) { // put and Raise handle these
+		return false
+	}
+	answer, answered := errors.AsType[*api.Problem](err)
+	return errors.Is(err, api.ErrUnavailable) || errors.Is(err, api.ErrUnknownOutcome) || answered && answer.Retryable
 }

@@ -465,3 +465,45 @@ func TestBalancesAreRestoredInBatches(t *testing.T) {
 		}
 	})
 }
+
+// The restore waits for a node that is down, whatever request meets the outage.
+func TestRestoreOfJournalsOutlastsARestart(t *testing.T) {
+	restoreScript(t, 2, func(w *world) {
+		const key = "acct/{7}/statement"
+		n := w.nodes[0]
+		h := &journalHistory{world: w, c: n.admin, prefix: "acct/", consumers: map[string]*journalConsumer{key: {}}}
+		h.appendTo(key)
+		file := h.backup()
+		for _, op := range []string{"get", "list", "transact"} {
+			_, err := h.c.DeletePrefix(w.within(time.Minute), h.prefix)
+			w.must(err)
+			reached, killed, restored := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+			once := sync.OnceFunc(func() { close(reached) })
+			c := w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Hook: func(ctx context.Context, call *client.Call) (context.Context, func()) {
+				if call.Op == op {
+					once()
+					<-killed
+				}
+				return ctx, nil
+			}})
+			ctx := w.within(2 * time.Minute)
+			go func() {
+				_, err := clientrestore.Run(ctx, c, archive.Items(bytes.NewReader(file), h.prefix, h.prefix),
+					clientrestore.Options{Prefix: h.prefix, Into: h.prefix, Restarted: func(string) { w.fail("a restart") }})
+				restored <- err
+			}()
+			<-reached
+			w.kill(n, false)
+			close(killed)
+			w.pass(30 * time.Second)
+			w.start(n)
+			if err := <-restored; err != nil {
+				w.fail("an outage at %q: %v", op, err)
+				return
+			}
+			if s := h.live(key); s.counter != 1 || len(s.entries) != 1 {
+				w.fail("after an outage at %q the journal is %v", op, s)
+			}
+		}
+	})
+}
