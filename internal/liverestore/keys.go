@@ -34,6 +34,18 @@ func HasEntryForm(key []byte) bool {
 	return number > 0
 }
 
+// KeyToRead returns the key that a restore must read before it replaces an item, because the item may be that journal's counter or entry.
+// For other items it returns "". into is Config.Into.
+func KeyToRead(key string, value []byte, into string) string {
+	if journal, number := splitEntry(key); number > 0 && number <= maxAppended && len(journal) >= len(into) {
+		return journal
+	}
+	if _, isNumber := parseNumber(value); isNumber && mayBeCounter(key) {
+		return key
+	}
+	return ""
+}
+
 // isExpiredEntry reports whether an item has the form of an entry, and the TTL by which a backup marks a key that has expired. Such an
 // entry still shows that its counter is one, and which history the source has. It is never written.
 func isExpiredEntry(it *Item) bool {

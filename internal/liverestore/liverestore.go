@@ -70,6 +70,8 @@ type Config struct {
 	Prefix, Into, BackupPrefix string
 	// Restarted is called once for each journal that has started again, by one goroutine at a time.
 	Restarted func(key string)
+	// Unreadable, if set, reports the keys that may be written but not read. Unless KeyToRead names one, it counts as no journal.
+	Unreadable func(key string) bool
 
 	Workers    int          // journals that are restored at the same time, at least 1
 	TempDir    string       // for the sorted entries; default: that of the system

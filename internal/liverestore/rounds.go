@@ -126,7 +126,7 @@ func (r *round) route(ctx context.Context, it Item) error {
 	if number > 0 && number <= maxAppended && len(key) < r.sharedBytes() {
 		r.update(func(res *Result) { res.CounterOmitted = true })
 	}
-	if number > 0 && len(key) >= len(r.Into) {
+	if number > 0 && len(key) >= len(r.Into) && (number <= maxAppended || r.mayRead(key)) {
 		return r.later.add(record{Item: it, number: number})
 	}
 	if _, isNumber := parseNumber(it.Value); !isNumber && r.needsGroup(it) && !isExpiredEntry(&it) {
@@ -149,8 +149,10 @@ func (r *round) routeOther(ctx context.Context, it Item) error {
 // needsGroup reports whether an item may be a counter, or may replace one.
 func (r *restore) needsGroup(it Item) bool {
 	_, isNumber := parseNumber(it.Value)
-	return mayBeCounter(it.Key) && (isNumber || r.Overwrite != nil)
+	return mayBeCounter(it.Key) && (isNumber || r.Overwrite != nil && r.mayRead(it.Key))
 }
+
+func (r *restore) mayRead(key string) bool { return r.Unreadable == nil || !r.Unreadable(key) }
 
 // sharedBytes returns the length of the beginning that the prefixes give to all restored keys.
 func (r *restore) sharedBytes() int {

@@ -274,3 +274,46 @@ func TestWholeRestoreReusesNumbersButNoPositions(t *testing.T) {
 		t.Errorf("the new entry has the position %v, and the lost one %v", reused, lost)
 	}
 }
+
+// A token that cannot read a counter could lower it. Such a restore is refused before its first write, and all others work.
+func TestRestoreWithATokenThatOnlyWrites(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	f := fleet.New(t, 1)
+	f.Nodes[0].Secured, f.Extra = true, []string{"--partitions", "2"}
+	c := f.StartAll()
+	f.Eventually("journals", func() bool {
+		_, err := c.Transact(t.Context(), client.NewTxn().Append("shop/journal/{7}", nil))
+		return err == nil
+	})
+	s, dir := newStatements(t, f, c), t.TempDir()
+	keys := []string{"shop/plain", "shop/doc/{7}", "shop/doc/{7}/1700000000000000000"}
+	for _, key := range keys {
+		s.must(c.Put(t.Context(), key, []byte("text")))
+	}
+	s.must(c.Put(t.Context(), "shop/number/{7}", []byte("5")))
+	s.run("backup FILE", 0)
+	a := f.NewArchiver(dir, dir, "--interval", "1h")
+	a.Start()
+	f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
+	a.End(syscall.SIGTERM)
+	file := func(command string) string {
+		path := filepath.Join(t.TempDir(), "file")
+		s.must(nil, os.WriteFile(path, []byte(f.Ringkv(strings.Fields(command)...)), 0o600))
+		return path
+	}
+	writer := " --ca " + file("ca") + " --token-file " + file("token create writer --write shop/")
+	reader := " --ca " + file("ca") + " --token-file " + file("token create reader --write shop/ --read shop/journal/ --read shop/number/")
+	for _, restore := range []string{"restore FILE", "restore " + dir + " --at latest"} {
+		s.must(c.DeletePrefix(t.Context(), "shop/"))
+		s.run(restore+" --overwrite --prefix shop/"+writer, 1, "nothing was written", `"read" for "shop/`)
+		s.run(restore+" --overwrite --prefix shop/number/"+writer, 1, "nothing was written", `"read" for "shop/number/{7}"`)
+		s.run(restore+" --overwrite --prefix shop/journal/"+writer, 1, "nothing was written", `"read" for "shop/journal/{7}"`)
+		s.run(restore+" --all-keys"+reader, 1, "nothing was written", `"read" for "shop/`)
+		for it, err := range c.List(t.Context(), client.ListOptions{}) {
+			t.Errorf("%s has written %q: %v", restore, it.Key, err)
+		}
+		s.run(restore+" --overwrite --prefix shop/doc/"+writer, 0, "restored 2 keys")
+		s.run(restore+" --overwrite --prefix shop/"+reader, 0, "restored 6 keys")
+	}
+}

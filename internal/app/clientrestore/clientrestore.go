@@ -31,6 +31,7 @@ type Options struct {
 	Prefix, Into, BackupPrefix string
 	Overwrite                  bool
 	Restarted                  func(key string)
+	Unreadable                 func(key string) bool
 }
 
 // Run restores items, which have their new keys. The result has no count of bytes, and is valid after an error too.
@@ -41,7 +42,7 @@ func Run(ctx context.Context, c *client.Client, items iter.Seq2[client.Item, err
 	}
 	cfg := liverestore.Config{
 		Cluster: cluster{c}, Batcher: b, Workers: workers,
-		Prefix: o.Prefix, Into: o.Into, BackupPrefix: o.BackupPrefix, Restarted: o.Restarted,
+		Prefix: o.Prefix, Into: o.Into, BackupPrefix: o.BackupPrefix, Restarted: o.Restarted, Unreadable: o.Unreadable,
 	}
 	if o.Overwrite {
 		cfg.Overwrite = cluster{c}

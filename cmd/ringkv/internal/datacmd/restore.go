@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"math"
 	"os"
 	"strings"
 	"time"
@@ -145,8 +146,9 @@ type move struct {
 	overwrite    bool
 	keepTTL      bool
 
-	backupPrefix string // with which the backup was taken
-	olderNodes   bool   // the import of a node may lack the rules for journals
+	backupPrefix string                // with which the backup was taken
+	olderNodes   bool                  // the import of a node may lack the rules for journals
+	unreadable   func(key string) bool // reports the keys that the token may not read; may be nil
 }
 
 // selectDatabase limits m to a Redis database. Its prefixes become prefixes within that database.
@@ -235,6 +237,12 @@ func (a *app) verifyFirst(name string, backup io.Reader, again io.Seeker, m *mov
 
 // restoreVerified restores a backup that the command has verified, or that a node verifies.
 func (a *app) restoreVerified(ctx context.Context, c *client.Client, in io.Reader, length int64, m move) error {
+	if file, ok := in.(*os.File); ok { // the command writes the keys itself only from a file
+		readFile := func(check func(io.Reader) error) error { return check(io.NewSectionReader(file, 0, math.MaxInt64)) }
+		if err := a.checkRestoreRights(ctx, c, &m, readFile); err != nil {
+			return err
+		}
+	}
 	backup, release, err := m.admitBackup(ctx, c, in)
 	defer release()
 	if err != nil {
@@ -273,6 +281,10 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 		}
 	}
 	if err := m.checkNodes(ctx, c); err != nil {
+		return m.adviseMoment(err, f.at, moment)
+	}
+	readMoment := func(check func(io.Reader) error) error { return m.checkMerged(ctx, moment, check) }
+	if err := a.checkRestoreRights(ctx, c, &m, readMoment); err != nil {
 		return m.adviseMoment(err, f.at, moment)
 	}
 	if err := m.admitMoment(ctx, c, moment); err != nil {
@@ -350,6 +362,7 @@ func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, repo
 func (m move) writeItems(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
 	done, err := clientrestore.Run(ctx, c, m.items(backup), clientrestore.Options{
 		Prefix: m.prefix, Into: cmp.Or(m.into, m.prefix), BackupPrefix: m.backupPrefix, Overwrite: m.overwrite, Restarted: report.name,
+		Unreadable: m.unreadable,
 	})
 	if errors.Is(err, liverestore.ErrTempFile) {
 		err = fmt.Errorf("%w; set TMPDIR to a directory with enough space", err)
