@@ -438,10 +438,11 @@ func TestBalancesAreRestoredInBatches(t *testing.T) {
 	restoreScript(t, 2, func(w *world) {
 		file, n := w.balances(balances), w.nodes[0]
 		var calls atomic.Int64
-		c := w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Hook: func(ctx context.Context, _ *client.Call) (context.Context, func()) {
+		hook := func(ctx context.Context, _ *client.Call) (context.Context, func()) {
 			calls.Add(1)
 			return ctx, nil
-		}})
+		}
+		c := w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Hook: hook})
 		h := &journalHistory{world: w, c: n.admin}
 		for _, overwrite := range []bool{false, true} {
 			_, err := h.c.DeletePrefix(w.within(patience), "acct/{1") // 111 keys
@@ -454,7 +455,8 @@ func TestBalancesAreRestoredInBatches(t *testing.T) {
 				Prefix: "acct/", Into: "acct/", Overwrite: overwrite, Restarted: func(key string) { restarted = append(restarted, key) },
 			})
 			w.must(err)
-			got := [...]int64{int64(done.Keys), int64(done.Skipped), h.live("acct/{1}").counter, h.live("acct/{2}").counter, h.live("acct/{10}").counter}
+			number := func(key string) int64 { return h.live(key).counter }
+			got := [...]int64{int64(done.Keys), int64(done.Skipped), number("acct/{1}"), number("acct/{2}"), number("acct/{10}")}
 			want := [...]int64{110, balances - 111, 1, 9, 5}
 			if overwrite {
 				want = [...]int64{balances, 0, 5, 5, 5}
@@ -479,13 +481,14 @@ func TestRestoreOfJournalsOutlastsARestart(t *testing.T) {
 			w.must(err)
 			reached, killed, restored := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 			once := sync.OnceFunc(func() { close(reached) })
-			c := w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Hook: func(ctx context.Context, call *client.Call) (context.Context, func()) {
+			hook := func(ctx context.Context, call *client.Call) (context.Context, func()) {
 				if call.Op == op {
 					once()
 					<-killed
 				}
 				return ctx, nil
-			}})
+			}
+			c := w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Hook: hook})
 			ctx := w.within(2 * time.Minute)
 			go func() {
 				_, err := clientrestore.Run(ctx, c, archive.Items(bytes.NewReader(file), h.prefix, h.prefix),
