@@ -107,6 +107,9 @@ func explainJournal(err error) error {
 		return lostPosition{fmt.Errorf("%w\nTo accept the loss, continue with --after %d.0", err, trimmed.First-1)}
 	}
 	if changed, ok := errors.AsType[*client.JournalChangedError](err); ok {
+		if changed.Position.Version == 0 { // the counter is the cause, so the same --after would fail again
+			return lostPosition{err}
+		}
 		return lostPosition{fmt.Errorf("%w\nTo accept the entry as it is, continue with --after %d.0", err, changed.Position.Number)}
 	}
 	return err
