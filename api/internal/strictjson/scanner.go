@@ -1,12 +1,13 @@
 package strictjson
 
 import (
-	"bytes"
 	"fmt"
 	"math"
 	"math/bits"
 	"slices"
 	"strings"
+
+	"github.com/ringkv/ringkv/internal/jsondoc"
 )
 
 // Scanner parses a JSON text from front to back. Each method parses the next value, and returns an *Error if it has
@@ -333,17 +334,10 @@ func (s *Scanner) next() byte {
 func (s *Scanner) syntax(detail string) *Error {
 	if s.pos >= len(s.text) {
 		detail = "unexpected end of the text"
-	} else if hasByteOrderMark(s.text[s.pos:]) { // no editor shows it
+	} else if jsondoc.HasByteOrderMark(s.text[s.pos:]) {
 		detail += ", not a byte order mark: send UTF-8 without one"
 	}
 	return &Error{Pointer: s.Pointer(), Offset: s.pos, Detail: detail}
-}
-
-// hasByteOrderMark reports whether text begins with that of UTF-8 or UTF-16.
-func hasByteOrderMark(text []byte) bool {
-	return slices.ContainsFunc([]string{"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"}, func(mark string) bool {
-		return bytes.HasPrefix(text, []byte(mark))
-	})
 }
 
 // mismatch returns the error for a value of the wrong type.

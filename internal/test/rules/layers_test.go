@@ -99,7 +99,7 @@ var exactImports = map[string][]string{
 	"api/internal/idempotency": {},
 	"api/internal/jsontext":    {},
 	"internal/mediatype":       {},
-	"api/internal/strictjson":  {},
+	"api/internal/strictjson":  {"internal/jsondoc"},
 	"api":                      {"internal/jsondoc", "ring", "api/internal/jsontext", "internal/mediatype", "api/internal/strictjson"},
 	"api/internal/batchwire":   {"internal/codec", "api/internal/strictjson", "internal/mediatype", "api"},
 	"api/client/otelringkv":    {"api", "api/client"},

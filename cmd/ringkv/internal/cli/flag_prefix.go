@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -56,12 +55,5 @@ func (a *App) AcceptPrefix(cmd *cobra.Command, isDefault bool) {
 func (a *App) NotePattern(prefix string) {
 	if before, _, found := strings.Cut(prefix, "*"); found {
 		a.Note("* is no wildcard: for all keys that begin with %[1]q, give the prefix %[1]q", before)
-	}
-}
-
-// Note prints a remark on standard error, unless that is for errors in JSON.
-func (a *App) Note(format string, args ...any) {
-	if !a.AsJSON {
-		_, _ = fmt.Fprintf(a.Stderr, "ringkv: %s\n", fmt.Sprintf(format, args...))
 	}
 }

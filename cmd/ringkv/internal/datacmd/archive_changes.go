@@ -3,7 +3,6 @@ package datacmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -115,11 +114,7 @@ func (a *app) readFeed(cmd *cobra.Command, name string, f *feedFlags, read feedF
 	q.Progress = p.showProgress
 	q.Warn = func(err error) {
 		p.progress.End()
-		if a.AsJSON { // a script must learn of a changed range too
-			_ = json.NewEncoder(a.Stderr).Encode(map[string]string{"warning": err.Error()})
-		} else {
-			a.Note("warning: %v", err)
-		}
+		a.Warn(err.Error())
 	}
 	err = read(cmd.Context(), t, key, q, p.print)
 	switch {
