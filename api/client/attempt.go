@@ -48,7 +48,8 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 	for {
 		e := a.route.next()
 		v := a.send(ctx, e)
-		if a.note(ctx, e, &v); v.err == nil {
+		a.note(ctx, e, &v)
+		if v.err == nil {
 			return v.resp, nil
 		}
 		again := v.retry && !a.exhausted(a.count)

@@ -67,9 +67,10 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 					return
 				}
 			}
-			if cursor = next; cursor == "" {
+			if next == "" {
 				return
 			}
+			cursor = next
 		}
 	}
 }

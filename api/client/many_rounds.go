@@ -219,7 +219,8 @@ func refusesAnyRequest(resp *response) bool {
 
 // settle takes the result of an attempt. It reports whether the call stays open.
 func (m *many) settle(ctx context.Context, k *manyCall, v attemptResult) bool {
-	switch k.note(ctx, k.node, &v); {
+	k.note(ctx, k.node, &v)
+	switch {
 	case v.err == nil:
 		m.ended(k.index, v.resp, nil)
 		return false

@@ -11,7 +11,7 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// This file has a node's part of client locks, like cluster/lease.go. Package storage calls them leases.
+// This file has a node's part of client locks, like cluster/internal/keys/locks.go. Package storage calls them leases.
 
 // lockAcquire is an acquire that a node handles for a client. It ends with the node's process.
 type lockAcquire struct {

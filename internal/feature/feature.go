@@ -69,7 +69,7 @@ const (
 
 	NumberedSessions Level = 15 // each update for the arbiter has the number of its session
 	HangUpReports    Level = 15 // a node reports the Redis clients that have hung up on executed writes
-	TokenLimits      Level = 15 // an access token may have a limit of work; a vote says how many bytes its partition has examined
+	TokenLimits      Level = 15 // tokens may have a limit of work; nodes report busy clients, and the bytes that a vote has examined
 	AddressReports   Level = 15 // a node reports the members whose peer addresses lead to other nodes
 
 	JournalRestores Level = 15 // the import of a backup keeps the rules of journals; for older nodes the command line does that

@@ -27,7 +27,7 @@ const (
 )
 
 // AddressCheck finds peer addresses that lead to another node than the one that advertises them. Such a node is not admitted. If it is a
-// member already, health names it. An address at which nobody answers is no finding: the network may be at fault.
+// member already, health names it. An address at which nobody answers does not count: the network may be at fault.
 type AddressCheck struct {
 	proc       *local.Process
 	router     *router.Router

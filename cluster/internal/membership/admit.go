@@ -62,10 +62,11 @@ func (d *Admitter) admit(ctx context.Context, a meta.JoinRequest, force string) 
 	var wrongAddress error // is returned after the other refusals, which may name the member that has the address
 	if s := d.router.State(); s != nil {
 		if _, known := s.Member(a.UUID); !known {
-			var isMember bool
-			if isMember, wrongAddress = d.addresses.checkNewNode(ctx, s, a); isMember {
-				return nil, wrongAddress
+			isMember, err := d.addresses.checkNewNode(ctx, s, a)
+			if isMember {
+				return nil, err
 			}
+			wrongAddress = err
 		}
 	}
 	var node meta.Node

@@ -199,7 +199,8 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 	}
 	defer func() { _ = in.Close() }()
 	file, isFile := in.(*os.File)
-	if isFile = isFile && cli.IsRegular(file); isFile {
+	isFile = isFile && cli.IsRegular(file)
+	if isFile {
 		err = a.verifyFirst(name, file, file, &m)
 	} else if m.writesItems() {
 		err = &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
