@@ -123,3 +123,7 @@ func (*topology) FindToken(context.Context, [32]byte) (api.Token, error) {
 }
 func (*topology) Tokens(context.Context) ([]api.Token, error) { return nil, nil }
 func (*topology) RevokeToken(context.Context, string) error   { return nil }
+
+func (*topology) LimitToken(_ context.Context, id string, maxWork int64) (api.Token, error) {
+	return api.Token{ID: id, MaxWork: maxWork}, nil
+}
