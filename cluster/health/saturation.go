@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/ringkv/ringkv/internal/admission"
@@ -35,16 +36,18 @@ func busyClient(f *Facts, c *admission.Client, nodes []int) Problem {
 		Steps:  []Step{{Text: "Look at its work a second. Nothing needs to be done if the other clients are fast enough.", Action: "top"}},
 	}
 	who := fmt.Sprintf("The token %q", c.TokenName)
-	limit := Step{
-		Text:   "Otherwise limit its token. 3000 units a second are about a tenth of a core for each node.",
-		Action: "token limit " + c.TokenID + " --max-work 3000",
+	work := 0.0
+	for _, i := range nodes {
+		work = max(work, f.Nodes[i].Figures.Saturation.Work)
 	}
+	maxWork := fmt.Sprintf("--max-work %.0f", 100*max(math.Round(work/1000), 1))
+	limit := Step{Text: "Otherwise limit its token, for example to about a tenth of its work.", Action: "token limit " + c.TokenID + " " + maxWork}
 	if c.TokenID == "" {
 		who = "The client at " + c.Host
 		if c.Alias != "" {
 			who += " (" + c.Alias + ")"
 		}
-		limit = Step{Text: "Otherwise give it a token of its own with a limit: ringkv token create NAME --max-work 3000. Tokens need a cluster with a secret."}
+		limit = Step{Text: "Otherwise give it its own token with a limit, which needs a secured cluster: ringkv token create NAME " + maxWork}
 	}
 	p.Summary = fmt.Sprintf("%s keeps %s saturated.", who, list(f.names(nodes), "and"))
 	p.Steps = append(p.Steps, limit)

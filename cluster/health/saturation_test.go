@@ -31,7 +31,7 @@ func TestBusyClientIsBlamedInPlaceOfTheNodes(t *testing.T) {
 		f := cluster(3)
 		for _, i := range []int{0, 2} {
 			g := f.Nodes[i].Figures
-			g.Saturation = &admission.Saturation{Client: c.client, Lasted: time.Minute}
+			g.Saturation = &admission.Saturation{Client: c.client, Lasted: time.Minute, Work: 10_020 * float64(i+1)}
 			g.RefusedWrites, g.Fsync, g.FsyncSlowSince = 100, time.Second, now
 		}
 		f.Nodes[2].Sick = &c.sick

@@ -50,6 +50,7 @@ type client struct {
 	refill    *time.Timer // set while only the allowance is missing
 
 	busySince, busyAt time.Duration // first and last time in a row at which it wanted the whole bound
+	busyWork          float64       // of its requests that have ended since busySince
 }
 
 // clientOf returns the client with an id, and notes that it is active.

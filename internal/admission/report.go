@@ -80,6 +80,7 @@ func (c *client) noteDemand(bound int64, now time.Duration) {
 	}
 	if c.busyAt == 0 || now-c.busyAt > busyGap {
 		c.busySince = now
+		c.busyWork = 0
 	}
 	c.busyAt = now
 }
@@ -88,6 +89,7 @@ func (c *client) noteDemand(bound int64, now time.Duration) {
 type Saturation struct {
 	Client Client
 	Lasted time.Duration
+	Work   float64 // a second, in that time
 }
 
 // Saturation returns nil unless a client keeps the node saturated. Of several it names the one with the most work running and queued.
@@ -98,7 +100,8 @@ func (g *Gate) Saturation() (found *Saturation) {
 	for _, c := range g.clients {
 		demand := float64(c.running) + c.queued
 		if now-c.busyAt <= busyGap && c.busyAt-c.busySince >= saturatedAfter && demand > most {
-			found, most = &Saturation{Client: c.id, Lasted: now - c.busySince}, demand
+			lasted := now - c.busySince
+			found, most = &Saturation{Client: c.id, Lasted: lasted, Work: c.busyWork / lasted.Seconds()}, demand
 		}
 	}
 	return found

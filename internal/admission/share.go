@@ -120,6 +120,7 @@ func (s *Share) End(work float64) {
 	g.takeBack(s)
 	c.seen = max(c.seen, now)
 	c.account.work += work
+	c.busyWork += work
 	c.recent[s.kind].addWork(work - s.known)
 	if !s.released {
 		c.recent[s.kind].addTime(now - s.since)
