@@ -178,6 +178,7 @@ func (l *leader) grantReservation(r *reservation) {
 		return h.RejectReason == command.ReasonNone
 	}
 	if slices.ContainsFunc(r.keys, queued) || l.g.rep.HasPending(proposed) {
+		r.read.Waited = true
 		return
 	}
 	read := r.read

@@ -58,6 +58,9 @@ func TestReservationWaitsOnlyForWriters(t *testing.T) {
 			m.askAndWait(waiter.op())
 			granted := m.ask(reservation)
 			m.settle()
+			if reservation.Waited != (name == "writer") {
+				t.Errorf("the reservation has waited: %v", reservation.Waited)
+			}
 			if name == "writer" {
 				granted.wantPending(t)
 				m.askAndSettle(holder.commit())
