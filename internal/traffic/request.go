@@ -77,6 +77,9 @@ type Request struct {
 	waits atomic.Uint32
 	work  atomic.Int64                    // since the last End, times workScale
 	share atomic.Pointer[admission.Share] // between Admit and End
+
+	lost       atomic.Int64 // see LostTime
+	unmeasured atomic.Bool  // it has waited for a Lock, and lost lacks that time
 }
 
 type requestKey struct{}
@@ -109,6 +112,9 @@ func (r *Request) Waited(w Waits) {
 		r.waits.Or(uint32(w))
 		r.Release()
 	}
+	if r != nil && w&Lock != 0 {
+		r.unmeasured.Store(true)
+	}
 }
 
 // Waits returns what the request has waited for so far.
@@ -121,8 +127,28 @@ func (r *Request) Waits() Waits {
 
 // Queued reports that the request has waited at this node for its turn on a key.
 func (r *Request) Queued(key []byte, wait time.Duration) {
-	r.Waited(Lock)
-	if r != nil && r.Board != nil {
+	if r == nil {
+		return
+	}
+	r.waits.Or(uint32(Lock))
+	r.Lose(wait)
+	r.Release()
+	if r.Board != nil {
 		r.Board.queued.Add(key, time.Since(r.Board.start), wait)
 	}
+}
+
+// Lose adds to the time that other writers have cost the request, or precautions against them.
+func (r *Request) Lose(d time.Duration) {
+	if r != nil {
+		r.lost.Add(int64(d))
+	}
+}
+
+// LostTime returns the time that Lose and Queued have reported. unmeasured says that the request has also waited for a Lock elsewhere.
+func (r *Request) LostTime() (lost time.Duration, unmeasured bool) {
+	if r == nil {
+		return 0, false
+	}
+	return time.Duration(r.lost.Load()), r.unmeasured.Load()
 }

@@ -177,3 +177,57 @@ func TestLostTimeIsNotInherited(t *testing.T) {
 		}
 	})
 }
+
+// The keys stay hot and contended for seconds after their last rival.
+func TestPipelineOutlastsTheMemoryOfRivals(t *testing.T) {
+	tier.Long(t)
+	tier.NoRace(t)
+	for _, tc := range []struct {
+		commands string
+		n, keys  int
+		delay    time.Duration
+	}{
+		{"HINCRBY h# n 1", 20_000, 1, 20 * time.Millisecond},
+		{"HINCRBY h# n 1", 20_000, 4, 20 * time.Millisecond},
+		{"MULTI;INCR a#;INCR b#;INCR c#;INCR d#;EXEC;PING", 300, 1, 2 * time.Millisecond},
+		{"MULTI;INCR a#;INCR b#;INCR c#;INCR d#;EXEC;PING", 100, 1, 10 * time.Millisecond},
+	} {
+		t.Run(fmt.Sprint(tc), func(t *testing.T) {
+			inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+				c.delay(tc.delay)
+				var rivals sync.WaitGroup
+				for range 3 {
+					r := c.dial(0)
+					rivals.Go(func() { r.doAll(numbered(tc.keys, tc.keys, tc.commands)) })
+				}
+				rivals.Wait()
+				c.wantNoErrors("the pipeline", c.dial(0).doAll(numbered(tc.n, tc.keys, tc.commands)))
+			})
+		})
+	}
+}
+
+// After each conflict, the coordinator locks one partition after the other for seconds. These commits wait for nobody.
+func TestPipelineCountsOrderedCommitsAsLostTime(t *testing.T) {
+	tier.Long(t)
+	tier.NoRace(t)
+	write := "MSET " + strings.Join(numbered(16, 16, "k# 1"), " ")
+	inCluster(t, settings{nodes: 3, partitions: 16}, func(c *testCluster) {
+		c.delay(15 * time.Millisecond)
+		time.Sleep(5 * time.Second)
+		r, rival, commands := c.dial(0), c.dial(1), numbered(30, 1, write+";PING")
+		began := time.Now()
+		c.wantNoErrors("alone", r.doAll(commands))
+		alone := time.Since(began)
+		for pause := 1500 * time.Millisecond; pause < 3*time.Second; pause += 100 * time.Millisecond {
+			time.Sleep(3 * time.Second)
+			stop := every(pause, func() { rival.doAll([]string{write}) })
+			began = time.Now()
+			r.doAll(commands)
+			if took := time.Since(began); alone >= 2*time.Second || took > alone+2500*time.Millisecond {
+				c.t.Errorf("the pipeline took %v alone, and %v beside a write every %v", alone, took, pause)
+			}
+			stop()
+		}
+	})
+}

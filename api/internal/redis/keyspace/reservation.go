@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -131,7 +132,9 @@ func (db *DB) reserve(t *task) (*reservation, bool) {
 		r = db.newReservation(t.ctx, keys, db.reserveKeys)
 	}
 	if !t.isWide() {
-		MetRival(t.ctx)
+		request, began := traffic.Of(t.ctx), time.Now()
+		request.Release()
+		defer func() { request.Lose(time.Since(began)) }()
 	}
 	select {
 	case <-r.ready:

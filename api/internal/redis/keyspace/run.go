@@ -85,6 +85,7 @@ func (db *DB) Run(ctx context.Context, jobs ...Job) []Result {
 			began := time.Now()
 			db.queues.await(t, before)
 			traffic.Of(ctx).Queued([]byte(t.queuedAt), time.Since(began))
+			MetRival(ctx) // the round of another task may have had room for only some of the jobs
 		}
 		if t.results != nil {
 			return t.results

@@ -4,12 +4,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
-	"github.com/ringkv/ringkv/internal/traffic"
 )
-
-// rivalWaits are the waits that other writers cause. A step of a pipeline, which is one call of Session.Execute, is charged if its
-// traffic.Request has one of them.
-const rivalWaits = traffic.Lock
 
 // fullStep is the number of commands from which on steps take about equally long without rivals.
 const fullStep = keyspace.MaxShared / 2
@@ -29,35 +24,34 @@ type lostTime struct {
 	displaced   int           // commands that a rival has kept out of a shared commit; their steps are charged too
 }
 
-// stepReport describes a call of Session.Execute.
+// stepReport describes a step of a pipeline, which is one call of Session.Execute.
 type stepReport struct {
 	queued   time.Duration // for admission
 	took     time.Duration // after that
-	waits    traffic.Waits
-	tried    int // commands that it has tried to commit together
+	lost     time.Duration // the part of took that is known to be lost
+	metRival bool          // it has lost more, which nobody has measured
+	tried    int           // commands that it has tried to commit together
 	executed int
 }
 
-// charge is the only place that uses up the budget. A wait for admission counts with its length.
+// charge is the only place that uses up the budget. A wait for admission and a measured loss count with their lengths.
 //
-// Nobody measures the other waits within a step, so all of it counts. Only a full step is credited with the time that it would have taken
-// anyway, up to half. Otherwise a single write of a rival, after which a key is hot for seconds, would end a long import.
+// After any other wait, all of the step counts. Only a full step is credited with the time that it would have taken anyway, up to half.
+// Otherwise a rival that is active for a few seconds would end a long import.
 func (l *lostTime) charge(s stepReport) {
-	l.ofArrived += s.queued
-	l.ofPending += s.queued
-	metRival := s.waits&rivalWaits != 0
-	lost := s.took
+	lost := s.lost
 	switch isFull := s.executed >= fullStep; {
-	case metRival || l.displaced > 0:
+	case s.metRival || l.displaced > 0:
+		lost = s.took
 		if isFull {
 			lost -= min(l.undisturbed, s.took/2)
 		}
-		l.ofArrived += lost
-		l.ofPending += lost
 	case isFull:
-		l.undisturbed = s.took
+		l.undisturbed = s.took - s.lost
 	}
-	if metRival {
+	l.ofArrived += s.queued + lost
+	l.ofPending += s.queued + lost
+	if s.metRival {
 		l.displaced = max(l.displaced, s.tried)
 	}
 	l.displaced = max(l.displaced-s.executed, 0)

@@ -127,7 +127,9 @@ func (s *Session) Execute(ctx context.Context, arrived []resp.Command) int {
 	defer request.End()
 	s.tried, s.entered, s.queued = 0, false, 0
 	n := s.execute(ctx, arrived, began)
-	s.lost.charge(stepReport{took: time.Since(began) - s.queued, queued: s.queued, waits: request.Waits(), tried: s.tried, executed: n})
+	report := stepReport{took: time.Since(began) - s.queued, queued: s.queued, tried: s.tried, executed: n}
+	report.lost, report.metRival = request.LostTime()
+	s.lost.charge(report)
 	return n
 }
 
