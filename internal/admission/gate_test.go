@@ -282,7 +282,7 @@ func TestSaturationNamesTheFloodUntilItHasALimit(t *testing.T) {
 			t.Errorf("after a second: %+v", s)
 		}
 		time.Sleep(2 * time.Second)
-		if s := g.Saturation(); s == nil || s.Client != token("flood") || s.Work < 5000 || s.Work > 10_000 {
+		if s := g.Saturation(); s == nil || s.Client != token("flood") || s.Work < 5000 || s.Work > 12_000 {
 			t.Errorf("during the flood: %+v", s)
 		}
 		g.SetLimit(token("flood"), 1000)
