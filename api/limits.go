@@ -57,6 +57,7 @@ const (
 
 	// HeaderTimeoutMs shortens the timeout of a write, transaction or batch: milliseconds, decimal. It is no part of the request that an
 	// idempotency key names, so each attempt may have another value. Nodes up to 0.5.0 ignore it.
+	// With a GET it shortens only the wait for admission.
 	HeaderTimeoutMs = "Ringkv-Timeout-Ms"
 
 	// HeaderUnconfirmed, with the value "true", lets a node answer the gets of a batch without confirming that it still leads their

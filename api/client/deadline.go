@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/http"
 	"strconv"
 	"time"
 )
@@ -14,6 +15,9 @@ func reserveOf(total time.Duration) time.Duration { return min(total/5, 3*time.S
 
 // finishBy returns when the node should have finished an attempt of cl that may last for timeout. It is zero for no such limit.
 func (cl *call) finishBy(ctx context.Context, timeout time.Duration) time.Time {
+	if cl.req.method == http.MethodGet { // a node that cannot admit the read in time must not look like one that has failed
+		return time.Now().Add(timeout)
+	}
 	if !cl.timed {
 		return time.Time{}
 	}

@@ -55,6 +55,7 @@ type waiter struct {
 	op       api.BatchOp // has memory of the caller, so it is read only while the waiter is in the queue
 	token    string
 	deadline time.Time
+	finishBy time.Time     // as in request
 	answered chan struct{} // closed after answer and round are set
 	answer   answer
 	round    uint64  // in which it goes alone, 0 for none
@@ -149,7 +150,7 @@ func (m merger) enter(cl *call, now, deadline time.Time) (round uint64, _ *waite
 	if !ok || len(m.queue) > 0 && m.queue[0].token != cl.req.token {
 		return 0, nil
 	}
-	w := &waiter{op: op, token: cl.req.token, deadline: deadline, answered: make(chan struct{})}
+	w := &waiter{op: op, token: cl.req.token, deadline: deadline, finishBy: cl.req.finishBy, answered: make(chan struct{})}
 	m.queue, m.bytes = append(m.queue, w), m.bytes+w.size()
 	switch {
 	case m.leaving:
@@ -252,7 +253,7 @@ func (m merger) take() *flight {
 	for i, w := range waiters {
 		f.waiting[i], w.flight = true, f
 		if w.deadline.After(f.deadline) {
-			f.deadline = w.deadline
+			f.deadline, f.finishBy = w.deadline, w.finishBy // an earlier one would cut the other calls short
 		}
 	}
 	return f

@@ -1267,6 +1267,9 @@ class Client:
                         node.keep(connection)
                         raise call.late_error()
                     headers["Ringkv-Timeout-Ms"] = str(call.node_millis())
+                elif request.method == "GET" and not request.slow:
+                    # Otherwise a node that cannot admit the read in time would look like one that has failed.
+                    headers["Ringkv-Timeout-Ms"] = str(max(int(1000 * _share(call.deadline, 2, _SILENCE)), 0))
                 try:
                     answer = (request.exchange or _exchange)(connection, node, request, headers, call.deadline)
                     self._check(node, answer, connection.headerless, call.deadline)

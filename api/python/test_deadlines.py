@@ -38,6 +38,12 @@ class TestDeadlines(unittest.TestCase):
         self.assertEqual(told, [4000, 2900, 1800, 850])
         self.assertEqual(len({body for _, _, _, body in node.requests}), 1)
 
+    def test_read_tells_when_it_would_ask_another_node(self) -> None:
+        node = Fake(self, problem(404, "not_found", ""))
+        with ringkv.Client(node.address, direct=True) as kv:
+            kv.get("k", timeout=60)
+        self.assertEqual([headers.get("Ringkv-Timeout-Ms") for _, _, headers, _ in node.requests], ["3000"])
+
     def test_write_without_a_turn_is_not_sent(self) -> None:
         def write_meanwhile(handler: Handler) -> None:
             try:

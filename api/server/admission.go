@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -62,6 +63,36 @@ func admitUndecoded(r *http.Request, body []byte) error {
 		return admissionError(err)
 	}
 	return nil
+}
+
+// transactAdmitted runs req, unless refusal, the error of admitTxn, is set. A refused request may repeat one that has committed or still
+// runs, so the record of its idempotency key comes first. Errors: refusal, and those of Transactor.Transact.
+func transactAdmitted(ctx context.Context, txns Transactor, req *txn.Request, refusal error) (*txn.Outcome, error) {
+	if refusal == nil {
+		return txns.Transact(ctx, req)
+	}
+	out, err := recallRefused(ctx, txns, req.IdempotencyKey, refusal)
+	if out != nil {
+		out.SetKeys(req)
+	}
+	return out, err
+}
+
+// recallTimeout limits the search for the record of a refused request.
+const recallTimeout = time.Second
+
+// recallRefused returns what the record of an idempotency key says, or else refusal. key may be nil.
+func recallRefused(ctx context.Context, txns Transactor, key *command.IdempotencyKey, refusal error) (*txn.Outcome, error) {
+	if key == nil {
+		return nil, refusal
+	}
+	ctx, cancel := context.WithTimeout(ctx, recallTimeout)
+	defer cancel()
+	out, err := txns.Recall(ctx, key)
+	if out != nil || errors.Is(err, txn.ErrInFlight) || errors.Is(err, txn.ErrIdempotencyKeyReused) {
+		return out, err
+	}
+	return nil, refusal
 }
 
 // knownKeys is what a transaction uses if its conditions hold. Its partitions are only guessed.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -31,7 +32,7 @@ func startSecuredNode(t *testing.T, cfg server.Config) securedNode {
 	txns := service.ForNode(n, new(service.Hooks), slog.New(slog.DiscardHandler))
 	t.Cleanup(txns.Close)
 	return securedNode{t, newServer(t, cfg, server.ForNode(n), server.WithTransactor(txns), server.WithWatches(server.WatchesOf(n)),
-		server.WithTokens(server.TokensOf(n)), server.WithBackups(server.BackupsOf(n)))}
+		server.WithTokens(server.TokensOf(n)), server.WithBackups(server.BackupsOf(n)), server.WithMonitor(server.MonitorOf(n)))}
 }
 
 func withOperator() server.Config {
@@ -139,6 +140,133 @@ func TestRequestsOverTheLimit(t *testing.T) {
 		began = time.Now()
 		if got := n.ask(token.Token, "PUT", "/v1/kv/new?timeout=60s", "", nil); got != http.StatusCreated || time.Since(began) > 6*time.Second {
 			t.Errorf("while the limit is removed: status %d after %v", got, time.Since(began))
+		}
+	})
+}
+
+// exhaust uses up the allowance of a token with a limit of 100 units for about so many seconds.
+func (n securedNode) exhaust(token api.Token, seconds int) {
+	if got := n.ask(token.Token, "PUT", "/v1/kv/large", strings.Repeat("x", (seconds+1)*88<<10), nil); got >= http.StatusBadRequest {
+		n.t.Fatalf("a large put: status %d", got)
+	}
+}
+
+// The client has missed the first response. "aborted" would tell it that its payment has not happened.
+func TestRepeatedWriteOverTheLimitIsNotCalledAborted(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		n := startSecuredNode(t, withOperator())
+		token := n.createToken(100)
+		writes := []call{
+			{method: "POST", target: api.PathTxn, body: `{"then":[{"op":"add","key":"balance","by":1},{"op":"get","key":"other"}]}`},
+			{method: "POST", target: api.PathTxn, body: `{"then":[{"op":"put","key":"long","value":"` + strings.Repeat("x", 5000) + `"}]}`},
+			{method: "PUT", target: "/v1/kv/doc", body: "{}"},
+			{method: "PATCH", target: "/v1/kv/doc", body: `{"a":1}`},
+			{method: "DELETE", target: "/v1/kv/doc"},
+		}
+		send := func(c call, key string) string {
+			c.header = []string{"Authorization: Bearer " + token.Token, fmt.Sprint("Idempotency-Key: ", c.method, len(c.body), key)}
+			w := do(t, n.s, c)
+			return fmt.Sprint(w.Code, " ", w.Body)
+		}
+		var first []string
+		for _, c := range writes {
+			first = append(first, send(c, "1"))
+		}
+		n.exhaust(token, 10)
+		n.ask("operator", "PUT", api.PathTokens+"/"+token.ID+"/limit", `{"max_work":1}`, nil)
+		time.Sleep(time.Second)
+		for i, c := range writes {
+			if got := send(c, "1"); got != first[i] {
+				t.Errorf("%s again: %s; at first: %s", c.method, got, first[i])
+			}
+			if got := send(c, "2"); !strings.HasPrefix(got, "429") || !strings.Contains(got, `"aborted"`) {
+				t.Errorf("%s with a new key: %s", c.method, got)
+			}
+		}
+	})
+}
+
+// Beside other requests, background transactions take turns. One that waits for its limit must not have the turn.
+func TestLimitedImportDelaysNoOtherImport(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		n := startSecuredNode(t, withOperator())
+		token := n.createToken(100)
+		n.exhaust(token, 2)
+		background := func(credential string) {
+			header := []string{"Authorization: Bearer " + credential, api.HeaderPriority + ": " + api.PriorityBackground}
+			body := `{"timeout":"30s","then":[{"op":"put","key":"k","value":"1"}]}`
+			if w := do(t, n.s, call{method: "POST", target: api.PathTxn, body: body, header: header}); w.Code != http.StatusOK {
+				t.Errorf("status %d: %s", w.Code, w.Body)
+			}
+		}
+		var limited sync.WaitGroup
+		defer limited.Wait()
+		limited.Go(func() { background(token.Token) })
+		time.Sleep(100 * time.Millisecond)
+		began := time.Now()
+		if background("operator"); time.Since(began) > 500*time.Millisecond {
+			t.Errorf("the other import has waited for %v", time.Since(began))
+		}
+	})
+}
+
+// The limit would hold the calls back for 4 s. They must learn that before they give up their attempts, whether they share requests or not.
+func TestClientHearsOfItsLimitInTime(t *testing.T) {
+	for name, send := range map[string]func(context.Context, *client.Client, string) error{
+		"get": func(ctx context.Context, c *client.Client, key string) error {
+			_, err := c.Get(ctx, key)
+			return err
+		},
+		"get many": func(ctx context.Context, c *client.Client, key string) error {
+			_, err := c.GetMany(ctx, []string{key, "other"})
+			return err
+		},
+		"put": func(ctx context.Context, c *client.Client, key string) error {
+			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+			defer cancel()
+			_, err := c.Put(ctx, key, nil)
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testnet.Virtual(t, func(t *testing.T) {
+				n := startSecuredNode(t, withOperator())
+				token := n.createToken(100)
+				c, err := client.New(client.Config{
+					Nodes: []string{listen(t, n.s)}, Direct: true, MaxAttempts: 1, Token: token.Token, HTTPClient: httpClient(t),
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer c.Close()
+				n.exhaust(token, 4)
+				var calls sync.WaitGroup
+				defer calls.Wait()
+				for i := range 8 {
+					calls.Go(func() {
+						if err := send(t.Context(), c, fmt.Sprint("k", i)); !errors.Is(err, client.ErrTooManyRequests) {
+							t.Errorf("call %d: %v", i, err)
+						}
+					})
+				}
+			})
+		})
+	}
+}
+
+// The only client has waited for longer than top looks back, so no work is known.
+func TestTopWhileTheOnlyClientWaits(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		n := startSecuredNode(t, withOperator())
+		token := n.createToken(100)
+		n.exhaust(token, 10)
+		time.AfterFunc(time.Second, func() { n.ask("operator", "PUT", api.PathTokens+"/"+token.ID+"/limit", `{"max_work":1}`, nil) })
+		if got := n.ask(token.Token, "PUT", "/v1/kv/k?timeout=40s", "", nil); got != http.StatusTooManyRequests {
+			t.Fatalf("status %d", got)
+		}
+		var hot api.Hot
+		if got := n.ask("operator", "GET", api.PathHot, "", &hot); got != http.StatusOK || len(hot.Clients) != 1 {
+			t.Errorf("status %d: %+v", got, hot.Clients)
 		}
 	})
 }

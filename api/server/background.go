@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 const (
@@ -57,6 +58,7 @@ func (g *backgroundGate) enter(ctx context.Context) (leave func(), err error) {
 	if !g.othersActive(time.Now()) {
 		return func() { g.admitted.Add(1) }, nil
 	}
+	traffic.Of(ctx).Release()
 	select {
 	case g.turn <- struct{}{}:
 	case <-ctx.Done():

@@ -127,6 +127,9 @@ func (s *Server) trace(c echo.Context, m *routeMetrics) *traffic.Request {
 		traced traffic.Request
 		http   http.Request
 	}{traced: traffic.Request{Context: r.Context(), Board: s.traffic, Sender: senderAt(r.RemoteAddr, senderOf(r), aliasOf(r.Header))}}
+	if r.Method == http.MethodGet && r.Header[api.HeaderTimeoutMs] != nil {
+		both.traced.Timeout, _ = shortenTimeout(r.Header, api.MaxTxnTimeout) // a read ignores an invalid value
+	}
 	both.http = *r.WithContext(&both.traced)
 	c.SetRequest(&both.http)
 	both.traced.Count()

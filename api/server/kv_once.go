@@ -63,15 +63,13 @@ func (h *keyHandler) writeOnce(c echo.Context, same *command.Command, op command
 	}
 	h.cfg.extendWriteDeadline(c, timeout+responseGrace)
 	traced := traffic.Of(c.Request().Context())
-	if err := admitTxn(traced, req); err != nil {
-		return nil, 0, err
-	}
+	refusal := admitTxn(traced, req)
 	defer traced.End()
 	ctx, cancel := context.WithTimeout(traced.Attach(h.ctx), req.Timeout+responseGrace)
 	defer cancel()
-	out, err := h.txns.Transact(ctx, req)
+	out, err := transactAdmitted(ctx, h.txns, req, refusal)
 	noteTxn(traced, out, err)
-	if ignoresKey(err) {
+	if ignoresKey(err) || isNotAdmitted(err) {
 		return nil, 0, err
 	}
 	if err != nil {

@@ -2260,7 +2260,8 @@ components:
       in: header
       description: >-
         The time that this attempt has left, in milliseconds. The node uses the smaller of this and `timeout`, and at least 1 ms.
-        Requests with one `Idempotency-Key` may differ in it. Nodes up to 0.5.0 ignore it.
+        Requests with one `Idempotency-Key` may differ in it. Nodes up to 0.5.0 ignore it. With a GET it shortens only the wait for
+        admission.
       schema: {type: integer, minimum: 0, example: 1500}
     TraceParent:
       name: traceparent

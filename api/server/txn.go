@@ -82,7 +82,13 @@ func longestRun(req *txn.Request, background bool) time.Duration {
 func (h *txnHandler) run(ctx *budget.Context, traced *traffic.Request, req *txn.Request, background bool) (*txn.Outcome, error) {
 	if background {
 		traced.Waited(traffic.ByDesign)
-		wait, ended := context.WithTimeout(h.ctx, req.Timeout)
+	}
+	refusal := admitTxn(traced, req) // first, or a token at its limit would keep the turn of all background transactions
+	defer traced.End()
+	if background && refusal != nil {
+		h.background.admitted.Add(1)
+	} else if background {
+		wait, ended := context.WithTimeout(traced.Attach(h.ctx), req.Timeout)
 		leave, err := h.background.enter(wait)
 		ended()
 		if err != nil {
@@ -90,17 +96,16 @@ func (h *txnHandler) run(ctx *budget.Context, traced *traffic.Request, req *txn.
 		}
 		defer leave()
 	}
-	if err := admitTxn(traced, req); err != nil {
-		return nil, err
-	}
-	defer traced.End()
 	// The context does not depend on the request's, so the transaction continues if the client disconnects.
 	started := time.Now()
 	completeEdits(req, h.cfg.MaxValueBytes, started)
 	limited, done := context.WithTimeout(traced.Attach(h.ctx), req.Timeout+responseGrace)
 	defer done()
 	ctx.Context = limited
-	out, err := h.txns.Transact(ctx, req)
+	out, err := transactAdmitted(ctx, h.txns, req, refusal)
+	if isNotAdmitted(err) {
+		return nil, err
+	}
 	noteTxn(traced, out, err)
 	if err == nil && out.Decision == command.DecideNothing {
 		err = failedError(out, req)
@@ -165,7 +170,13 @@ func (h *txnHandler) readTxn(c echo.Context, claim *budget.Claim) (*txn.Request,
 	if err != nil {
 		return nil, err
 	}
-	if err := admitUndecoded(r, body); err != nil {
+	err = admitUndecoded(r, body)
+	if isNotAdmitted(err) && key != "" {
+		if _, recalled := recallRefused(r.Context(), h.txns, hashIdempotencyKey(principal(r), key, body), err); !isNotAdmitted(recalled) {
+			err = nil // run answers a repeated request
+		}
+	}
+	if err != nil {
 		return nil, err
 	}
 	return h.decode(r, body, key)

@@ -192,8 +192,11 @@ func busiestClients(t traffic.Tally, mostWork map[string]float64) []ClientLoad {
 	for _, name := range t.Busiest() {
 		u := t[name]
 		load := ClientLoad{
-			Name: name, Share: u.Work / total, RequestsPerSecond: u.Requests, KeysPerSecond: u.Keys, BytesPerSecond: u.Bytes,
+			Name: name, RequestsPerSecond: u.Requests, KeysPerSecond: u.Keys, BytesPerSecond: u.Bytes,
 			WorkPerSecond: mostWork[name], MaxWork: u.Limit,
+		}
+		if total > 0 { // a client that only waits has no work
+			load.Share = u.Work / total
 		}
 		if u.Requests > 0 {
 			load.WaitMs = 1000 * u.Waited / u.Requests

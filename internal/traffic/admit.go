@@ -27,6 +27,9 @@ func (r *Request) Admit(ctx context.Context, kind admission.Kind, known Keys, ti
 	if share := r.share.Load(); share != nil {
 		return share.Waited(), nil
 	}
+	if r.Timeout > 0 {
+		timeout = min(timeout, r.Timeout)
+	}
 	work := float64(r.work.Load())/workScale + known.work()
 	share, waited, err := r.Board.Gate.Enter(ctx, &admission.Request{Client: r.Sender.Client(), Kind: kind, Work: work, Timeout: timeout})
 	if waited > 0 {
@@ -43,6 +46,9 @@ func (r *Request) End() {
 		return
 	}
 	if share := r.share.Swap(nil); share != nil {
+		if r.Err() != nil { // its client has left, so nobody has reported what it was waiting for
+			share.Release()
+		}
 		share.End(float64(r.work.Swap(0)) / workScale)
 	}
 }

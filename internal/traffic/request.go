@@ -73,6 +73,8 @@ type Request struct {
 	Board  *Board // nil: its work is not counted, as for the calls of other nodes
 	Sender Sender
 	Txn    string // the id of its transaction, if it has one; only the port uses it
+	// Timeout, unless it is 0, is how long its client waits for a response. It shortens only the wait for admission.
+	Timeout time.Duration
 
 	waits atomic.Uint32
 	work  atomic.Int64                    // since the last End, times workScale

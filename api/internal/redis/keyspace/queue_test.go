@@ -6,9 +6,12 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // TestWaitingJobsLeaveMemoryForTheFirst: the arguments of a crowd would fill the pool. Those that fit into half of it must succeed.
@@ -29,6 +32,31 @@ func TestWaitingJobsLeaveMemoryForTheFirst(t *testing.T) {
 					err = db.Run(ctx, counterJob(ctx, t, db, "add"))[0].Err
 				}
 				if err != nil && (i <= jobs/2 || !errors.Is(err, budget.ErrExhausted)) {
+					t.Errorf("job %d: %v", i, err)
+				}
+			})
+			synctest.Wait()
+		}
+	})
+}
+
+// TestWaitingJobsHoldNoShare: more jobs wait for one key than the node's bound has room for.
+func TestWaitingJobsHoldNoShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limited, cancel := context.WithTimeout(t.Context(), keyspace.Timeout)
+		defer cancel()
+		db, board := keyspace.New(new(counterStore)), traffic.NewBoard()
+		board.Gate = admission.New(0.1, func() time.Duration { return 0 })
+		var running sync.WaitGroup
+		defer running.Wait()
+		for i := range 100 {
+			running.Go(func() {
+				r := &traffic.Request{Context: limited, Board: board}
+				if waited, err := r.Admit(r, admission.Redis, traffic.Write(1), time.Second); waited > 0 || err != nil {
+					t.Errorf("job %d has waited for %v: %v", i, waited, err)
+				}
+				defer r.End()
+				if err := db.Run(r, counterJob(r, t, db, "add"))[0].Err; err != nil {
 					t.Errorf("job %d: %v", i, err)
 				}
 			})

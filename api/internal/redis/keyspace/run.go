@@ -83,6 +83,7 @@ func (db *DB) Run(ctx context.Context, jobs ...Job) []Result {
 		if !db.join(t, updates) {
 			db.bottlenecks.mark(db.hot.noteWait(t.turns)...)
 			began := time.Now()
+			traffic.Of(ctx).Release()
 			db.queues.await(t, before)
 			traffic.Of(ctx).Queued([]byte(t.queuedAt), time.Since(began))
 			MetRival(ctx) // the round of another task may have had room for only some of the jobs
