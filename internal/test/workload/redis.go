@@ -49,7 +49,10 @@ func (r *run) withRedis(ctx context.Context, c *worker, use func(*redisConn)) {
 	_ = sock.SetDeadline(deadline)
 	conn := &redisConn{run: r, out: sock, in: bufio.NewReader(sock)}
 	if r.RedisPassword != "" {
-		_, _ = conn.do("AUTH", r.RedisPassword)
+		if _, err := conn.do("AUTH", r.RedisPassword); err != nil { // a node that has just joined may not know the tokens yet
+			sleep(ctx, 10*time.Millisecond)
+			return
+		}
 	}
 	use(conn)
 }
