@@ -207,7 +207,7 @@ func (n *Node) tryLog(leastRecord uint64) error {
 	err := n.openCorrectedLog(leastRecord)
 	if damage := damageOf(err, n.temp, n.Dir); damage != nil {
 		n.LogDamage = damage
-		return nil
+		return nil //nolint:nilerr // damage is a result
 	}
 	if errors.Is(err, raftlog.ErrNoLog) {
 		n.LogDamage = &DamageError{File: datadir.RaftLog(n.Dir), Reason: "it has no segments"}

@@ -24,13 +24,16 @@ const (
 	activities
 )
 
-var lagReasons = [activities]string{
-	idle: "--interval leaves no time within --max-lag",
-	awaitingCut: "the cluster is slow to take a snapshot: its nodes are overloaded or unreachable, a partition has no leader, " +
-		"or they pause after a slow snapshot",
-	receiving:    "the node sends the changes slowly",
-	usingTarget:  "the target is slow",
-	awaitingFull: "the next restore point needs a full backup, which is not stored yet",
+// lagReason says why the archive is behind if the archiver has mostly waited for a.
+func (a activity) lagReason() string {
+	return [activities]string{
+		idle: "--interval leaves no time within --max-lag",
+		awaitingCut: "the cluster is slow to take a snapshot: its nodes are overloaded or unreachable, a partition has no leader, " +
+			"or they pause after a slow snapshot",
+		receiving:    "the node sends the changes slowly",
+		usingTarget:  "the target is slow",
+		awaitingFull: "the next restore point needs a full backup, which is not stored yet",
+	}[a]
 }
 
 // lagLog logs why the last restore point is older than --max-lag. A slow step returns no error, so no failureLog would show it.
@@ -93,7 +96,7 @@ func (l *lagLog) run(ctx context.Context) {
 		}
 		pause = time.Minute
 		if longest != retrying {
-			l.log.Warn("archive is behind", "lag", lag.Round(time.Second), "max_lag", l.maxLag, "reason", lagReasons[longest])
+			l.log.Warn("archive is behind", "lag", lag.Round(time.Second), "max_lag", l.maxLag, "reason", longest.lagReason())
 		}
 	}
 }
