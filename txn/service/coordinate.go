@@ -88,7 +88,10 @@ func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline,
 	}
 	if len(t.contended) > 0 { // these groups vote one after the other, where one round would do
 		began, rounds := s.sched.Now(), time.Duration(max(len(t.contended), 2))
-		defer func() { traffic.Of(ctx).Lose(s.sched.Now().Sub(began) * (rounds - 1) / rounds) }()
+		defer func() {
+			took := s.sched.Now().Sub(began)
+			traffic.Of(ctx).Lose(took - took/rounds)
+		}()
 	}
 	for ; ; restarts++ {
 		if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {
