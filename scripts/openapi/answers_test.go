@@ -76,6 +76,9 @@ var exchanges = []exchange{
 
 	{operation: "POST /v1/auth/tokens", body: `{"name":"shop","read":["shop/"],"ttl":"1h"}`, status: 201},
 	{operation: "GET /v1/auth/tokens", status: 200},
+	{operation: "PUT /v1/auth/tokens/{id}/limit", target: "/v1/auth/tokens/$id/limit", body: `{"max_work":1500}`, status: 200},
+	{operation: "PUT /v1/auth/tokens/{id}/limit", target: "/v1/auth/tokens/$id/limit", body: `{"max_work":-1}`, status: 400},
+	{operation: "PUT /v1/auth/tokens/{id}/limit", target: "/v1/auth/tokens/0/limit", body: `{"max_work":1}`, status: 404},
 	{operation: "DELETE /v1/auth/tokens/{id}", target: "/v1/auth/tokens/$id", status: 204},
 	{operation: "DELETE /v1/auth/tokens/{id}", target: "/v1/auth/tokens/$id", status: 404},
 	{operation: "GET /v1/auth/self", status: 200},

@@ -23,7 +23,7 @@ var stopsWith = map[string]string{
 	"node.json":     "is damaged",
 	"data/MANIFEST": "corrupt data",
 	"data/STATE":    "corrupt data",
-	"log/*":         "is corrupt at offset",
+	"log/*.seg":     "is corrupt at offset", // a damaged witness is ignored
 }
 
 func TestOneFlippedBitInEachFile(t *testing.T)   { damageEachFile(t, rot.Bit) }
