@@ -8,6 +8,7 @@ import (
 	"maps"
 	"mime"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -223,9 +224,7 @@ func (v *validator) request(route *routers.Route, e exchange, token string) *htt
 	if e.target != "" {
 		target = e.target
 	}
-	if before, name, found := strings.Cut(target, "$"); found {
-		target = before + v.fields[name]
-	}
+	target = os.Expand(target, func(name string) string { return v.fields[name] })
 	req, err := http.NewRequestWithContext(v.t.Context(), route.Method, "https://"+v.addr+target, strings.NewReader(e.body))
 	if err != nil {
 		v.t.Fatal(err)
