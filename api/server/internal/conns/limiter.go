@@ -235,6 +235,8 @@ func (l *Limiter) await(ctx context.Context, c *Open, closeIdle CloseIdle) error
 	for {
 		if l.makeRoom(c, closeIdle) {
 			l.displaced.Add(1)
+		} else if c.request.IsWatch && l.giveUp(c) { // watches retry, so they would take all places among those that wait
+			return ErrFull
 		}
 		select {
 		case <-c.place:
