@@ -272,6 +272,9 @@ func (j *journals) readUpTo(ctx context.Context, c *worker, b *book, a *journal.
 		}
 		last = e.Position.Number
 	}
+	if errors.Is(err, client.ErrTrimmed) { // an answer, which is judged below
+		c = c.exempt()
+	}
 	j.request(c, "read of a journal", began, err, "%s: up to entry %d", a.Journal, last)
 	endsEarly := err == nil && last < acknowledged && (last > 0 || !allGone(acknowledged))
 	falseGap := errors.Is(err, client.ErrTrimmed) && !b.MayBeGone(a, last+1, j.Now())
