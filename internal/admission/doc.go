@@ -7,9 +7,9 @@
 //     a commit takes without queues, so distance and slow disks do not lower the rate.
 //   - Fair: the client with the least work running goes next, and clients with equal work take turns. The requests of one client start in
 //     their order. No request is too large to start.
-//   - Waiting is no work: Share.Release returns the share of a request that waits for something else. Waits that nobody reports, as for
-//     a frozen node, show when a request takes much longer than the recent ones of its client. Its share then expires. A request that
-//     has lost its share goes on, and never queues again.
+//   - Waiting is no work: Share.Release returns the share of a small request that waits for something else. Waits that nobody reports,
+//     as for a frozen node, show when a request takes much longer than the recent ones of its client. Its share then expires, and so does
+//     that of a large request. A request that has lost its share goes on, and never queues again.
 //   - A client with a limit gets that much work a second, with a burst of one second. A request starts while any allowance is left, so a
 //     large one delays those behind it.
 //   - A request that Enter refuses has not started.

@@ -201,9 +201,11 @@ func TestLoadDoesNotRaiseTheBound(t *testing.T) {
 func TestWaitingRequestsLoseTheirShares(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, starts := newGate(t), make(chan started, 100)
-		reported, silent := enter(t, g, "app", 50), enter(t, g, "app", 50)
+		reported, silent := enter(t, g, "app", largeWork-1), enter(t, g, "app", 50)
+		rest := enter(t, g, "app", 50-(largeWork-1))
 		queue(t, g, starts, "app", "next", 50)
 		reported.Release()
+		rest.Release()
 		if synctest.Wait(); len(starts) != 1 {
 			t.Fatal("a released share has let no request start")
 		}
@@ -215,7 +217,8 @@ func TestWaitingRequestsLoseTheirShares(t *testing.T) {
 		if synctest.Wait(); len(starts) != 21 {
 			t.Errorf("%d of 21 requests have started while none has ended", len(starts))
 		}
-		reported.End(50)
+		reported.End(largeWork - 1)
+		rest.End(50 - (largeWork - 1))
 		silent.End(50)
 		for range 21 {
 			(<-starts).End(50)
@@ -360,4 +363,22 @@ func BenchmarkEnter(b *testing.B) {
 		s, _, _ := g.Enter(b.Context(), &r)
 		s.End(2)
 	}
+}
+
+func TestLargeRequestsThatWaitKeepTheirSharesUntilTheyExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, starts := newGate(t), make(chan started, 1)
+		first, second := enter(t, g, "flood", testBound/2), enter(t, g, "flood", testBound/2)
+		queue(t, g, starts, "flood", "third", testBound/2)
+		first.Release()
+		second.Release()
+		third := <-starts
+		if want := leastSpan + holdWork*testBound/2*Unit; third.Waited() != want {
+			t.Errorf("the third request has waited for %v, want %v", third.Waited(), want)
+		}
+		for _, s := range []*Share{first, second, third.Share} {
+			s.End(testBound / 2)
+		}
+		checkEmpty(t, g)
+	})
 }

@@ -99,13 +99,17 @@ func (g *Gate) expire(now time.Duration) {
 // Waited returns how long its request has waited to start.
 func (s *Share) Waited() time.Duration { return s.since - s.arrived }
 
-// Release lets other requests use the share, because its request waits for something else.
+// largeWork is the known work of a request that writes about 64 keys.
+const largeWork = 48
+
+// Release lets other requests use the share, because its request waits for something else. A large request keeps its share until that
+// expires. It uses so many keys that it waits for others whenever too many run, so each release would cause more releases.
 func (s *Share) Release() {
 	g := s.gate
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s.released = true
-	if s.slot != noSlot {
+	if s.slot != noSlot && s.known < largeWork {
 		g.takeBack(s)
 		g.dispatch(g.now())
 	}
