@@ -82,6 +82,9 @@ type Header struct {
 	Position []byte `json:"position_b64,omitempty"` // package position decodes it
 	Number   uint64 `json:"number,omitempty"`       // of Position
 
+	// Suspension is the ID of the cluster's suspension, if all partitions had logged it. Then the file lacks no acknowledged write.
+	Suspension string `json:"suspension,omitempty"`
+
 	// Only in changes:
 	After uint64   `json:"after,omitempty"` // the number of the position since which they are
 	Whole []uint32 `json:"whole,omitempty"` // partitions of which the file has all keys and idempotency keys, in ascending order
