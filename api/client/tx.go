@@ -26,7 +26,7 @@ import (
 //
 // For a counter that many clients change, use tx.Add. It reads nothing, so it causes no retries.
 //
-// Other errors: *Error; ErrConflict if conflicts continued until ctx ended; a *TxnFailedError if an Add, Append or IfLock failed;
+// Other errors: *Error; ErrConflict if conflicts continued until ctx ended; a *TxnFailedError if a condition or an operation failed;
 // ErrUnknownOutcome as with Transact, which ExactlyOnce makes rare.
 func (c *Client) Txn(ctx context.Context, fn func(tx *Tx) error, opts ...TxnOption) (err error) {
 	ctx, o := c.observe(ctx, opTxn, "")
@@ -55,7 +55,7 @@ func (tx *Tx) run(ctx context.Context, fn func(tx *Tx) error) error {
 	case tx.stale:
 	case err == nil:
 		err = tx.commit(ctx)
-		tx.checkConflict(err)
+		tx.checkConflict(err, len(tx.conditions))
 	default:
 		err = tx.confirm(ctx, err)
 	}
@@ -83,18 +83,21 @@ func (tx *Tx) call(ctx context.Context, fn func(tx *Tx) error) error {
 	return err
 }
 
-// checkConflict takes the result of a request with conditions on everything read. If one of them failed, or the
-// request was aborted by conflicts, the run is stale. A lost lock ends the transaction instead: its token never becomes valid again.
-func (tx *Tx) checkConflict(err error) {
+// checkConflict takes the result of a request with conditions on everything read, which follow own conditions of the function. If one
+// of the former failed, or the request was aborted by conflicts, the run is stale. A lost lock ends the transaction instead: its token never
+// becomes valid again.
+func (tx *Tx) checkConflict(err error, own int) {
 	var refused *TxnFailedError
 	switch {
 	case !errors.As(err, &refused):
 		tx.stale = tx.stale || errors.Is(err, ErrConflict) && !errors.Is(err, ErrUnknownOutcome)
 	case slices.ContainsFunc(refused.Failed, func(f api.TxnFailure) bool { return f.Lock != nil }):
-	case len(refused.Failed) > 0 && refused.Failed[0].In == api.SectionIf:
-		tx.stale = true
+	default:
 		for _, f := range refused.Failed {
-			tx.conflictKeys = append(tx.conflictKeys, tx.client.space.full(cmp.Or(string(f.Key), string(f.Prefix))))
+			if f.In == api.SectionIf && f.Index >= own {
+				tx.stale = true
+				tx.conflictKeys = append(tx.conflictKeys, tx.client.space.full(cmp.Or(string(f.Key), string(f.Prefix))))
+			}
 		}
 	}
 }
@@ -118,9 +121,10 @@ type Tx struct {
 	conflictKeys []string              // the full names of the changed keys, if known
 	writeSet     map[string]writeEntry // the last write to each key
 	ops          []api.TxnOp           // all writes, in order
-	locks        []api.TxnCondition    // of IfLock
+	conditions   []api.TxnCondition    // of IfLock, IfField and the like
 	journals     []string              // the keys of the appends in ops
-	err          error                 // of an invalid Append
+	cleared      []Range               // the ranges of the deletes in ops
+	err          error                 // the first argument that a method has rejected
 }
 
 // readEntry is a key as it was read.
@@ -132,17 +136,15 @@ type readEntry struct {
 // writeEntry is a key as this transaction has written it.
 type writeEntry struct {
 	value   []byte // nil if deleted
-	unknown error  // why the value is unknown before the commit: the last write was an Add or an Append
+	unknown error  // why the value is unknown before the commit: the node computes the last write
 }
 
 func (w writeEntry) deleted() bool { return w.value == nil && w.unknown == nil }
 
-// errAdded is returned when a key is read after an Add to it.
-var errAdded = errors.New("cannot read a key after Add in the same transaction: its value is known only after the commit")
-
 // Get returns the value of key. For an absent key it returns nil and no error, unlike Client.Get; an empty value is not nil. It
 // prefers what this transaction has written, then what it has read before, then what the cluster has.
-// The caller owns the slice. Errors: *Error; also after an Add to the key, or an Append to its journal.
+// The caller owns the slice. Errors: *Error; also after an Add, AddField or Patch of the key, an Append to its journal,
+// or a delete of a range that contains it.
 func (tx *Tx) Get(ctx context.Context, key string) (_ []byte, err error) {
 	ctx, o := tx.client.observe(ctx, "txn get", key)
 	defer o.end(&err)
@@ -154,6 +156,9 @@ func (tx *Tx) Get(ctx context.Context, key string) (_ []byte, err error) {
 			return nil, &Error{Op: opTxn, Key: key, Err: o.unknown}
 		}
 		return bytes.Clone(o.value), nil
+	}
+	if tx.deletesIn(onlyKey(key)) {
+		return nil, &Error{Op: opTxn, Key: key, Err: errRangeDeleted}
 	}
 	tx.mu.Lock()
 	s, ok := tx.readSet[key]
@@ -234,40 +239,6 @@ func (tx *Tx) remember(key string, s readEntry) {
 	tx.readSet[key] = s
 }
 
-// IfLock requires that the lock called name is held with this fencing token when the transaction commits, even if it has no writes.
-// Otherwise nothing is written, the function does not run again, and Txn returns a *TxnFailedError whose failure has the lock's name.
-func (tx *Tx) IfLock(name string, token api.FencingToken) {
-	tx.locks = append(tx.locks, NewTxn().IfLock(name, token).req.If...)
-}
-
-// Put stores value under key when the transaction commits. Without TTL or KeepTTL the key does not expire. Do not
-// modify value before the commit.
-func (tx *Tx) Put(key string, value []byte, life ...Lifetime) {
-	if value == nil {
-		value = []byte{}
-	}
-	tx.write(putOp(key, value, life), writeEntry{value: value})
-}
-
-// Delete removes key when the transaction commits. It succeeds if there is no such key.
-func (tx *Tx) Delete(key string) { tx.write(deleteOp(key), writeEntry{}) }
-
-// Touch gives key another TTL when the transaction commits, or none if ttl is 0. The key must exist then.
-func (tx *Tx) Touch(key string, ttl time.Duration) { tx.ops = append(tx.ops, touchOp(key, ttl)) }
-
-// Add adds by to the number in key when the transaction commits; see Txn.Add.
-func (tx *Tx) Add(key string, by int64, bounds ...Bound) {
-	tx.write(addOp(key, by, bounds), writeEntry{unknown: errAdded})
-}
-
-func (tx *Tx) write(op api.TxnOp, o writeEntry) {
-	if tx.writeSet == nil {
-		tx.writeSet = make(map[string]writeEntry)
-	}
-	tx.writeSet[string(op.Key)] = o
-	tx.ops = append(tx.ops, op)
-}
-
 // Check verifies that everything read so far existed at one moment during the call. If not, it returns an error, and the
 // transaction's function runs again, whatever it returns. Txn checks before it returns, so call Check only before
 // work that must not see inconsistent values. Errors: *Error.
@@ -279,7 +250,7 @@ func (tx *Tx) Check(ctx context.Context) (err error) {
 	}
 	tx.retrier.committing = time.Now()
 	_, err = tx.client.transact(ctx, opTxn, tx.addReadConditions(tx.newRead()))
-	tx.checkConflict(err)
+	tx.checkConflict(err, 0)
 	tx.unconfirmed = tx.unconfirmed && err != nil
 	return err
 }
@@ -297,7 +268,7 @@ func (tx *Tx) addReadConditions(t *Txn) *Txn {
 
 // commit sends the buffered writes. Errors: as Txn, or a conflict.
 func (tx *Tx) commit(ctx context.Context) error {
-	if len(tx.ops) == 0 && len(tx.locks) == 0 {
+	if len(tx.ops) == 0 && len(tx.conditions) == 0 {
 		return tx.Check(ctx)
 	}
 	if !tx.retrier.beforeCommit(ctx) {
@@ -305,7 +276,7 @@ func (tx *Tx) commit(ctx context.Context) error {
 		return nil
 	}
 	t := NewTxn(tx.opts...)
-	t.req.If = slices.Clone(tx.locks) // first, so that a lost lock is the first failure
+	t.req.If = slices.Clone(tx.conditions) // first, so that the index of a failure counts only these
 	tx.addReadConditions(t)
 	if deadline, ok := ctx.Deadline(); ok {
 		t.reserve = deadline.Sub(tx.retrier.late(ctx))

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 )
@@ -28,10 +27,8 @@ func (tx *Tx) AppendJSON(key string, v any, opts ...AppendOption) {
 
 // append buffers the only operation of t.
 func (tx *Tx) append(t *Txn) {
-	op := t.req.Then[0]
-	tx.err = cmp.Or(tx.err, t.err)
-	tx.journals = append(tx.journals, string(op.Key))
-	tx.write(op, writeEntry{unknown: errAppended})
+	tx.journals = append(tx.journals, string(t.req.Then[0].Key))
+	tx.writeComputed(t, errAppended)
 }
 
 // mayHaveAppended reports whether a buffered append may create key.
@@ -42,8 +39,7 @@ func (tx *Tx) mayHaveAppended(key string) bool {
 // checkAppendedIn returns an error if a buffered append may create a key in r.
 func (tx *Tx) checkAppendedIn(r Range) error {
 	for _, journal := range tx.journals {
-		entries := entryRange(journal, 1)
-		if lowest := max(r.Prefix, r.Start, entries.Start); r.contains(lowest) && entries.contains(lowest) {
+		if r.overlaps(entryRange(journal, 1)) {
 			return errAppended
 		}
 	}

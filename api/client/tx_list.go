@@ -34,7 +34,8 @@ func (l *listRead) addConditions(t *Txn) {
 // the last one do not matter. Each listed key and each List takes one of the commit's 1,024 conditions and operations. A transaction
 // may call List 16 times.
 //
-// Errors: *Error; also after an Add to one of the keys, or an Append to a journal that r overlaps.
+// Errors: *Error; also after an Add, AddField or Patch of one of the keys, an Append to a journal that r overlaps, or a delete of a range
+// that r overlaps.
 func (tx *Tx) List(ctx context.Context, r Range, limit int) (_ []Item, err error) {
 	ctx, o := tx.client.observe(ctx, "txn list", r.Prefix)
 	defer o.end(&err)
@@ -69,6 +70,9 @@ func (tx *Tx) List(ctx context.Context, r Range, limit int) (_ []Item, err error
 func (tx *Tx) checkRange(r Range, limit int) error {
 	if !ring.HasTag([]byte(tx.client.space.full(r.Prefix))) {
 		return &api.InvalidError{Where: "the prefix of a range", Detail: "must contain a complete {tag}, as {jobs}/ does, which keeps its keys in one partition"}
+	}
+	if tx.deletesIn(r) {
+		return errRangeDeleted
 	}
 	return cmp.Or(checkRangeLimit(limit), tx.checkAppendedIn(r))
 }

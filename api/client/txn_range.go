@@ -90,3 +90,11 @@ func (r Range) bounds() *api.TxnRange {
 func (r Range) contains(key string) bool {
 	return strings.HasPrefix(key, r.Prefix) && key >= r.Start && (r.End == "" || key < r.End)
 }
+
+func (r Range) overlaps(o Range) bool {
+	lowest := max(r.Prefix, r.Start, o.Prefix, o.Start)
+	return r.contains(lowest) && o.contains(lowest)
+}
+
+// onlyKey returns the range that contains key and no other.
+func onlyKey(key string) Range { return Range{Prefix: key, End: key + "\x00"} }
