@@ -45,6 +45,7 @@ type allocation struct {
 	empty       int        // slots without a node; valid after trim
 	shrinks     bool       // the degree has fallen; valid after trim
 	slack       int        // how many slots above its share a node may have; see balance
+	pinned      []uint16   // by partition: a holder that no move replaces; nil if there are none
 }
 
 func newAllocation(r rules) *allocation {
@@ -108,6 +109,9 @@ func (a *allocation) cell(p int, v uint16) int { return p*len(a.zoneNodes) + a.z
 func (a *allocation) zoneHasRoom(p int, v uint16) bool {
 	return int(a.inZone[a.cell(p, v)]) < a.zoneLimit
 }
+
+// isPinned reports whether v must keep its slot in p.
+func (a *allocation) isPinned(p int, v uint16) bool { return a.pinned != nil && a.pinned[p] == v }
 
 // incomplete reports whether p has slots without a node.
 func (a *allocation) incomplete(p int) bool { return len(a.holders[p]) < a.degree }

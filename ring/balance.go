@@ -158,7 +158,7 @@ func (a *allocation) tryMove(pass rebalancePass, p int, v uint16) bool {
 func (a *allocation) sourceIn(pass rebalancePass, p int, v uint16) (best uint16, found bool) {
 	hasRoom := a.zoneHasRoom(p, v)
 	for _, u := range a.holders[p] {
-		if pass.isSource(u) && (hasRoom || a.zone[u] == a.zone[v]) && (!found || a.surplus(u, best) > 0) {
+		if pass.isSource(u) && !a.isPinned(p, u) && (hasRoom || a.zone[u] == a.zone[v]) && (!found || a.surplus(u, best) > 0) {
 			best, found = u, true
 		}
 	}

@@ -110,6 +110,9 @@ func (s *search) expandLevel(d int) (end int, best priority) {
 // expandNode reaches everything that u's slots can go to.
 func (s *search) expandNode(u int) {
 	s.a.held[u].each(func(p int) {
+		if s.a.isPinned(p, uint16(u)) {
+			return
+		}
 		s.reachPartition(p, u)
 		if !s.a.zoneHasRoom(p, uint16(u)) {
 			s.expandWithinZone(p, u)
