@@ -67,6 +67,32 @@ var steps = map[string]step{
 		_, err := read(c.Follow(ctx, "log/{1}", client.JournalPosition{Number: 1}), 0)
 		return expect(err, client.ErrJournalChanged) // the journal is absent
 	}},
+	"Consume": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		return expect(c.Consume(ctx, pointsGroup, countEntry), context.DeadlineExceeded)
+	}},
+	"Journals": {call: func(ctx context.Context, c *client.Client) error {
+		for _, err := range c.Journals(ctx, pointsGroup) {
+			return err
+		}
+		return nil
+	}},
+	"JournalStatus": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.JournalStatus(ctx, pointsGroup, "{1}")
+		return expect(err, api.ErrNotFound)
+	}},
+	"Resume": {call: func(ctx context.Context, c *client.Client) error {
+		return c.Resume(ctx, pointsGroup, client.JournalStatus{Name: "{1}"}, client.JournalStart())
+	}},
+	"Seek": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.Seek(ctx, "log/{1}", "at", time.Now())
+		return err
+	}},
+	"Trim": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.Trim(ctx, "log/{1}", client.TrimOptions{Keep: 1, NoConsumers: true})
+		return expect(err, api.ErrNotFound)
+	}},
 	"Touch": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Touch(ctx, "k", time.Hour); return err }},
 	"Update": {call: func(ctx context.Context, c *client.Client) error {
 		return c.Update(ctx, "k", func([]byte) ([]byte, error) { return []byte("w"), nil })

@@ -164,6 +164,9 @@ func TestEveryMethodReachesTheHookOnce(t *testing.T) {
 		if name == "Watcher.Next" { // it waits for an event, which is no request
 			continue
 		}
+		if name == "Client.Consume" || name == "Client.Journals" { // each transaction or page is a call: see TestHookSeesEachTransactionOfAGroup
+			continue
+		}
 		typeName, method, _ := strings.Cut(name, ".")
 		for _, plausible := range []bool{true, false} {
 			testnet.Run(t, name, func(t *testing.T) {

@@ -43,15 +43,18 @@ type JournalChangedError struct {
 	version api.Version // of the entry at the position; 0 if the counter is the cause
 }
 
-func (e *JournalChangedError) Error() string {
+func (e *JournalChangedError) cause() string {
 	at := e.Position
-	cause := fmt.Sprintf("entry %d has version %d, not %d: a restore or a writer has replaced it", at.Number, e.version, at.Version)
 	if e.version == 0 {
-		cause = fmt.Sprintf("its counter is %d, below position %v: a restore or a writer has reset it. "+
+		return fmt.Sprintf("its counter is %d, below position %v: a restore or a writer has reset it. "+
 			"If there are entries above the counter, first set it to the number of the highest one", e.counter, at)
 	}
+	return fmt.Sprintf("entry %d has version %d, not %d: a restore or a writer has replaced it", at.Number, e.version, at.Version)
+}
+
+func (e *JournalChangedError) Error() string {
 	return fmt.Sprintf("%v: %s. If entry %d was only copied, continue after %[3]d.0. "+
-		"Otherwise compare the journal with what the consumer has done, and choose a new position", ErrJournalChanged, cause, at.Number)
+		"Otherwise compare the journal with what the consumer has done, and choose a new position", ErrJournalChanged, e.cause(), e.Position.Number)
 }
 
 // Unwrap returns ErrJournalChanged.

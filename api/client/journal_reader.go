@@ -120,14 +120,22 @@ func (r *journalReader) lastNumber(ctx context.Context) (_ int64, err error) {
 
 // check rejects a key that cannot be a journal, and a position that cannot be an entry.
 func (r *journalReader) check() error {
-	if !ring.HasTag([]byte(r.c.space.full(r.key))) {
-		return &api.InvalidError{Where: "the key of a journal", Detail: "must contain a complete {tag}, as ledger/{7} does"}
+	if err := r.c.checkJournalKey(r.key); err != nil {
+		return err
 	}
 	if r.at.Number < 0 || r.at.Number == 0 && r.at.Version != 0 && r.at != JournalStart() {
 		return &api.InvalidError{Where: "position " + r.at.String(), Detail: "is not that of an entry: numbers begin at 1"}
 	}
-	if room := api.MaxKeyBytes - len(r.c.space) - len("/") - entryDigits; len(r.key) > room {
-		return &api.LimitError{What: "key of a journal", Limit: int64(max(room, 0)), Actual: int64(len(r.key))}
+	return nil
+}
+
+// checkJournalKey rejects a key that cannot be a journal. Errors: *InvalidError, *LimitError.
+func (c *Client) checkJournalKey(key string) error {
+	if !ring.HasTag([]byte(c.space.full(key))) {
+		return &api.InvalidError{Where: "the key of a journal", Detail: "must contain a complete {tag}, as ledger/{7} does"}
+	}
+	if room := api.MaxKeyBytes - len(c.space) - len("/") - entryDigits; len(key) > room {
+		return &api.LimitError{What: "key of a journal", Limit: int64(max(room, 0)), Actual: int64(len(key))}
 	}
 	return nil
 }
@@ -152,6 +160,11 @@ func (r *journalReader) readCounter(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	return counterOf(item)
+}
+
+// counterOf returns the number in the counter of a journal. Error: *InvalidError.
+func counterOf(item Item) (int64, error) {
 	counter, err := item.Int()
 	if err != nil || counter < 0 {
 		return 0, &api.InvalidError{Where: "the key", Detail: "is not the counter of a journal: its value is " + shorten(string(item.Value))}
