@@ -26,8 +26,8 @@ var (
 	ErrNoChange = errors.New("nothing to change")
 )
 
-// Bootstrap returns the State of a new cluster with these nodes. Node IDs count from 1, and all replicas have epoch 1. It returns
-// ErrNameTaken if two nodes have the same name.
+// Bootstrap returns the State of a new cluster with these nodes. Node IDs count from 1, and all replicas have epoch 1. The placement is
+// that of ring.Regroup. It returns ErrNameTaken if two nodes have the same name.
 func Bootstrap(clusterID string, partitions, replicas int, founders ...Node) (*State, error) {
 	if _, err := ring.New(partitions); err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func Bootstrap(clusterID string, partitions, replicas int, founders ...Node) (*S
 		s.Nodes = append(s.Nodes, n)
 	}
 	s.Placement = make([][]replica.ID, partitions)
-	return s.updatePlacement()
+	return s.placeBy(ring.Regroup)
 }
 
 // JoinRequest describes a node that asks to join, or that restarts with new addresses.

@@ -10,13 +10,12 @@ import (
 
 // updatePlacement raises the epoch and places all replicas on the current members, moving as few as possible. Replicas that stay
 // keep their IDs; new ones get the new epoch.
-func (s *State) updatePlacement() (*State, error) {
+func (s *State) updatePlacement() (*State, error) { return s.placeBy(ring.Place) }
+
+// placeBy is updatePlacement with ring.Place or ring.Regroup.
+func (s *State) placeBy(place func(q, n int, members []ring.Member, prev ring.Placement) (ring.Placement, error)) (*State, error) {
 	s.Epoch++
-	prev := ring.Placement{Replicas: make([][]ring.NodeID, s.Partitions)}
-	for p, ids := range s.Placement {
-		prev.Replicas[p] = replica.Nodes(ids)
-	}
-	next, err := ring.Place(s.Partitions, s.Replicas, s.ringMembers(), prev)
+	next, err := place(s.Partitions, s.Replicas, s.ringMembers(), s.ringPlacement())
 	if err != nil {
 		return nil, fmt.Errorf("place replicas: %w", err)
 	}
@@ -29,6 +28,14 @@ func (s *State) updatePlacement() (*State, error) {
 	}
 	s.placeMeta()
 	return s, nil
+}
+
+func (s *State) ringPlacement() ring.Placement {
+	pl := ring.Placement{Replicas: make([][]ring.NodeID, s.Partitions)}
+	for p, ids := range s.Placement {
+		pl.Replicas[p] = replica.Nodes(ids)
+	}
+	return pl
 }
 
 // replicaID returns the ID of a partition's replica on a node, a new one if there is none yet.
