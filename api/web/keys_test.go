@@ -121,14 +121,18 @@ func (k *mockKeys) list(w http.ResponseWriter, q url.Values) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.listings++
-	prefix, delimiter, start := q.Get("prefix"), q.Get("delimiter"), max(q.Get("start"), q.Get("cursor"))
+	prefix, delimiter, start, end := q.Get("prefix"), q.Get("delimiter"), max(q.Get("start"), q.Get("cursor")), q.Get("end")
+	keys := slices.Sorted(maps.Keys(k.items))
+	if q.Has(api.QueryReverse) { // only for a first page
+		slices.Reverse(keys)
+	}
 	limit, err := strconv.Atoi(q.Get("limit"))
 	if err != nil {
 		limit = 100
 	}
 	items, folders, next := []map[string]any{}, []string{}, ""
-	for _, key := range slices.Sorted(maps.Keys(k.items)) {
-		if !strings.HasPrefix(key, prefix) || key < start {
+	for _, key := range keys {
+		if !strings.HasPrefix(key, prefix) || key < start || end != "" && key >= end {
 			continue
 		}
 		if len(items) == min(limit, 14) {
@@ -143,6 +147,9 @@ func (k *mockKeys) list(w http.ResponseWriter, q url.Values) {
 		}
 		it := k.items[key]
 		row := map[string]any{"key": key, "version": it.version, "size": len(it.value)}
+		if !q.Has(api.QueryKeysOnly) {
+			row["value_b64"] = []byte(it.value)
+		}
 		if it.ttl > 0 {
 			row["ttl_ms"] = it.ttl.Milliseconds()
 		}

@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"net/http"
@@ -48,6 +49,8 @@ var visits = []visit{
 	{"keys-denied", "guest", "keys?prefix=acct/", "can’t read keys under acct/", nil, ""}, {"delete", "ok", "keys?prefix=stock/&key=stock/sku-8841", "Winter boots", []string{"Delete…"}, ""},
 	{"change", "ok", "keys?prefix=stock/&key=stock/sku-8841", "Winter boots", []string{"Change…"}, ""},
 	{"hash", "ok", "keys?prefix=user:&key=user:7", "Hash with 4 fields", nil, ""},
+	{"journal", "ok", "keys?prefix=ledger/{7}/", "Entries 60 to", nil, ""},
+	{"journal-entry", "ok", "keys?prefix=ledger/{7}/&key=ledger/{7}/0000000000000000059", "Show in the journal", nil, ""},
 	{"watch", "ok", "watch?prefix=order/", "0c81r5k2", nil, ""}, {"watch-none", "ok", "watch?prefix=none/", "No change under none/ yet", nil, ""},
 	{"shortcuts", "ok", "now", "All is well.", nil, "?"},
 }
@@ -70,6 +73,9 @@ func TestLooks(t *testing.T) {
 	for _, v := range visits {
 		t.Run(v.name, func(t *testing.T) {
 			m, url := start(t, v.scene)
+			if strings.HasPrefix(v.name, "journal") {
+				ledger(m.keys)
+			}
 			tab := b.Open(t, url+"/ui/#"+v.page, looks[0].look)
 			if strings.HasPrefix(v.name, "watch") {
 				tab.UntilText("Connected.")
@@ -121,6 +127,17 @@ func orders(k *mockKeys) {
 	k.emit("put", object{"key": "order/{77131}/head", "value": `{"state":"paid","total":12980}`, "version": 3, "txn": "0c81r5k2d4f6h8j0m1"})
 	k.emit("delete", object{"key": "order/{77131}/hold", "version": 2, "txn": "0c81r5k2d4f6h8j0m1"})
 	k.emit("put", object{"key": "order/open", "value": "411", "version": 90233, "txn": "0c81r5k2d4f6h8j0m1"})
+}
+
+// ledger makes a trimmed journal. Some of its entries are no JSON objects, and one is missing.
+func ledger(k *mockKeys) {
+	others := map[int]string{57: markup, 55: "\xff\xd8\xff\xe0\x00\x10JFIF", 54: strings.Repeat("long ", 200_000)}
+	for n := 31; n <= 60; n++ {
+		payment := fmt.Sprintf(`{"order":%d,"note":"Winter boots","paid":%d,"balance":%d,"at":"2026-12-20T13:%02d:02.120Z"}`, 77100+n, 7*n, 30000-n*n*4, n-1)
+		if n != 52 {
+			k.set(fmt.Sprintf("ledger/{7}/%019d", n), cmp.Or(others[n], payment))
+		}
+	}
 }
 
 // faults is a script that returns what does not fit on a page: a page that scrolls sideways, text that is cut off although nothing says so, and

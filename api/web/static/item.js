@@ -2,6 +2,7 @@
 import { keyPath, textOf } from './bytes.js';
 import { send } from './client.js';
 import { collectionOf } from './collection.js';
+import { isCounter } from './journal.js';
 import { indent } from './json.js';
 import { redraw } from './route.js';
 
@@ -20,6 +21,7 @@ export async function load(key) {
   }
   try {
     const item = await readItem(key);
+    item.counter = await isCounter(item);
     if (open.key === key) open.item = item;
   } catch (err) {
     if (open.key === key) Object.assign(open, { error: err, item: null });

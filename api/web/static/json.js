@@ -1,14 +1,37 @@
-// JSON, indented for reading. It changes white space only: numbers keep all their digits.
+// JSON, indented or split into members for reading. That changes white space only: numbers keep all their digits.
 
 const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 
-// indent returns the lines of a text as {depth, key, rest}, null if it is no JSON.
-export function indent(text) {
+function isJSON(text) {
   try {
     JSON.parse(text);
+    return true;
   } catch {
-    return null;
+    return false;
   }
+}
+
+// membersOf returns the JSON text of each member of an object by its name. It returns null for other text, and if a name occurs twice.
+export function membersOf(text) {
+  const tokens = isJSON(text) ? text.match(TOKEN) : [], members = new Map();
+  if (tokens[0] !== '{') return null;
+  let depth = 0, begin = 1; // of the member's name
+  for (const [i, token] of tokens.entries()) {
+    if (depth === 1 && (token === ',' || token === '}') && i > begin) {
+      const name = JSON.parse(tokens[begin]);
+      if (members.has(name)) return null;
+      members.set(name, tokens.slice(begin + 2, i).join(''));
+      begin = i + 1;
+    }
+    if (token === '{' || token === '[') depth++;
+    if (token === '}' || token === ']') depth--;
+  }
+  return members;
+}
+
+// indent returns the lines of a text as {depth, key, rest}, null if it is no JSON.
+export function indent(text) {
+  if (!isJSON(text)) return null;
   const lines = [], tokens = text.match(TOKEN);
   let depth = 0, line = { depth, key: '', rest: '' };
   const flush = () => {

@@ -10,24 +10,23 @@ import { redraw, route } from './route.js';
 
 const ROWS = 100; // that one call of read adds at least
 
-// listing is what the list shows: the rows of one prefix, and in more the parameters of the request for further ones.
-export const listing = { prefix: null, rows: [], more: null, error: null, next: '', folds: true };
+// listing is what the list shows: the rows of one prefix, and in more the parameters of the request for further ones. reads
+// counts the calls of read; all but the last one stop.
+export const listing = { prefix: null, reads: 0, rows: [], more: null, error: null, next: '', folds: true };
 
 // reload reads the list again.
 export function reload() { read(route.params.get('prefix') || ''); }
 
-let latest = 0; // number of the last call of read; earlier ones stop
-
 // read reads the first rows of a prefix, or with listing.more adds further ones.
 export async function read(prefix, more = null) {
-  const call = ++latest;
+  const call = ++listing.reads;
   Object.assign(listing, { prefix, more: null, error: null, next: '' });
   if (!mayRead(prefix)) return;
   let rows = more ? listing.rows : [], from = more || { delimiter: '/' };
   try {
     for (const enough = rows.length + ROWS; from && rows.length < enough;) {
       const page = await list({ prefix, limit: ROWS, ...from, delimiter: listing.folds && from.delimiter });
-      if (call !== latest) return;
+      if (call !== listing.reads) return;
       const entries = entriesOf(page);
       rows = [...rows, ...folded(prefix, entries)];
       from = page.next_cursor ? following(prefix, from, entries.at(-1), page.next_cursor) : null;
@@ -36,7 +35,7 @@ export async function read(prefix, more = null) {
     }
     if (!rows.length && prefix) await findNext(prefix);
   } catch (err) {
-    if (call !== latest) return;
+    if (call !== listing.reads) return;
     if (err.status === 400 && listing.folds && /delimiter/.test(err.message)) { // an older build
       listing.folds = false;
       return read(prefix);
@@ -46,10 +45,10 @@ export async function read(prefix, more = null) {
   redraw();
 }
 
-// list requests a page without values. Keys in a query are bytes, which URLSearchParams cannot encode.
-function list({ prefix = '', start = '', ...others }) {
+// list requests a page, by default without values. Keys in a query are bytes, which URLSearchParams cannot encode.
+export function list({ prefix = '', start = '', end = '', ...others }) {
   const query = new URLSearchParams(Object.entries({ keys_only: true, ...others }).filter(([, value]) => value));
-  return getJSON(`/v1/kv?${query}${Object.entries({ prefix, start }).map(([name, key]) => key && `&${name}=${escapeKey(key)}`).join('')}`);
+  return getJSON(`/v1/kv?${query}${Object.entries({ prefix, start, end }).map(([name, key]) => key && `&${name}=${escapeKey(key)}`).join('')}`);
 }
 
 const fold = prefix => ({ key: prefix, folder: true });

@@ -4,6 +4,7 @@ import { copy, h, memo } from './dom.js';
 import { changeValue, deleteKey } from './edit.js';
 import { feeds } from './feeds.js';
 import { MOST, load, open, readOnly } from './item.js';
+import { entryOf } from './journal.js';
 import { bullet, nodesOf } from './nodes.js';
 import { mayWrite } from './rights.js';
 import { link, redraw, route } from './route.js';
@@ -20,7 +21,7 @@ export function drawValue(key) {
   const modes = [item.collection?.rows && 'Table', item.lines && 'JSON', item.text != null && 'Text', 'Hex'].filter(Boolean), mode = modes.includes(open.mode) ? open.mode : modes[0];
   const choose = m => () => { open.mode = m; redraw(); };
   return h('section', { key, class: 'value', 'aria-label': 'Value' }, h('div', { class: 'head' }, title, item.text != null && h('button', { class: 'btn', onclick: event => copy(item.text, event.currentTarget, event.currentTarget.closest('.value').querySelector('.code')) }, 'Copy'),
-    h('a', { class: 'btn back', href: link('keys', { prefix: route.params.get('prefix') }) }, 'Close')), facts(item),
+    h('a', { class: 'btn back', href: link('keys', { ...Object.fromEntries(route.params), key: '' }) }, 'Close')), facts(item),
     h('div', { class: 'seg', role: 'group', 'aria-label': 'Shown as' }, modes.map(m => h('button', { class: 'btn', 'aria-pressed': String(m === mode), onclick: choose(m) }, m))),
     h('p', { class: 'muted small hint' }, hint(item, mode)), mode === 'Table' ? table(item.collection) : h('pre', { class: 'code', tabindex: 0 }, body(item, mode)), actions(item));
 }
@@ -62,8 +63,12 @@ function dump(value) {
   return lines.join('');
 }
 
+// actions leads from a journal's counter or entry to its table. A change of either is rarely right, so it is not the main button there.
 function actions(item) {
-  if (!mayWrite(item.key)) return h('p', { class: 'muted quiet' }, `This token lacks the permission to write ${showKey(item.key)}.`);
-  return h('div', { class: 'row' }, h('button', { class: 'btn main', disabled: !!readOnly(item), title: readOnly(item) || null, onclick: () => changeValue(item) }, 'Change…'),
-    h('a', { class: 'btn', href: link('watch', { key: item.key }) }, 'Watch it'), h('button', { class: 'btn danger last', onclick: () => deleteKey(item) }, 'Delete…'));
+  const entry = entryOf(item.key), journal = item.counter ? { prefix: `${item.key}/` } : entry && { prefix: entry.folder, upto: entry.number };
+  const toTable = journal && h('a', { class: 'btn main', href: link('keys', journal) }, entry ? 'Show in the journal' : 'Show the journal');
+  if (!mayWrite(item.key)) return [toTable && h('div', { class: 'row' }, toTable), h('p', { class: 'muted quiet' }, `This token lacks the permission to write ${showKey(item.key)}.`)];
+  return [h('div', { class: 'row' }, toTable, h('button', { class: journal ? 'btn' : 'btn main', disabled: !!readOnly(item), title: readOnly(item) || null, onclick: () => changeValue(item) }, 'Change…'),
+    h('a', { class: 'btn', href: link('watch', { key: item.key }) }, 'Watch it'), h('button', { class: 'btn danger last', onclick: () => deleteKey(item) }, 'Delete…')),
+  journal && h('p', { class: 'muted quiet' }, `Changing or deleting ${entry ? 'an entry' : 'the counter'} can stop the journal’s consumers. To correct an entry, append another.`)];
 }

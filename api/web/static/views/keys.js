@@ -2,7 +2,9 @@
 import { showKey } from '../bytes.js';
 import { h } from '../dom.js';
 import { newKey } from '../edit.js';
+import { drawEntries } from '../entries.js';
 import { foldersOf, nameIn, parentOf } from '../folders.js';
+import { numberIn } from '../journal.js';
 import { listing, read, reload } from '../listing.js';
 import { isAdmin, mayRead, mayWrite, rights } from '../rights.js';
 import { change, link, route } from '../route.js';
@@ -16,19 +18,25 @@ export const keys = { title: 'Keys', feeds: ['cluster', 'ring'], draw, enter: ()
 function draw() {
   const prefix = route.params.get('prefix') || '', key = route.params.get('key');
   if (prefix !== listing.prefix) read(prefix);
-  return h('div', { class: `keys${key ? ' open' : ''}` }, h('section', { 'aria-label': 'Keys' }, search(prefix), crumbs(prefix), mayRead(prefix) ? results(prefix, key) : denied(prefix)), key && drawValue(key));
+  const first = listing.rows.map(r => numberIn(prefix, r.key)).find(Boolean), journal = first && !route.params.has('plain');
+  const body = !mayRead(prefix) ? denied(prefix) : journal ? drawEntries(prefix, first, key) : results(prefix, key);
+  return h('div', { class: `keys${key ? ' open' : ''}${journal ? ' journal' : ''}` },
+    h('section', { 'aria-label': 'Keys' }, search(prefix, journal), h('div', { class: 'bar1' }, crumbs(prefix), first && otherForm(prefix, journal)), body), key && drawValue(key));
 }
+
+// otherForm switches between a journal's table and the list of its folder, which may have other keys too.
+const otherForm = (prefix, journal) => h('a', { class: 'form', href: link('keys', { prefix, plain: journal ? 1 : null }) }, journal ? 'Show as keys' : 'Show as a journal');
 
 let typing = 0;
 function type(event) {
   const prefix = event.target.value;
   clearTimeout(typing);
-  typing = setTimeout(() => change({ prefix }), 200);
+  typing = setTimeout(() => change({ prefix, from: '', upto: '' }), 200);
 }
 
-const search = prefix => h('div', { class: 'bar1' },
+const search = (prefix, journal) => h('div', { class: 'bar1' },
   h('label', { class: 'field mono grow' }, h('span', { class: 'muted' }, 'Prefix'), h('input', { 'data-search': true, value: prefix, autocomplete: 'off', spellcheck: 'false', oninput: type }), h('kbd', { 'aria-hidden': 'true' }, '/')),
-  mayWrite(prefix) && h('button', { class: 'btn', onclick: () => newKey(prefix) }, 'New key'));
+  !journal && mayWrite(prefix) && h('button', { class: 'btn', onclick: () => newKey(prefix) }, 'New key'));
 
 function crumbs(prefix) {
   const parts = [...new Set([...foldersOf(prefix), prefix])].filter(Boolean), name = i => showKey(nameIn(parts[i - 1] || '', parts[i]));
@@ -54,7 +62,7 @@ function results(prefix, open) {
 
 function row(r, prefix, open) {
   const base = parentOf(prefix), name = showKey(r.key !== base && foldersOf(r.key).includes(base) ? nameIn(base, r.key) : r.key);
-  const to = r.folder ? link('keys', { prefix: r.key }) : link('keys', { prefix, key: r.key });
+  const to = r.folder ? link('keys', { prefix: r.key }) : link('keys', { prefix, key: r.key, plain: route.params.get('plain') });
   return h('tr', { key: `${r.folder ? 'd' : 'k'}${r.key}`, class: r.key === open ? 'sel' : null }, h('td', { class: 'mono' }, h('a', { href: to, title: showKey(r.key), 'aria-current': r.key === open ? 'true' : null }, r.folder ? h('b', {}, name) : name)),
     r.folder ? [h('td'), h('td'), h('td')] : [h('td', { class: 'num' }, r.size != null ? bytes(r.size) : '–'), h('td', { class: 'num' }, String(r.version)),
       h('td', { class: `num ${r.expires ? '' : 'muted'}` }, r.expires ? `in ${span((r.expires - Date.now()) / 1000)}` : 'never')]);
