@@ -29,11 +29,10 @@ type recipes struct {
 	dir string // has the programs
 }
 
-// TestRecipes runs the programs in the directory recipes as their readers would, and kills them and the nodes meanwhile.
-func TestRecipes(t *testing.T) {
-	tier.Search(t)
-	r := recipes{Fleet: fleet.New(t, 3), dir: t.TempDir() + "/"}
-	build := exec.Command("go", "build", "-o", r.dir, "./recipes/...")
+// startRecipes builds the recipes that match a pattern of packages, and starts three nodes.
+func startRecipes(t *testing.T, pattern string) *recipes {
+	r := &recipes{Fleet: fleet.New(t, 3), dir: t.TempDir() + "/"}
+	build := exec.Command("go", "build", "-o", r.dir, pattern)
 	build.Dir = "../../.."
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -43,7 +42,14 @@ func TestRecipes(t *testing.T) {
 		r.Ready(i)
 	}
 	r.c = r.Client()
-	defer r.c.Close()
+	t.Cleanup(func() { _ = r.c.Close() })
+	return r
+}
+
+// TestRecipes runs the programs in the directory recipes as their readers would, and kills them and the nodes meanwhile.
+func TestRecipes(t *testing.T) {
+	tier.Search(t)
+	r := startRecipes(t, "./recipes/...")
 	for _, seat := range []string{"money/Ada", "money/Bob", "money/Cy"} {
 		if _, err := r.c.Put(t.Context(), seat, []byte("55")); err != nil {
 			t.Fatal(err)

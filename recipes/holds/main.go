@@ -1,0 +1,192 @@
+// Holds on money, as for card payments: authorize an amount, then capture all or a part of it, void it, or let it expire.
+//
+//	ringkv put available/ada 100
+//	go run ./recipes/holds authorize order-9 ada shop 60 168h   # holds 60 of Ada's money for a week
+//	go run ./recipes/holds capture order-9 45                   # the shop gets 45, and Ada gets 15 back
+//	go run ./recipes/holds void order-9                         # or Ada gets all of it back
+//	go run ./recipes/holds sweep                                # expires overdue holds until Ctrl-C; several may run
+//
+// A TTL cannot end a hold: it deletes a key, but returns no money. So each open hold has a key in an index that is sorted by deadline.
+// Sweepers list the start of that index. They need no lock and no leader, and keep no state.
+//
+// A hold is settled once, by a transaction that finds it open. If a capture races the expiry, one of them commits, and the other finds the
+// hold settled. A wrong clock can change which one wins, but no sum. A settled hold stays, so that a late retry has no effect.
+//
+// A command exits with 3 if it is refused. After any other error, run it again.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+)
+
+var (
+	// errRefused is returned when the arguments, the payer's money or the state of the hold forbid a request. It has changed nothing.
+	errRefused = errors.New("refused")
+	// errSettled is the refusal of a hold that was settled in another way.
+	errSettled = fmt.Errorf("%w: it is too late", errRefused)
+)
+
+type state string
+
+const (
+	open     state = "open"
+	captured state = "captured"
+	voided   state = "voided"
+	expired  state = "expired"
+)
+
+// hold is the value of holds/ID. While it is open, its amount is in held/PAYER instead of available/PAYER.
+type hold struct {
+	Payer    string    `json:"payer"`
+	Payee    string    `json:"payee"`
+	Amount   int64     `json:"amount"`
+	Deadline time.Time `json:"deadline"`
+	State    state     `json:"state"`
+	Captured int64     `json:"captured"`
+}
+
+// deadlineKey returns a key of the index. All times have the same zone and length, so the keys sort by time.
+func deadlineKey(deadline time.Time, id string) string {
+	return "deadlines/" + deadline.UTC().Format("2006-01-02T15:04:05.000Z") + "/" + id
+}
+
+func main() {
+	cfg, err := client.ConfigFromEnv()
+	if err != nil {
+		log.Fatal(err)
+	}
+	c, err := client.New(cfg)
+	if err != nil {
+		log.Fatal(err)
+	}
+	err = run(context.Background(), c, os.Args[1:])
+	if errors.Is(err, errRefused) {
+		log.Print(err)
+		os.Exit(3)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context, c *client.Client, args []string) error {
+	switch {
+	case len(args) == 6 && args[0] == "authorize":
+		amount, amountErr := strconv.ParseInt(args[4], 10, 64)
+		valid, validErr := time.ParseDuration(args[5])
+		if errors.Join(amountErr, validErr) == nil && valid > 0 {
+			return authorize(ctx, c, args[1], hold{Payer: args[2], Payee: args[3], Amount: amount, Deadline: time.Now().Add(valid)})
+		}
+	case len(args) == 3 && args[0] == "capture":
+		if amount, err := strconv.ParseInt(args[2], 10, 64); err == nil {
+			return settle(ctx, c, args[1], captured, amount)
+		}
+	case len(args) == 2 && args[0] == "void":
+		return settle(ctx, c, args[1], voided, 0)
+	case len(args) == 1 && args[0] == "sweep":
+		for ; ; time.Sleep(time.Second) {
+			if err := sweep(ctx, c, time.Now()); err != nil {
+				log.Print(err) // what has failed is still in the index
+			}
+		}
+	}
+	return fmt.Errorf("%w: usage: holds authorize ID PAYER PAYEE AMOUNT DURATION | capture ID AMOUNT | void ID | sweep", errRefused)
+}
+
+// authorize opens a hold if the payer has the money. A retry keeps the first deadline, and does not open a settled hold again.
+func authorize(ctx context.Context, c *client.Client, id string, h hold) error {
+	if id == "" || h.Payer == "" || h.Payee == "" || h.Amount <= 0 {
+		return fmt.Errorf("%w: a hold needs an id, a payer, a payee and an amount above 0", errRefused)
+	}
+	h.State = open
+	err := c.Txn(ctx, func(tx *client.Tx) error {
+		switch old, err := read(ctx, tx, id); {
+		case err != nil:
+			return err
+		case old != nil && (old.Payer != h.Payer || old.Payee != h.Payee || old.Amount != h.Amount):
+			return fmt.Errorf("%w: hold %s exists with other terms: use another id", errRefused, id)
+		case old != nil:
+			return nil
+		}
+		tx.Add("available/"+h.Payer, -h.Amount, client.AtLeast(0))
+		tx.Add("held/"+h.Payer, h.Amount)
+		tx.PutJSON("holds/"+id, h)
+		tx.Put(deadlineKey(h.Deadline, id), []byte(id))
+		return nil
+	}, client.ExactlyOnce())
+	if failed, ok := errors.AsType[*client.TxnFailedError](err); ok && failed.Failed[0].Code == api.FailedBound {
+		return fmt.Errorf("%w: %s has less than %d", errRefused, h.Payer, h.Amount)
+	}
+	return err
+}
+
+// settle gives an open hold its final state. The payee gets amount, which is 0 unless the hold is captured, and the payer gets the rest.
+func settle(ctx context.Context, c *client.Client, id string, to state, amount int64) error {
+	return c.Txn(ctx, func(tx *client.Tx) error {
+		h, err := read(ctx, tx, id)
+		switch {
+		case err != nil:
+			return err
+		case h == nil:
+			return fmt.Errorf("%w: there is no hold %s", errRefused, id)
+		case h.State == to && h.Captured == amount: // a retry
+			return nil
+		case h.State != open:
+			return fmt.Errorf("%w: hold %s is %s, and has paid %d", errSettled, id, h.State, h.Captured)
+		case to == captured && (amount < 1 || amount > h.Amount):
+			return fmt.Errorf("%w: capture from 1 to %d of hold %s", errRefused, h.Amount, id)
+		case to == captured && time.Now().After(h.Deadline): // even if no sweeper has run yet
+			return fmt.Errorf("%w: hold %s is past its deadline", errRefused, id)
+		}
+		tx.Add("held/"+h.Payer, -h.Amount)
+		tx.Add("available/"+h.Payer, h.Amount-amount)
+		if amount > 0 {
+			tx.Add("available/"+h.Payee, amount)
+		}
+		tx.Patch("holds/"+id, map[string]any{"state": to, "captured": amount})
+		tx.Delete(deadlineKey(h.Deadline, id))
+		return nil
+	}, client.ExactlyOnce())
+}
+
+// sweep expires up to 1,000 holds whose deadline is before now. It takes them in random order, so that sweepers rarely meet at one hold.
+func sweep(ctx context.Context, c *client.Client, now time.Time) error {
+	var due []string
+	for item, err := range c.List(ctx, client.ListOptions{Prefix: "deadlines/", End: deadlineKey(now, ""), Limit: 1000}) {
+		if err != nil {
+			return err
+		}
+		due = append(due, string(item.Value))
+	}
+	var failures []error
+	for _, i := range rand.Perm(len(due)) {
+		if err := settle(ctx, c, due[i], expired, 0); !errors.Is(err, errSettled) { // a capture or a void may be faster
+			failures = append(failures, err)
+		}
+	}
+	return errors.Join(failures...)
+}
+
+// read returns a hold, or nil if there is none.
+func read(ctx context.Context, tx *client.Tx, id string) (*hold, error) {
+	value, err := tx.Get(ctx, "holds/"+id)
+	if value == nil {
+		return nil, err
+	}
+	var h hold
+	if err := json.Unmarshal(value, &h); err != nil {
+		return nil, fmt.Errorf("read hold %s: %w", id, err)
+	}
+	return &h, nil
+}
