@@ -117,17 +117,18 @@ func printStatement(ctx context.Context, c *client.Client, account string) error
 }
 
 // balanceAt returns the balance after the last entry that is stamped up to t, or 0 if there is none. It fails if an entry that it needs
-// was deleted. A booking with an earlier stamp may still commit until the margin has passed after t, and rarely later, as when a node
-// was paused.
+// was deleted; older ones may be trimmed. A booking with an earlier stamp may still commit until the margin has passed after t, and
+// rarely later, as when a node was paused.
 //
-// Stamps are only nearly in order, so a bisection for t could miss that entry. But all entries after one that is stamped later than t plus
-// the margin are later than t. So it bisects for such an entry, and reads backwards from there.
+// Stamps are only nearly in order, so a Seek for t could miss that entry. But all entries after one that is stamped later than t plus
+// the margin are later than t. So it seeks such an entry, and reads backwards from there.
 func balanceAt(ctx context.Context, c *client.Client, account string, t time.Time) (int64, error) {
 	journal := statementKey(account)
-	end, err := bisect(ctx, c, journal, t.Add(margin))
+	before, err := c.Seek(ctx, journal, "at", t.Add(margin+time.Nanosecond))
 	if err != nil {
 		return 0, err
 	}
+	end := before.Number + 1
 	earlier := client.ListOptions{Start: client.EntryKey(journal, 1), End: client.EntryKey(journal, end), Reverse: true, PageSize: 50}
 	for item, err := range c.List(ctx, earlier) {
 		if err != nil {
@@ -146,37 +147,4 @@ func balanceAt(ctx context.Context, c *client.Client, account string, t time.Tim
 		return 0, fmt.Errorf("the balance is unknown: entry %d of the statement was deleted", end-1)
 	}
 	return 0, nil
-}
-
-// bisect returns the number of an entry that is stamped after t although its predecessor is not, or the number after the last entry.
-func bisect(ctx context.Context, c *client.Client, journal string, t time.Time) (int64, error) {
-	counter, err := c.Get(ctx, journal)
-	if errors.Is(err, client.ErrNotFound) {
-		return 1, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	last, err := counter.Int()
-	if err != nil {
-		return 0, err
-	}
-	low, high := int64(1), last+1
-	for low < high {
-		middle := low + (high-low)/2
-		item, err := c.Get(ctx, client.EntryKey(journal, middle))
-		if err != nil {
-			return 0, err
-		}
-		var b booking
-		if err := item.JSON(&b); err != nil {
-			return 0, err
-		}
-		if b.At.After(t) {
-			high = middle
-		} else {
-			low = middle + 1
-		}
-	}
-	return high, nil
 }

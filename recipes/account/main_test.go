@@ -100,3 +100,62 @@ func TestBalanceIsNotGuessedIfItsEntryIsDeleted(t *testing.T) {
 		}
 	}
 }
+
+// The oldest entries are trimmed, as the manual allows. The balance at a recent time does not need them.
+func TestBalanceAfterTrimming(t *testing.T) {
+	_, c := newClient(t)
+	start := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
+	txn := client.NewTxn()
+	for i := range 10 {
+		txn.AppendJSON(statementKey("7"), booking{Balance: int64(i + 1), At: start.Add(time.Duration(i) * time.Hour)})
+	}
+	for n := range int64(6) {
+		txn.Delete(client.EntryKey(statementKey("7"), n+1))
+	}
+	if _, err := c.Transact(t.Context(), txn); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := balanceAt(t.Context(), c, "7", start.Add(24*time.Hour)); got != 10 || err != nil {
+		t.Errorf("today's balance is %d, %v; want 10", got, err)
+	}
+}
+
+// After a trim, the present balance needs only the last entry, which exists.
+func TestZZBalanceAfterTrim(t *testing.T) {
+	_, c := newClient(t)
+	for i := range 6 {
+		if err := book(t.Context(), c, "7", booking{Reference: strconv.Itoa(i), Amount: 10}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := c.Transact(t.Context(), client.NewTxn().DeleteFirst(client.Range{Prefix: statementKey("7") + "/"}, 4)); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := balanceAt(t.Context(), c, "7", time.Now().Add(time.Minute)); got != 60 || err != nil {
+		t.Errorf("got %d, %v; want 60", got, err)
+	}
+}
+
+// Entry n is stamped n hours after the start, and leaves the balance n.
+func TestBalanceAtEachHourAfterEachTrim(t *testing.T) {
+	const entries = 6
+	_, c := newClient(t)
+	start := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
+	hour := func(n int64) time.Time { return start.Add(time.Duration(n) * time.Hour) }
+	for n := int64(1); n <= entries; n++ {
+		if _, err := c.Transact(t.Context(), client.NewTxn().AppendJSON(statementKey("7"), booking{Balance: n, At: hour(n)})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for trimmed := int64(1); trimmed <= entries; trimmed++ {
+		if err := c.Delete(t.Context(), client.EntryKey(statementKey("7"), trimmed)); err != nil {
+			t.Fatal(err)
+		}
+		for asked := range int64(entries + 1) {
+			got, err := balanceAt(t.Context(), c, "7", hour(asked))
+			if known := asked > trimmed; known != (err == nil) || known && got != asked {
+				t.Errorf("without entries 1 to %d, the balance at hour %d is %d, %v", trimmed, asked, got, err)
+			}
+		}
+	}
+}
