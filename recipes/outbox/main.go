@@ -3,8 +3,9 @@
 //	go run ./recipes/outbox order 4711      # stores an order, and a message about it
 //	go run ./recipes/outbox ship            # packs a parcel for each message until Ctrl-C; several may run
 //
-// The messages are a journal, to which the transaction of a change appends. The consumer stores its position in the transaction of its
-// effect, on the condition of the old position. So no effect is lost or doubled, whichever process dies.
+// The messages are a journal, to which the transaction of a change appends. Consume stores its position in the transaction of the
+// effect, on the condition of the old position. So no effect is lost or doubled, whichever process dies. If a message is lost or replaced,
+// shipping stops there: "ringkv journal list outbox/ --positions shipping/" says why, and "ringkv journal resume" continues.
 //
 // An effect outside the cluster, such as a mail, cannot join that transaction. Do it first, and let the receiver drop duplicates by the
 // id of the order. An entry's number is no such id: after a restore, the numbers of lost entries are used again.
@@ -17,15 +18,11 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"time"
 
 	"github.com/ringkv/ringkv/api/client"
 )
 
-const (
-	outbox      = "outbox/{orders}"
-	positionKey = "shipping/position" // of the last message that was handled
-)
+const outbox = "outbox/{orders}"
 
 func main() {
 	if len(os.Args) < 2 || os.Args[1] != "order" && os.Args[1] != "ship" {
@@ -40,33 +37,14 @@ func main() {
 		log.Fatal(err)
 	}
 	ctx := context.Background()
-	if os.Args[1] == "order" {
-		for _, number := range os.Args[2:] {
-			if err := order(ctx, c, number); err != nil {
-				log.Fatal(err)
-			}
+	if os.Args[1] == "ship" {
+		log.Fatal(ship(ctx, c))
+	}
+	for _, number := range os.Args[2:] {
+		if err := order(ctx, c, number); err != nil {
+			log.Fatal(err)
 		}
-		return
 	}
-	for {
-		err := ship(ctx, c)
-		if advice := adviceFor(err); advice != "" {
-			log.Fatalf("%v\n%s", err, advice)
-		}
-		log.Print(err) // a node has failed, or another consumer was faster: continue at the stored position
-		time.Sleep(time.Second)
-	}
-}
-
-// adviceFor returns how to continue after an error of ship that somebody must decide on, and "" if a retry may help.
-func adviceFor(err error) string {
-	if trimmed, ok := errors.AsType[*client.TrimmedError](err); ok {
-		return fmt.Sprintf("To accept the loss: ringkv put %s %d.0", positionKey, trimmed.First-1)
-	}
-	if changed, ok := errors.AsType[*client.JournalChangedError](err); ok {
-		return fmt.Sprintf("If the message was only copied: ringkv put %s %d.0", positionKey, changed.Position.Number)
-	}
-	return ""
 }
 
 // order stores an order once, however often it is called.
@@ -76,44 +54,24 @@ func order(ctx context.Context, c *client.Client, number string) error {
 	return err
 }
 
-// ship handles the messages after the stored position, until it fails.
+// errOldPosition is returned when the group would ignore the position of an older consumer, and so ship an order again.
+var errOldPosition = errors.New("an older version of this recipe has left its position in shipping/position: " +
+	"move it to shipping/{orders}, as CHANGELOG.md says")
+
+// ship handles messages until ctx ends.
 func ship(ctx context.Context, c *client.Client) error {
-	_, err := c.Put(ctx, positionKey, []byte(client.JournalStart().String()), client.IfAbsent()) // requires message 1
-	if err != nil && !errors.Is(err, client.ErrConditionFailed) {
-		return err
+	if _, err := c.Get(ctx, "shipping/position"); !errors.Is(err, client.ErrNotFound) {
+		return cmp.Or(err, errOldPosition)
 	}
-	stored, err := c.Get(ctx, positionKey)
-	if err != nil {
-		return err
-	}
-	position, err := client.ParseJournalPosition(string(stored.Value))
-	if err != nil {
-		return err
-	}
-	for message, err := range c.Follow(ctx, outbox, position) {
-		if errors.Is(err, client.ErrTrimmed) { // no loss if another consumer has handled the message
-			_, moved := c.Transact(ctx, client.NewTxn().IfValue(positionKey, []byte(position.String())))
-			return cmp.Or(moved, err)
-		}
-		if err != nil {
-			return err
-		}
-		if err := handle(ctx, c, position, message); err != nil {
-			return err
-		}
-		position = message.Position
-		fmt.Println("message", position.Number, "has shipped order", string(message.Value))
-	}
-	return nil
+	report := func(p client.JournalProblem) { log.Printf("outbox/%s: %s: %s", p.Name, p.Kind, p.Reason) }
+	return c.Consume(ctx, client.Group{Journals: "outbox/", Positions: "shipping/", OnProblem: report}, pack)
 }
 
-// handle packs the parcel of a message if the stored position is still the previous one. It deletes the previous message, but keeps this
-// one, by which Follow notices a restore.
-func handle(ctx context.Context, c *client.Client, previous client.JournalPosition, message client.Entry) error {
-	_, err := c.Transact(ctx, client.NewTxn().
-		IfValue(positionKey, []byte(previous.String())).
-		Put(positionKey, []byte(message.Position.String())).
-		Add("parcels/"+string(message.Value), 1).
-		Delete(client.EntryKey(outbox, previous.Number)))
-	return err
+// pack packs the parcel of a message. It deletes the previous message, which suits an outbox with only one group. It keeps this one, by
+// which Consume notices a restore.
+func pack(_ context.Context, tx *client.Tx, message client.GroupEntry) error {
+	fmt.Println("packing order", string(message.Value)) // may be printed twice, but only one transaction commits
+	tx.Add("parcels/"+string(message.Value), 1)
+	tx.Delete(client.EntryKey(message.Journal, message.Position.Number-1))
+	return nil
 }

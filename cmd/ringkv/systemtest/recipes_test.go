@@ -286,7 +286,7 @@ func (r *recipes) outbox() {
 	r.run(nil, "outbox", "ship")
 	r.finish("outbox", order...)
 	r.eventually("the last entry is handled", func() bool {
-		position := r.values("shipping/position")
+		position := r.values("shipping/{orders}")
 		return len(position) == 1 && strings.HasPrefix(position[0], fmt.Sprint(count, "."))
 	})
 	r.eventually("each order has one parcel", func() bool { return slices.Equal(r.values("parcels/"), slices.Repeat([]string{"1"}, count)) })
