@@ -37,27 +37,36 @@ func ParseWhen(text string) (When, error) {
 	if n, err := strconv.ParseUint(upper, 10, 64); err == nil {
 		return Number(n), nil
 	}
-	m := timePattern.FindStringSubmatch(upper)
+	t, err := ParseTime(text, "latest, the number of a file")
+	if err != nil {
+		return When{}, err
+	}
+	return At(t), nil
+}
+
+// ParseTime reads a time with its zone. others names the other forms that the caller takes, for the error about a text that is no time.
+func ParseTime(text, others string) (time.Time, error) {
+	m := timePattern.FindStringSubmatch(strings.ToUpper(strings.TrimSpace(text)))
 	if m == nil {
-		return When{}, errors.New("must be latest, the number of a file, or a time with its zone, such as " + timeExamples)
+		return time.Time{}, errors.New("must be " + others + ", or a time with its zone, such as " + timeExamples)
 	}
 	date, hour, minute, seconds := strings.ReplaceAll(m[1], "-", ""), m[2], m[3], cmp.Or(m[4], "00")
 	offset, zone := strings.ReplaceAll(m[5], ":", ""), m[6]
 	switch {
 	case hour == "":
-		return When{}, errors.New("has no time of day: write it with its zone, such as " + timeExamples)
+		return time.Time{}, errors.New("has no time of day: write it with its zone, such as " + timeExamples)
 	case zone == "AM" || zone == "PM": // behind an offset it would pass as the name of the zone
-		return When{}, errors.New("has AM or PM: write the hour from 00 to 23, and the zone, like " + timeExamples)
+		return time.Time{}, errors.New("has AM or PM: write the hour from 00 to 23, and the zone, like " + timeExamples)
 	case offset == "" && (zone == "Z" || zone == "UTC" || zone == "GMT"):
 		offset = "+00"
 	case offset == "": // names such as CST and IST stand for several zones
-		return When{}, errors.New("has no zone as Z for UTC or as an offset: write it like " + timeExamples)
+		return time.Time{}, errors.New("has no zone as Z for UTC or as an offset: write it like " + timeExamples)
 	}
 	t, err := time.Parse("20060102150405-0700", date+hour+minute+seconds+(offset + "00")[:5])
 	if err != nil {
-		return When{}, errors.New("there is no such date or time: the order is year, month, day")
+		return time.Time{}, errors.New("there is no such date or time: the order is year, month, day")
 	}
-	return At(t), nil
+	return t, nil
 }
 
 // find returns the file of a moment. Its errors advise a value for flag. Errors: ErrNoMoment.
