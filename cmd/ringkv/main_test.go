@@ -116,11 +116,13 @@ func TestScripts(t *testing.T) {
 		RequireExplicitExec: true,
 		Setup:               setUpScript,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"run":    scriptRun,
-			"exits":  scriptExits,
-			"answer": scriptAnswer,
-			"same":   scriptSame,
-			"poison": scriptPoison,
+			"run":     scriptRun,
+			"exits":   scriptExits,
+			"answer":  scriptAnswer,
+			"same":    scriptSame,
+			"poison":  scriptPoison,
+			"consume": scriptConsume,
+			"appends": scriptAppends,
 		},
 	})
 }
@@ -239,9 +241,7 @@ func scriptSame(ts *testscript.TestScript, _ bool, args []string) {
 // scriptPoison implements "poison PART": at the 50th transaction, it changes the first key that contains PART to a wrong value.
 func scriptPoison(ts *testscript.TestScript, _ bool, args []string) {
 	cluster := ts.Value(clusterKey{}).(*clienttest.Cluster)
-	c, err := client.New(client.Config{Nodes: cluster.Addrs(), Direct: true})
-	ts.Check(err)
-	ts.Defer(func() { _ = c.Close() })
+	c := scriptClient(ts)
 	var n atomic.Int64
 	for _, node := range cluster.Nodes {
 		node.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {

@@ -40,7 +40,8 @@ Exit codes:
        row
   4    condition failed (--if-match, --if-absent, conditions and bounds of txn);
        archive changes: a gap in the archive; tail: a trimmed or changed
-       journal; restore: a journal that has started again
+       journal; journal: one that has stopped or was skipped; restore: a
+       journal that has started again
   5    outcome unknown: the write may be applied now or later, or not at all
   6    conflict with other writers of the same keys; nothing was written, and a
        retry may succeed

@@ -17,14 +17,15 @@ const maxJournalsInError = 20
 
 const (
 	newVersionsNote = "the restored keys include %d entries of journals, which have new versions: " +
-		"a consumer whose position is such an entry N must continue after N.0, as with \"ringkv tail KEY --after N.0\""
+		"a consumer group whose position is such an entry N stops until \"ringkv journal resume\". Other consumers must continue after N.0"
 	counterOmittedNote = "the prefix omits the counter of a journal, so its entries were restored as ordinary keys: " +
 		"for the whole journal, give its key as the prefix, without the last \"/\""
 
 	leftOutAdvice = "Nothing of them was restored, because that would mix two histories. " +
 		"Restore them under another prefix with --into, and decide which entries to append again"
 	overwrittenAdvice = "The restored entries have replaced those with the same numbers, so these journals contain two histories. " +
-		"Give their consumers new positions, and restore under another prefix with --into to see which entries are old"
+		"Restore under another prefix with --into to see which entries are old. " +
+		"Then give their consumers new positions, a group with \"ringkv journal resume --name NAME --after N\""
 )
 
 // restoreReport collects what a restore has to say.

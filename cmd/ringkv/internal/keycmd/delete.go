@@ -1,20 +1,16 @@
 package keycmd
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/output"
-	"github.com/ringkv/ringkv/internal/routine"
 )
 
 func (a *app) deleteCommand() *cobra.Command {
@@ -67,19 +63,15 @@ deleted.`,
 
 // confirmDelete asks whether to delete the keys with a prefix, if somebody can answer and has not said yes already.
 func (a *app) confirmDelete(ctx context.Context, c *client.Client, prefix string, yes bool) error {
-	if yes || !output.IsTerminal(a.Stdin) || !output.IsTerminal(a.Stderr) {
+	if yes || !a.canAsk() {
 		return nil
 	}
 	n, err := c.Count(ctx, prefix)
 	if err != nil || n == 0 {
 		return err
 	}
-	_, _ = fmt.Fprintf(a.Stderr, "Delete %d keys that begin with %q? [y/N] ", n, prefix)
-	said, err := routine.Await(ctx, func() (string, error) {
-		line, _ := bufio.NewReader(a.Stdin).ReadString('\n') // at the end of the input, the answer is no
-		return strings.ToLower(strings.TrimSpace(line)), nil
-	})
-	if err != nil || said == "y" || said == "yes" {
+	agreed, err := a.ask(ctx, fmt.Sprintf("Delete %d keys that begin with %q?", n, prefix))
+	if err != nil || agreed {
 		return err
 	}
 	return errors.New("nothing was deleted")

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,62 +24,124 @@ one to --after. Version 0, as in 42.0, stands for any version. Without --after,
 the command begins at the first entry that is left. "--after start" requires
 entry 1.
 
+--last N begins at the last N entries; -n is --node. --since begins at a time,
+and needs the name of the entries' --stamp. It takes a duration such as 24h, a
+date, which means 00:00 UTC, or a time with its zone. Stamps can be out of order
+by some seconds, so entries near that time may fall on either side.
+
 With --follow, it waits for new entries until interrupted. While no node can
 serve it, the command waits, and warns on standard error after some seconds. It
 uses only the nodes that you name.
-
--n is --node, not a number of lines. For the last 10 entries, use
-"ringkv list KEY/ --reverse --limit 10 --values".
 
 Exit code 3 if the journal does not exist, except with --follow. Exit code 4 if
 the next entry was deleted or has expired, if the counter is below the position,
 or if a restore or a writer has replaced the entry at the position.`
 
+// tailFlags says where tail begins and ends.
+type tailFlags struct {
+	after  client.JournalPosition
+	last   int64 // negative without --last
+	since  time.Time
+	stamp  string
+	follow bool
+}
+
 func (a *app) tailCommand() *cobra.Command {
-	var (
-		after  client.JournalPosition
-		follow bool
-	)
+	f := tailFlags{last: -1}
 	cmd := a.StreamCommand(&cobra.Command{
-		Use:     "tail KEY",
-		Short:   "Print the entries of a journal",
-		Long:    tailLong,
-		Example: cli.Examples("ringkv tail 'ledger/{7}'", "ringkv tail 'ledger/{7}' --after 42.311 --follow --json"),
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "tail KEY",
+		Short: "Print the entries of a journal",
+		Long:  tailLong,
+		Example: cli.Examples("ringkv tail 'ledger/{7}' --last 10", "ringkv tail 'ledger/{7}' --since 24h --stamp at",
+			"ringkv tail 'ledger/{7}' --after 42.311 --follow --json"),
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			a.Endless = follow
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return a.tail(ctx, c, args[0], after, follow) })
+			if countGiven(cmd, "after", "last", "since") > 1 {
+				return cli.UsageError(cmd, errors.New("--after, --last and --since exclude each other"))
+			}
+			if err := checkStamp(cmd, "since"); err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			a.Endless = f.follow
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+				err := a.tail(ctx, c, args[0], &f)
+				if f.follow && cli.Interrupted(ctx, err) {
+					return nil
+				}
+				return explainJournal(err)
+			})
 		},
 	})
-	setAfter := func(text string) error { return after.UnmarshalText([]byte(text)) }
+	setAfter := func(text string) error { return f.after.UnmarshalText([]byte(text)) }
 	cmd.Flags().Var(&stepFlag{form: "POSITION", set: setAfter}, "after", "begin after the entry at this position, such as 42.311; start requires entry 1")
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new entries")
+	cmd.Flags().Var(numberFlag(&f.last, 0), "last", "begin at the last N entries")
+	cmd.Flags().Var(timeFlag(&f.since, parseSince), "since", "begin at this time, such as 24h, 2030-01-31 or 2030-01-31T14:05:00Z")
+	cmd.Flags().StringVar(&f.stamp, "stamp", "", "with --since: the `NAME` of the member that has the time of an entry")
+	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "wait for new entries")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines")
 	return cmd
 }
 
-func (a *app) tail(ctx context.Context, c *client.Client, key string, after client.JournalPosition, follow bool) error {
+func (a *app) tail(ctx context.Context, c *client.Client, key string, f *tailFlags) (err error) {
+	after, end := f.after, int64(math.MaxInt64)
+	switch {
+	case f.last >= 0:
+		after, end, err = lastEntries(ctx, c, key, f.last)
+	case f.stamp != "":
+		after, err = a.seek(ctx, c, key, f)
+	}
+	if err != nil {
+		return err
+	}
 	read := c.Entries
-	if follow {
+	if f.follow {
 		read = c.Follow
 	}
 	found := false
 	for entry, err := range read(ctx, key, after) {
-		if follow && cli.Interrupted(ctx, err) {
-			return nil
-		}
 		if err != nil {
-			return explainJournal(err)
+			return err
+		}
+		if !f.follow && entry.Position.Number > end {
+			return nil
 		}
 		if err := a.printEntry(key, entry); err != nil {
 			return err
 		}
 		found = true
 	}
-	if found || follow {
+	if found || f.follow {
 		return nil
 	}
 	return requireJournal(ctx, c, key)
+}
+
+// lastEntries returns the position before the last n entries, or before as many as are left, and the number of the last one.
+func lastEntries(ctx context.Context, c *client.Client, key string, n int64) (after client.JournalPosition, last int64, err error) {
+	counter, err := c.Get(ctx, key)
+	if err != nil && !errors.Is(err, client.ErrNotFound) {
+		return after, 0, err
+	}
+	last, _ = counter.Int() // 0 if it is absent. The first read refuses a key that is no counter
+	after.Number = max(last-n, 0)
+	_, err = entryAfter(ctx, c, key, after)
+	if trimmed, ok := errors.AsType[*client.TrimmedError](err); ok {
+		return client.JournalPosition{Number: trimmed.First - 1}, last, nil
+	}
+	return after, last, err
+}
+
+// seek returns the position for --since. It notes if entries since that time may be gone.
+func (a *app) seek(ctx context.Context, c *client.Client, key string, f *tailFlags) (client.JournalPosition, error) {
+	after, err := c.Seek(ctx, key, f.stamp, f.since)
+	if err != nil || after.Number == 0 {
+		return after, err
+	}
+	exists, err := c.Exists(ctx, client.EntryKey(key, after.Number))
+	if err == nil && !exists {
+		a.Warn(fmt.Sprintf("entry %d was deleted or has expired, so entries since that time may be missing", after.Number))
+	}
+	return after, err
 }
 
 // requireJournal returns ErrNotFound unless the counter of a journal exists. A journal whose entries were all deleted still has it.
@@ -103,14 +167,15 @@ func (a *app) printEntry(key string, e client.Entry) error {
 
 // explainJournal adds the remedy to the errors of a journal that does not continue at the position.
 func explainJournal(err error) error {
+	const forGroups = "\nFor the position of a consumer group, use \"ringkv journal resume\""
 	if trimmed, ok := errors.AsType[*client.TrimmedError](err); ok {
-		return lostPosition{fmt.Errorf("%w\nTo accept the loss, continue with --after %d.0", err, trimmed.First-1)}
+		return lostPosition{fmt.Errorf("%w\nTo accept the loss, continue with --after %d.0"+forGroups, err, trimmed.First-1)}
 	}
 	if changed, ok := errors.AsType[*client.JournalChangedError](err); ok {
 		if changed.Position.Version == 0 { // the counter is the cause, so the same --after would fail again
-			return lostPosition{err}
+			return lostPosition{fmt.Errorf("%w"+forGroups, err)}
 		}
-		return lostPosition{fmt.Errorf("%w\nTo accept the entry as it is, continue with --after %d.0", err, changed.Position.Number)}
+		return lostPosition{fmt.Errorf("%w\nTo accept the entry as it is, continue with --after %d.0"+forGroups, err, changed.Position.Number)}
 	}
 	return err
 }

@@ -1,0 +1,121 @@
+package keycmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+)
+
+// journalsAtOnce is the number of journals that trim and resume work on at a time.
+const journalsAtOnce = 16
+
+const positionsUsage = "the folder of the group's positions, such as points/at/"
+
+func (a *app) journalCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "journal",
+		Short: "List, trim and resume journals and their consumer groups",
+		Long: `List and trim journals, and resume those at which a consumer group has stopped.
+
+PREFIX is a folder of journals, such as ledger/ for ledger/{7} and ledger/{8}.
+--positions names a consumer group by the folder of its positions, as in the
+call of Consume in Go or Python. "ringkv tail" prints the entries of a journal.`,
+		Example: cli.Examples("ringkv journal list ledger/ --positions points/at/",
+			"ringkv journal trim --prefix ledger/ --keep 1000 --positions points/at/", "ringkv journal resume ledger/ --positions points/at/"),
+		Args: cli.UsageArgs(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalResumeCommand())
+	return cmd
+}
+
+// journalsOf is Client.Journals, but also finds a counter below its position while no worker runs. That journal would seem to be done.
+func journalsOf(ctx context.Context, c *client.Client, g client.Group) iter.Seq2[client.JournalStatus, error] {
+	return func(yield func(client.JournalStatus, error) bool) {
+		for j, err := range c.Journals(ctx, g) {
+			if err == nil && j.Problem == nil && isBelowPosition(j) { // the listing may have read the counter before the position
+				j, err = statusOf(ctx, c, g, j.Name)
+			}
+			if !yield(j, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// statusOf is journalsOf for one journal.
+func statusOf(ctx context.Context, c *client.Client, g client.Group, name string) (client.JournalStatus, error) {
+	j, err := c.JournalStatus(ctx, g, name)
+	if j.Problem == nil && isBelowPosition(j) {
+		j.Problem = &client.JournalProblem{Name: name, Kind: client.ProblemChanged, Reason: belowPosition(j)}
+	}
+	return j, err
+}
+
+func isBelowPosition(j client.JournalStatus) bool {
+	return j.Position != nil && j.Last < j.Position.Number
+}
+
+func belowPosition(j client.JournalStatus) string {
+	return fmt.Sprintf("its counter is %d, below position %v", j.Last, j.Position)
+}
+
+func hasProblem(j client.JournalStatus, kind client.ProblemKind) bool {
+	return j.Problem != nil && j.Problem.Kind == kind
+}
+
+// warnOfUnknownGroup is for a group that has no position in a journal, or in any journal of a folder.
+func (a *app) warnOfUnknownGroup(positions, journals string) {
+	a.Warn(fmt.Sprintf("the group %q has no position in %q: check --positions for a typo, unless the group is new", positions, journals))
+}
+
+// entryAfter returns the entry that follows a position; the zero Entry at the end of the journal.
+func entryAfter(ctx context.Context, c *client.Client, key string, after client.JournalPosition) (client.Entry, error) {
+	for entry, err := range c.Entries(ctx, key, after) {
+		return entry, err
+	}
+	return client.Entry{}, nil
+}
+
+// entryAt returns the entry with this number; the zero Entry if it is absent.
+func entryAt(ctx context.Context, c *client.Client, key string, number int64) (client.Entry, error) {
+	if number == 0 {
+		return client.Entry{}, nil
+	}
+	item, err := c.Get(ctx, client.EntryKey(key, number))
+	if errors.Is(err, client.ErrNotFound) {
+		return client.Entry{}, nil
+	}
+	return client.Entry{Position: client.JournalPosition{Number: number, Version: item.Version}, Value: item.Value}, err
+}
+
+// resumeLine returns the command that resumes a group's journals, with further arguments.
+func resumeLine(g client.Group, more ...string) string {
+	words := append([]string{"ringkv", "journal", "resume", g.Journals, "--positions", g.Positions}, more...)
+	for i, word := range words {
+		if !shellWord.MatchString(word) {
+			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// shellWord matches what needs no quotes in a shell.
+var shellWord = regexp.MustCompile(`^[\w./:-]+$`)
+
+func plain(text string) string { return string(cli.AppendPlain(nil, text)) }
+
+func countedEntries(n int64) string {
+	if n == 1 {
+		return "1 entry"
+	}
+	return fmt.Sprintf("%d entries", n)
+}
