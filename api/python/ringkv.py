@@ -34,6 +34,7 @@ import io
 import ipaddress
 import itertools
 import json
+import logging
 import math
 import os
 import random
@@ -45,17 +46,17 @@ import time
 import urllib.parse
 import uuid
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from typing import (
-    Any, Callable, ClassVar, ContextManager, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Tuple, Type, TypeVar,
-    Union, cast,
+    Any, Callable, ClassVar, ContextManager, Dict, Iterable, Iterator, List, Literal, Mapping, Optional, Sequence, Set, Tuple, Type,
+    TypeVar, Union, cast,
 )
 
 __all__ = [
     "AccessDeniedError", "Call", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "Entry", "Ephemeral",
-    "Error", "Event", "Failure", "Follower", "InvalidRequestError", "Item", "JournalChangedError", "KeyLostError", "KeyReusedError",
-    "Lock", "LockHeldError", "LockLostError", "NotJSONError", "OutcomeUnknownError", "Position", "TrimmedError", "Tx", "Txn",
-    "TxnResult", "UnavailableError", "Watch", "Written",
+    "Error", "Event", "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem",
+    "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError", "OutcomeUnknownError", "Position",
+    "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]
 
 Data = Union[str, bytes]
@@ -74,7 +75,7 @@ _WRITE = 15.0  # a node answers a write within 10 s
 _FIRST_CONTACT = 3.0  # how long to look for a first node that answers: the addresses may be wrong
 _HEARTBEATS = 15.0  # a watch that is silent for so long is dead: nodes send something every 10 s
 _MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
-_GLANCE = 0.2  # how often a wait for a lock checks whether it has been given up
+_GLANCE = 0.2  # how often a wait for a lock, and consume, check whether they must stop
 _LEARN = 30.0  # how often to ask for the members of the cluster
 _PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
 _WRITERS = 128  # writes of one client under way at a time: more threads starve each other of the interpreter, and miss their answers
@@ -88,19 +89,30 @@ _OCTETS = "application/octet-stream"  # the media type of a value without one
 _POLL = 5.0  # how often a follower reads its journal if no watch wakes it
 _ROUND_ENTRIES, _ROUND_BYTES = 500, 4 << 20  # a follower stops reading when it has so many entries, or bytes of them
 _MAX_INT = 2**63 - 1  # nodes count with 64 bits
+_TRIM_STEP = 256  # entries that one transaction of trim deletes
+_SCAN = 600.0  # the longest time for which a worker of a consumer group relies on its watch
+_MAX_DUE = 100_000  # journals in a worker's queue; further ones wait for a scan, which waits for room
+_JOURNAL_TURN = 0.25  # how long a worker stays with one journal while others wait
+_SHARED, _SHARED_TIME = 100, 0.1  # a transaction takes no further entry after so many entries, reads and writes, or seconds
+_PROBLEMS, _LIVE = "problems/", "live/"  # folders below the positions of a group, as in the Go SDK
+_WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
 
 
 # ---------------------------------------------------------------------------------------------------------------- errors
 
 
 class Error(Exception):
-    """Base of all errors here. Unless it is an OutcomeUnknownError, or of put_many or delete_prefix, the call has changed nothing."""
+    """Base of all errors here. The call has changed nothing, except after an OutcomeUnknownError, and for calls that work in steps.
+
+    These are put_many, delete_prefix, trim and consume.
+    """
 
     code = ""  # of the HTTP API: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md
     node = ""  # host:port of the node that answered last
     replayed = False  # this is the stored answer to an earlier request with the same idempotency key
     results: Sequence[Union[Written, Error]] = ()  # of put_many: what became of each put
     _refusal = False  # a node has refused one attempt of a Client._many, and another may succeed
+    _reason = ""  # why a follower has stopped, without the advice to its caller
 
 
 class UnavailableError(Error):
@@ -207,6 +219,7 @@ class Item:
     ttl: Optional[float] = None  # seconds until the key expires, if it does, and if it was read by get or list
     content_type: Optional[str] = None  # only from get
     content_encoding: Optional[str] = None  # only from get: such as "gzip", if its writer has said so; value is not decoded
+    folded: bool = False  # only from list with a delimiter: it stands for all keys that begin with key, and has no value or version
 
     @property
     def text(self) -> str:
@@ -348,6 +361,43 @@ class Entry:
     def json(self) -> Any:
         """The value, decoded as JSON."""
         return json.loads(self.value)
+
+
+@dataclass(frozen=True)
+class GroupEntry(Entry):
+    """An entry of one of the journals of a consumer group."""
+
+    journal: str  # its key, such as "ledger/{7}"
+    name: str  # that key without the prefix of the journals, such as "{7}"
+
+    @property
+    def id(self) -> str:
+        """Such as "ledger/{7}@42.311". An outside receiver can drop duplicates by it, but not by number: a restore reuses numbers."""
+        return f"{self.journal}@{self.position}"
+
+
+@dataclass(frozen=True)
+class JournalProblem:
+    """Why a consumer group does not advance in a journal."""
+
+    name: str  # as in GroupEntry; it ends with "/" for a folder that belongs to no journal
+    kind: str  # "failing" if the next entry is retried; "trimmed" or "changed" if stopped; "invalid" for no journal, or a bad position
+    reason: str
+    error: Optional[Exception] = None  # the cause, if this worker has just met it
+
+    @property
+    def stopped(self) -> bool:
+        """Whether the journal waits for "ringkv journal resume"."""
+        return self.kind in ("trimmed", "changed")
+
+
+@dataclass(frozen=True)
+class TrimResult:
+    """The result of Client.trim."""
+
+    deleted: int  # the number of entries; with dry_run, those that would be deleted
+    before: int  # the entries from this number on were kept
+    held_by: Optional[str]  # the element of positions that has lowered before, if one has
 
 
 def _bytes(data: Data, what: str) -> bytes:
@@ -676,6 +726,7 @@ class Client:
         self._met = False  # a node has answered
         self._ephemerals: Set[Ephemeral] = set()  # that are not closed
         self._waits: Set[Lock] = set()  # that a thread waits for
+        self._workers: Set[_Worker] = set()  # of the calls of consume that run
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
         self._doubts: Dict[str, str] = {}  # the token of each idempotency key whose call has ended with an unknown outcome
         self._turns: Dict[int, _Turns] = {}  # by process id, since a child has none of its parent's threads
@@ -690,7 +741,9 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Deletes ephemeral keys, ends waits for locks, and closes idle connections. Watches and held locks have their own end."""
+        """Deletes ephemeral keys, stops consume and waits for locks, and closes idle connections. Watches and held locks remain."""
+        for worker in list(self._workers):
+            worker.ended.set()
         for lock in list(self._waits):
             lock._end_wait()
         for key in list(self._ephemerals):
@@ -985,30 +1038,37 @@ class Client:
 
     def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
-        reverse: bool = False, snapshot: bool = False, timeout: Optional[Seconds] = None,
+        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
     ) -> Iterator[Item]:
         """Yields the keys with a prefix in byte order, from start (inclusive) to end (exclusive), at most limit.
 
         It asks for them page by page; timeout is for each. Even one page may show half of a transaction. With snapshot all keys are
         as of one point in time: it reads the whole range into memory unless one page contains them, and may delay writes to it
         by 200 ms, or by up to 2 s between distant nodes.
+
+        delimiter folds keys, as directories do with "/": all keys that contain it after the prefix, and are equal up to it, become one
+        item with folded set. It excludes snapshot.
         """
         bounds = {"start": _bytes(start, "start"), "end": _bytes(end, "end")}
         query = {"prefix": self._prefix + _bytes(prefix, "prefix"), **{name: key and self._prefix + key for name, key in bounds.items()}}
         switches = {"keys_only": b"true" if keys_only else b"", "reverse": b"true" if reverse else b""}
-        params = {name: value for name, value in {**query, **switches}.items() if value}
+        params = {name: value for name, value in {**query, **switches, "delimiter": _bytes(delimiter, "delimiter")}.items() if value}
         size = 500
         if snapshot:
             size, params["consistency"] = 1000, b"snapshot"
         while limit is None or limit > 0:
             params["limit"] = b"%d" % (size if limit is None else min(limit, size))
             page = self._page(prefix, params, limit, snapshot, timeout)
+            folded = [{"key" + form: key, "version": 0} for form in ("", "_b64") for key in page.get("prefixes" + form, ())]
+            if folded:
+                page["items"] = sorted(page["items"] + folded, key=lambda fields: _from_json(fields, "key") or b"", reverse=reverse)
             for fields in page["items"]:
                 if limit == 0:
                     return
                 key, ttl = _short(self._prefix, fields), fields.get("ttl_ms")
                 if key:
-                    yield Item(key, _from_json(fields, "value") or b"", fields["version"], None if ttl is None else ttl / 1000)
+                    value, version = _from_json(fields, "value") or b"", fields["version"]
+                    yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
                     limit = None if limit is None else limit - 1
             if not page.get("next_cursor"):
                 return
@@ -1132,6 +1192,8 @@ class Client:
             raise InvalidRequestError("watch: pass either a prefix, or a key that is not empty")
         return Watch(self, key, cursor, timeout, exact=True, initial=initial)
 
+    # Journals
+
     @_hooked("follow", "key")
     def follow(self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None) -> Follower:
         """Follows a journal: iterate over the result. timeout is only for the start.
@@ -1140,6 +1202,77 @@ class Client:
         begins at the first entry that is left now, or else at the next one that is appended.
         """
         return Follower(self, key, after, timeout)
+
+    @_hooked("seek", "key")
+    def seek(self, key: Data, stamp: str, since: Union[datetime, timedelta], *, timeout: Optional[Seconds] = None) -> Position:
+        """Returns the position before the first entry whose stamp is at or after since, for follow; the journal's end if there is none.
+
+        stamp names the member with the time, as in append. since is a datetime with a time zone, or an age. It bisects the entries
+        that are left; timeout is for each read. Entries whose stamps are out of order may fall on either side.
+        """
+        journal = _Journal(self, "seek", key, timeout)
+        earlier = journal.count_earlier(stamp, _point_in_time(since), journal.count(self.get(key, timeout=timeout)))
+        return Position(earlier, 0) if earlier else Position.START
+
+    @_hooked("trim", "key")
+    def trim(
+        self, key: Data, *, before: Optional[int] = None, keep: Optional[int] = None, older_than: Union[datetime, timedelta, None] = None,
+        stamp: str = "", positions: Union[str, Iterable[str]] = (), no_consumers: bool = False, dry_run: bool = False,
+        timeout: Optional[Seconds] = None,
+    ) -> TrimResult:
+        """Deletes a journal's entries below the number before, or all but the last keep, or those that seek finds to be older_than.
+
+        positions names the groups that consume the journal, as in consume. Without any, pass no_consumers. It keeps the last entry,
+        and every entry from a group's position on; all entries if a group has no position. It raises a JournalChangedError if the
+        journal no longer has such a position.
+
+        It deletes in steps, the oldest first; timeout is for each request. After an error, call it again. dry_run only counts.
+        """
+        journal, numbers = _Journal(self, "trim", key, timeout), _integers(before=before, keep=keep)
+        groups = [_folder("positions", group) for group in ([positions] if isinstance(positions, (str, bytes)) else positions)]
+        if len(numbers) + (older_than is not None) != 1 or any(number < 1 for number in numbers.values()):
+            raise InvalidRequestError(f"{journal.op}: pass exactly one of before, keep and older_than; a number must be at least 1")
+        if (older_than is None) == bool(stamp):
+            raise InvalidRequestError(f"{journal.op}: older_than and stamp need each other: stamp names the member with an entry's time")
+        if bool(no_consumers) == bool(groups):
+            raise InvalidRequestError(f"{journal.op}: pass either the positions of all groups that consume it, or no_consumers=True")
+        since = None if older_than is None else _point_in_time(older_than)
+
+        def first_kept(last: int) -> int:
+            if since:
+                return journal.count_earlier(stamp, since, last) + 1
+            return numbers["before"] if keep is None else last - keep + 1
+
+        return journal.trim(first_kept, groups, dry_run)
+
+    def consume(
+        self, *, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object], stop: Optional[threading.Event] = None,
+        on_problem: Optional[Callable[[JournalProblem], object]] = None, from_first_left: bool = False, concurrency: int = 8,
+        takeover: Seconds = 15.0, timeout: Optional[Seconds] = None,
+    ) -> None:
+        """Works in a consumer group: it calls handle(tx, entry) for each entry of its share of the journals, old and new ones.
+
+        The journals are the keys directly below the folder journals, such as "ledger/". The folder positions, such as "points/at/",
+        identifies the group, and has its keys. The token needs read for the first, and read and write for the second. Run up to
+        about 16 workers, in Python or Go. When one dies, the others take its journals within takeover.
+
+        The writes of handle commit together with the group's position, on the condition of the old one. So each entry takes effect
+        exactly once, in the order of its journal. handle may run more than once for an entry, as in run_transaction: give outside
+        receivers entry.id. Consecutive entries may share one tx. concurrency threads handle different journals. timeout is for each
+        transaction, and the hook gets a call for each.
+
+        If handle raises an Exception, its journal waits, and retries with pauses that grow to a minute. If entries were trimmed or
+        replaced, the journal stops until "ringkv journal resume". All other journals go on. on_problem gets the reason, one call at a
+        time; the default is a warning to the logger "ringkv". A journal without a position requires entry 1, unless from_first_left.
+
+        Once it has joined the group, it outlasts outages. It returns when stop is set or the client is closed. It raises on
+        KeyboardInterrupt, on an exception of on_problem, and on an Error that no retry can fix. In all cases it first waits for its
+        running transactions, and leaves the group.
+        """
+        worker = _Worker(self, journals, positions, handle, on_problem, from_first_left, timeout)
+        if _integers(concurrency=concurrency)["concurrency"] < 1 or not 1 <= _seconds(takeover) <= 86400:
+            raise InvalidRequestError(f"{worker.op}: concurrency must be at least 1, and takeover from 1 s to a day")
+        worker.run(concurrency, _seconds(takeover) * 2 / 3, stop or worker.ended)  # a third is left for the expiry and the scans
 
     # Requests
 
@@ -1688,16 +1821,17 @@ class Tx(_Operations):
         self._runs = runs or _Runs(self._left(), client._commits)
         self._read: Dict[bytes, Optional[Item]] = {}
         self._listed = Txn(client)  # has the conditions that list adds
+        self._refused_read = False  # a read has come too late, even if the function has caught that error
 
     @_hooked("txn get", "key")
     def get(self, key: Data) -> Optional[Item]:
         """Returns a key as this transaction has left it (with version 0) or read it, or as it is now; None if it is absent."""
         raw = _bytes(key, "key")
         if any(_entry_number(journal, raw) for journal in self._journals()):  # it may be the new entry
-            raise _read_too_late(raw, "append")
+            raise self._read_too_late(raw, "append")
         for op in reversed(self._then):
             if op.key == raw and op.kind in ("add", "patch", "append"):
-                raise _read_too_late(raw, op.kind)
+                raise self._read_too_late(raw, op.kind)
             if op.key == raw and op.kind != "touch":
                 return None if op.value is None else Item(_text(raw), op.value, 0)
         if raw not in self._read:
@@ -1720,7 +1854,7 @@ class Tx(_Operations):
             first_entry, last_entry = _entry_key(journal, 1), _entry_key(journal, _MAX_INT)
             least = max(head, low, first_entry)  # the first key that can be both in the range and an entry
             if least <= last_entry and least.startswith(head) and (not high or least < high):
-                raise _read_too_late(head, "append")
+                raise self._read_too_late(head, "append")
         written = {  # the last write of each key
             op.key: op for op in self._then
             if op.key and op.kind != "touch" and op.key.startswith(head) and low <= op.key and (not high or op.key < high)
@@ -1740,6 +1874,11 @@ class Tx(_Operations):
         # Versions are never reused, so they show that each key is unchanged, and the count then shows that there is no other.
         self._listed.if_count(head, start=low, end=high, min=len(stored), max=len(stored))
         return [item for item in items if item]
+
+    def _read_too_late(self, key: bytes, kind: str) -> ValueError:
+        self._refused_read = True
+        article = "a" if kind == "patch" else "an"
+        return ValueError(f"{_text(key)!r} is read after {article} {kind}: its value is known only after the commit. Read it first")
 
     def _journals(self) -> Set[bytes]:
         """The journals that this run appends to."""
@@ -1784,11 +1923,6 @@ class Tx(_Operations):
             raise
         if self._then:
             self._runs.committed()
-
-
-def _read_too_late(key: bytes, kind: str) -> ValueError:
-    article = "a" if kind == "patch" else "an"
-    return ValueError(f"{_text(key)!r} is read after {article} {kind}: its value is known only after the commit. Read it first")
 
 
 @dataclass
@@ -2444,6 +2578,123 @@ def _entry_number(journal: bytes, key: bytes) -> int:
     return int(digits)
 
 
+def _point_in_time(when: Union[datetime, timedelta]) -> datetime:
+    if isinstance(when, timedelta) and when > timedelta():
+        return datetime.now(timezone.utc) - when
+    if isinstance(when, datetime) and when.utcoffset() is not None:
+        return when
+    raise InvalidRequestError(f"the time {when!r:.80}: pass a datetime with a time zone, or an age as a positive timedelta")
+
+
+class _Journal:
+    """The key of a journal, during one call that reads or trims it. timeout is for each request."""
+
+    def __init__(self, client: Client, op: str, key: Data, timeout: Optional[Seconds]) -> None:
+        self._client, self._timeout = client, timeout
+        self.key, self.op = _bytes(key, "key"), _quoted(op, key)
+        if not _has_tag(_full(client._prefix, key)):
+            raise InvalidRequestError(f"{self.op}: the key of a journal must contain a complete {{tag}}, as ledger/{{7}} does")
+        if len(_entry_key(client._prefix + self.key, 1)) > 1024:
+            raise InvalidRequestError(f"{self.op}: the key of a journal is at most 1,004 bytes long")
+
+    def count(self, counter: Optional[Item]) -> int:
+        """The number in its counter; 0 if that is absent."""
+        if counter and not re.fullmatch(rb"[0-9]{1,19}", counter.value):
+            raise InvalidRequestError(f"{self.op}: the key is not the counter of a journal: its value is {counter.value!r:.40}")
+        return counter.number if counter else 0
+
+    def count_earlier(self, stamp: str, since: datetime, last: int) -> int:
+        """The number before that of the first entry up to last whose stamp is at or after since; last if there is none."""
+        low, high, result = 0, last, last  # the entries up to low are earlier; those above high are not, and the first follows result
+        while low < high:
+            middle = (low + high) // 2
+            entry = self._first(middle + 1, high)
+            if entry is None:
+                high = middle
+            elif self._stamp(entry, stamp) < since:
+                low = entry.number
+            else:
+                high, result = middle, entry.number - 1
+        return result
+
+    def _first(self, low: int, high: int) -> Optional[Entry]:
+        """The first entry whose number lies within these inclusive bounds."""
+        start, end = _entry_key(self.key, low), _entry_key(self.key, high + 1)
+        while item := next(self._client.list(self.key + b"/", start=start, end=end, limit=1, timeout=self._timeout), None):
+            key = _bytes(item.key, "key")
+            if number := _entry_number(self.key, key):
+                return Entry(Position(number, item.version), item.value)
+            start = key + b"\0"
+        return None
+
+    def _stamp(self, entry: Entry, name: str) -> datetime:
+        try:  # before Python 3.11, fromisoformat takes only some forms of RFC 3339
+            [(whole, fraction, zone)] = re.findall(r"^(.{19})(\.[0-9]+)?(Z|[+-][0-9:]{5})$", entry.json()[name])
+            return datetime.fromisoformat(whole + zone.replace("Z", "+00:00")) + timedelta(seconds=float(fraction or 0))
+        except (ValueError, LookupError, TypeError):
+            raise InvalidRequestError(
+                f"{self.op}: entry {entry.number} has no member {name!r} with a time: name the stamp that the appends use. "
+                f"The entry is {entry.value!r:.80}"
+            ) from None
+
+    def trim(self, first_kept: Callable[[int], int], groups: List[str], dry_run: bool) -> TrimResult:
+        """Is Client.trim. first_kept takes the counter, and returns the first number to keep apart from the groups."""
+        deleted = 0
+        while True:
+            # A step commits only while the journal is the one that was seen here. Positions need no condition: workers only advance them.
+            unchanged = Txn(self._client)
+            positions = {group: self._position(group, unchanged) for group in groups}  # before the counter, so a lower one is no race
+            counter = self._client.get(self.key, timeout=self._timeout)
+            last = self.count(counter)
+            if counter is None or counter.text != str(last):  # nodes take "007" for no number, so no step could commit
+                raise InvalidRequestError(f"{self.op}: the journal does not exist: pass the key of its counter, such as ledger/{{7}}")
+            unchanged.if_number(self.key, min=last)
+            before, held_by = max(min(first_kept(last), last), 1), None
+            for group, position in positions.items():
+                if position.number > last:
+                    raise self._changed(group, position, f"the counter is at {last}")
+                if max(position.number, 1) < before:
+                    before, held_by = max(position.number, 1), group
+            with contextlib.suppress(ConditionFailedError):  # another trim may have deleted the entry at an earlier position
+                for count in self._delete(before, unchanged, dry_run):
+                    deleted += count
+                return TrimResult(deleted, before, held_by)
+
+    def _position(self, group: str, unchanged: Txn) -> Position:
+        """Returns a group's position. It checks the entry there, and adds a condition on its version to unchanged."""
+        state = _GroupState(self._client, group, _text(self.key).rpartition("/")[2], self._timeout)
+        position = state.position or Position.START
+        if state.problem and state.problem.kind == "changed":
+            raise self._changed(group, position, state.problem.reason)
+        if position.number:
+            key = _entry_key(self.key, position.number)
+            entry = self._client.get(key, timeout=self._timeout)
+            if entry and position.version not in (0, entry.version):
+                raise self._changed(group, position, f"the entry has the version {entry.version}")
+            unchanged.if_version(key, entry.version if entry else 0)
+        return position
+
+    def _changed(self, group: str, position: Position, how: str) -> JournalChangedError:
+        error = JournalChangedError(
+            f'{self.op}: the journal no longer has the position {position} of group {group!r}: {how}. First run "ringkv journal resume"'
+        )
+        error.position = position
+        return error
+
+    def _delete(self, before: int, unchanged: Txn, dry_run: bool) -> Iterator[int]:
+        """Deletes the entries below a number, and yields the size of each step. It names each key, since a range may contain others."""
+        old = self._client.list(self.key + b"/", end=_entry_key(self.key, before), keys_only=True, timeout=self._timeout)
+        keys = (item.key for item in old if _entry_number(self.key, _bytes(item.key, "key")))
+        while step := list(itertools.islice(keys, _TRIM_STEP)):
+            txn = Txn(self._client)
+            txn._if = unchanged._if
+            for key in step:
+                txn.delete(key)
+            if not dry_run:
+                txn._run(self.op, None, self._timeout)
+            yield len(step)
+
+
 class Follower:
     """The entries of a journal, in order and without gaps: iterate over it, or call poll. One thread at a time may use it.
 
@@ -2463,11 +2714,8 @@ class Follower:
     position: Optional[Position]  # of the last entry that was returned; before the first, the one that was given
 
     def __init__(self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds]) -> None:
-        self._client, self._key, self._op = client, _bytes(key, "key"), _quoted("follow", key)
-        if not _has_tag(_full(client._prefix, key)):
-            raise InvalidRequestError(f"{self._op}: the key of a journal must contain a complete {{tag}}, as ledger/{{7}} does")
-        if len(_entry_key(client._prefix + self._key, 1)) > 1024:
-            raise InvalidRequestError(f"{self._op}: the key of a journal is at most 1,004 bytes long")
+        self._journal = _Journal(client, "follow", key, None)
+        self._client, self._key, self._op = client, self._journal.key, self._journal.op
         start = None if after is None else Position.parse(str(after) if isinstance(after, Position) else after)
         self.position = None if start == Position(0, 0) else start
         self._origin: Optional[Position] = None  # stands in for a position of None: it lies before the entry that is due first
@@ -2530,6 +2778,14 @@ class Follower:
                 self._closed.wait(1.0)
         return None
 
+    def _page(self) -> List[Entry]:
+        """Returns the first entries of a new follower; none at the journal's end. _behind then says whether more may follow."""
+        while not self._entries and self._behind:
+            if self._error:
+                raise self._error
+            self._read(None)
+        return self._entries[::-1]
+
     def _at(self) -> Optional[Position]:
         """The position that the next entry must follow; None only until the first entry that is left is known."""
         return self.position or self._origin
@@ -2540,7 +2796,7 @@ class Follower:
         # The counter comes first. All entries up to it are committed, so the listing has those that still exist. A counter that
         # was read afterwards could be ahead of the listing. And it is never below an entry that was read before it.
         counter = self._client.get(self._key, timeout=timeout)
-        count = self._count(counter)
+        count = self._journal.count(counter)
         found, more = self._list(timeout)
         self._counter_version, self._read_at = counter.version if counter else 0, time.monotonic() + _POLL
         if more:
@@ -2560,14 +2816,8 @@ class Follower:
             f"{self._op}: {how}. If entry {at.number} was only copied, follow after {at.number}.0. "
             "Otherwise compare the journal with what the consumer has done, and choose a new position"
         )
-        error.position = at
+        error.position, error._reason = at, how
         return error
-
-    def _count(self, counter: Optional[Item]) -> int:
-        """The number in a counter; 0 if it is absent."""
-        if counter and not re.fullmatch(rb"[0-9]{1,19}", counter.value):
-            raise InvalidRequestError(f"{self._op}: the key is not the counter of a journal: its value is {counter.value!r:.40}")
-        return counter.number if counter else 0
 
     def _list(self, timeout: Optional[Seconds]) -> Tuple[List[Entry], bool]:
         """Returns some entries from the one at position on, and whether there may be more.
@@ -2606,11 +2856,9 @@ class Follower:
         self._gap = (wanted, highest) if gap else (0, 0)
         self._behind = more or gap
         if gap and wanted == lacked and at:
-            self._error = error = TrimmedError(
-                f"{self._op}: entry {wanted} was deleted or has expired, and the journal continues with entry {first}. "
-                f"To accept the loss, follow after {first - 1}.0"
-            )
-            error.first = first
+            how = f"entry {wanted} was deleted or has expired, and the journal continues with entry {first}"
+            self._error = error = TrimmedError(f"{self._op}: {how}. To accept the loss, follow after {first - 1}.0")
+            error.first, error._reason = first, how
 
     def _wait(self, until: float) -> bool:
         """Waits until the journal may have changed. Returns False if the time is over first, or the follower is closed."""
@@ -2633,6 +2881,429 @@ class Follower:
         watch, self._watch = self._watch, None
         if watch:
             watch.close()
+
+
+# ------------------------------------------------------------------------------------------------------- consumer groups
+
+# A later request may succeed after these errors.
+_PASSING = (UnavailableError, OutcomeUnknownError, ConflictError, CursorTooOldError)
+# What becomes of a journal after its turn: it rests until it changes, goes to the end of the queue, or pauses.
+_TurnResult = Literal["done", "more", "failed"]
+
+
+def _folder(what: str, prefix: Data) -> str:
+    folder = _text(_bytes(prefix, what))
+    if not folder.endswith("/"):
+        raise InvalidRequestError(f'{what} is {prefix!r:.80}: it must name a folder, and end with "/"')
+    return folder
+
+
+def _score(worker: str, name: str) -> bytes:
+    """Is highest for the worker that owns a journal (rendezvous hashing). The Go SDK computes the same."""
+    return hashlib.sha256(_bytes(f"{worker}/{name}", "name")).digest()
+
+
+class _GroupState:
+    """What a consumer group has stored about one journal. The Go SDK shares these keys; its DESIGN.md lists them."""
+
+    def __init__(self, client: Client, positions: str, name: str, timeout: Optional[Seconds] = None) -> None:
+        self.key, self.problem_key = positions + name, positions + _PROBLEMS + name
+        position, problem = client.get_many([self.key, self.problem_key], timeout=timeout)
+        self.text = position.value if position else None  # of the position, as it is stored
+        try:
+            self.position = None if self.text is None else Position.parse(self.text)
+        except InvalidRequestError as e:
+            raise InvalidRequestError(f"{_quoted('the key', self.key)} has an invalid {e}") from None
+        self.has_problem = problem is not None  # perhaps that of an earlier position, which no longer counts
+        self.problem: Optional[JournalProblem] = None
+        with contextlib.suppress(ValueError, LookupError, TypeError):
+            if problem and self.text and problem.json()["position"] == _text(self.text):
+                self.problem = JournalProblem(name, problem.json()["kind"], problem.json()["reason"])
+
+    def if_unmoved(self, txn: Ops) -> Ops:
+        """Adds the condition that the position is still this one."""
+        return txn.if_absent(self.key) if self.text is None else txn.if_value(self.key, self.text)
+
+
+class _DueJournals:
+    """The journals that a worker must look at. It hands them out in the order in which they became due, and none twice at a time."""
+
+    def __init__(self) -> None:
+        mutex = threading.RLock()  # guards all attributes
+        self._changed, self._room = threading.Condition(mutex), threading.Condition(mutex)
+        self._due: Dict[str, float] = {}  # when each waiting or paused journal is due
+        self._heap: List[Tuple[float, str]] = []  # the items of _due, and outdated ones
+        self._running: Dict[str, bool] = {}  # whether each has become due again since its turn began
+        self._pauses: Dict[str, float] = {}  # the bound of the last pause of each journal whose last turn has failed
+        self._closed = False
+
+    def add(self, name: str, wait: bool = False, end_pause: bool = False) -> bool:
+        """Makes a journal due. If there is no room, it waits or returns False. Failing journals take no room, so they delay no other."""
+        with self._changed:
+            while name not in self._due and len(self._due) - len(self._pauses) >= _MAX_DUE and not self._closed:
+                if not wait:
+                    return False
+                self._room.wait()
+            if name in self._running:
+                self._running[name] = True
+            elif name not in self._due or end_pause:
+                self._push(name, 0.0)
+            return True
+
+    def _push(self, name: str, pause: float) -> None:
+        self._due[name] = time.monotonic() + pause
+        heapq.heappush(self._heap, (self._due[name], name))
+        self._changed.notify()
+
+    def any_due(self) -> bool:
+        with self._changed:
+            return bool(self._heap) and self._heap[0][0] <= time.monotonic()
+
+    def take(self) -> Optional[str]:
+        """Waits for the next journal; None once the queue is closed. Call finish after its turn."""
+        with self._changed:
+            while not self._closed:
+                if not self.any_due():
+                    self._changed.wait(self._heap[0][0] - time.monotonic() if self._heap else None)
+                    continue
+                due, name = heapq.heappop(self._heap)
+                if self._due.get(name) == due:
+                    del self._due[name]
+                    self._running[name] = False
+                    self._room.notify()
+                    if self._heap:
+                        self._changed.notify()  # another thread must now wait for the end of the next pause
+                    return name
+            return None
+
+    def finish(self, name: str, result: _TurnResult) -> None:
+        with self._changed:
+            woken, longest = self._running.pop(name), self._pauses.pop(name, 0.1)
+            if result == "failed":
+                self._pauses[name] = min(2 * longest, 60.0)
+                self._push(name, random.uniform(0.5, 1) * self._pauses[name])
+            elif result == "more" or woken:
+                self._push(name, 0.0)
+
+    def close(self) -> None:
+        with self._changed:
+            self._closed = True
+            self._changed.notify_all()
+            self._room.notify_all()
+
+
+class _Worker:
+    """One call of Client.consume. Its correctness rests on counters and positions alone.
+
+    Watches, members and the queue only decide when it looks at which journal. It always counts itself as a member, even if its key has
+    expired: two workers at one journal cost only time.
+    """
+
+    def __init__(
+        self, client: Client, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
+        on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, timeout: Optional[Seconds],
+    ) -> None:
+        self.journals, self.positions = _folder("journals", journals), _folder("positions", positions)
+        self.op = _quoted("consume", journals)
+        if self.journals.startswith(self.positions) or self.positions.startswith(self.journals):
+            raise InvalidRequestError(
+                f'{self.op}: it overlaps the positions {positions!r:.80}: keep them in separate folders, such as "ledger/" and "points/at/"'
+            )
+        self._on_problem = on_problem or self._log
+        if not callable(handle) or not callable(self._on_problem):
+            raise TypeError(f"{self.op}: handle and on_problem must be functions")
+        self.client, self.handle, self.from_first_left, self.timeout = client, handle, from_first_left, client._limit(timeout)
+        self.due, self.ended = _DueJournals(), threading.Event()
+        self._id = uuid.uuid4().hex
+        self._others: Optional[Set[str]] = None  # None until they are known; it is replaced, never changed
+        self._scan_due = threading.Event()
+        self._watches: Dict[str, Watch] = {}  # by prefix
+        self._errors: List[BaseException] = []  # that have ended threads
+        self._reporting = threading.Lock()  # guards _reported, and orders the calls of _on_problem
+        self._reported: Set[Tuple[str, str]] = set()  # names and kinds, since the last scan began
+
+    def run(self, concurrency: int, ttl: float, stop: threading.Event) -> None:
+        """Starts the threads, and renews this worker's key until it must stop."""
+        key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
+        announce = _Request(self.op, "PUT", f"{key}?ttl={_ttl(ttl)}", self.client._name.encode(), write=True)  # a second copy is harmless
+        turns: List[threading.Thread] = []
+        self.client._workers.add(self)
+        try:
+            self.client._send(announce, None)  # its errors are not retried, so that a wrong address is reported
+            for loop in (self._watch_group, self._watch_journals, self._scan_when_due):
+                self._start(loop)
+            turns.extend(self._start(self._take_turns) for _ in range(concurrency))
+            renewed = time.monotonic()
+            while not stop.wait(_GLANCE) and not self.ended.is_set():
+                if time.monotonic() >= renewed + ttl / 3 - _GLANCE:
+                    renewed = time.monotonic()
+                    with contextlib.suppress(*_PASSING):
+                        self.client._send(announce, max(ttl, _SILENCE))
+        finally:
+            self._end(turns)
+            with contextlib.suppress(Error):  # then the key expires
+                self.client._send(_Request(self.op, "DELETE", key, write=True), _PARTING)
+        if self._errors:
+            raise self._errors[0]
+
+    def _end(self, turns: List[threading.Thread]) -> None:
+        """Stops all threads. It waits only for those that run handle: the others change nothing, and may be waiting for a node."""
+        self.ended.set()
+        self.client._workers.discard(self)
+        self.due.close()
+        self._scan_due.set()
+        for watch in list(self._watches.values()):
+            watch.close()
+        for thread in turns:
+            thread.join()
+
+    def _start(self, loop: Callable[[], None]) -> threading.Thread:
+        """Runs loop in a thread, and again after each error that may pass. Any other one ends the worker."""
+
+        def outlast() -> None:
+            while not self.ended.is_set():
+                try:
+                    loop()
+                except _PASSING as e:
+                    if not self.ended.wait(1.0):
+                        logging.getLogger("ringkv").warning("%s: it tries again after this error: %s", self.op, e)
+                except BaseException as e:
+                    self._errors.append(e)
+                    self.ended.set()
+
+        thread = threading.Thread(target=_background(outlast), name="ringkv consume", daemon=True)
+        thread.start()
+        return thread
+
+    @contextlib.contextmanager
+    def _watch(self, prefix: str, initial: bool) -> Iterator[Watch]:
+        watch = self._watches[prefix] = self.client.watch(prefix, initial=initial)
+        if self.ended.is_set():  # _end may have missed it
+            watch.close()
+        try:
+            yield watch
+        finally:
+            watch._disconnect()  # close would keep the socket for as long as a traceback refers to the watch
+
+    def owns(self, name: str) -> bool:
+        """Whether the journal is this worker's. Before the other workers are known, none is."""
+        others = self._others
+        return others is not None and all(_score(other, name) < _score(self._id, name) for other in others)
+
+    def _watch_group(self) -> None:
+        """Follows the workers of the group, and wakes the journals that an operator resumes."""
+        workers: Set[str] = set()
+        with self._watch(self.positions + _LIVE, True) as events:
+            for event in events:
+                folder, _, name = event.key[len(self.positions) :].rpartition("/")
+                left = folder + "/" == _WORKERS and event.kind != "put"
+                if event.kind == "reset":
+                    workers.clear()
+                elif left:
+                    workers.discard(name)
+                elif folder + "/" == _WORKERS:
+                    workers.add(name)
+                elif folder + "/" == _RESUMED and event.kind == "put":
+                    self._wake(name, end_pause=True)
+                if event.cursor != _INITIAL:
+                    self._others = workers - {self._id}
+                    if left or event.kind == "ready":  # this worker may have gained journals
+                        self._scan_due.set()
+
+    def _watch_journals(self) -> None:
+        """Wakes the journals that change. It requests a scan for the changes before its watch began."""
+        last = None
+        with self._watch(self.journals, False) as events:
+            self._scan_due.set()
+            for event in events:
+                name, below, _ = event.key[len(self.journals) :].partition("/")
+                if not name or below and event.kind != "put" or not self.owns(name):  # a trim matters only to a journal that is due
+                    continue
+                if below and not _entry_number(_bytes(self.journals + name, "key"), _bytes(event.key, "key")):
+                    self._report_folder(name + "/")
+                elif (name, event.kind, event.version) != last:  # otherwise it is another key of the same commit
+                    last = name, event.kind, event.version
+                    self._wake(name)
+
+    def _wake(self, name: str, end_pause: bool = False) -> None:
+        if not self.due.add(name, end_pause=end_pause):
+            self._scan_due.set()
+
+    def _scan_when_due(self) -> None:
+        self._scan_due.wait(_SCAN)
+        self._scan_due.clear()
+        if self.ended.is_set() or self._others is None:  # the first state of the group requests another scan
+            return
+        with self._reporting:
+            self._reported.clear()
+        try:
+            self._scan()
+        except Error:
+            self._scan_due.set()
+            raise
+
+    def _scan(self) -> None:
+        """Makes each journal of this worker due whose position is not at its last entry. It reports folders without a journal."""
+        prefixes: List[str] = []  # the earlier names whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
+        has_journal, stray = False, ""
+        for name, counter, position in self._counters_and_positions():
+            if self.ended.is_set():
+                return
+            prefixes = [earlier for earlier in prefixes if name.startswith(earlier)]
+            journal = name.removesuffix("/")
+            tagged = _has_tag(_full(self.client._prefix, self.journals + journal))
+            if journal == name and (counter or tagged):  # otherwise it is a folder, or another key of the group
+                prefixes.append(name)
+                has_journal = has_journal or tagged
+                # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
+                ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
+                if not (position and position.value in ends) and self.owns(name):
+                    self.due.add(name, wait=True)
+            elif counter and journal not in prefixes:
+                if tagged and self.client.exists(self.journals + journal):  # the listing has missed the counter of a first append
+                    has_journal = True
+                    continue
+                stray = stray or name
+                if self.owns(journal):
+                    self._report_folder(name)
+        if stray and not has_journal:
+            raise self._no_journal(stray)
+
+    def _counters_and_positions(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item]]]:
+        """Yields the names directly below the journals and the positions in their order, each with its item in both."""
+
+        def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
+            for item in self.client.list(folder, start=folder + "\0", delimiter="/"):
+                yield _bytes(item.key[len(folder) :], "key"), folder, item
+
+        for name, found in itertools.groupby(heapq.merge(names(self.journals), names(self.positions)), lambda row: row[0]):
+            items = {folder: item for _, folder, item in found}
+            yield _text(name), items.get(self.journals), items.get(self.positions)
+
+    def _no_journal(self, folder: str) -> Error:
+        return InvalidRequestError(
+            f"{_quoted('the folder', self.journals + folder)} contains keys that belong to no journal directly below "
+            f"{self.journals!r:.80}. If journals lie one folder deeper, name that folder as their prefix. "
+            "If a counter was deleted, restore it"
+        )
+
+    def _report_folder(self, folder: str) -> None:
+        error = self._no_journal(folder)
+        self.report(JournalProblem(folder, "invalid", str(error), error), once=True)
+
+    def _take_turns(self) -> None:
+        name = self.due.take()
+        if name is None:
+            return
+        result: _TurnResult = "failed"
+        try:
+            result = _JournalTurn(self, name).run() if self.owns(name) else "done"  # then the scan of its new owner finds it
+        finally:
+            self.due.finish(name, result)
+
+    def report(self, problem: JournalProblem, once: bool = False) -> None:
+        """Calls on_problem. once is for a problem that every append to its journal would otherwise repeat."""
+        with self._reporting:
+            if not self.ended.is_set() and not (once and (problem.name, problem.kind) in self._reported):
+                self._reported.add((problem.name, problem.kind))
+                _within(None, self._on_problem, problem)
+
+    def _log(self, problem: JournalProblem) -> None:
+        logging.getLogger("ringkv").warning(
+            "group %r does not advance in %r (%s): %s", self.positions, self.journals + problem.name, problem.kind, problem.reason,
+            exc_info=problem.error if problem.kind == "failing" else None,
+        )
+
+
+class _JournalTurn:
+    """Handles at most one page of a journal. It begins with what the cluster has stored, so a worker remembers no position."""
+
+    _state: _GroupState
+    _follower: Follower
+
+    def __init__(self, worker: _Worker, name: str) -> None:
+        self._worker, self._name, self._key = worker, name, worker.journals + name
+        self._tried = 0  # for how many entries the last transaction has called handle
+
+    def run(self) -> _TurnResult:
+        worker, entries = self._worker, []
+        try:
+            self._state = state = _GroupState(worker.client, worker.positions, self._name)
+            problem = state.problem
+            if not problem or problem.kind == "failing":  # a stop holds even if a journal that has started again reaches the position
+                after = state.position or (None if worker.from_first_left else Position.START)
+                self._follower = Follower(worker.client, self._key, after, None)
+                problem, entries = None, self._follower._page()
+        except (TrimmedError, JournalChangedError) as e:
+            return self._fail("trimmed" if isinstance(e, TrimmedError) else "changed", e._reason, e)
+        except InvalidRequestError as e:
+            problem = JournalProblem(self._name, "invalid", str(e), e)
+        if problem:
+            worker.report(problem, once=True)
+            return "done"
+        return self._handle(entries)
+
+    def _handle(self, entries: List[Entry]) -> _TurnResult:
+        """Commits entries. After a failure it takes them one by one, so that the position stops just before the cause."""
+        worker, state, began = self._worker, self._state, time.monotonic()
+        most = 1 if state.has_problem else _SHARED
+        while entries and not worker.ended.is_set():
+            self._tried = 0
+            try:
+                _within(None, worker.client.run_transaction, functools.partial(self._transaction, entries[:most]), timeout=worker.timeout)
+            except Exception as e:
+                if isinstance(e, ConditionFailedError) and any(f.section == "if" and f.key == state.key for f in e.failed):
+                    return "more"  # another worker or an operator has moved the position
+                if self._tried <= 1:
+                    return self._fail("failing", f"entry {entries[0].number}: {type(e).__name__}: {e}", e)
+                most = 1
+                continue  # the turn must not end here, or each turn could end before a single entry is tried
+            state.position = entries[self._tried - 1].position
+            state.text, state.has_problem, entries = str(state.position).encode(), False, entries[self._tried :]
+            if entries and (not worker.owns(self._name) or time.monotonic() >= began + _JOURNAL_TURN and worker.due.any_due()):
+                return "more"
+        return "more" if self._follower._behind else "done"
+
+    def _transaction(self, entries: List[Entry], tx: Tx) -> None:
+        """Calls handle for the first entries, and moves the position."""
+        state, until = self._state, time.monotonic() + _SHARED_TIME
+        for self._tried, entry in enumerate(entries, 1):
+            result = self._worker.handle(tx, GroupEntry(entry.position, entry.value, self._key, self._name))
+            if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):  # its body has not run
+                raise TypeError("handle is asynchronous or a generator: pass a plain function")
+            # Nodes evaluate conditions before all writes, so those of this entry would not see the writes of the earlier ones.
+            if self._tried > 1 and (tx._if or tx._refused_read):
+                raise ValueError("the entries cannot share a transaction")
+            if tx._if or len(tx._then) + len(tx._read) >= _SHARED or time.monotonic() >= until or self._worker.ended.is_set():
+                break
+        if any(op.key == _bytes(state.key, "key") for op in tx._then):
+            raise ValueError(f"handle writes {state.key!r:.80}, which is the group's position: give the positions a folder of their own")
+        state.if_unmoved(tx).put(state.key, str(entry.position))
+        if state.has_problem:
+            tx.delete(state.problem_key)
+
+    def _fail(self, kind: str, reason: str, error: Exception) -> _TurnResult:
+        """Stores and reports why the journal does not advance.
+
+        Nothing is wrong if the position has moved meanwhile: an entry may be trimmed as soon as another worker has handled it.
+        """
+        if self._worker.ended.is_set():
+            return "failed"
+        state, problem = self._state, JournalProblem(self._name, kind, reason.partition("\n")[0][:1024], error)
+        txn, text = state.if_unmoved(self._worker.client.txn()), _text(state.text or b"")
+        if state.position in (None, Position(0, 0)):  # from now on, the failed entry must not be trimmed in silence
+            text = str(self._follower._at())
+            txn.put(state.key, text)
+        txn.put(state.problem_key, json.dumps({"kind": kind, "position": text, "reason": problem.reason}), content_type="application/json")
+        result: _TurnResult = "done" if problem.stopped else "failed"
+        try:
+            txn.commit()
+        except ConditionFailedError:
+            return "more"
+        except Error:  # the next turn stores it
+            result = "failed"
+        self._worker.report(problem)
+        return result
 
 
 # ------------------------------------------------------------------------------------------------------------- transport

@@ -12,6 +12,7 @@ import sys
 import types
 import urllib.request
 import uuid
+from datetime import timedelta
 from unittest import mock
 
 import ringkv
@@ -23,7 +24,7 @@ TRACEPARENT = "00-5c1e0a7d93b24f68a1d7c0e4b8f2936a-7d3f19c2e5a8b604-01"
 
 # The public methods that send no request, or only wait for events, or only call methods that reach the hook.
 WITHOUT_HOOK = {
-    "Client": {"close", "with_prefix", "txn", "lock"},
+    "Client": {"close", "with_prefix", "txn", "lock", "consume"},  # test_consume shows that its transactions reach the hook
     "Txn": {"get", "list", "delete_range", "otherwise"},
     "Lock": {"check"},
     "Ephemeral": {"check"},
@@ -45,6 +46,8 @@ CALLS = {
     "Client.patch": lambda kv: kv.patch("doc", {}),
     "Client.append": lambda kv: kv.append("{j}", "x"),
     "Client.follow": lambda kv: kv.follow("{j}").close(),
+    "Client.seek": lambda kv: kv.seek("{j}", "at", timedelta(days=1)),
+    "Client.trim": lambda kv: kv.trim("{j}", keep=1, no_consumers=True),
     "Client.put_ephemeral": lambda kv: kv.put_ephemeral("e", ""),
     "Client.list": lambda kv: list(kv.list()),
     "Client.count": lambda kv: kv.count(),
@@ -108,7 +111,7 @@ class TestHook(HookTest):
                     self.assertEqual([(c.error, c.attempts > 0) for c in self.calls], [(None, True)], self.calls)
 
                 kv = self.hooked.with_prefix(name + "/")
-                kv.put_many({"k": "1", "doc": "{}"})
+                kv.put_many({"k": "1", "doc": "{}", "{j}": "0"})
                 if name.startswith("Tx."):
                     kv.run_transaction(check)
                 elif name.startswith("Lock."):
