@@ -149,10 +149,10 @@ class TestRecipes(unittest.TestCase):
         eventually("it works", lambda: self.kv.add("leader/steps", 0) > steps)
 
     def outbox(self) -> None:
-        self.kv.put("outbox/{orders}", "1")  # message 1 is gone
+        self.kv.put("shipping/position", "1.1")  # of an older version of the recipe
         stopped = self.start("outbox/outbox.py", "ship")
         self.assertEqual((stopped.process.wait(PATIENCE), stopped.lines()), (1, []))
-        self.kv.delete("outbox/{orders}")
+        self.kv.delete("shipping/position")
 
         numbers = [str(i) for i in range(30)]
         orders, killed = self.start("outbox/outbox.py", "order", *numbers), self.start("outbox/outbox.py", "ship")
@@ -162,7 +162,7 @@ class TestRecipes(unittest.TestCase):
         self.start("outbox/outbox.py", "ship")
         self.start("outbox/outbox.py", "ship")
         self.start("outbox/outbox.py", "order", *numbers).wait()
-        eventually("the last entry is handled", lambda: any(text.startswith("30.") for text in self.values("shipping/").values()))
+        eventually("the last entry is handled", lambda: self.values("shipping/").get("{orders}", "").startswith("30."))
         self.assertEqual(list(self.values("parcels/").values()), ["1"] * len(numbers))
         self.assertEqual(len(self.values("outbox/{orders}/")), 1)
 
