@@ -18,7 +18,12 @@ const (
 
 // expire moves the expiry threshold towards the command's clock, past as many keys as one command may. These keys are absent
 // from then on and share one new version. It reads only the expiry index; purge deletes the items later.
+//
+// No key expires in a standby: the source may have renewed it, and its expiries arrive as deletions.
 func (p *Partition) expire(b engine.Batch, c *command.Command) (command.Result, error) {
+	if p.Standby() {
+		return command.Result{Status: command.StatusExpired}, nil
+	}
 	x := expiry{p: p, b: b, to: c.Clock, keysLeft: min(c.Limit, MaxExpire), bytesLeft: expireBytes}
 	if err := x.run(); err != nil {
 		return command.Result{}, err

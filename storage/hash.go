@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -69,6 +70,9 @@ func (h *stateHasher) meta(m *layout.Meta) {
 	h.buf = codec.AppendUvarints(h.buf[:0], uint64(m.Revision), uint64(m.LastRemoval), uint64(m.Clock), keys, bytes,
 		uint64(m.ExpiryThreshold.At), m.Restore.ID)
 	h.buf = append(h.buf, codec.BoolByte(m.Restore.Loading)|codec.BoolByte(m.Restore.Sealed)<<1, codec.BoolByte(m.Restore.GivenUp))
+	if m.Restore.Standby { // older builds hash no such partition, so HashFormat stays
+		h.buf = command.AppendStandbyProgress(h.buf, &m.Restore.Progress)
+	}
 	h.add(m.ExpiryThreshold.Key, h.buf)
 }
 

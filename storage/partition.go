@@ -114,9 +114,9 @@ func (p *Partition) ID() ring.PartitionID { return p.id }
 func (p *Partition) Meta() layout.Meta { return p.meta }
 
 // NextExpiry returns a time before which no key expires, false if no key has an expiry time. When the partition clock reaches
-// it, the leader proposes KindExpire.
+// it, the leader proposes KindExpire. No key expires in a standby.
 func (p *Partition) NextExpiry() (command.Millis, bool) {
-	return p.nextExpiry, p.nextExpiry != layout.Never
+	return p.nextExpiry, p.nextExpiry != layout.Never && !p.Standby()
 }
 
 // Purgeable returns the number of expired keys that are not purged yet, and a lower bound of their expiry times.

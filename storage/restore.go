@@ -13,26 +13,18 @@ func (p *Partition) Restoring() bool { return p.meta.Restore.Loading }
 
 // restore applies a step of a restore. A step that was applied before succeeds again; Result.Count of a begin is 1 if this restore
 // is sealed or finished. StatusConditionFailed: the partition is not empty, another backup is being restored, the
-// restore is given up, or an undo comes after the seal or the finish.
+// restore is given up or is a standby, or an undo comes after the seal or the finish.
 func (p *Partition) restore(b engine.Batch, c *command.Command) (command.Result, error) {
 	r := c.Restore
+	if r.Step.OfStandby() {
+		return p.standby(b, r)
+	}
 	done := command.Result{Status: command.StatusRestored}
 	state := &p.meta.Restore
-	used := p.meta.Keys > 0 || len(p.txns.yes) > 0 // expired keys count until they are purged
 	switch {
 	case r.Step == command.RestoreState:
-		done.Version = command.Version(state.ID)
-		if state.Loading {
-			done.Count |= command.RestoreLoading
-		}
-		if state.GivenUp {
-			done.Count |= command.RestoreGivenUp
-		}
-		if used {
-			done.Count |= command.RestoreHasKeys
-		}
-		return done, nil
-	case state.ID == r.ID && state.GivenUp && r.Step != command.RestoreUndo:
+		return p.restoreState(), nil
+	case state.ID == r.ID && (state.GivenUp || state.Standby) && r.Step != command.RestoreUndo:
 		return command.Result{Status: command.StatusConditionFailed}, nil
 	case state.ID == r.ID && state.GivenUp && !state.Loading:
 		return done, nil
@@ -42,7 +34,7 @@ func (p *Partition) restore(b engine.Batch, c *command.Command) (command.Result,
 		}
 		return done, nil
 	case r.Step == command.RestoreBegin:
-		if state.Loading || used || state.ID != r.After {
+		if !p.mayBeginRestore(r) {
 			return command.Result{Status: command.StatusConditionFailed}, nil
 		}
 		*state = layout.Restore{ID: r.ID, Loading: true}
@@ -72,6 +64,33 @@ func (p *Partition) restore(b engine.Batch, c *command.Command) (command.Result,
 	})
 }
 
+// restoreState returns the result of RestoreState.
+func (p *Partition) restoreState() command.Result {
+	state := &p.meta.Restore
+	res := command.Result{Status: command.StatusRestored, Version: command.Version(state.ID)}
+	if state.Loading {
+		res.Count |= command.RestoreLoading
+	}
+	if state.GivenUp {
+		res.Count |= command.RestoreGivenUp
+	}
+	if state.Standby {
+		res.Count |= command.RestoreStandby
+	}
+	if p.used() {
+		res.Count |= command.RestoreHasKeys
+	}
+	return res
+}
+
+// used reports whether the partition has keys, or may get some. Expired keys count until they are purged.
+func (p *Partition) used() bool { return p.meta.Keys > 0 || len(p.txns.yes) > 0 }
+
+// mayBeginRestore reports whether a restore or a standby with a new ID may begin.
+func (p *Partition) mayBeginRestore(r *command.Restore) bool {
+	return !p.meta.Restore.Loading && !p.used() && p.meta.Restore.ID == r.After
+}
+
 func (p *Partition) restoreItem(b engine.Batch, it *command.RestoredItem) error {
 	old, err := p.getLiveHead(b, it.Key)
 	if err != nil {
@@ -88,18 +107,23 @@ func (p *Partition) restoreItem(b engine.Batch, it *command.RestoredItem) error 
 	return p.replace(b, it.Key, &old, &rec)
 }
 
-// restoreResponse stores an idempotency key. The transaction that used it is not known here.
+// restoreResponse stores an idempotency key, unless it is stored.
 func (p *Partition) restoreResponse(b engine.Batch, r *command.RestoredResponse) error {
-	old, _, found, err := readIdempotency(b, p.id, r.Hash)
+	_, _, found, err := readIdempotency(b, p.id, r.Hash)
 	if err != nil || found {
 		return err // loaded before
 	}
-	old = idempotencyRecord{hash: r.Hash, bodyHash: r.BodyHash, expiresAt: p.meta.Clock + r.TTL}
-	p.nextIdempotencyExpiry = min(p.nextIdempotencyExpiry, old.expiresAt)
-	if err := b.Set(layout.IdempotencyExpiryKey(p.id, old.expiresAt, r.Hash[:]), nil); err != nil {
+	return p.addResponse(b, r)
+}
+
+// addResponse stores an idempotency key that is absent. The transaction that used it is not known here.
+func (p *Partition) addResponse(b engine.Batch, r *command.RestoredResponse) error {
+	rec := idempotencyRecord{hash: r.Hash, bodyHash: r.BodyHash, expiresAt: p.meta.Clock + r.TTL}
+	p.nextIdempotencyExpiry = min(p.nextIdempotencyExpiry, rec.expiresAt)
+	if err := b.Set(layout.IdempotencyExpiryKey(p.id, rec.expiresAt, r.Hash[:]), nil); err != nil {
 		return err
 	}
-	return p.writeIdempotency(b, &old, r.Response)
+	return p.writeIdempotency(b, &rec, r.Response)
 }
 
 // maxUndo is how many keys one RestoreUndo deletes at most.
@@ -120,7 +144,7 @@ func (p *Partition) undoRestore(b engine.Batch, level feature.Level) (command.Re
 		return command.Result{}, err
 	}
 	if deleted == 0 {
-		p.meta.Restore.Loading, p.meta.Restore.GivenUp = false, true
+		p.meta.Restore = layout.Restore{ID: p.meta.Restore.ID, GivenUp: true}
 	}
 	return command.Result{Status: command.StatusRestored, Count: uint32(deleted)}, nil
 }
@@ -183,20 +207,26 @@ func (p *Partition) undoResponses(b engine.Batch) (deleted int, err error) {
 	return len(found), nil
 }
 
-// restoreCost is an upper bound of what a KindRestore adds to a batch.
+// restoreCost is an upper bound of what a KindRestore adds to a batch, unless it replaces a long response or repeats a key. Then a Batch
+// may have to take the entry back.
 func (p *Partition) restoreCost(r *command.Restore) int {
 	if r.Step == command.RestoreUndo { // idempotency keys cost less: they may have more chunks, but are short
 		return (2*maxUndo + 2*maxChunks) * layout.WriteCost(command.MaxKeyBytes)
 	}
-	cost := 0
+	cost, replaced := 0, 0 // a key of a restore replaces at most itself, loaded before
+	if r.Step == command.StandbyLoad {
+		replaced = p.maxItemChunks()
+	}
 	// The records were checked by Valid.
-	_ = command.VisitRestored(r.Records, func(rec *command.RestoredRecord) error {
-		if rec.Item != nil {
-			it := rec.Item // which replaces at most itself, loaded before
-			writes := 4 + 2*(1+len(it.Value)/engine.MaxValueBytes)
+	_ = command.VisitChanged(r.Records, func(rec *command.RestoredRecord) error {
+		switch it := rec.Item; {
+		case it != nil:
+			writes := 4 + 2*(1+len(it.Value)/engine.MaxValueBytes) + replaced
 			cost += layout.ItemFixedMax + len(it.ContentType) + len(it.Value) + writes*layout.WriteCost(len(it.Key))
-		} else {
+		case rec.Response != nil:
 			cost += idempotencyCost(0) + responseCost(len(rec.Response.Response))
+		default:
+			cost += (2 + replaced) * layout.WriteCost(len(rec.Deleted))
 		}
 		return nil
 	})

@@ -50,7 +50,8 @@ func (b *backupRestore) noteStep(g *group, keysBefore uint64, wasRestoring bool)
 		b.partial.Store(true) // before readers can see a part of the backup
 	}
 	finished := !m.Restore.Loading && !m.Restore.GivenUp
-	if wasRestoring && (finished || m.Keys < keysBefore) {
+	undone := m.Keys < keysBefore && (m.Restore.GivenUp || !m.Restore.Standby) // the loads of a standby delete keys too
+	if wasRestoring && (finished || undone) {
 		b.replaced = append(b.replaced, g)
 	}
 }

@@ -260,7 +260,7 @@ func (d *Decoder) rest(c *Command, txn *Txn) {
 	case IsLease(c.Kind):
 		c.Lease = d.leaseCommand(c.Kind)
 	case c.Kind == KindRestore:
-		c.Restore = d.restore()
+		c.Restore = d.restore(c.Level)
 	case c.Kind == KindCheck, c.Kind == KindGiveUp && c.Level >= feature.LostKeys:
 	default:
 		d.Fail(errKind)

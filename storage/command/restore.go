@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/feature"
 )
 
 // RestoreStep is a step of restoring a backup into a partition. The numbers are on disk: append only.
@@ -25,6 +26,7 @@ const (
 	RestoreLoading = 1 // a backup is being restored
 	RestoreHasKeys = 2 // the partition has keys
 	RestoreGivenUp = 4 // the restore with this ID was given up; with RestoreLoading, its keys are being deleted
+	RestoreStandby = 8 // the restore is a standby; without RestoreLoading, a promoted one
 )
 
 // Restore has the fields of KindRestore.
@@ -33,7 +35,8 @@ type Restore struct {
 	ID       uint64 // of this restore, not 0
 	After    uint64 // begin and undo: the ID that the partition had before, so that a late copy of the command does nothing
 	Revision Version
-	Records  []byte // what AppendRestoredItem and AppendRestoredResponse wrote
+	Standby  StandbyProgress // only in the steps of a standby
+	Records  []byte          // what AppendRestoredItem and AppendRestoredResponse wrote; for StandbyLoad also AppendDeletedKey
 }
 
 // RestoredItem is a key of a backup.
@@ -55,7 +58,7 @@ type RestoredResponse struct {
 const (
 	recordItem     = 1
 	recordResponse = 2
-	recordDeletion = 3 // only in files of changes, never in a log entry
+	recordDeletion = 3 // only in files of changes, and in StandbyLoad
 )
 
 // AppendRestoredItem appends a key to the records of a Restore, or of a backup.
@@ -139,11 +142,21 @@ const stepOffset = clockOffset + 8
 
 func appendRestore(dst []byte, r *Restore) []byte {
 	dst = codec.AppendUvarints(append(dst, byte(r.Step)), r.ID, uint64(r.Revision), r.After)
+	if r.Step.OfStandby() {
+		dst = AppendStandbyProgress(dst, &r.Standby)
+	}
 	return append(dst, r.Records...)
 }
 
-func (d *Decoder) restore() *Restore {
-	r := &Restore{Step: RestoreStep(d.Enum(byte(RestoreSeal))), ID: d.Uvarint(), Revision: Version(d.Uvarint()), After: d.Uvarint()}
+func (d *Decoder) restore(level feature.Level) *Restore {
+	last := RestoreSeal
+	if level >= feature.Standbys {
+		last = StandbyState
+	}
+	r := &Restore{Step: RestoreStep(d.Enum(byte(last))), ID: d.Uvarint(), Revision: Version(d.Uvarint()), After: d.Uvarint()}
+	if r.Step.OfStandby() {
+		r.Standby = d.StandbyProgress()
+	}
 	if d.Err == nil {
 		r.Records, d.Rest = d.Rest, nil
 	}
@@ -151,6 +164,9 @@ func (d *Decoder) restore() *Restore {
 }
 
 func (r *Restore) valid() bool {
-	return r.Step != 0 && r.ID != 0 && r.Revision < 1<<53 && (r.Step == RestoreLoad || len(r.Records) == 0) &&
-		VisitRestored(r.Records, func(*RestoredRecord) error { return nil }) == nil
+	return r.Step != 0 && r.ID != 0 && r.Revision < 1<<53 && (r.Step.loads() || len(r.Records) == 0) && r.Standby.valid(r.Step) &&
+		visitRecords(r.Records, r.Step == StandbyLoad, func(*RestoredRecord) error { return nil }) == nil
 }
+
+// loads reports whether a step has records.
+func (s RestoreStep) loads() bool { return s == RestoreLoad || s == StandbyLoad }

@@ -57,8 +57,9 @@ type Result struct {
 	Status  Status
 	Version Version
 	Count   uint32
-	Txn     *TxnReply   // StatusTxn, StatusBlocked
-	Lease   *LeaseReply // StatusLease
+	Txn     *TxnReply     // StatusTxn, StatusBlocked
+	Lease   *LeaseReply   // StatusLease
+	Standby *StandbyReply // StatusRestored and StatusConditionFailed, for a step of a standby
 	// Waited says that the command has waited for a lock. Only callbacks without a context get it; it is not encoded.
 	Waited bool
 	// Examined is the length of the stored values that a transaction has parsed or rewritten without returning them, for the estimate of
@@ -79,6 +80,9 @@ func AppendResult(dst []byte, r Result) []byte {
 	if r.Status == StatusLease {
 		dst = appendLeaseReply(dst, r.Lease)
 	}
+	if r.Standby != nil {
+		dst = appendStandbyReply(dst, r.Standby)
+	}
 	return dst
 }
 
@@ -97,6 +101,9 @@ func DecodeResult(b []byte) (Result, error) {
 	}
 	if r.Status == StatusLease {
 		r.Lease = d.leaseReply()
+	}
+	if len(d.Rest) > 0 && (r.Status == StatusRestored || r.Status == StatusConditionFailed) {
+		r.Standby = d.standbyReply()
 	}
 	if err := d.Finish(); err != nil {
 		return Result{}, Malformed("result", err)

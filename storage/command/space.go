@@ -24,7 +24,7 @@ func SpaceOf(cmd []byte) Space {
 	case KindAcquireLease:
 		return SpaceNew
 	case KindRestore:
-		if len(cmd) > stepOffset && RestoreStep(cmd[stepOffset]) == RestoreLoad {
+		if len(cmd) > stepOffset && RestoreStep(cmd[stepOffset]).loads() {
 			return SpaceNew
 		}
 	case KindPrepare, KindSingle:

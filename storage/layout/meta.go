@@ -11,10 +11,11 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Format 1 has no Longest, format 2 no expiry threshold, format 3 no Restore. A partition that no backup was restored into keeps
-// format 3, which older builds understand.
+// Format 1 has no Longest, format 2 no expiry threshold, format 3 no Restore, format 4 no standby. A partition gets the lowest format
+// from 3 on that holds its state, so that older builds understand it.
 const (
-	metaFormat         = 4
+	metaFormat         = 5
+	metaWithoutStandby = 4
 	metaWithoutRestore = 3
 	metaWithoutHorizon = 2
 	metaWithoutLongest = 1
@@ -26,10 +27,7 @@ const MaxConfBytes = 8 << 10
 
 // AppendMeta appends the encoding of m.
 func AppendMeta(dst []byte, m *Meta) []byte {
-	format := byte(metaFormat)
-	if m.Restore == (Restore{}) {
-		format = metaWithoutRestore
-	}
+	format := m.format()
 	dst = append(dst, format)
 	for _, v := range [...]uint64{
 		m.Applied, m.AppliedTerm, uint64(m.Revision), uint64(m.LastRemoval), uint64(m.Clock), m.Keys, m.Bytes, m.Longest,
@@ -37,15 +35,28 @@ func AppendMeta(dst []byte, m *Meta) []byte {
 		dst = binary.AppendUvarint(dst, v)
 	}
 	dst = codec.AppendUvarints(dst, uint64(m.ExpiryThreshold.At), m.Expired, m.ExpiredBytes)
-	if format == metaFormat {
+	if format > metaWithoutRestore {
 		dst = append(binary.AppendUvarint(dst, m.Restore.ID), m.Restore.flags())
+	}
+	if format > metaWithoutStandby {
+		dst = command.AppendStandbyProgress(append(dst, codec.BoolByte(m.Restore.Standby)), &m.Restore.Progress)
 	}
 	return codec.AppendBytes(codec.AppendBytes(dst, m.ExpiryThreshold.Key), m.Conf)
 }
 
+func (m *Meta) format() byte {
+	switch {
+	case m.Restore.Standby:
+		return metaFormat
+	case m.Restore != Restore{}:
+		return metaWithoutStandby
+	}
+	return metaWithoutRestore
+}
+
 // DecodeMeta decodes what AppendMeta wrote. The result owns its memory.
 func DecodeMeta(b []byte) (Meta, error) {
-	d := codec.NewDecoder(b)
+	d := command.NewDecoder(b)
 	format := d.Byte()
 	if format < metaWithoutLongest || format > metaFormat {
 		d.Fail(codec.ErrFormat)
@@ -68,6 +79,9 @@ func DecodeMeta(b []byte) (Meta, error) {
 			m.Restore.ID = d.Uvarint()
 			flags := d.Enum(restoreLoading | restoreSealed)
 			m.Restore.Loading, m.Restore.GivenUp, m.Restore.Sealed = flags&restoreLoading != 0, flags&restoreGivenUp != 0, flags&restoreSealed != 0
+		}
+		if format > metaWithoutStandby {
+			m.Restore.Standby, m.Restore.Progress = d.Enum(1) == 1, d.StandbyProgress()
 		}
 		if key := d.Bytes(); len(key) > 0 {
 			m.ExpiryThreshold.Key = slices.Clone(key)
@@ -147,6 +161,9 @@ type Restore struct {
 	Loading bool   // the partition has only a part of it
 	GivenUp bool   // it was deleted again, or with Loading is being deleted; it must not begin once more
 	Sealed  bool   // while Loading: it cannot be given up any more
+
+	Standby  bool                    // it takes steps while Loading, and was promoted otherwise; since feature.Standbys
+	Progress command.StandbyProgress // zero unless Standby
 }
 
 // The flags of a Restore on disk. Below feature.ExclusiveRestores, only one of the first two is set.
