@@ -87,6 +87,9 @@ func (n *Node) Import(ctx context.Context, backup io.Reader, prefix, into []byte
 // GiveUpRestore ends an interrupted restore, if there is one. Errors: ErrNotEmpty if a part of the keys is in use already.
 func (n *Node) GiveUpRestore(ctx context.Context) error { return n.restores.GiveUp(ctx) }
 
+// Standby loads and promotes a standby, for the server of this module.
+func (n *Node) Standby() *backups.Standby { return n.standby }
+
 // Restoring reports whether this node knows that a backup is being restored.
 func (n *Node) Restoring() bool { return n.executor.ClientsWait() }
 

@@ -112,6 +112,7 @@ type Node struct {
 	backups     *backups.Taker
 	archives    *backups.Archives
 	restores    *backups.Restorer
+	standby     *backups.Standby
 	hub         *watch.Hub
 	readiness   *upkeep.Readiness
 

@@ -66,6 +66,7 @@ func (n *Node) buildParts() (err error) {
 	n.backups = backups.NewTaker(n.backupConfig(), n.backupViews, n.backupViews.Ask)
 	n.archives = backups.NewArchives(n.backupConfig())
 	n.restores = backups.NewRestorer(n.backupConfig())
+	n.standby = backups.NewStandby(n.restores)
 	n.readiness = upkeep.NewReadiness(upkeep.ReadinessConfig{
 		Process: n.proc, Router: n.router, Executor: n.executor, Engine: n.engine, Incarnation: n.incarnation,
 		ReadState: n.clusterState.ReadState, AppliedIndex: n.watches.AppliedIndex, NotMember: n.joiner.NotMember,

@@ -1,6 +1,6 @@
 // Package backups takes backups of a running cluster and of its changes (Taker, which reads the Views of all nodes), and
-// restores or imports them (Restorer). It has the messages, goroutines and limits of that. The rules are in cluster/backup, whose
-// DESIGN.md explains them, and the file format is in cluster/backup/backupfile.
+// restores or imports them (Restorer), or follows them (Standby). It has the messages, goroutines and limits of that. The rules are in
+// cluster/backup, whose DESIGN.md explains them, and the file format is in cluster/backup/backupfile.
 //
 // Constructors register their calls with the router, so they must be called before the transport starts. All types are safe for
 // concurrent use.

@@ -86,7 +86,7 @@ func (l *loader) begin(ctx context.Context, states []command.Result) error {
 // finish stores the access tokens of a backup that was loaded to its end, and lets clients in. The seal comes first, so that a restore
 // which can still be undone has brought no token.
 func (l *loader) finish(ctx context.Context, file *backupfile.Reader) error {
-	floor, err := l.floor(file)
+	floor, err := l.floor(file.Manifest.HighestVersion, file.Header.Created)
 	if err := cmp.Or(err, checkTokens(ctx, file.Manifest.Tokens)); err != nil {
 		return err
 	}
@@ -104,10 +104,11 @@ func (l *loader) finish(ctx context.Context, file *backupfile.Reader) error {
 	})
 }
 
-func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
+// load sends all records of a file. Each log entry is step with some of them.
+func (l *loader) load(ctx context.Context, file *backupfile.Reader, step command.Restore) error {
 	g, loadCtx := errgroup.WithContext(ctx)
 	room := semaphore.NewWeighted(maxLoads * loadBytes)
-	rg := l.cfg.Router.Ring()
+	rg := l.cluster.ring()
 	entries := newLoads(len(l.loaded), func(p ring.PartitionID, records []byte) {
 		size := int64(min(max(len(records), maxLoads*loadBytes/maxSteps), loadBytes))
 		if l.loaded[p] {
@@ -119,17 +120,19 @@ func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
 		}
 		g.Go(func() error {
 			defer room.Release(size)
-			_, err := l.step(loadCtx, p, command.Restore{Step: command.RestoreLoad, ID: l.id, Records: records})
-			return err
+			return l.send(loadCtx, p, step, records)
 		})
 	})
 	var keys uint64
 	err := eachRecord(file, func(r *command.RestoredRecord) error {
-		if r.Item != nil {
+		switch {
+		case r.Item != nil:
 			keys++
 			entries.add(rg.Partition(r.Item.Key), r.Encoded)
-		} else {
+		case r.Response != nil:
 			entries.add(rg.Partition(r.Response.Hash[:]), r.Encoded)
+		default:
+			entries.add(rg.Partition(r.Deleted), r.Encoded)
 		}
 		return context.Cause(loadCtx)
 	})
@@ -145,4 +148,29 @@ func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
 		return badBackup(backupfile.ErrDamaged)
 	}
 	return nil
+}
+
+// send loads records into a partition. Short records may replace or delete so many long values that the writes exceed what one log
+// entry may do. The partition then refuses the entry as invalid, and gets each half of the records by itself.
+func (l *loader) send(ctx context.Context, p ring.PartitionID, step command.Restore, records []byte) error {
+	step.Records = records
+	res, err := l.step(ctx, p, step)
+	if !errors.Is(err, errStepRefused) || res.Status != command.StatusInvalid {
+		return err
+	}
+	var ends []int
+	end := 0
+	_ = command.VisitChanged(records, func(r *command.RestoredRecord) error { // load has checked them
+		end += len(r.Encoded)
+		ends = append(ends, end)
+		return nil
+	})
+	if len(ends) < 2 {
+		return err
+	}
+	half := ends[len(ends)/2-1]
+	if err := l.send(ctx, p, step, records[:half]); err != nil {
+		return err
+	}
+	return l.send(ctx, p, step, records[half:])
 }

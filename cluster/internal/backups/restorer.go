@@ -18,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/standby"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -32,6 +33,8 @@ const (
 	maxSteps    = 512  // log entries that are not applied yet. With fewer, thousands of far partitions take minutes
 	// maxPendingBytes limits the records that wait for more of their partition. With many partitions it makes the entries shorter.
 	maxPendingBytes = 16 << 20
+	// maxTokenWrites is how many access tokens are stored at once. Clients wait for all of them.
+	maxTokenWrites = 64
 	// restoreStepTime is how long a partition may be without a leader.
 	restoreStepTime = 30 * time.Second
 	// firstLevelTime is how long a new cluster may take to reach the feature level of its builds: twice the time that members have to
@@ -44,18 +47,19 @@ const (
 	undoCommand = `"ringkv restore --undo" (DELETE /v1/admin/restore)`
 )
 
+// errStepRefused is returned if a partition has answered a step with a status that has no meaning for it.
+var errStepRefused = errors.New("refused a part of the backup")
+
 // Restorer restores backups into this cluster. All of their state is in the partitions, so any node may continue.
 type Restorer struct {
 	cfg     Config
-	apply   router.Method[[]byte, command.Result]
+	cluster restoreTarget
 	running atomic.Int64 // restores and imports
 }
 
 // NewRestorer returns the Restorer of a node.
 func NewRestorer(cfg Config) *Restorer {
-	r := &Restorer{cfg: cfg}
-	r.apply = router.RegisterCommand(cfg.Router, router.NumberRestore, r.stepLocal)
-	return r
+	return &Restorer{cfg: cfg, cluster: newRoutedTarget(cfg)}
 }
 
 // Restored says what a restore brought.
@@ -85,8 +89,8 @@ func (r *Restorer) enter() error {
 
 // Restore restores a backup. It may be repeated with the same backup after any error.
 func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error) {
-	s := r.cfg.Router.State()
-	if s == nil {
+	partitions := r.cluster.partitions()
+	if partitions == 0 {
 		return Restored{}, router.ErrNotMember
 	}
 	defer r.running.Add(-1)
@@ -106,7 +110,7 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 		return Restored{}, badBackup(err)
 	}
 	defer file.Close()
-	states, err := r.states(ctx, s.Partitions)
+	states, err := r.states(ctx, partitions)
 	if err != nil {
 		return Restored{}, err
 	}
@@ -114,11 +118,11 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 	if err != nil {
 		return Restored{}, err
 	}
-	l := loader{Restorer: r, id: id, loaded: make([]bool, s.Partitions)}
+	l := loader{Restorer: r, id: id, loaded: make([]bool, partitions)}
 	if err := l.begin(ctx, states); err != nil {
 		return Restored{}, err
 	}
-	if err := l.load(ctx, file); errors.Is(err, ErrBadBackup) {
+	if err := l.load(ctx, file, command.Restore{Step: command.RestoreLoad, ID: id}); errors.Is(err, ErrBadBackup) {
 		return Restored{}, fmt.Errorf("%w; the restored keys stay: send a good copy, or delete them with %s", err, undoCommand)
 	} else if err != nil {
 		return Restored{}, err
@@ -129,18 +133,25 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 	return Restored{Keys: file.Manifest.Keys, Bytes: file.Manifest.Bytes}, nil
 }
 
-// floor returns the number above which new versions begin, for a backup that was read to its end.
-func (r *Restorer) floor(file *backupfile.Reader) (command.Version, error) {
-	now, created := time.Now(), file.Header.Created
+// floor returns the number above which new versions begin. highest and created are those of a backup.
+func (r *Restorer) floor(highest uint64, created time.Time) (command.Version, error) {
+	now := time.Now()
 	if created.Sub(now) > clockSlack {
 		r.cfg.Logger.Warn("the backup is newer than this node's clock: another restore of it may reuse versions and fencing tokens",
 			"created", created, "clock", now.UTC())
 	}
-	return restoreFloor(file.Manifest.HighestVersion, created, now)
+	return restoreFloor(highest, created, now)
 }
 
-// eachRecord calls fn for all records of a backup, up to the first error.
+// hasChanges reports whether a header is that of a file of changes, whose records may be deletions.
+func hasChanges(h *backupfile.Header) bool { return h.Format > backupfile.Version }
+
+// eachRecord calls fn for all records of a backup or a file of changes, up to the first error.
 func eachRecord(file *backupfile.Reader, fn func(*command.RestoredRecord) error) error {
+	visit := command.VisitRestored
+	if hasChanges(&file.Header) {
+		visit = command.VisitChanged
+	}
 	for {
 		records, err := file.Next()
 		if errors.Is(err, io.EOF) {
@@ -149,7 +160,7 @@ func eachRecord(file *backupfile.Reader, fn func(*command.RestoredRecord) error)
 		if err != nil {
 			return badBackup(err)
 		}
-		if err := command.VisitRestored(records, fn); errors.Is(err, command.ErrMalformed) {
+		if err := visit(records, fn); errors.Is(err, command.ErrMalformed) {
 			return badBackup(err)
 		} else if err != nil {
 			return err
@@ -191,6 +202,9 @@ func restoreID(states []command.Result, backupID uint64) (uint64, error) {
 		hasKeys = hasKeys || st.Count&command.RestoreHasKeys != 0
 		if st.Count&command.RestoreLoading == 0 {
 			continue
+		}
+		if isStandby(*st) {
+			return 0, fmt.Errorf(`%w: it is a standby; promote it with "ringkv standby promote", or delete its keys with %s`, ErrNotEmpty, undoCommand)
 		}
 		if uint64(st.Version)-backupID >= maxRestores {
 			return 0, fmt.Errorf("%w: another backup is being restored; send that one again, or cancel it with %s", ErrNotEmpty, undoCommand)
@@ -237,14 +251,18 @@ func (r *Restorer) step(ctx context.Context, p ring.PartitionID, step command.Re
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
 	defer cancel()
 	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: r.levelOf(step.Step), Restore: &step})
-	res, err := router.Call(ctx, r.cfg.Router, &r.apply, p, router.Options{Repeatable: true}, cmd)
+	res, err := r.cluster.apply(ctx, p, cmd)
 	switch {
 	case err != nil:
 		return res, fmt.Errorf("partition %d: %w", p, router.WriteError(err))
+	case res.Status == command.StatusConditionFailed && step.Step == command.StandbyLoad && statusOf(res).State == standby.Following:
+		return res, fmt.Errorf("%w: another request has completed this step", standby.ErrConflict)
+	case res.Status == command.StatusConditionFailed && step.Step.OfStandby():
+		return res, conflict(statusOf(res))
 	case res.Status == command.StatusConditionFailed:
 		return res, refusalOf(step.Step, p)
 	case res.Status != command.StatusRestored:
-		return res, fmt.Errorf("partition %d refused a part of the backup: %v", p, res.Status)
+		return res, fmt.Errorf("partition %d %w: %v", p, errStepRefused, res.Status)
 	}
 	return res, nil
 }
@@ -252,6 +270,8 @@ func (r *Restorer) step(ctx context.Context, p ring.PartitionID, step command.Re
 // levelOf returns the feature level that the log entry of a step has.
 func (r *Restorer) levelOf(step command.RestoreStep) feature.Level {
 	switch level, undo := r.cfg.Level(), step == command.RestoreUndo; {
+	case step.OfStandby():
+		return feature.Standbys
 	case step == command.RestoreSeal, undo && level >= feature.ExclusiveRestores:
 		return feature.ExclusiveRestores
 	case undo && level >= feature.CompleteUndo:
@@ -271,14 +291,6 @@ func refusalOf(step command.RestoreStep, p ring.PartitionID) error {
 	return fmt.Errorf("%w: this restore was canceled, or another request has finished it", ErrNotEmpty)
 }
 
-// stepLocal executes a step on this node.
-func (r *Restorer) stepLocal(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
-	if command.KindOf(cmd) != command.KindRestore {
-		return command.Result{}, router.ErrMalformed
-	}
-	return r.cfg.Store.ApplyLocal(ctx, p, cmd)
-}
-
 // checkTokens returns an error if the access tokens of a backup must not be stored.
 func checkTokens(ctx context.Context, tokens []backupfile.Token) error {
 	if err := tokenRefusal(ctx); err != nil && len(tokens) > 0 {
@@ -294,11 +306,14 @@ func checkTokens(ctx context.Context, tokens []backupfile.Token) error {
 
 // restoreTokens stores the access tokens of the backup beside those that the cluster has.
 func (r *Restorer) restoreTokens(ctx context.Context, tokens []backupfile.Token) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxTokenWrites)
 	for _, t := range tokens {
 		w := keys.Write{Key: []byte(meta.TokenPrefix + t.Hash), Value: t.Rights, TTL: time.Duration(t.TTL) * time.Millisecond}
-		if _, err := r.cfg.Store.WriteMeta(ctx, w); err != nil {
-			return fmt.Errorf("store access token: %w", err)
-		}
+		g.Go(func() error { return r.cluster.writeMeta(ctx, w) })
+	}
+	if err := g.Wait(); err != nil {
+		return fmt.Errorf("store access token: %w", err)
 	}
 	return nil
 }

@@ -12,22 +12,22 @@ import (
 
 // errTooLateToUndo is returned once a restore can only be finished.
 var errTooLateToUndo = fmt.Errorf("%w: the restore has stored all keys, and cannot be undone; unless it is still running or has succeeded, "+
-	"send the backup again to finish it", ErrNotEmpty)
+	`send the backup again to finish it, or for a standby repeat "ringkv standby promote"`, ErrNotEmpty)
 
-// GiveUp ends a restore that was interrupted, and deletes what it brought. A restore that is still running fails, or else GiveUp does.
+// GiveUp ends a standby, or a restore that was interrupted, and deletes what it brought. A restore that is still running fails, or else GiveUp does.
 func (r *Restorer) GiveUp(ctx context.Context) error {
-	s := r.cfg.Router.State()
-	if s == nil {
+	partitions := r.cluster.partitions()
+	if partitions == 0 {
 		return router.ErrNotMember
 	}
-	states, err := r.states(ctx, s.Partitions)
+	states, err := r.states(ctx, partitions)
 	if err != nil {
 		return err
 	}
 	var ended []command.Version // restores that released builds began at once can share the partitions
 	for i := range states {
 		if id := states[i].Version; states[i].Count&command.RestoreLoading != 0 && !slices.Contains(ended, id) {
-			if err := r.giveUp(ctx, uint64(id), s.Partitions); err != nil {
+			if err := r.giveUp(ctx, uint64(id), partitions); err != nil {
 				return err
 			}
 			ended = append(ended, id)

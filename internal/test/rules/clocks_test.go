@@ -22,6 +22,7 @@ var timeless = []string{"ring", "txn",
 var wallClocks = map[string]string{
 	"cluster/internal/backups/floor.go":    "the exception: the first version after a restore, so that a second restore of a file repeats none",
 	"cluster/internal/backups/archives.go": "the lag of an archive, for a warning and a metric",
+	"cluster/internal/backups/standby.go":  "the time of a standby's data, for a warning and a metric",
 	"storage/changelog/names.go":           "how long the names of changed keys stay; without them an archive copies more",
 	"internal/app/archive/cursor.go":       "a file's name, in a cursor",
 	"cluster/transfer/file.go":             "a file's name",

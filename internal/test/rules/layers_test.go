@@ -20,7 +20,8 @@ var layers = []string{
 	// Replication, and the commit protocol.
 	"cluster/wire", "cluster/gossip", "cluster/deadline", "cluster/transport", "cluster/replica", "cluster/meta",
 	"cluster/bootstrap", "cluster/readindex", "cluster/watch", "cluster/worker/lockqueue",
-	"cluster/internal/leaders", "cluster/worker", "cluster/backup/backupfile", "internal/backuplevel", "cluster/backup", "txn",
+	"cluster/internal/leaders", "cluster/worker", "cluster/backup/backupfile", "internal/backuplevel", "internal/standby",
+	"cluster/backup", "txn",
 	"txn/internal/line", "txn/internal/arbiter", "internal/liverestore",
 
 	// The parts of a node, and the node.

@@ -1,0 +1,294 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/standby"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// Standby loads steps into this cluster, and promotes it. All of its state is in the partitions, so any node may continue, and several
+// may try at once.
+type Standby struct{ r *Restorer }
+
+// NewStandby returns the Standby of a node.
+func NewStandby(r *Restorer) *Standby { return &Standby{r} }
+
+// partitions returns the number of partitions, if the cluster can be a standby.
+func (s *Standby) partitions(ctx context.Context) (int, error) {
+	partitions := s.r.cluster.partitions()
+	if partitions == 0 {
+		return 0, router.ErrNotMember
+	}
+	if s.r.awaitLevel(ctx) != nil || s.r.cfg.Level() < feature.Standbys {
+		return 0, keys.ErrUpgradePending
+	}
+	return partitions, nil
+}
+
+// Status describes the standby, and counts its keys. It costs a log entry in each partition. Errors: ErrUpgradePending, and those of
+// a write.
+func (s *Standby) Status(ctx context.Context) (standby.Status, error) {
+	partitions, err := s.partitions(ctx)
+	if err != nil {
+		return standby.Status{}, err
+	}
+	status, _, err := s.survey(ctx, partitions)
+	return status, err
+}
+
+// Progress is Status without the counts, for one log entry. It asks only the decider, which is the first to be promoted or undone.
+func (s *Standby) Progress(ctx context.Context) (standby.Status, error) {
+	if _, err := s.partitions(ctx); err != nil {
+		return standby.Status{}, err
+	}
+	state, err := s.state(ctx, decider)
+	if err != nil {
+		return standby.Status{}, err
+	}
+	return statusOf(state), nil
+}
+
+// survey returns the status of the whole cluster, and the state of the decider. It asks the decider before and after the others, to
+// tell whether a step has changed their counts.
+func (s *Standby) survey(ctx context.Context, partitions int) (standby.Status, command.Result, error) {
+	states, err := s.states(ctx, partitions)
+	if err != nil {
+		return standby.Status{}, command.Result{}, err
+	}
+	last, err := s.state(ctx, decider)
+	if err != nil {
+		return standby.Status{}, command.Result{}, err
+	}
+	status := statusOf(last)
+	if first := states[decider]; first.Version == last.Version && slices.ContainsFunc(states, isStandby) {
+		switch status.State { // the decider is the first to end
+		case standby.None:
+			status.State = standby.Undoing
+		case standby.Promoted:
+			status.State = standby.Promoting
+		}
+	}
+	if status.State != standby.None && status.State != standby.Promoted {
+		status.Counts = countKeys(states, last)
+	}
+	return status, last, nil
+}
+
+func countKeys(states []command.Result, last command.Result) *standby.Counts {
+	first := states[decider]
+	idle := first.Standby.Applied.Cursor != "" && first.Standby.Applying.Cursor == ""
+	counts := &standby.Counts{
+		Exact: idle && first.Version == last.Version && first.Standby.Number == last.Standby.Number && last.Count&command.RestoreGivenUp == 0,
+	}
+	for _, state := range states {
+		counts.Keys += state.Standby.Keys
+		counts.Bytes += state.Standby.Bytes
+	}
+	return counts
+}
+
+func (s *Standby) state(ctx context.Context, p ring.PartitionID) (command.Result, error) {
+	return s.r.step(ctx, p, command.Restore{Step: command.StandbyState, ID: 1})
+}
+
+func (s *Standby) states(ctx context.Context, partitions int) ([]command.Result, error) {
+	states := make([]command.Result, partitions)
+	err := s.r.eachAfterDecider(ctx, partitions, func(ctx context.Context, p ring.PartitionID) (err error) {
+		states[p], err = s.state(ctx, p)
+		return err
+	})
+	return states, err
+}
+
+// isStandby reports whether a partition with this state belongs to a standby.
+func isStandby(state command.Result) bool {
+	return state.Count&command.RestoreStandby != 0 && state.Count&command.RestoreLoading != 0
+}
+
+// statusOf returns what one partition knows.
+func statusOf(state command.Result) standby.Status {
+	progress := &state.Standby.StandbyProgress
+	status := standby.Status{State: standby.Following, Applied: pointOf(progress.Applied), Applying: pointOf(progress.Applying)}
+	switch {
+	case state.Count&command.RestoreStandby == 0:
+		status.State = standby.None
+	case state.Count&command.RestoreGivenUp != 0:
+		status.State = standby.Undoing
+	case state.Count&command.RestoreLoading == 0:
+		status.State = standby.Promoted
+	case progress.Floor != 0:
+		status.State = standby.Promoting
+	}
+	if progress.Floor != 0 {
+		status.FirstVersion = uint64(progress.Floor) + 1
+	}
+	return status
+}
+
+func pointOf(p command.RestorePoint) standby.Point {
+	if p.Cursor == "" {
+		return standby.Point{}
+	}
+	return standby.Point{Cursor: p.Cursor, Time: time.UnixMilli(int64(p.Time)).UTC()}
+}
+
+// conflict returns an ErrConflict that describes a status.
+func conflict(status standby.Status) error {
+	var text string
+	switch {
+	case status.State == standby.None:
+		text = "the cluster is no standby"
+	case status.State == standby.Undoing:
+		text = "the standby is being given up; wait for that, or retry " + undoCommand
+	case status.State != standby.Following:
+		text = fmt.Sprintf("the standby is %s at %s", status.State, status.Applied.Cursor)
+	case status.Applying.Cursor != "":
+		text = fmt.Sprintf("the standby has begun the step to %s, which must be completed first", status.Applying.Cursor)
+	case status.Applied.Cursor == "":
+		text = "the standby has yet to load its first restore point"
+	default:
+		text = "the standby is at " + status.Applied.Cursor
+	}
+	return fmt.Errorf("%w: %s", standby.ErrConflict, text)
+}
+
+// Load takes the standby from the restore point with the cursor from to another one. Without from, body has all keys, and the
+// cluster must be empty. Otherwise body is a file of changes. Each record must say how its key is at to, because loads have no order.
+//
+// After an error the step may be announced. Then it must be repeated, with any such body. Errors: standby.ErrConflict,
+// standby.ErrNewerSource, ErrNotEmpty, ErrBadBackup, ErrUpgradePending, and those of a write.
+func (s *Standby) Load(ctx context.Context, from string, to standby.Point, body io.Reader) (standby.Status, error) {
+	partitions, err := s.partitions(ctx)
+	if err != nil {
+		return standby.Status{}, err
+	}
+	defer s.r.running.Add(-1)
+	if err := s.r.enter(); err != nil {
+		return standby.Status{}, err
+	}
+	file, err := backupfile.NewArchiveReader(body)
+	if err != nil {
+		return standby.Status{}, badBackup(err)
+	}
+	defer file.Close()
+	if err := s.checkHeader(&file.Header, from == ""); err != nil {
+		return standby.Status{}, err
+	}
+	l := loader{Restorer: s.r, loaded: make([]bool, partitions)}
+	if from == "" {
+		l.id, err = s.begin(ctx, partitions, file.Header.ID)
+	} else {
+		l.id, err = s.id(ctx)
+	}
+	if err != nil {
+		return standby.Status{}, err
+	}
+	return s.runStep(ctx, &l, from, to, file)
+}
+
+func (s *Standby) checkHeader(h *backupfile.Header, first bool) error {
+	switch level := s.r.cfg.Level(); {
+	case h.Level > uint32(level):
+		return fmt.Errorf("%w, %d and not %d: upgrade the standby first", standby.ErrNewerSource, h.Level, level)
+	case len(h.Prefix) > 0:
+		return fmt.Errorf("%w: it has only the keys with a prefix, and a standby needs all", ErrBadBackup)
+	case h.Cluster == s.r.cluster.id():
+		return fmt.Errorf("%w: it is of this cluster, which cannot be its own standby; send it to a node of another one", ErrBadBackup)
+	case first && h.After != 0:
+		return fmt.Errorf("%w: it has only the changes since a backup, and the first step of a standby needs all keys", ErrBadBackup)
+	case !first && (!hasChanges(h) || len(h.Whole) > 0):
+		return fmt.Errorf("%w: it does not name the deleted keys; a later step must be a file of changes without whole partitions", ErrBadBackup)
+	}
+	return nil
+}
+
+// id returns the ID of the standby.
+func (s *Standby) id(ctx context.Context) (uint64, error) {
+	state, err := s.state(ctx, decider)
+	if err == nil && !isStandby(state) {
+		err = conflict(statusOf(state))
+	}
+	return uint64(state.Version), err
+}
+
+// begin makes all partitions a standby, unless they are one, and returns its ID. It takes nothing back after a refusal: meanwhile
+// another request may have loaded the only copy of the keys.
+func (s *Standby) begin(ctx context.Context, partitions int, backupID uint64) (uint64, error) {
+	states, err := s.states(ctx, partitions)
+	if err != nil {
+		return 0, err
+	}
+	if !isStandby(states[decider]) { // another request may have begun since the decider has answered
+		if states[decider], err = s.state(ctx, decider); err != nil {
+			return 0, err
+		}
+	}
+	id, err := standbyID(states, backupID)
+	if err != nil {
+		return 0, err
+	}
+	return id, s.r.eachAfterDecider(ctx, partitions, func(ctx context.Context, p ring.PartitionID) error {
+		res, err := s.r.step(ctx, p, command.Restore{Step: command.StandbyBegin, ID: id, After: uint64(states[p].Version)})
+		if !errors.Is(err, standby.ErrConflict) || res.Count&command.RestoreStandby != 0 {
+			return err
+		}
+		return fmt.Errorf("%w: partition %d has got a key, or a restore or an undo has begun; if other partitions are a standby, end that with %s",
+			ErrNotEmpty, p, undoCommand)
+	})
+}
+
+// standbyID returns the ID of the standby that has begun, or a new one if the cluster is empty.
+func standbyID(states []command.Result, backupID uint64) (uint64, error) {
+	switch status := statusOf(states[decider]); {
+	case status.State == standby.Promoted:
+		return 0, fmt.Errorf("%w: it was promoted, which is final; start a new cluster for a new standby", ErrNotEmpty)
+	case status.State == standby.Following && status.Applied.Cursor == "":
+		return uint64(states[decider].Version), nil
+	case status.State != standby.None:
+		return 0, conflict(status)
+	case slices.ContainsFunc(states, isStandby):
+		return 0, conflict(standby.Status{State: standby.Undoing})
+	case slices.ContainsFunc(states, func(s command.Result) bool { return s.Count&command.RestoreLoading != 0 }):
+		return 0, fmt.Errorf("%w: a backup is being restored; cancel that with %s", ErrNotEmpty, undoCommand)
+	case slices.ContainsFunc(states, func(s command.Result) bool { return s.Count&command.RestoreHasKeys != 0 }):
+		return 0, fmt.Errorf("%w: only a cluster without keys can become a standby, and expired ones count for up to three minutes", ErrNotEmpty)
+	}
+	return restoreID(states, backupID)
+}
+
+// runStep announces a step, loads its records, and completes it.
+func (s *Standby) runStep(ctx context.Context, l *loader, from string, to standby.Point, file *backupfile.Reader) (standby.Status, error) {
+	announced, err := s.r.step(ctx, decider, command.Restore{Step: command.StandbyAnnounce, ID: l.id, Standby: command.StandbyProgress{
+		Applied:  command.RestorePoint{Cursor: from},
+		Applying: command.RestorePoint{Cursor: to.Cursor, Time: uint64(to.Time.UnixMilli())},
+	}})
+	if err != nil {
+		return standby.Status{}, err
+	}
+	if from == "" {
+		s.noteOrLog(ctx, dataNote, storedNotes{Keys: file.Header.Keys})
+	}
+	number := command.StandbyProgress{Number: announced.Standby.Number}
+	if err := l.load(ctx, file, command.Restore{Step: command.StandbyLoad, ID: l.id, Standby: number}); err != nil {
+		return standby.Status{}, err
+	}
+	highest := command.Version(min(file.Manifest.HighestVersion, maxRestoreFloor)) // a promotion refuses that much
+	completed, err := s.r.step(ctx, decider, command.Restore{Step: command.StandbyComplete, ID: l.id, Revision: highest, Standby: number})
+	if err != nil {
+		return standby.Status{}, err
+	}
+	status := statusOf(completed)
+	s.noteOrLog(ctx, dataNote, storedNotes{Time: status.Applied.Time})
+	return status, nil
+}

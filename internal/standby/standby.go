@@ -1,0 +1,63 @@
+// Package standby has the types and errors with which the HTTP server asks a node about its standby. The rules are in
+// cluster/backup/DESIGN.md, and cluster/internal/backups carries them out.
+package standby
+
+import (
+	"errors"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+)
+
+var (
+	// ErrConflict is returned for a step or a promotion that does not suit the state of the standby. The text says what that is.
+	ErrConflict = errors.New("conflict")
+	// ErrCountsDiffer is returned for a promotion if the standby has other counts than its restore point. Nothing was done.
+	ErrCountsDiffer = errors.New("the standby differs from its restore point")
+	// ErrNewerSource is returned for a step from a cluster with a higher feature level. Nothing was done.
+	ErrNewerSource = errors.New("the source has a higher feature level than the standby")
+)
+
+// State says whether a cluster is a standby. The HTTP API has the same texts.
+type State string
+
+// The states.
+const (
+	None      State = "none"
+	Following State = "following"
+	Promoting State = "promoting" // sealed, and some partition is not finished
+	Promoted  State = "promoted"
+	Undoing   State = "undoing"
+)
+
+// Point is a restore point of the source. The zero Point names none.
+type Point struct {
+	Cursor string
+	Time   time.Time // not before 1970
+}
+
+// Status describes a standby.
+type Status struct {
+	State             State
+	Applied, Applying Point
+	Counts            *Counts // nil if the keys were not counted
+	FirstVersion      uint64  // 0 until the seal
+}
+
+// Counts counts the keys of a standby.
+type Counts struct {
+	Keys, Bytes uint64
+	Exact       bool // no step was under way meanwhile
+}
+
+// Promotion is a request to promote a standby. All but the last two fields describe its last restore point.
+type Promotion struct {
+	At             string // the cursor
+	Keys, Bytes    uint64
+	HighestVersion uint64
+	Created        time.Time
+	Tokens         []backupfile.Token
+
+	Force  bool // the counts may differ
+	DryRun bool
+}
