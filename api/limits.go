@@ -26,6 +26,8 @@ const (
 	PathNodes      = "/v1/admin/nodes"   // a node's id or name and an operation follow, as in /v1/admin/nodes/4/drain
 	PathBackup     = "/v1/admin/backup"
 	PathRestore    = "/v1/admin/restore"
+	PathStandby    = "/v1/admin/standby"
+	PathPromote    = "/v1/admin/standby/promote"
 	PathChanges    = "/v1/admin/changes"
 	PathArchives   = "/v1/admin/archives" // a slash and an archive's name follow
 	PathTokens     = "/v1/auth/tokens"    // a slash and a token's id follow
@@ -110,6 +112,11 @@ const (
 	QueryMinutes     = "minutes"   // of the figures
 	QuerySeconds     = "seconds"   // of a CPU profile
 	QueryInto        = "into"      // of a restore: replaces the prefix
+	QueryFrom        = "from"      // of a standby's step: the cursor of its last restore point
+	QueryTo          = "to"        // of a standby's step: the cursor of the next one
+	QueryTime        = "time"      // of a standby's step: the time of the next one
+	QueryBrief       = "brief"     // of a standby's state: ask only partition 0, and count no keys
+	QueryAt          = "at"        // of a promotion: the cursor of the last restore point
 )
 
 // Limits of version 1.

@@ -179,6 +179,25 @@ var steps = map[string]step{
 		_, err := c.ImportBackup(ctx, strings.NewReader("x"), "a/", "b/")
 		return expect(err, api.ErrNoRoute)
 	}},
+	"LoadStandby": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.LoadStandby(ctx, api.StandbyStep{}, strings.NewReader("x"))
+		return expect(err, api.ErrNoRoute)
+	}},
+	"PromoteStandby": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.PromoteStandby(ctx, "a", api.Promotion{})
+		return expect(err, api.ErrNoRoute)
+	}},
+	"Standby": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.Standby(ctx)
+		return expect(err, api.ErrNoRoute)
+	}},
+	"StandbyProgress": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.StandbyProgress(ctx)
+		return expect(err, api.ErrNoRoute)
+	}},
+	"ReportStandby": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.ReportStandby(ctx, time.Minute, ""), api.ErrNoRoute)
+	}},
 	"GiveUpRestore": {call: func(ctx context.Context, c *client.Client) error { return expect(c.GiveUpRestore(ctx), api.ErrNoRoute) }},
 	"DrainNode":     {call: tell((*client.Client).DrainNode)},
 	"RefillNode":    {call: tell((*client.Client).RefillNode)},

@@ -89,10 +89,9 @@ func (h *backupHandler) reportArchive(ctx context.Context, c echo.Context) error
 		return err
 	case r.LagMs < 0 || r.LagMs > most:
 		return &api.InvalidError{Where: "lag_ms", Detail: fmt.Sprintf("must be from 0 to %d", most)}
-	case r.MaxLagMs < 1 || r.MaxLagMs > most:
-		return &api.InvalidError{Where: "max_lag_ms", Detail: fmt.Sprintf("must be from 1 to %d", most)}
-	case len(r.Problem) > maxProblemBytes || strings.ContainsFunc(r.Problem, func(c rune) bool { return !unicode.IsPrint(c) }):
-		return &api.InvalidError{Where: "problem", Detail: fmt.Sprintf("must be up to %d bytes of printable characters", maxProblemBytes)}
+	}
+	if err := checkReport(r.MaxLagMs, r.Problem); err != nil {
+		return err
 	}
 	lag, maxLag := time.Duration(r.LagMs)*time.Millisecond, time.Duration(r.MaxLagMs)*time.Millisecond
 	if r.Problem == "" {
@@ -102,6 +101,17 @@ func (h *backupHandler) reportArchive(ctx context.Context, c echo.Context) error
 		return &api.InvalidError{Where: "problem", Detail: "is not known to this node's store"}
 	}
 	return reply(c, nil, h.problems.ReportArchiveProblem(ctx, name, lag, maxLag, r.Problem))
+}
+
+// checkReport checks the members that the reports of archives and of a standby share.
+func checkReport(maxLagMs int64, problem string) error {
+	switch most := api.MaxTTL.Milliseconds(); {
+	case maxLagMs < 1 || maxLagMs > most:
+		return &api.InvalidError{Where: "max_lag_ms", Detail: fmt.Sprintf("must be from 1 to %d", most)}
+	case len(problem) > maxProblemBytes || strings.ContainsFunc(problem, func(c rune) bool { return !unicode.IsPrint(c) }):
+		return &api.InvalidError{Where: "problem", Detail: fmt.Sprintf("must be up to %d bytes of printable characters", maxProblemBytes)}
+	}
+	return nil
 }
 
 // forgetArchive answers DELETE /v1/admin/archives/{name}.

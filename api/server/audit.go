@@ -88,9 +88,14 @@ func (a *auditLog) add(remoteAddr string, sender *api.Token, e auditEntry) {
 	}
 }
 
-// isArchiving reports whether an action is one that an archiver repeats every few seconds.
+// isArchiving reports whether an action is one that an archiver, or the follower of a standby, repeats every few seconds.
 func isArchiving(e *auditEntry) bool {
-	return e.Result == "ok" && (e.Action == "POST "+api.PathChanges || e.Action == "PUT "+api.PathArchives+"/{name}")
+	switch e.Action {
+	case "POST " + api.PathChanges, "PUT " + api.PathArchives + "/{name}",
+		"GET " + api.PathStandby, "POST " + api.PathStandby, "PUT " + api.PathStandby:
+		return e.Result == "ok"
+	}
+	return false
 }
 
 // action returns the method and the path of the route. Requests without a valid token were not routed.

@@ -44,6 +44,7 @@ type backupHandler struct {
 	backups      Backups             // may be nil
 	archiveStore archiveStore        // may be nil
 	problems     archiveProblemStore // may be nil
+	standbys     standbyStore        // may be nil
 	access       *access
 	log          *slog.Logger
 	fail         func(echo.Context, error) // responds with an error at once
@@ -135,23 +136,28 @@ func (r stallingReader) Read(p []byte) (int, error) {
 }
 
 func (h *backupHandler) restore(c echo.Context) error {
-	r := c.Request()
 	q, err := h.parse(c, importParams)
 	if err != nil {
 		return err
 	}
+	return h.receive(c, func(ctx context.Context, body io.Reader) (any, error) {
+		if prefix, into := q.get(api.QueryPrefix), q.get(api.QueryInto); prefix != "" || into != "" {
+			return h.backups.Import(ctx, body, []byte(prefix), []byte(cmp.Or(into, prefix)))
+		}
+		return h.backups.Restore(ctx, body)
+	})
+}
+
+// receive passes the file in a request to read, and responds with its result.
+func (h *backupHandler) receive(c echo.Context, read func(ctx context.Context, body io.Reader) (any, error)) error {
+	r := c.Request()
 	ctx, long := h.access.beginLong(c)
-	conn, body := long.conn, stallingReader{r.Body, long}
-	var done api.Restored
-	if prefix, into := q.get(api.QueryPrefix), q.get(api.QueryInto); prefix != "" || into != "" {
-		done, err = h.backups.Import(ctx, body, []byte(prefix), []byte(cmp.Or(into, prefix)))
-	} else {
-		done, err = h.backups.Restore(ctx, body)
-	}
+	conn := long.conn
+	done, err := read(ctx, stallingReader{r.Body, long})
 	err = long.end(err)
 	_ = conn.SetWriteDeadline(time.Now().Add(backupStall))
 	if err == nil {
-		return writeJSON(c, http.StatusOK, &done)
+		return writeJSON(c, http.StatusOK, done)
 	}
 	_ = conn.EnableFullDuplex()
 	h.fail(c, err)

@@ -40,6 +40,7 @@ type capabilities struct {
 	// Of Backups, Watches and Tokens.
 	archives        archiveStore
 	archiveProblems archiveProblemStore
+	standbys        standbyStore
 	opener          WatchOpener
 	tokens          replicatedTokens
 	limiter         tokenLimiter
@@ -63,6 +64,7 @@ func (s *Server) findCapabilities() capabilities {
 	c.txnMetrics, _ = s.txns.(metricSource)
 	c.archives, _ = s.backups.(archiveStore)
 	c.archiveProblems, _ = s.backups.(archiveProblemStore)
+	c.standbys, _ = s.backups.(standbyStore)
 	c.opener, _ = s.watches.(WatchOpener)
 	c.tokens, _ = s.access.tokens.stored.(replicatedTokens)
 	c.limiter, _ = s.access.tokens.stored.(tokenLimiter)
@@ -83,6 +85,7 @@ var (
 	_ metricSource        = (*service.Service)(nil)
 	_ archiveStore        = node{}
 	_ archiveProblemStore = node{}
+	_ standbyStore        = node{}
 	_ WatchOpener         = node{}
 	_ replicatedTokens    = node{}
 	_ tokenLimiter        = node{}

@@ -1762,7 +1762,7 @@ paths:
     delete:
       operationId: giveUpRestore
       tags: [cluster]
-      summary: Cancel an interrupted restore
+      summary: Cancel an interrupted restore, or give a standby up
       description: |
         Deletes the keys restored so far, and makes a restore that still runs fail. The request can be retried. The status is 409 once the
         restore has stored all keys: send the backup again to finish it.
@@ -1774,6 +1774,180 @@ paths:
         "409": {$ref: "#/components/responses/NotEmpty"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
+
+  /v1/admin/standby:
+    get:
+      operationId: getStandby
+      tags: [cluster]
+      summary: Say whether the cluster is a standby, and count its keys
+      description: The count costs a log entry in each partition.
+      parameters:
+        - name: brief
+          in: query
+          description: Ask only partition 0, and count no keys. That partition is the first to be promoted or undone.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: The state. It is `none` for a cluster that is no standby.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Standby"}
+              example:
+                state: following
+                applied: {cursor: AQFjBwABAg, time: "2026-03-01T02:15:00Z"}
+                age_ms: 2400
+                counts: {keys: 1200, bytes: 345678, exact: true}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409":
+          description: "`upgrade_pending`: the upgrade is not finished."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: "a standby is possible once the upgrade of the cluster is finished"
+                code: upgrade_pending
+                retryable: false
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    post:
+      operationId: loadStandby
+      tags: [cluster]
+      summary: Take a standby to another restore point
+      description: |
+        The first step makes a cluster without keys a standby. Its body has all keys. Requests for keys and locks then get 503 `restoring`
+        until the promotion. The body of a later step is a file of changes without `whole` partitions. Each record must say how its key is
+        at `to`. A step that has begun must be repeated until it is complete. `DELETE /v1/admin/restore` gives the standby up.
+      parameters:
+        - name: from
+          in: query
+          description: The cursor of `applied`. The first step has none.
+          schema: {type: string, minLength: 1, maxLength: 256}
+        - name: to
+          in: query
+          required: true
+          description: The cursor of the next restore point. Nodes only compare cursors.
+          schema: {type: string, minLength: 1, maxLength: 256}
+        - name: time
+          in: query
+          required: true
+          description: The time of that restore point.
+          schema: {type: string, format: date-time}
+      requestBody:
+        required: true
+        content:
+          application/vnd.ringkv.backup:
+            example: ringkv backup …
+      responses:
+        "200":
+          description: The step is complete.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Standby"}
+              example: {state: following, applied: {cursor: AQFjBwABAg, time: "2026-03-01T02:15:00Z"}, age_ms: 900}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409": {$ref: "#/components/responses/StandbyConflict"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+    put:
+      operationId: reportStandby
+      tags: [cluster]
+      summary: Say when a standby must warn
+      description: The report holds until the next one.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [max_lag_ms]
+              additionalProperties: false
+              properties:
+                max_lag_ms: {type: integer, minimum: 1, description: Health warns `standby_behind` if the data is older.}
+                problem: {type: string, maxLength: 256, description: "What keeps failing, in printable characters. Health shows it as `standby_failing`."}
+            example: {max_lag_ms: 60000}
+      responses:
+        "204": {description: The report is stored.}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409": {$ref: "#/components/responses/StandbyConflict"}
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+
+  /v1/admin/standby/promote:
+    post:
+      operationId: promoteStandby
+      tags: [cluster]
+      summary: Let clients use a standby
+      description: |
+        A promotion is final. New versions and fencing tokens begin as after a restore. The request can be retried, even after a success.
+      parameters:
+        - name: at
+          in: query
+          required: true
+          description: The cursor of `applied`.
+          schema: {type: string, minLength: 1, maxLength: 256}
+      requestBody:
+        required: true
+        description: What a backup of that restore point has in its header and its manifest.
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [created]
+              additionalProperties: false
+              properties:
+                keys: {type: integer, minimum: 0}
+                bytes: {type: integer, minimum: 0}
+                highest_version: {type: integer, minimum: 0, description: The node takes that of the last step if it is higher.}
+                created: {type: string, format: date-time}
+                tokens:
+                  type: array
+                  items: {type: object}
+                  description: The access tokens, exactly as the manifest has them.
+                force: {type: boolean, description: Promote even if the standby has other counts than `keys` and `bytes`.}
+                dry_run: {type: boolean, description: "Make all checks, and change nothing."}
+            example: {keys: 1200, bytes: 345678, highest_version: 5120, created: "2026-03-01T02:15:00Z"}
+      responses:
+        "200":
+          description: All partitions serve clients. After a dry run, the state is unchanged.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Standby"}
+              example: {state: promoted, applied: {cursor: AQFjBwABAg, time: "2026-03-01T02:15:00Z"}, first_version: 1185914032897}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409": {$ref: "#/components/responses/StandbyConflict"}
+        "412":
+          description: "`condition_failed`: the standby has other counts than its restore point."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#condition_failed
+                title: Condition failed
+                status: 412
+                detail: "the standby differs from its restore point: it has 1199 keys of 345600 bytes, and the source had 1200 of 345678"
+                code: condition_failed
+                retryable: false
+                outcome: aborted
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+        "507": {$ref: "#/components/responses/DiskFull"}
 
   /v1/admin/upgrade/hold:
     post:
@@ -2537,6 +2711,21 @@ components:
             code: old_builds
             retryable: false
             outcome: aborted
+    StandbyConflict:
+      description: >-
+        `conflict`: the standby is at another restore point, or has begun another step; read its state again. `not_empty`: the cluster has
+        keys of its own. `upgrade_pending`: the upgrade is not finished, or the source has a higher feature level.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#conflict
+            title: Conflict with other writers
+            status: 409
+            detail: "conflict: the standby is at AQFjBwABAg"
+            code: conflict
+            retryable: true
+            outcome: aborted
     NotEmpty:
       description: The cluster has keys, or another backup is being restored.
       content:
@@ -2775,6 +2964,31 @@ components:
             retryable: false
             outcome: aborted
   schemas:
+    Standby:
+      type: object
+      required: [state]
+      properties:
+        state:
+          type: string
+          enum: [none, following, promoting, promoted, undoing]
+          description: With `promoting`, repeat the promotion. With `undoing`, repeat the undo.
+        applied: {$ref: "#/components/schemas/StandbyPoint", description: The last restore point that was loaded completely.}
+        applying: {$ref: "#/components/schemas/StandbyPoint", description: The restore point of a step that has begun.}
+        age_ms: {type: integer, description: "The time since `applied`, until the promotion."}
+        counts:
+          type: object
+          required: [keys, bytes, exact]
+          properties:
+            keys: {type: integer}
+            bytes: {type: integer, description: Of keys and values.}
+            exact: {type: boolean, description: "No step was under way, so these are the counts of `applied`."}
+        first_version: {type: integer, description: "Once a promotion has begun: the source's versions are lower, and new ones are not."}
+    StandbyPoint:
+      type: object
+      required: [cursor, time]
+      properties:
+        cursor: {type: string}
+        time: {type: string, format: date-time}
     Restored:
       type: object
       required: [keys, bytes]

@@ -29,12 +29,15 @@ var (
 		api.QueryPrefix, api.QueryStart, api.QueryEnd, api.QueryLimit, api.QueryCursor, api.QueryKeysOnly, api.QueryTimeout,
 		api.QueryReverse, api.QueryDelimiter, api.QueryConsistency,
 	}
-	locateParams = paramNames{api.QueryKey}
-	statsParams  = paramNames{api.QueryMinutes}
-	watchParams  = paramNames{api.QueryPrefix, api.QueryCursor, api.QueryKey, api.QueryInitial}
-	backupParams = paramNames{api.QueryPrefix}
-	importParams = paramNames{api.QueryPrefix, api.QueryInto}
-	lockParams   = paramNames{api.QueryToken}
+	locateParams  = paramNames{api.QueryKey}
+	statsParams   = paramNames{api.QueryMinutes}
+	watchParams   = paramNames{api.QueryPrefix, api.QueryCursor, api.QueryKey, api.QueryInitial}
+	backupParams  = paramNames{api.QueryPrefix}
+	importParams  = paramNames{api.QueryPrefix, api.QueryInto}
+	stepParams    = paramNames{api.QueryFrom, api.QueryTo, api.QueryTime}
+	standbyParams = paramNames{api.QueryBrief}
+	promoteParams = paramNames{api.QueryAt}
+	lockParams    = paramNames{api.QueryToken}
 )
 
 // query has the parameters of a request: values[i] belongs to names[i], and is "" if absent or empty.

@@ -125,6 +125,7 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 			"GET /v1/admin/lost", "DELETE /v1/admin/lost/{id}", "GET /v1/auth/tokens", "POST /v1/auth/tokens", "DELETE /v1/auth/tokens/{id}",
 			"PUT /v1/auth/tokens/{id}/limit",
 			"POST /v1/admin/changes", "PUT /v1/admin/archives/{name}", "DELETE /v1/admin/archives/{name}",
+			"GET " + api.PathStandby, "POST " + api.PathStandby, "PUT " + api.PathStandby, "POST " + api.PathPromote,
 			"POST /v1/admin/backup", "POST /v1/admin/restore", "DELETE /v1/admin/restore", "GET " + api.PathDiagnostics, "GET " + api.PathProfile,
 		},
 	} {

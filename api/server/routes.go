@@ -61,7 +61,7 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 	tokens, diagnostics := &tokenHandler{s.access.tokens.stored, s.optional.limiter}, &diagnosticsHandler{s.diagnose, s.waitCtx}
 	backups := &backupHandler{
 		backups: s.backups, archiveStore: s.optional.archives, problems: s.optional.archiveProblems,
-		access: s.access, log: s.cfg.Logger, fail: s.fail,
+		standbys: s.optional.standbys, access: s.access, log: s.cfg.Logger, fail: s.fail,
 	}
 	losses := newLossHandler(s.optional.losses, s.access)
 	timed, files := s.cfg.timed, web.Files()
@@ -96,6 +96,10 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 		{"DELETE", api.PathArchives + "/{name}", rightAdmin, timed(backups.forgetArchive)},
 		{"POST", api.PathRestore, rightAdmin, backups.restore},
 		{"DELETE", api.PathRestore, rightAdmin, backups.giveUpRestore},
+		{"GET", api.PathStandby, rightAdmin, backups.standby},
+		{"POST", api.PathStandby, rightAdmin, backups.loadStandby},
+		{"PUT", api.PathStandby, rightAdmin, timed(backups.reportStandby)},
+		{"POST", api.PathPromote, rightAdmin, backups.promoteStandby},
 		{"GET", api.PathLost, rightAdmin, losses.list},
 		{"DELETE", api.PathLost + "/{id}", rightAdmin, losses.giveUp},
 		{"GET", api.PathDiagnostics, rightAdmin, diagnostics.getDiagnostics},
