@@ -48,14 +48,15 @@ type turn struct {
 
 func (t *turn) run(ctx context.Context) turnResult {
 	background := t.c.unobserved(ctx)
-	var err error
-	if t.stored, err = t.c.readGroupState(background, t.group.Positions, t.name); err != nil {
+	status, err := t.c.readStatus(background, &t.group, t.name)
+	if err != nil {
 		if !mayPass(err) && ctx.Err() == nil {
 			t.report(JournalProblem{Name: t.name, Kind: ProblemFailing, Reason: err.Error(), Err: err})
 		}
 		return turnFailed
 	}
-	position, problem := t.stored.decode(t.name)
+	t.stored, t.reader.counter = status.stored, status.Last
+	position, problem := status.Position, status.Problem
 	switch {
 	case problem != nil && problem.Kind != ProblemFailing: // a stop holds even if a journal that has started again reaches the position
 		t.reportOnce(*problem)
@@ -71,9 +72,6 @@ func (t *turn) run(ctx context.Context) turnResult {
 		return t.fail(background, ProblemTrimmed, err)
 	case errors.Is(err, ErrJournalChanged):
 		return t.fail(background, ProblemChanged, err)
-	case errors.Is(err, ErrInvalid), errors.Is(err, ErrTooLarge):
-		t.reportOnce(*invalidJournal(t.name, err))
-		return turnDone
 	case mayPass(err):
 		return turnFailed
 	case err != nil:
@@ -117,6 +115,10 @@ func (t *turn) commit(ctx context.Context, entries []Entry) (tried int, err erro
 	key := t.group.Positions + t.name
 	err = t.c.Txn(ctx, func(tx *Tx) error {
 		tried = 0
+		if tx.firstRun && (t.stored.position == nil || t.stored.version != 0) { // the turn has just read it
+			tx.recordRead(key, readEntry{t.stored.position, t.stored.version})
+			tx.readRequests++
+		}
 		position, err := tx.Get(t.c.unobserved(ctx), key)
 		if err != nil {
 			return err

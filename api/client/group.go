@@ -104,30 +104,27 @@ type storedProblem struct {
 
 // groupState is what a group has stored about one journal.
 type groupState struct {
-	position []byte // the text form; nil if there is none
-	problem  []byte // a storedProblem, perhaps of an earlier position; nil if there is none
+	position []byte      // the text form; nil if there is none
+	version  api.Version // of the position; 0 if there is none, or if it is unknown
+	problem  []byte      // a storedProblem, perhaps of an earlier position; nil if there is none
 }
 
-// readGroupState reads what the group with these positions has stored about a journal. Errors: *Error.
-func (c *Client) readGroupState(ctx context.Context, positions, name string) (groupState, error) {
-	results, err := c.GetMany(ctx, []string{positions + name, positions + problemsFolder + name})
+// newGroupState takes the two items of a journal. One that is absent is zero.
+func newGroupState(position, problem Item) groupState {
+	state := groupState{version: position.Version, problem: problem.Value}
+	if position.Version != 0 {
+		state.position = append([]byte{}, position.Value...)
+	}
+	return state
+}
+
+// readStatus reads a journal's counter, and what the group has stored about it, in no particular order. Errors: *Error.
+func (c *Client) readStatus(ctx context.Context, g *Group, name string) (JournalStatus, error) {
+	results, err := c.GetMany(ctx, []string{g.Journals + name, g.Positions + name, g.Positions + problemsFolder + name})
 	if err != nil {
-		return groupState{}, err
+		return JournalStatus{}, err
 	}
-	var state groupState
-	if results[0].Err == nil {
-		state.position = present(results[0].Value)
-	}
-	state.problem = results[1].Value
-	return state, nil
-}
-
-// present returns the value of a key that exists. It is not nil, even if it is empty.
-func present(value []byte) []byte {
-	if value == nil {
-		return []byte{}
-	}
-	return value
+	return c.journalStatus(g, name, results[0].Item, newGroupState(results[1].Item, results[2].Item)), nil
 }
 
 // decode returns the position, nil if there is none, and the problem at that position, nil if there is none.

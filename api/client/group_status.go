@@ -61,15 +61,11 @@ func (c *Client) JournalStatus(ctx context.Context, g Group, name string) (_ Jou
 	if err := cmp.Or(g.check(), checkJournalName(name)); err != nil {
 		return JournalStatus{}, &Error{Op: op, Key: key, Err: err}
 	}
-	stored, err := c.readGroupState(ctx, g.Positions, name)
-	if err != nil {
-		return JournalStatus{}, err
+	status, err := c.readStatus(ctx, &g, name)
+	if err == nil && status.version == 0 && status.stored.position == nil {
+		return JournalStatus{}, &Error{Op: op, Key: key, Err: ErrNotFound}
 	}
-	counter, err := c.Get(ctx, key)
-	if err != nil && (!errors.Is(err, ErrNotFound) || stored.position == nil) {
-		return JournalStatus{}, err
-	}
-	return c.journalStatus(&g, name, counter, stored), nil
+	return status, err
 }
 
 // journalStatus combines a counter, which is zero if it is absent, with what the group has stored.
@@ -146,13 +142,9 @@ func (s *groupScan) visit(ctx context.Context, name string, counter, position, p
 	if counter.Key == "" && (position.Folded || !isJournal) { // another key of the group
 		return nil
 	}
-	stored := groupState{problem: problem.Value}
-	if position.Key != "" {
-		stored.position = present(position.Value)
-	}
 	s.open = append(s.open, name)
 	s.hasJournal = s.hasJournal || isJournal
-	return s.emit(s.c.journalStatus(&s.group, name, counter, stored))
+	return s.emit(s.c.journalStatus(&s.group, name, counter, newGroupState(position, problem)))
 }
 
 // visitFolder yields a folder that belongs to no counter.

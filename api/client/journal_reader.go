@@ -20,6 +20,7 @@ type journalReader struct {
 	key string
 	at  JournalPosition // of the last entry that was yielded; zero only until the first read
 
+	counter     int64 // if not 0, the caller has read the counter for the next view
 	interrupted error // an *Error if ctx ended between two entries; nil if it did not
 }
 
@@ -142,8 +143,11 @@ func (c *Client) checkJournalKey(key string) error {
 
 // look reads the counter, and then lists the entries. The position was read before the counter, so a lower counter is no race.
 func (r *journalReader) look(ctx context.Context) (view journalView, err error) {
-	if view.counter, err = r.readCounter(ctx); err != nil {
-		return view, err
+	view.counter, r.counter = r.counter, 0
+	if view.counter < max(r.at.Number, 1) { // the caller may have read it before the position
+		if view.counter, err = r.readCounter(ctx); err != nil {
+			return view, err
+		}
 	}
 	if view.counter < r.at.Number {
 		return view, &JournalChangedError{Position: r.at, counter: view.counter}

@@ -138,12 +138,12 @@ func (t *trim) plan(ctx context.Context) error {
 
 // readPosition returns a group's position, which is zero if it has none. It checks the entry there, and notes its version.
 func (t *trim) readPosition(ctx context.Context, group string) (JournalPosition, error) {
-	name := t.key[strings.LastIndex(t.key, "/")+1:]
-	stored, err := t.c.readGroupState(ctx, group, name)
+	cut := strings.LastIndex(t.key, "/") + 1
+	status, err := t.c.readStatus(ctx, &Group{Journals: t.key[:cut], Positions: group}, t.key[cut:])
 	if err != nil {
 		return JournalPosition{}, err
 	}
-	position, problem := stored.decode(name)
+	position, problem := status.Position, status.Problem
 	switch {
 	case problem != nil && problem.Kind == ProblemInvalid:
 		return JournalPosition{}, fmt.Errorf("group %s: %w", shorten(group), problem.Err)
