@@ -59,6 +59,20 @@ func TestEntriesThatCannotShareATransaction(t *testing.T) {
 	})
 }
 
+func TestFunctionThatIgnoresAFailedReadSeesEachEntryAlone(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.append("{1}", 3)
+		m.start(m.c, pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+			if points, _ := tx.Get(ctx, "points/{1}"); points == nil {
+				tx.Add("points/welcome", 1)
+			}
+			return countEntry(ctx, tx, e)
+		})
+		m.wantPoints(time.Second, map[string]int64{"{1}": 3, "welcome": 1})
+	})
+}
+
 func TestProblemsAreContained(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)

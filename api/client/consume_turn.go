@@ -23,8 +23,12 @@ const (
 	maxReasonBytes = 1024
 )
 
-// errMoved is returned when another worker or an operator has changed the position since a turn read it.
-var errMoved = errors.New("another worker has moved the position")
+var (
+	// errMoved is returned when another worker or an operator has changed the position since a turn read it.
+	errMoved = errors.New("another worker has moved the position")
+	// errNotShared is returned when the writes for one entry have hidden a key from the next one.
+	errNotShared = errors.New("the entries cannot share a transaction")
+)
 
 // takeTurns handles one due journal after the other, until the queue is closed.
 func (w *worker) takeTurns(ctx context.Context) {
@@ -50,10 +54,7 @@ func (t *turn) run(ctx context.Context) turnResult {
 	background := t.c.unobserved(ctx)
 	status, err := t.c.readStatus(background, &t.group, t.name)
 	if err != nil {
-		if !mayPass(err) && ctx.Err() == nil {
-			t.report(JournalProblem{Name: t.name, Kind: ProblemFailing, Reason: err.Error(), Err: err})
-		}
-		return turnFailed
+		return t.readFailed(ctx, err)
 	}
 	t.stored, t.reader.counter = status.stored, status.Last
 	position, problem := status.Position, status.Problem
@@ -72,12 +73,18 @@ func (t *turn) run(ctx context.Context) turnResult {
 		return t.fail(background, ProblemTrimmed, err)
 	case errors.Is(err, ErrJournalChanged):
 		return t.fail(background, ProblemChanged, err)
-	case mayPass(err):
-		return turnFailed
 	case err != nil:
-		return t.fail(background, ProblemFailing, err)
+		return t.readFailed(ctx, err)
 	}
 	return t.handle(ctx, view)
+}
+
+// readFailed stores no problem, because a journal without new entries has no commit that would clear it.
+func (t *turn) readFailed(ctx context.Context, err error) turnResult {
+	if !mayPass(err) && ctx.Err() == nil {
+		t.report(JournalProblem{Name: t.name, Kind: ProblemFailing, Reason: reasonOf(err), Err: err})
+	}
+	return turnFailed
 }
 
 // handle commits the entries of a view. After a failure it takes them one by one, so that the position stops just before the cause.
@@ -130,6 +137,9 @@ func (t *turn) commit(ctx context.Context, entries []Entry) (tried int, err erro
 			tried++
 			if err := t.call(ctx, tx, entries[tried-1]); err != nil {
 				return err
+			}
+			if tried > 1 && tx.refusedRead.Load() { // even if the function has ignored that error
+				return errNotShared
 			}
 			if len(tx.ops)+len(tx.readSet) >= sharedItems || time.Since(began) >= sharedTime || ctx.Err() != nil {
 				break

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -66,15 +67,19 @@ type trim struct {
 }
 
 func (t *trim) run(ctx context.Context) error {
-	if err := t.checkOptions(); err != nil {
+	err := t.checkOptions()
+	if err != nil {
 		return err
 	}
 	for {
-		if err := t.plan(ctx); err != nil {
+		last, anchors := t.last, t.anchors
+		if planErr := t.plan(ctx); planErr != nil {
+			return planErr
+		}
+		if err != nil && t.last == last && slices.Equal(t.anchors, anchors) { // the same plan would fail again
 			return err
 		}
-		err := t.deletePlanned(ctx)
-		if !errors.Is(err, ErrConditionFailed) { // another trim may have deleted the entry at an earlier position
+		if err = t.deletePlanned(ctx); !errors.Is(err, ErrConditionFailed) { // another trim may have deleted the entry at an earlier position
 			return err
 		}
 	}

@@ -109,6 +109,17 @@ func TestTrimSparesAJournalThatStartsAgainMeanwhile(t *testing.T) {
 	})
 }
 
+func TestTrimEndsAtACounterThatNodesDoNotTakeForANumber(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.append("{1}", 7)
+		m.commit(client.NewTxn().Put("ledger/{1}", []byte("007")))
+		if _, err := m.c.Trim(t.Context(), "ledger/{1}", client.TrimOptions{Keep: 1, NoConsumers: true}); !errors.Is(err, client.ErrConditionFailed) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 // Two groups of different speeds consume growing journals, while their workers restart and two programs trim as much as they may.
 func TestTrimBesideGroupsLosesNoEntry(t *testing.T) {
 	for s := range seed.Series(t, 4) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -116,6 +117,7 @@ type Tx struct {
 	readRequests int      // number of requests that have read keys
 	unconfirmed  bool     // a key may have been read at a deposed leader, and no check has followed
 	lists        []listRead
+	refusedRead  atomic.Bool // a read has failed, perhaps only because of an earlier write
 
 	stale        bool                  // something in readSet has changed: run again
 	conflictKeys []string              // the full names of the changed keys, if known
@@ -149,16 +151,16 @@ func (tx *Tx) Get(ctx context.Context, key string) (_ []byte, err error) {
 	ctx, o := tx.client.observe(ctx, "txn get", key)
 	defer o.end(&err)
 	if tx.mayHaveAppended(key) {
-		return nil, &Error{Op: opTxn, Key: key, Err: errAppended}
+		return nil, tx.refuseRead(key, errAppended)
 	}
 	if o, ok := tx.writeSet[key]; ok {
 		if o.unknown != nil {
-			return nil, &Error{Op: opTxn, Key: key, Err: o.unknown}
+			return nil, tx.refuseRead(key, o.unknown)
 		}
 		return bytes.Clone(o.value), nil
 	}
 	if tx.deletesIn(onlyKey(key)) {
-		return nil, &Error{Op: opTxn, Key: key, Err: errRangeDeleted}
+		return nil, tx.refuseRead(key, errRangeDeleted)
 	}
 	tx.mu.Lock()
 	s, ok := tx.readSet[key]
@@ -181,6 +183,12 @@ func (tx *Tx) Get(ctx context.Context, key string) (_ []byte, err error) {
 	tx.readRequests++
 	tx.unconfirmed = tx.unconfirmed || cl.unconfirmed
 	return bytes.Clone(tx.recordRead(key, readEntry{item.Value, item.Version}).value), nil
+}
+
+// refuseRead returns the error of a read that this transaction cannot serve.
+func (tx *Tx) refuseRead(key string, why error) error {
+	tx.refusedRead.Store(true)
+	return &Error{Op: opTxn, Key: key, Err: why}
 }
 
 // GetAll returns the values of keys in the given order, nil for absent keys. One request reads all keys that this

@@ -40,7 +40,7 @@ func (tx *Tx) List(ctx context.Context, r Range, limit int) (_ []Item, err error
 	ctx, o := tx.client.observe(ctx, "txn list", r.Prefix)
 	defer o.end(&err)
 	if err := tx.checkRange(r, limit); err != nil {
-		return nil, &Error{Op: opTxn, Key: r.Prefix, Err: err}
+		return nil, tx.refuseRead(r.Prefix, err)
 	}
 	stored, err := tx.listStored(ctx, r, limit)
 	if err != nil {
@@ -54,11 +54,11 @@ func (tx *Tx) List(ctx context.Context, r Range, limit int) (_ []Item, err error
 	}
 	if len(stored) > api.MaxRangeKeys {
 		tooMany := &api.LimitError{What: "range, with the keys deleted in it,", Limit: api.MaxRangeKeys, Actual: int64(len(stored)), Unit: "keys"}
-		return nil, &Error{Op: opTxn, Key: r.Prefix, Err: tooMany}
+		return nil, tx.refuseRead(r.Prefix, tooMany)
 	}
 	for i := range items {
 		if err := tx.writeSet[items[i].Key].unknown; err != nil {
-			return nil, &Error{Op: opTxn, Key: items[i].Key, Err: err}
+			return nil, tx.refuseRead(items[i].Key, err)
 		}
 		items[i].Value = bytes.Clone(items[i].Value)
 	}
