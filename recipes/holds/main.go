@@ -26,7 +26,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 )
 
@@ -125,7 +124,7 @@ func authorize(ctx context.Context, c *client.Client, id string, h hold) error {
 		tx.Put(deadlineKey(h.Deadline, id), []byte(id))
 		return nil
 	}, client.ExactlyOnce())
-	if failed, ok := errors.AsType[*client.TxnFailedError](err); ok && failed.Failed[0].Code == api.FailedBound {
+	if failed, ok := errors.AsType[*client.TxnFailedError](err); ok && failed.Failed[0].Code == "bound" {
 		return fmt.Errorf("%w: %s has less than %d", errRefused, h.Payer, h.Amount)
 	}
 	return err
