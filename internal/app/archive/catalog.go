@@ -31,8 +31,13 @@ func newFile(number, after uint64, now time.Time, full bool) File {
 	if full {
 		middle, kind = "0", "backup"
 	}
-	f.Name = fmt.Sprintf("%s/%012d-%s-%s.%s", f.Time.Format(time.DateOnly), number, middle, f.Time.Format(nameTime), kind)
+	f.Name = fmt.Sprintf("%s-%s-%s.%s", namePrefix(f), middle, f.Time.Format(nameTime), kind)
 	return f
+}
+
+// namePrefix returns the folder and the number with which a file's name begins.
+func namePrefix(f File) string {
+	return fmt.Sprintf("%s/%012d", f.Time.Format(time.DateOnly), f.Number)
 }
 
 func parseName(name string) (File, bool) {

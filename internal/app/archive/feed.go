@@ -83,8 +83,14 @@ func Changes(ctx context.Context, t Target, key *Key, q Query, emit func(*Event)
 // point is a restore point, with what the header of its file says.
 type point struct {
 	File
-	id       uint64
-	position *position.Position
+	id         uint64
+	position   *position.Position
+	level      uint32
+	suspension string
+}
+
+func (r *reader) point() point {
+	return point{r.file, r.Header.ID, r.position, r.Header.Level, r.Header.Suspension}
 }
 
 // presence says whether the archive has the file of the feed's restore point. Only the file of a cursor can be absent.
@@ -106,11 +112,16 @@ const (
 	confirmed          // a full listing has followed, and no poll since
 )
 
-// feed is the iterator behind Changes and History. One goroutine owns it.
+// feed is the iterator behind Changes, History and standbys. One goroutine owns it.
 type feed struct {
 	Query
 	emit      func(*Event) error
 	isHistory bool // Prefix is one key, and a gap is an event
+	// load, if set, replaces the events of a file, and its commit. The file then keeps its idempotency keys. deleted are the keys that
+	// its whole partitions have lost.
+	load func(ctx context.Context, v *verifiedFile, deleted [][]byte) error
+	// dropped, if set, is called for each listed file that path drops because its number is not above the feed's.
+	dropped func(File)
 
 	archive *Archive // its Catalog is the last full listing, without names; nil after a poll, which outdates it
 	ahead   []File   // sorted, without names
@@ -175,6 +186,9 @@ func (f *feed) path() (path []File) {
 		return nil
 	}
 	for len(f.ahead) > 0 && f.ahead[0].Number <= f.at.Number {
+		if f.dropped != nil {
+			f.dropped(f.ahead[0])
+		}
 		f.ahead = f.ahead[1:]
 	}
 	number := f.at.Number

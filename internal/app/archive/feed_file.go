@@ -21,6 +21,7 @@ type verifiedFile struct {
 	point
 	records  []byte // the selected ones, unless tooLarge
 	tooLarge bool
+	manifest *backupfile.Manifest
 
 	// Only if the file has whole partitions:
 	ring  *ring.Ring
@@ -39,10 +40,10 @@ func (f *feed) readFiles(ctx context.Context, path []File) error {
 		if err != nil {
 			return f.noteFailure(ctx, err)
 		}
-		if v.ring != nil {
+		if v.ring != nil && v.Number > f.at.Number {
 			return f.emitWhole(ctx, &v) // it may list the archive again, which outdates the path
 		}
-		if err := f.emitFile(ctx, &v); err != nil {
+		if err := f.emitFile(ctx, &v, nil); err != nil {
 			return err
 		}
 	}
@@ -67,12 +68,12 @@ func (f *feed) verify(r *reader, v *verifiedFile) error {
 	if !precedes(f.at.position, r.position) {
 		return fmt.Errorf("%w (it does not follow restore point %d)", ErrForeignFile, f.at.Number)
 	}
-	*v = verifiedFile{point: point{r.file, r.Header.ID, r.position}, records: v.records[:0]}
+	*v = verifiedFile{point: r.point(), records: v.records[:0]}
 	if err := v.noteWhole(r.Header.Whole); err != nil {
 		return err
 	}
 	keep := func(rec *command.RestoredRecord) error {
-		if !f.selects(rec) {
+		if !f.selects(rec) && f.load == nil {
 			return nil
 		}
 		if rec.Item != nil && v.isWhole(rec.Item.Key) {
@@ -84,7 +85,9 @@ func (f *feed) verify(r *reader, v *verifiedFile) error {
 		}
 		return nil
 	}
-	return r.eachBlock(func(records []byte) error { return r.visit(records, keep) })
+	err := r.eachBlock(func(records []byte) error { return r.visit(records, keep) })
+	v.manifest = r.Manifest
+	return err
 }
 
 func (v *verifiedFile) noteWhole(partitions []uint32) (err error) {
@@ -111,25 +114,42 @@ func (f *feed) selects(rec *command.RestoredRecord) bool {
 	return key != nil && bytes.HasPrefix(key, []byte(f.Prefix)) && (!f.isHistory || len(key) == len(f.Prefix))
 }
 
-// emitFile emits the records of a file, and its commit. After the first record it must not turn to another file: the next commit would
-// include records of a different restore point. So it retries this file, or ends the query.
-func (f *feed) emitFile(ctx context.Context, v *verifiedFile) error {
+// emitFile emits deletions, the records of a file, and its commit. After the first record it must not turn to another file: the next
+// commit would include records of a different restore point. So it retries this file, or ends the query.
+func (f *feed) emitFile(ctx context.Context, v *verifiedFile, deleted [][]byte) error {
+	if f.load != nil {
+		return f.load(ctx, v, deleted)
+	}
 	emit := f.recordEmitter(v.File)
-	var err error
+	if err := eachDeletion(deleted, emit); err != nil {
+		return err
+	}
 	if v.tooLarge {
 		f.total += v.Size
-		err = f.retry(ctx, func() error {
-			return f.archive.read(ctx, v.File, f.countRead, func(r *reader) error {
-				return r.eachBlock(func(records []byte) error { return r.visit(records, emit) })
-			})
-		})
-	} else {
-		err = command.VisitChanged(v.records, emit)
 	}
-	if err != nil {
+	if err := f.retry(ctx, func() error { return f.eachRecord(ctx, v, emit) }); err != nil {
 		return err
 	}
 	return f.commit(v.point)
+}
+
+func eachDeletion(keys [][]byte, fn func(*command.RestoredRecord) error) error {
+	for _, key := range keys {
+		if err := fn(&command.RestoredRecord{Deleted: key}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eachRecord calls fn for the records that v has kept. If they were too large, it reads the file again, and passes all of them.
+func (f *feed) eachRecord(ctx context.Context, v *verifiedFile, fn func(*command.RestoredRecord) error) error {
+	if !v.tooLarge {
+		return command.VisitChanged(v.records, fn)
+	}
+	return f.archive.read(ctx, v.File, f.countRead, func(r *reader) error {
+		return r.eachBlock(func(records []byte) error { return r.visit(records, fn) })
+	})
 }
 
 // recordEmitter returns a function that emits the selected records of a restore point.

@@ -14,7 +14,7 @@ import (
 // emitWhole emits a file that has whole partitions. It has no deletions for them, so they come from the previous restore point.
 func (f *feed) emitWhole(ctx context.Context, v *verifiedFile) error {
 	if key := []byte(f.Prefix); f.isHistory && (!v.isWhole(key) || !v.keys.isNew(key, false)) {
-		return f.emitFile(ctx, v)
+		return f.emitFile(ctx, v, nil)
 	}
 	if f.archive.Catalog == nil {
 		if err := f.relist(ctx); err != nil || f.presence != present || v.Number > f.limit() {
@@ -34,13 +34,7 @@ func (f *feed) emitWhole(ctx context.Context, v *verifiedFile) error {
 		f.failed[v.Name] = &GapError{From: f.at.File, To: v.File, Reason: reason}
 		return nil
 	}
-	emit := f.recordEmitter(v.File)
-	for _, key := range deleted {
-		if err := emit(&command.RestoredRecord{Deleted: key}); err != nil {
-			return err
-		}
-	}
-	return f.emitFile(ctx, v)
+	return f.emitFile(ctx, v, deleted)
 }
 
 // isDueToFiles reports whether an error comes from what the archive contains or lacks, and not from an unreachable target.
@@ -110,33 +104,43 @@ func (f *feed) emitState(ctx context.Context, m *Moment) error {
 
 // resetAfter emits the state at the first intact restore point after a gap. If there is none yet, it waits or returns the gap.
 func (f *feed) resetAfter(ctx context.Context, gap *GapError) error {
-	a := f.archive.withNames()
-	var damage error
-	for i := f.firstAfterGap(a.Catalog); i != none; i = f.firstAfterGap(a.Catalog) {
-		m := a.moment(i)
-		m.byNumber = true
-		err := f.check(ctx, m)
-		if err == nil {
-			f.warn(fmt.Errorf("%w. The output continues with a reset", gap))
-			return f.emitState(ctx, m)
-		}
-		failed, isFile := errors.AsType[*FileError](err)
-		if ctx.Err() != nil || !isFile || !isDueToFiles(err) || errors.Is(err, ErrForeignFile) {
-			return err
-		}
-		if isDamage(err) {
-			damage = err
-		}
-		a.Catalog = a.without(append(slices.Clone(m.Damaged), failed))
+	m, err := f.findIntact(ctx, f.firstAfterGap)
+	if err != nil {
+		return err
 	}
-	if damage != nil {
-		return damage
+	if m != nil {
+		f.warn(fmt.Errorf("%w. The output continues with a reset", gap))
+		return f.emitState(ctx, m)
 	}
 	stuck := fmt.Errorf("%w. There is no restore point after it until the archiver has stored a full backup", gap)
 	if f.waits() {
 		return f.wait(ctx, stuck)
 	}
 	return stuck
+}
+
+// findIntact checks the restore point that choose selects. If one of its files is damaged or gone, choose selects again without that
+// file. If it selects none, findIntact returns nil, and the last damage if there was any.
+func (f *feed) findIntact(ctx context.Context, choose func(*Catalog) int) (*Moment, error) {
+	a := f.archive.withNames()
+	var damage error
+	for i := choose(a.Catalog); i != none; i = choose(a.Catalog) {
+		m := a.moment(i)
+		m.byNumber = true
+		err := f.check(ctx, m)
+		if err == nil {
+			return m, nil
+		}
+		failed, isFile := errors.AsType[*FileError](err)
+		if ctx.Err() != nil || !isFile || !isDueToFiles(err) || errors.Is(err, ErrForeignFile) {
+			return nil, err
+		}
+		if isDamage(err) {
+			damage = err
+		}
+		a.Catalog = a.without(append(slices.Clone(m.Damaged), failed))
+	}
+	return nil, damage
 }
 
 // firstAfterGap returns the first restore point after the feed's, or none. A new archive may have only lower numbers: then it is the last.

@@ -182,7 +182,7 @@ func (f *feed) findCursor(ctx context.Context) error {
 
 func (f *feed) readHeader(ctx context.Context, file File) (p point, err error) {
 	err = f.archive.read(ctx, file, nil, func(r *reader) error {
-		p = point{file, r.Header.ID, r.position}
+		p = r.point()
 		return nil
 	})
 	return p, err

@@ -106,12 +106,17 @@ func (m *merge) file(r *reader) (err error) {
 		m.whole[p] = true
 	}
 	if newest {
-		m.manifest, m.want = r.Manifest, Contents{Keys: r.Manifest.ClusterKeys, Bytes: r.Manifest.ClusterBytes}
-		if r.file.Full {
-			m.want = Contents{Keys: r.Manifest.Keys, Bytes: r.Manifest.Bytes}
-		}
+		m.manifest, m.want = r.Manifest, contentsOf(r.file, r.Manifest)
 	}
 	return nil
+}
+
+// contentsOf returns what the cluster had at the restore point of a file.
+func contentsOf(f File, m *backupfile.Manifest) Contents {
+	if f.Full {
+		return Contents{Keys: m.Keys, Bytes: m.Bytes}
+	}
+	return Contents{Keys: m.ClusterKeys, Bytes: m.ClusterBytes}
 }
 
 // precedes reports whether a cluster can have come from one position to the other.

@@ -59,6 +59,8 @@ type cluster struct {
 	trimmed [partitions]int // entries that the change log has lost
 	version uint64
 
+	suspension string
+
 	cuts     map[uint64]modelCut // by the id of the file
 	reports  []report
 	onReport func(report)
@@ -179,7 +181,7 @@ func (c *cluster) send(ctx context.Context, since *position.Position) (io.ReadCl
 		return nil, c.refusal
 	}
 	now, s := c.position(), c.snapshot()
-	h := backupfile.Header{ID: uint64(len(c.cuts) + 1), Cluster: c.id, Position: now.Append(nil), Number: now.Number()}
+	h := backupfile.Header{ID: uint64(len(c.cuts) + 1), Cluster: c.id, Position: now.Append(nil), Number: now.Number(), Suspension: c.suspension}
 	var names []logged
 	for p := range partitions {
 		from := 0

@@ -3,9 +3,8 @@ package archive
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
-	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
@@ -96,14 +95,12 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 	if h.Prefix = []byte(prefix); prefix != "" {
 		h.Keys, h.Bytes = 0, 0
 	}
-	highest, err := m.highestLater(ctx)
+	highest, err := m.archive.highestOf(ctx, m.archive.files[m.index+1:])
 	if err != nil {
 		return Contents{}, err
 	}
-	// A restore raises versions by the microseconds since Created. With those before it, every moment counts from the archive's start.
-	started := m.archive.label.Started
-	sinceStart := max(m.Time.Sub(started), 0)
-	h.Created = started.Add(sinceStart)
+	var raise uint64
+	h.Created, raise = m.archive.versionBase(m.Time)
 	out, err := newBackupWriter(w, h, m.age)
 	if err != nil {
 		return Contents{}, err
@@ -119,25 +116,39 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 	if prefix != "" {
 		manifest.Tokens = nil
 	}
-	return out.written, out.Close(max(highest, manifest.HighestVersion)+uint64(sinceStart.Microseconds()), manifest.Tokens)
+	return out.written, out.Close(max(highest, manifest.HighestVersion)+raise, manifest.Tokens)
 }
 
-// highestLater returns the highest version of the newest intact file after the moment, 0 if there is none. Clients may still hold the
-// fencing tokens of that time. Damage there must not prevent the restore of an earlier moment.
-func (m *Moment) highestLater(ctx context.Context) (highest uint64, err error) {
-	for i := len(m.archive.files) - 1; i > m.index; i-- {
-		err := m.archive.read(ctx, m.archive.files[i], nil, func(r *reader) error {
-			if err := r.verify(); err != nil {
-				return err
-			}
-			highest = r.Manifest.HighestVersion
-			return nil
-		})
-		if err == nil || !isDamage(err) && !errors.Is(err, fs.ErrNotExist) {
-			return highest, withoutFile(ctx, err)
+// versionBase returns Created for the backup of a moment, and by how much to raise its highest version. A restore raises versions by the
+// microseconds since Created. With those before it, every moment counts from the archive's start.
+func (a *Archive) versionBase(moment time.Time) (created time.Time, raise uint64) {
+	sinceStart := max(moment.Sub(a.label.Started), 0)
+	return a.label.Started.Add(sinceStart), uint64(sinceStart.Microseconds())
+}
+
+// highestOf returns the highest version of the newest intact file among those after a moment, 0 if there is none. Clients may still hold
+// the fencing tokens of that time. Damage there must not prevent the restore of an earlier moment.
+func (a *Archive) highestOf(ctx context.Context, later []File) (uint64, error) {
+	for _, file := range slices.Backward(later) {
+		manifest, err := a.readManifest(ctx, file.named())
+		if err == nil {
+			return manifest.HighestVersion, nil
+		}
+		if !isDueToFiles(err) {
+			return 0, withoutFile(ctx, err)
 		}
 	}
 	return 0, nil
+}
+
+// readManifest verifies a file.
+func (a *Archive) readManifest(ctx context.Context, f File) (manifest *backupfile.Manifest, err error) {
+	err = a.read(ctx, f, nil, func(r *reader) error {
+		err := r.verify()
+		manifest = r.Manifest
+		return err
+	})
+	return manifest, err
 }
 
 // backupWriter collects records into blocks.
@@ -167,6 +178,8 @@ func (w *backupWriter) add(r *command.RestoredRecord) error {
 	switch it := r.Item; {
 	case it != nil && bytes.HasPrefix(it.Key, w.prefix) && (w.selects == nil || w.selects(it.Key)):
 		w.addItem(it)
+	case r.Deleted != nil: // only in the step of a standby
+		w.records = command.AppendDeletedKey(w.records, r.Deleted)
 	case it == nil && len(w.prefix) == 0:
 		w.records = command.AppendRestoredResponse(w.records, r.Response)
 		w.block.Responses++

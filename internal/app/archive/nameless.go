@@ -3,17 +3,33 @@ package archive
 import (
 	"context"
 	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 )
+
+// foldersAtATime covers the default --keep. A failover waits for the listing, and a bucket needs up to 44 requests for each folder.
+const foldersAtATime = 8
 
 // readNameless is readCatalog for a feed. It drops each name that named can compute, which nearly halves the memory of the catalog.
 // It skips the folders of other programs.
 func readNameless(ctx context.Context, t Target) (*Catalog, error) {
 	c, folders, err := readTop(ctx, t)
-	folders = onlyDated(folders)
-	for i := 0; i < len(folders) && err == nil; i++ {
-		err = asTargetError(t.List(ctx, folders[i], c.addNameless))
-	}
 	if err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex // guards c
+	add := func(name string, size int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		c.addNameless(name, size)
+	}
+	g, listing := errgroup.WithContext(ctx)
+	g.SetLimit(foldersAtATime)
+	for _, folder := range onlyDated(folders) {
+		g.Go(func() error { return asTargetError(t.List(listing, folder, add)) })
+	}
+	if err := g.Wait(); err != nil {
 		return nil, err
 	}
 	c.link()
