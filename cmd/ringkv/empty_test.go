@@ -71,6 +71,9 @@ var emptyFlags = map[string]struct {
 	"archive":         {},
 	"archive run":     {args: "target", refused: "interval full-every keep max-lag name key-file node" + credentialFlags},
 	"archive extract": {args: "ARCHIVE - --at=latest", refused: "at key-file"},
+	"standby":         {},
+	"standby run":     {args: "ARCHIVE", refused: "max-lag key-file node" + credentialFlags},
+	"standby promote": {args: "ARCHIVE", refused: "planned yes dry-run force json key-file node" + credentialFlags},
 	"archive forget":  {args: "default", refused: clientFlags + credentialFlags},
 	"token":           {},
 	"token create": {

@@ -65,6 +65,8 @@ var asked = []struct {
 	{command: "restore", args: "restore -", code: cli.ExitError, unsafe: true},
 	{command: "archive run", args: "archive run never-created", code: cli.ExitError}, // it repeats all but the refusal of the second node
 	{command: "archive forget", args: "archive forget none", code: cli.ExitError, unsafe: true},
+	{command: "standby run", args: "standby run never-created", code: cli.ExitError},
+	{command: "standby promote", args: "standby promote never-created --yes", code: cli.ExitError},
 	{command: "token create", args: "token create x --admin", unsafe: true},
 	{command: "token list", args: "token list"},
 	{command: "token limit", args: "token limit 0000000000000001 --max-work 5"},
@@ -115,7 +117,7 @@ func TestFrozenFirstNode(t *testing.T) {
 				} else {
 					first = silentAddr(t)
 				}
-				if strings.HasPrefix(c.command, "archive ") {
+				if strings.HasPrefix(c.command, "archive ") || strings.HasPrefix(c.command, "standby ") {
 					forbidArchives(cluster.Nodes[1])
 				}
 				var out bytes.Buffer
@@ -146,7 +148,7 @@ func freezeAtFirstRequest(n *clienttest.Node) {
 
 func forbidArchives(n *clienttest.Node) {
 	n.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		forbidden := r.URL.Path == api.PathBackup || strings.HasPrefix(r.URL.Path, api.PathArchives)
+		forbidden := r.URL.Path == api.PathBackup || r.URL.Path == api.PathStandby || strings.HasPrefix(r.URL.Path, api.PathArchives)
 		if forbidden {
 			w.Header().Set(api.HeaderContentType, api.TypeProblem)
 			w.WriteHeader(http.StatusForbidden)

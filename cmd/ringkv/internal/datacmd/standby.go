@@ -1,0 +1,195 @@
+package datacmd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/internal/app/archive"
+	"github.com/ringkv/ringkv/internal/routine"
+)
+
+func (a *app) standbyCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "standby",
+		Short: "Keep a second cluster ready to take over",
+		Long: `A standby is a cluster that keeps restoring the archive of another cluster, its
+source. It serves no keys until it is promoted. It may have any number of nodes,
+partitions and replicas, and needs no connection to the source. The archive must
+be at the standby's site. "ringkv restore --undo" gives a standby up.
+
+` + targetHelp,
+		Example: cli.Examples("ringkv standby run /mnt/safe/ringkv --node b1:8080", "ringkv standby promote /mnt/safe/ringkv --node b1:8080"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.SuggestionsMinimumDistance = 2 // changed letters
+	cmd.AddCommand(a.standbyRunCommand(), a.standbyPromoteCommand())
+	return cmd
+}
+
+// withStandby calls fn with the cluster of --node, and the archive that an argument names.
+func (a *app) withStandby(cmd *cobra.Command, name string, f *archiveFlags, fn func(context.Context, archive.StandbyConfig) error) error {
+	t, key, err := a.archiveTarget(cmd, name, f)
+	if err != nil {
+		return err
+	}
+	err = a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+		return fn(ctx, archive.StandbyConfig{Cluster: c, Target: t, Key: key, Logger: a.archiveLogger()})
+	})
+	if errors.Is(err, archive.ErrStandbyLost) {
+		return &cli.CodedError{Code: cli.ExitCondition, Err: err}
+	}
+	return err
+}
+
+const lostAdvice = `If the source still runs, give the standby up with "ringkv restore --undo", and run this command again. ` +
+	`Otherwise the standby may be the only copy: see "ringkv standby promote --help"`
+
+func (a *app) standbyRunCommand() *cobra.Command {
+	var f archiveFlags
+	maxLag := archive.DefaultSettings().MaxLag
+	cmd := a.StreamCommand(&cobra.Command{
+		Use:   "run TARGET",
+		Short: "Make an empty cluster a standby, and keep it up to date",
+		Long: `Load the newest restore point of an archive into a cluster without keys, and
+then each new one. --node names the standby, not the source. The command needs
+the permission "admin". It continues where an earlier one has stopped, and
+retries whatever fails. The standby's health warns when its data is older than
+--max-lag, or differs from the archive in the number or size of its keys.
+
+The exit code is 0 after Ctrl-C, SIGTERM or a promotion. It is 1 if the cluster
+has keys of its own, or if the archive is of another cluster, is damaged or has
+ended. It is 4 if the archive no longer has the standby's restore point. The
+standby keeps its keys in all these cases.
+
+` + targetHelp,
+		Example: cli.Examples("ringkv standby run /mnt/safe/ringkv --node b1:8080,b2:8080,b3:8080",
+			"ringkv standby run 's3://backups/ringkv?region=eu-west-1' --key-file archive.key"),
+		Args:              cli.UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: cli.CompleteFiles,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if maxLag < time.Second {
+				return cli.UsageError(cmd, fmt.Errorf("--max-lag %v: must be at least 1s, and better not below that of the archiver", maxLag))
+			}
+			a.Timeouts.OnOutage = func(error) {} // the follower logs its own failures
+			return a.withStandby(cmd, args[0], &f, func(ctx context.Context, cfg archive.StandbyConfig) error {
+				err := archive.RunStandby(ctx, cfg, maxLag)
+				if errors.Is(err, archive.ErrStandbyLost) {
+					return fmt.Errorf("%w\n%s", err, lostAdvice)
+				}
+				return err
+			})
+		},
+	})
+	cmd.Flags().DurationVar(&maxLag, "max-lag", maxLag, "health warns if the standby's data is older")
+	f.addKeyFile(cmd)
+	return cmd
+}
+
+const promoteLong = `Load the remaining restore points, and let the standby serve clients. This cannot
+be undone. "ringkv standby run" may still be running. If this command is
+interrupted, run it again.
+
+In a failover, the writes after the newest restore point are lost. Nothing stops
+the source, so the command asks whether its clients are stopped.
+
+In a switchover, run "ringkv suspend" at the source, and give its ID to
+--planned. The command waits until the archive has all writes. Never resume the
+source after that.
+
+The exit code is 4 if the standby differs from its restore point in the number
+or size of its keys, or if the archive no longer has that restore point.
+--force promotes it anyway. If the archive is damaged or lost, --force promotes
+the standby as it is, possibly without the source's access tokens.
+
+` + targetHelp
+
+func (a *app) standbyPromoteCommand() *cobra.Command {
+	var (
+		f    archiveFlags
+		opts archive.PromoteOptions
+		yes  bool
+	)
+	cmd := a.StreamCommand(&cobra.Command{
+		Use:   "promote TARGET",
+		Short: "Let a standby take over",
+		Long:  promoteLong,
+		Example: cli.Examples("ringkv standby promote /mnt/safe/ringkv --node b1:8080 --dry-run", "ringkv standby promote /mnt/safe/ringkv --node b1:8080",
+			`ringkv standby promote /mnt/safe/ringkv --node b1:8080 --planned "$ID"`),
+		Args:              cli.UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: cli.CompleteFiles,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.Planned = strings.TrimSpace(opts.Planned)
+			switch planned := cmd.Flags().Changed("planned"); {
+			case planned && opts.Planned == "":
+				return cli.UsageError(cmd, errors.New(`--planned needs the ID that "ringkv suspend" has printed`))
+			case planned && yes:
+				return cli.UsageError(cmd, errors.New("--planned excludes --yes: a switchover asks no question"))
+			case !planned && !yes:
+				opts.Confirm = func(p archive.Promoted) error { return a.confirmFailover(cmd.Context(), p) }
+			}
+			return a.withStandby(cmd, args[0], &f, func(ctx context.Context, cfg archive.StandbyConfig) error {
+				p, err := archive.Promote(ctx, cfg, opts)
+				if err != nil {
+					return err
+				}
+				return a.printPromoted(p, opts.DryRun)
+			})
+		},
+	})
+	cmd.Flags().StringVar(&opts.Planned, "planned", "", "switch over without loss: wait for the suspension with this `ID`")
+	cmd.Flags().BoolVar(&yes, "yes", false, "fail over without a question: the clients of the source are stopped")
+	cmd.Flags().BoolVar(&opts.DryRun, "dry-run", false, "load the remaining restore points and make all checks, but do not promote")
+	cmd.Flags().BoolVar(&opts.Force, "force", false, "promote even if the counts of keys differ, or the archive is damaged or lost")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
+	f.addKeyFile(cmd)
+	return cmd
+}
+
+func describePromoted(p archive.Promoted) string {
+	return fmt.Sprintf("restore point %s, number %d, %v old", archive.FormatTime(p.At.Time), p.At.Number, max(time.Since(p.At.Time), 0).Round(time.Second))
+}
+
+// confirmFailover asks whether the old site has stopped. Without an answer, nothing is promoted.
+func (a *app) confirmFailover(ctx context.Context, p archive.Promoted) error {
+	_, _ = fmt.Fprintf(a.Stderr, "%s\nLater writes will be lost. If clients still write to the source, the two sites will diverge.\n"+
+		"Are all clients of the source stopped? [y/N] ", describePromoted(p))
+	said, err := routine.Await(ctx, func() (string, error) {
+		line, _ := bufio.NewReader(a.Stdin).ReadString('\n') // at the end of the input, the answer is no
+		return strings.ToLower(strings.TrimSpace(line)), nil
+	})
+	if err != nil || said == "y" || said == "yes" {
+		return err
+	}
+	return errors.New("nothing was promoted. Stop the clients and answer yes, or give --yes. If the source still runs, " +
+		`"ringkv suspend" and --planned lose no write`)
+}
+
+// promotedJSON is the JSON of "standby promote".
+type promotedJSON struct {
+	Time         string      `json:"time"`
+	Number       uint64      `json:"number"`
+	Promoted     bool        `json:"promoted"`
+	FirstVersion api.Version `json:"first_version,omitempty"`
+}
+
+func (a *app) printPromoted(p archive.Promoted, dryRun bool) error {
+	keys := cli.Counted(int(p.Keys), "key")
+	outcome := fmt.Sprintf("promoted with %s; new versions begin at %d", keys, p.FirstVersion)
+	if p.Already {
+		outcome = fmt.Sprintf("the cluster was already promoted; new versions begin at %d", p.FirstVersion)
+	} else if dryRun {
+		outcome = "dry run: the standby can be promoted, with " + keys
+	}
+	result := promotedJSON{archive.FormatTime(p.At.Time), p.At.Number, p.Already || !dryRun, p.FirstVersion}
+	return a.PrintResult(result, "%s\n%s\n", describePromoted(p), outcome)
+}
