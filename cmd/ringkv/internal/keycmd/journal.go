@@ -37,6 +37,15 @@ call of Consume in Go or Python. "ringkv tail" prints the entries of a journal.`
 	return cmd
 }
 
+// refuseJournalKey refuses the key of a journal as PREFIX. The client would advise adding a "/", which selects the journal's entries.
+func refuseJournalKey(prefix string) error {
+	folder := prefix[:strings.LastIndex(prefix, "/")+1]
+	if folder == "" || !strings.HasSuffix(prefix, "}") {
+		return nil
+	}
+	return fmt.Errorf("%q looks like the key of one journal: give its folder %q", prefix, folder)
+}
+
 // journalsOf is Client.Journals, but also finds a counter below its position while no worker runs. That journal would seem to be done.
 func journalsOf(ctx context.Context, c *client.Client, g client.Group) iter.Seq2[client.JournalStatus, error] {
 	return func(yield func(client.JournalStatus, error) bool) {

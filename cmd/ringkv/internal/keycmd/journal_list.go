@@ -49,6 +49,9 @@ func (a *app) journalListCommand() *cobra.Command {
 		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			g.Journals = args[0]
+			if err := refuseJournalKey(g.Journals); err != nil {
+				return cli.UsageError(cmd, err)
+			}
 			return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error { return a.listJournals(ctx, c, g) })
 		},
 	})

@@ -57,10 +57,10 @@ func (a *app) journalResumeCommand() *cobra.Command {
 			"ringkv journal resume ledger/ --positions points/at/ --name '{7}' --after 0"),
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			r.group.Journals = args[0]
 			if err := r.checkFlags(); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			r.group.Journals = args[0]
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				r.c = c
 				return r.run(ctx)
@@ -84,7 +84,7 @@ func (r *resumeRun) checkFlags() error {
 	case (r.skip || r.after >= 0) && r.name == "":
 		return errors.New(`--skip and --after are for one journal: add --name, as "ringkv journal list" shows it`)
 	}
-	return nil
+	return refuseJournalKey(r.group.Journals)
 }
 
 func (r *resumeRun) run(ctx context.Context) error {
@@ -123,6 +123,9 @@ func (r *resumeRun) selectJournals(ctx context.Context) (plans []*resumption, _ 
 	g := r.group
 	if r.name != "" {
 		j, err := statusOf(ctx, r.c, g, strings.TrimPrefix(r.name, g.Journals))
+		if errors.Is(err, client.ErrNotFound) {
+			return nil, fmt.Errorf(`journal %q in %q: %w; "ringkv journal list" shows the names`, r.name, g.Journals, client.ErrNotFound)
+		}
 		if err == nil && j.Position == nil {
 			r.warnOfUnknownGroup(g.Positions, g.Journals+j.Name)
 		}

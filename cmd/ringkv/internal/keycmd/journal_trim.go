@@ -44,7 +44,7 @@ func (a *app) journalTrimCommand() *cobra.Command {
 		Example: cli.Examples("ringkv journal trim 'log/{shop}' --before 2100 --no-consumers",
 			"ringkv journal trim --prefix ledger/ --older-than 90d --stamp at \\", "    --positions points/at/ --positions mail/at/ --dry-run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkTrim(cmd, args, &opts); err != nil {
+			if err := checkTrim(cmd, args, prefix, &opts); err != nil {
 				return cli.UsageError(cmd, err)
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
@@ -70,7 +70,7 @@ func (a *app) journalTrimCommand() *cobra.Command {
 	return cmd
 }
 
-func checkTrim(cmd *cobra.Command, args []string, opts *client.TrimOptions) error {
+func checkTrim(cmd *cobra.Command, args []string, prefix string, opts *client.TrimOptions) error {
 	switch targets := len(args) + countGiven(cmd, "prefix"); {
 	case targets > 1 && len(opts.Positions) > 0:
 		return errors.New("want either one KEY or --prefix PREFIX. For several groups, repeat the flag --positions")
@@ -78,6 +78,8 @@ func checkTrim(cmd *cobra.Command, args []string, opts *client.TrimOptions) erro
 		return errors.New("want either one KEY or --prefix PREFIX")
 	case len(args) == 1 && strings.HasSuffix(args[0], "/"):
 		return fmt.Errorf("%q is a folder: give a journal's key without the last \"/\", or the folder of journals with --prefix", args[0])
+	case strings.HasSuffix(prefix, "}"):
+		return fmt.Errorf("%q looks like the key of one journal: leave out --prefix", prefix)
 	case countGiven(cmd, "before", "keep", "older-than") != 1:
 		return errors.New("want exactly one of --before, --keep and --older-than")
 	case opts.NoConsumers == (len(opts.Positions) > 0):
