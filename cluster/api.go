@@ -310,6 +310,12 @@ func (n *Node) SetReplicas(ctx context.Context, replicas int) error {
 	return n.members.SetReplicas(ctx, replicas)
 }
 
+// Regroup moves replicas so that each node has few peers: see ring.Regroup. It returns once that is recorded; Moves says what is left to
+// do. If little would be gained, the Plan has no moves. Errors: ErrRegroupRefused, ErrChangeUnderWay, ErrNotMember, and those of a write.
+func (n *Node) Regroup(ctx context.Context) (Plan, error) {
+	return n.members.Regroup(ctx, n.cfg.CopyBytesPerSecond)
+}
+
 // FindMember returns the node with an ID, in decimal, or else with a name: see meta.State.Find. Errors: ErrUnknownNode, ErrNotMember,
 // ErrUnavailable.
 func (n *Node) FindMember(ctx context.Context, idOrName string) (ring.NodeID, error) {

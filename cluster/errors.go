@@ -60,7 +60,9 @@ var (
 	ErrNameTaken = meta.ErrNameTaken
 	// ErrReplicasRefused is returned when the number of replicas cannot be changed safely. Nothing was done.
 	ErrReplicasRefused = meta.ErrReplicasRefused
-	// ErrChangeUnderWay is returned for a higher number of replicas while replicas move. Nothing was done.
+	// ErrRegroupRefused is returned when a regroup would stall or fill a disk. Nothing was done.
+	ErrRegroupRefused = membership.ErrRegroupRefused
+	// ErrChangeUnderWay is returned for a regroup or a higher number of replicas while replicas move. Nothing was done.
 	ErrChangeUnderWay = membership.ErrChangeUnderWay
 	// ErrDuplicateNode is why a node stopped that found another process running with its identity.
 	ErrDuplicateNode = membership.ErrDuplicateNode

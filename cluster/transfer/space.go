@@ -35,6 +35,12 @@ func spaceToInstall(m *layout.Meta, received int64) int64 {
 	return file + tables + tables/8
 }
 
+// SpaceToInstall estimates the disk space that a node requires before it receives a replica with these keys and bytes. That includes a
+// temporary file of at least bytes.
+func SpaceToInstall(keys, bytes uint64) int64 {
+	return spaceToInstall(&layout.Meta{Keys: keys, Bytes: bytes}, 0)
+}
+
 // space divides the free space above the disk's reserve among the snapshots that are being received or installed.
 type space struct {
 	disk *diskspace.Monitor

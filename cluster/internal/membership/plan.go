@@ -19,6 +19,7 @@ type Change struct {
 	Add           []NewNode
 	Drain, Remove []string // names
 	Replicas      int      // of each partition, after the members have changed; 0: as it is
+	Regroup       bool     // plan Members.Regroup; the other fields must be empty
 }
 
 // NewNode is a node that could join.
@@ -37,6 +38,7 @@ type Plan struct {
 	Seconds       float64
 	Nodes         []PlannedNode // by name
 	Warnings      []string
+	Before, After ring.Coupling
 }
 
 // PlannedMove is a replica that would move. From or To is "" if the partition gets more or fewer replicas.
@@ -59,6 +61,10 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 	now, err := m.state.readForClient(ctx)
 	if err != nil {
 		return Plan{}, err
+	}
+	if c.Regroup {
+		_, p, err := m.planRegroup(ctx, now, copyRate)
+		return p, err
 	}
 	change := meta.Change{Drain: c.Drain, Remove: c.Remove, Replicas: c.Replicas}
 	for _, a := range c.Add {
@@ -85,7 +91,7 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 
 // comparePlacements lists the differences between two placements.
 func comparePlacements(now, next *meta.State, sizes []monitor.PartitionLoad, copyRate int64) Plan {
-	var p Plan
+	p := Plan{Before: now.Coupling(), After: next.Coupling()}
 	received := make(map[string]int64) // bytes, by node; the node that receives most decides how long the copies take
 	before, after, leaders := make(map[ring.NodeID]int), make(map[ring.NodeID]int), make(map[ring.NodeID]int)
 	for i := range next.Placement {

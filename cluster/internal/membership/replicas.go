@@ -15,7 +15,7 @@ import (
 // MaxReplicas is the largest number of replicas of a partition.
 const MaxReplicas = 9
 
-// ErrChangeUnderWay is returned for a higher number of replicas while replicas move. Nothing was done.
+// ErrChangeUnderWay is returned for a regroup or a higher number of replicas while replicas move. Nothing was done.
 var ErrChangeUnderWay = errors.New("another change is under way")
 
 // SetReplicas records another number of replicas of every partition, and of the metadata group's voters.
