@@ -46,6 +46,7 @@ const (
 
 	CodeGiveUpRefused   Code = "give_up_refused"
 	CodeReplicasRefused Code = "replicas_refused"
+	CodeRegroupRefused  Code = "regroup_refused"
 	CodeChangeUnderWay  Code = "change_under_way"
 
 	CodeUpgradePending Code = "upgrade_pending"
@@ -96,6 +97,7 @@ var codeTable = [...]codeInfo{
 	{CodeLastNode, http.StatusConflict, "Last node", false, Aborted, ErrLastNode},
 	{CodeNameTaken, http.StatusConflict, "Name taken", false, Aborted, ErrNameTaken},
 	{CodeReplicasRefused, http.StatusConflict, "Number of replicas not changed", false, Aborted, ErrReplicasRefused},
+	{CodeRegroupRefused, http.StatusConflict, "Cluster not regrouped", false, Aborted, ErrRegroupRefused},
 	{CodeGiveUpRefused, http.StatusConflict, "Loss of keys not accepted", false, Aborted, ErrGiveUpRefused},
 	{CodeChangeUnderWay, http.StatusConflict, "Another change under way", false, Aborted, ErrChangeUnderWay},
 	{CodeOldBuilds, http.StatusConflict, "Old builds", false, Aborted, ErrOldBuilds},

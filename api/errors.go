@@ -53,9 +53,11 @@ var (
 	ErrLastNode = errors.New("no other node could take its replicas")
 	// ErrReplicasRefused is returned if the number of replicas cannot be changed safely. The error says why, and what helps.
 	ErrReplicasRefused = errors.New("the number of replicas cannot be changed now")
+	// ErrRegroupRefused is returned if a regroup would stall or fill a disk. The error says why, and what helps.
+	ErrRegroupRefused = errors.New("the cluster cannot be regrouped now")
 	// ErrGiveUpRefused is returned if lost keys cannot be given up now. The error says why, and what helps.
 	ErrGiveUpRefused = errors.New("the loss of keys cannot be accepted now")
-	// ErrChangeUnderWay is returned for a higher number of replicas while replicas move.
+	// ErrChangeUnderWay is returned for a regroup or a higher number of replicas while replicas move.
 	ErrChangeUnderWay = errors.New("another change is under way")
 	// ErrUnauthorized is returned if a request has no access token, or one that is not valid.
 	ErrUnauthorized = errors.New("no valid access token")

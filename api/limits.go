@@ -19,6 +19,7 @@ const (
 	PathHot        = "/v1/cluster/hot"
 	PathPlan       = "/v1/admin/plan"
 	PathReplicas   = "/v1/admin/replicas"
+	PathRegroup    = "/v1/admin/regroup"
 	PathStats      = "/v1/cluster/stats"
 	PathRing       = "/v1/ring"
 	PathRingLocate = "/v1/ring/locate"

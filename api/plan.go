@@ -7,6 +7,8 @@ type PlanRequest struct {
 	Remove []string  `json:"remove,omitempty"`
 	// Replicas is the number of replicas of each partition after the nodes have changed, 1 to MaxReplicas; 0: as it is.
 	Replicas int `json:"replicas,omitempty"`
+	// Regroup asks what POST /v1/admin/regroup would do. The other fields must be empty.
+	Regroup bool `json:"regroup,omitempty"`
 }
 
 // NewNode is a node that could join.
@@ -26,6 +28,15 @@ type Plan struct {
 	Seconds       float64       `json:"seconds,omitempty"`
 	Nodes         []PlannedNode `json:"nodes"` // by name
 	Warnings      []string      `json:"warnings"`
+	Before        Coupling      `json:"before,omitzero"` // zero from a node before 0.7.0
+	After         Coupling      `json:"after,omitzero"`  // equals Before if a regroup would gain little
+}
+
+// Coupling says how much the nodes that hold replicas depend on each other.
+type Coupling struct {
+	Peers          float64 `json:"peers"`           // mean number of nodes with which a node exchanges the raft messages of partitions
+	Pairs          int     `json:"pairs"`           // of nodes
+	DangerousPairs int     `json:"dangerous_pairs"` // those without which some partition has no majority
 }
 
 // PlannedMove is a replica that would move.

@@ -32,7 +32,7 @@ func (c *Client) Hot(ctx context.Context) (api.Hot, error) {
 }
 
 // Plan returns what a change of the nodes or of the number of replicas would move. Nothing changes. Errors: as Health, and those of the change itself:
-// api.ErrNodeNotFound, api.ErrLastNode, api.ErrNameTaken, and those of SetReplicas.
+// api.ErrNodeNotFound, api.ErrLastNode, api.ErrNameTaken, and those of SetReplicas and Regroup.
 func (c *Client) Plan(ctx context.Context, r api.PlanRequest) (api.Plan, error) {
 	return post[api.Plan](ctx, c, &call{op: "plan", replayable: true}, api.PathPlan, &r)
 }
@@ -78,6 +78,13 @@ func (c *Client) changeNode(ctx context.Context, op, method, id, what string) (a
 // ErrReplicasRefused, ErrChangeUnderWay or api.ErrUpgradePending; api.ErrNoRoute from nodes of older builds.
 func (c *Client) SetReplicas(ctx context.Context, n int) error {
 	return c.change(ctx, "set replicas", http.MethodPut, api.PathReplicas, fmt.Appendf(nil, `{"replicas":%d}`, n))
+}
+
+// Regroup moves replicas so that each node has few peers, and returns what moves. It returns once the change is recorded; Moves lists what
+// is left to do. If little would be gained, as in a retry, nothing changes and the Plan has no moves. Errors: *Error with
+// ErrRegroupRefused or ErrChangeUnderWay; api.ErrNoRoute from nodes of older builds.
+func (c *Client) Regroup(ctx context.Context) (api.Plan, error) {
+	return fetch[api.Plan](ctx, c, changeCall("regroup", http.MethodPost, api.PathRegroup, nil))
 }
 
 // HoldUpgrade forbids raising the cluster's feature level, or allows it again. Errors: *Error.

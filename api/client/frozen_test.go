@@ -231,6 +231,10 @@ var steps = map[string]step{
 	"SetReplicas": {call: func(ctx context.Context, c *client.Client) error {
 		return expect(c.SetReplicas(ctx, 9), api.ErrReplicasRefused)
 	}},
+	"Regroup": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.Regroup(ctx)
+		return expect(err, api.ErrRegroupRefused)
+	}},
 	"HoldUpgrade":   {call: func(ctx context.Context, c *client.Client) error { return c.HoldUpgrade(ctx, true) }},
 	"FinishUpgrade": {call: func(ctx context.Context, c *client.Client) error { return c.FinishUpgrade(ctx) }},
 	"CreateToken": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {

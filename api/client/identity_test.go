@@ -83,6 +83,7 @@ func otherCalls(ctx context.Context, c *client.Client) map[string]func() error {
 		"Watch":         func() error { return errorOf(c.Watch(ctx, "k")) },
 		"RemoveNode":    func() error { return errorOf(c.RemoveNode(ctx, "n1")) },
 		"SetReplicas":   func() error { return c.SetReplicas(ctx, 3) },
+		"Regroup":       func() error { return errorOf(c.Regroup(ctx)) },
 		"Backup":        func() error { return errorOf(c.Backup(ctx, "")) },
 		"Restore":       func() error { return errorOf(c.Restore(ctx, strings.NewReader("backup"))) },
 		"GiveUpRestore": func() error { return c.GiveUpRestore(ctx) },

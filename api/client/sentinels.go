@@ -91,9 +91,11 @@ var (
 	ErrLastNode = api.ErrLastNode
 	// ErrReplicasRefused is returned by SetReplicas when the change is not safe, for example with too few nodes.
 	ErrReplicasRefused = api.ErrReplicasRefused
+	// ErrRegroupRefused is returned by Regroup when that would stall or fill a disk, for example while a node is down.
+	ErrRegroupRefused = api.ErrRegroupRefused
 	// ErrGiveUpRefused is returned by GiveUpLoss when nothing was given up, for example because a replica does not answer.
 	ErrGiveUpRefused = api.ErrGiveUpRefused
-	// ErrChangeUnderWay is returned by SetReplicas for a higher number while replicas move.
+	// ErrChangeUnderWay is returned by Regroup, and by SetReplicas for a higher number, while replicas move.
 	ErrChangeUnderWay = api.ErrChangeUnderWay
 	// ErrOldBuilds is returned by FinishUpgrade when some nodes run older builds.
 	ErrOldBuilds = api.ErrOldBuilds

@@ -11,11 +11,12 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// adminHandler changes the cluster's members, number of replicas and feature level.
+// adminHandler changes the cluster's members, placement, number of replicas and feature level.
 type adminHandler struct {
-	cfg      *Config
-	store    Operator
-	replicas replicaSetter // may be nil
+	cfg       *Config
+	store     Operator
+	replicas  replicaSetter // may be nil
+	regrouper regrouper     // may be nil
 }
 
 // changeNode returns the handler for an operation on a node. The response is the node's new state.
@@ -61,4 +62,21 @@ func (h *adminHandler) setReplicas(c echo.Context) error {
 	ctx, cancel := h.cfg.withTimeout(r)
 	defer cancel()
 	return reply(c, &req, h.replicas.SetReplicas(ctx, req.Replicas))
+}
+
+// regrouper is a Store whose replicas can be regrouped.
+type regrouper interface {
+	Regroup(ctx context.Context) (api.Plan, error)
+}
+
+// regroup answers POST /v1/admin/regroup. It refuses a body, so that a request meant for a plan moves nothing.
+func (h *adminHandler) regroup(ctx context.Context, c echo.Context) error {
+	if c.Request().ContentLength != 0 {
+		return &api.InvalidError{Where: "body", Detail: "must be empty; POST " + api.PathPlan + ` with {"regroup":true} shows what would move`}
+	}
+	if h.regrouper == nil {
+		return fmt.Errorf("%w: this node's store has a fixed placement", api.ErrRegroupRefused)
+	}
+	plan, err := h.regrouper.Regroup(ctx)
+	return reply(c, &plan, err)
 }

@@ -29,6 +29,7 @@ type capabilities struct {
 	member       member
 	losses       lossStore
 	replicas     replicaSetter
+	regrouper    regrouper
 	peers        portPeers
 	storeMetrics metricSource
 
@@ -57,6 +58,7 @@ func (s *Server) findCapabilities() capabilities {
 	c.member, _ = s.store.(member)
 	c.losses, _ = s.store.(lossStore)
 	c.replicas, _ = s.store.(replicaSetter)
+	c.regrouper, _ = s.store.(regrouper)
 	c.peers, _ = s.store.(portPeers)
 	c.storeMetrics, _ = s.store.(metricSource)
 	c.reader, _ = s.txns.(itemReader)
@@ -78,6 +80,7 @@ var (
 	_ member              = node{}
 	_ lossStore           = node{}
 	_ replicaSetter       = node{}
+	_ regrouper           = node{}
 	_ portPeers           = node{}
 	_ metricSource        = node{}
 	_ itemReader          = (*service.Service)(nil)

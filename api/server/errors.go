@@ -68,6 +68,7 @@ var nodeSentinels = [...]struct {
 	{cluster.ErrNoMoment, api.ErrConflict, false},
 	{cluster.ErrNotEmpty, api.ErrNotEmpty, false},
 	{cluster.ErrReplicasRefused, api.ErrReplicasRefused, false},
+	{cluster.ErrRegroupRefused, api.ErrRegroupRefused, false},
 	{cluster.ErrGiveUpRefused, api.ErrGiveUpRefused, false},
 	{cluster.ErrChangeUnderWay, api.ErrChangeUnderWay, false},
 	{cluster.ErrUnknownOutcome, api.ErrUnknownOutcome, false}, // before the causes that it may wrap

@@ -156,6 +156,11 @@ func (n node) SetReplicas(ctx context.Context, replicas int) error {
 	return nodeErrorOf(needsReplicaChange, n.Node.SetReplicas(ctx, replicas))
 }
 
+func (n node) Regroup(ctx context.Context) (api.Plan, error) {
+	p, err := n.Node.Regroup(ctx)
+	return nodePlan(&p), nodeError(err)
+}
+
 func (n node) HoldUpgrade(ctx context.Context, hold bool) error {
 	return nodeError(n.Node.HoldUpgrade(ctx, hold))
 }

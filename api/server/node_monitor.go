@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/monitor"
+	"github.com/ringkv/ringkv/ring"
 )
 
 func (n node) Health(ctx context.Context) (api.Health, error) {
@@ -50,17 +51,25 @@ func nodeLoad(s *monitor.Series) *api.LoadStats {
 }
 
 func (n node) Plan(ctx context.Context, r api.PlanRequest) (api.Plan, error) {
-	change := cluster.Change{Drain: r.Drain, Remove: r.Remove, Replicas: r.Replicas}
+	change := cluster.Change{Drain: r.Drain, Remove: r.Remove, Replicas: r.Replicas, Regroup: r.Regroup}
 	for _, added := range r.Add {
 		change.Add = append(change.Add, cluster.NewNode{Name: added.Name, Zone: added.Zone, Weight: uint32(added.Weight)})
 	}
 	p, err := n.Node.Plan(ctx, change)
+	return nodePlan(&p), nodeErrorOf(needsReplicaChange, err)
+}
+
+func nodePlan(p *cluster.Plan) api.Plan {
 	return api.Plan{
 		Moves:   convert(p.Moves, func(m *cluster.PlannedMove) api.PlannedMove { return api.PlannedMove(*m) }),
 		Nodes:   convert(p.Nodes, func(m *cluster.PlannedNode) api.PlannedNode { return api.PlannedNode(*m) }),
 		Leaders: p.Leaders, ReplicasMoved: p.ReplicasMoved, LeastPossible: p.LeastPossible, Bytes: p.Bytes, Seconds: p.Seconds,
-		Warnings: orEmpty(p.Warnings),
-	}, nodeErrorOf(needsReplicaChange, err)
+		Warnings: orEmpty(p.Warnings), Before: nodeCoupling(p.Before), After: nodeCoupling(p.After),
+	}
+}
+
+func nodeCoupling(c ring.Coupling) api.Coupling {
+	return api.Coupling{Peers: c.Peers(), Pairs: c.Pairs(), DangerousPairs: c.DangerousPairs}
 }
 
 func (n node) Hot(ctx context.Context, mayRead func(key []byte) bool) (api.Hot, error) {

@@ -1407,6 +1407,53 @@ paths:
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
 
+  /v1/admin/regroup:
+    post:
+      operationId: regroup
+      tags: [cluster]
+      summary: Move replicas so that each node has few peers
+      description: |
+        Places the followers of each partition on the neighbors of its leader, while the cluster serves. The request has no body. The
+        response comes once the change is recorded; `GET /v1/cluster/moves` lists what is left to do. If neither the peers nor the
+        dangerous pairs would fall by a fifth, nothing changes and `moves` is empty. So the request can be retried.
+      responses:
+        "200":
+          description: What the regroup moves and gains.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Plan"}
+              example:
+                moves: [{partition: 0, from: n3, to: n4}]
+                leaders: [n1]
+                replicas_moved: 1
+                least_possible: 0
+                bytes: 1048576
+                nodes: [{name: n1, replicas: 1, leaders: 1}]
+                warnings: []
+                before: {peers: 8, pairs: 36, dangerous_pairs: 36}
+                after: {peers: 2, pairs: 36, dangerous_pairs: 18}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: >-
+            `regroup_refused`: nodes are down, drained or leaving, replicas are damaged, or a disk might fill. `change_under_way`:
+            replicas are still moving. `detail` names the remedy.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#regroup_refused
+                title: Cluster not regrouped
+                status: 409
+                detail: "the cluster cannot be regrouped now: nodes are down or do not answer: n3. Start them, or remove those that won't come back"
+                code: regroup_refused
+                retryable: false
+                outcome: aborted
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+
   /v1/admin/lost:
     get:
       operationId: listLosses
@@ -3331,7 +3378,7 @@ components:
         outdated: {type: array, items: {type: string}, description: "Nodes whose replicas are not used, since they are outdated or being removed."}
     PlanRequest:
       type: object
-      description: Nodes are given by name. It needs a list that is not empty, or `replicas`.
+      description: Nodes are given by name. It needs a list that is not empty, `replicas`, or `regroup`.
       properties:
         add:
           type: array
@@ -3345,6 +3392,15 @@ components:
         drain: {type: array, items: {type: string}}
         remove: {type: array, items: {type: string}}
         replicas: {type: integer, minimum: 1, maximum: 9, description: "The number of replicas, after the nodes have changed. It is refused as by `PUT /v1/admin/replicas`."}
+        regroup: {type: boolean, description: "What `POST /v1/admin/regroup` would do. It is refused as that is, and together with other changes."}
+    Coupling:
+      type: object
+      description: How much the nodes that hold replicas depend on each other. Missing before 0.7.0, and for a single node.
+      required: [peers, pairs, dangerous_pairs]
+      properties:
+        peers: {type: number, description: Mean number of nodes with which a node exchanges the raft messages of partitions.}
+        pairs: {type: integer, description: All pairs of these nodes.}
+        dangerous_pairs: {type: integer, description: Pairs without which some partition has no majority.}
     Plan:
       type: object
       required: [moves, leaders, replicas_moved, least_possible, bytes, nodes, warnings]
@@ -3373,6 +3429,8 @@ components:
               replicas: {type: integer}
               leaders: {type: integer}
         warnings: {type: array, items: {type: string}}
+        before: {$ref: "#/components/schemas/Coupling"}
+        after: {$ref: "#/components/schemas/Coupling"}
     Moves:
       type: object
       required: [moves]
@@ -3736,6 +3794,7 @@ components:
             - unauthorized
             - forbidden
             - replicas_refused
+            - regroup_refused
             - give_up_refused
             - change_under_way
             - old_builds

@@ -43,8 +43,11 @@ func decodePlan(body []byte) (req api.PlanRequest, _ error) {
 			return req, &api.InvalidError{Where: "/replicas", Detail: fmt.Sprintf("must be 1 to %d", api.MaxReplicas)}
 		}
 	}
-	if len(req.Add)+len(req.Drain)+len(req.Remove)+req.Replicas == 0 {
-		return req, &api.InvalidError{Where: "body", Detail: "names no node to add, drain or remove, and no number of replicas"}
+	switch others := len(req.Add)+len(req.Drain)+len(req.Remove)+req.Replicas > 0; {
+	case !others && !req.Regroup:
+		return req, &api.InvalidError{Where: "body", Detail: "names no node to add, drain or remove, no number of replicas, and no regroup"}
+	case others && req.Regroup:
+		return req, &api.InvalidError{Where: "/regroup", Detail: "cannot be combined with other changes; make those first"}
 	}
 	if len(req.Add) > maxPlanNodes {
 		return req, &api.LimitError{What: "add", Limit: maxPlanNodes, Actual: int64(len(req.Add)), Unit: "nodes"}

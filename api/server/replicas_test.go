@@ -58,6 +58,18 @@ func TestReplicasRoute(t *testing.T) {
 	askNode(t, requests)
 }
 
+func TestRegroupRoute(t *testing.T) {
+	askNode(t, []nodeCall{
+		{"POST", api.PathRegroup, "", 200, `"moves":[]`},
+		{"POST", api.PathRegroup, `{"dry_run":true}`, 400, "must be empty"},
+		{"POST", api.PathRegroup + "?dry_run=1", "", 400, "query parameter"},
+		{"POST", api.PathPlan, `{"regroup":true}`, 200, `"moves":[]`},
+		{"POST", api.PathPlan, `{"regroup":false}`, 400, "no regroup"},
+		{"POST", api.PathPlan, `{"regroup":true,"add":[{"name":"n2"}]}`, 400, "cannot be combined"},
+		{"POST", api.PathPlan, `{"add":[{"name":"n2"}]}`, 200, `"after":{"peers":1,"pairs":1,"dangerous_pairs":1}`},
+	})
+}
+
 func TestNodeRoutesTakeNames(t *testing.T) {
 	askNode(t, []nodeCall{
 		{"DELETE", api.PathNodes + "/n1/drain", "", 200, `"id":"1","name":"n1"`},

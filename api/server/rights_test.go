@@ -121,6 +121,7 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 		},
 		admins: {
 			"POST /v1/admin/nodes/{id}/drain", "DELETE /v1/admin/nodes/{id}/drain", "POST /v1/admin/nodes/{id}/remove", "PUT " + api.PathReplicas,
+			"POST " + api.PathRegroup,
 			"POST /v1/admin/upgrade/hold", "DELETE /v1/admin/upgrade/hold", "POST /v1/admin/upgrade/finish",
 			"GET /v1/admin/lost", "DELETE /v1/admin/lost/{id}", "GET /v1/auth/tokens", "POST /v1/auth/tokens", "DELETE /v1/auth/tokens/{id}",
 			"PUT /v1/auth/tokens/{id}/limit",

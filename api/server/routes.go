@@ -57,7 +57,7 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 // operatorRoutes are the routes that describe and change the cluster, and those of probes and the dashboard.
 func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 	cluster, monitor := &clusterHandler{s.store}, &monitorHandler{s.cfg, s.monitor}
-	admin := &adminHandler{s.cfg, s.store, s.optional.replicas}
+	admin := &adminHandler{s.cfg, s.store, s.optional.replicas, s.optional.regrouper}
 	tokens, diagnostics := &tokenHandler{s.access.tokens.stored, s.optional.limiter}, &diagnosticsHandler{s.diagnose, s.waitCtx}
 	backups := &backupHandler{
 		backups: s.backups, archiveStore: s.optional.archives, problems: s.optional.archiveProblems,
@@ -83,6 +83,7 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 		{"DELETE", member + api.NodeDrain, rightAdmin, timed(changeNode(s.store.RefillNode))},
 		{"POST", member + api.NodeRemove, rightAdmin, timed(changeNode(s.store.RemoveNode))},
 		{"PUT", api.PathReplicas, rightAdmin, admin.setReplicas},
+		{"POST", api.PathRegroup, rightAdmin, timed(admin.regroup)},
 		{"POST DELETE", api.PathUpgrade + "/" + api.UpgradeHold, rightAdmin, timed(admin.hold)},
 		{"POST", api.PathUpgrade + "/" + api.UpgradeFinish, rightAdmin, timed(admin.finish)},
 		{"GET", api.PathTokens, rightAdmin, secured(tokens.list)},

@@ -118,6 +118,7 @@ var exchanges = []exchange{
 	{operation: "GET /v1/admin/lost", status: 200},
 	{operation: "DELETE /v1/admin/lost/{id}", target: "/v1/admin/lost/0-000000000000", status: 409},
 	{operation: "POST /v1/admin/plan", body: `{"add":[{"name":"n3"}]}`, status: 200},
+	{operation: "POST /v1/admin/regroup", status: 200},
 	{operation: "PUT /v1/admin/replicas", body: `{"replicas":3}`, status: 200},
 	{operation: "PUT /v1/admin/replicas", body: `{"replicas":5}`, status: 409},
 	{operation: "POST /v1/admin/nodes/{id}/remove", target: "/v1/admin/nodes/9/remove", status: 404},
