@@ -58,6 +58,7 @@ var asked = []struct {
 	{command: "lost", args: "lost 0-0 --yes", code: cli.ExitError},
 	{command: "replicas", args: "replicas"},
 	{command: "replicas", args: "replicas 9", code: cli.ExitError},
+	{command: "regroup", args: "regroup", code: cli.ExitError},
 	{command: "upgrade", args: "upgrade"},
 	{command: "upgrade hold", args: "upgrade hold"},
 	{command: "upgrade finish", args: "upgrade finish"},

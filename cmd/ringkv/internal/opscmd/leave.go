@@ -16,13 +16,13 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
-// movesInterval is how often drain, remove and replicas ask how many partitions are left to move.
+// movesInterval is how often drain, remove, replicas and regroup ask how many partitions are left to move.
 const movesInterval = 500 * time.Millisecond
 
 // stalledRounds is after how many of these questions without any progress they say what the node waits for.
 const stalledRounds = 10
 
-// moveCommand adds the flags of drain, remove and replicas.
+// moveCommand adds the flags of drain, remove, replicas and regroup.
 func (a *app) moveCommand(noWait *bool, cmd *cobra.Command) *cobra.Command {
 	a.StreamCommand(cmd).Flags().Duration("timeout", 24*time.Hour, "how long to wait; the operation continues afterwards")
 	cmd.Flags().BoolVar(noWait, "no-wait", false, "do not wait; see ringkv status for the progress")

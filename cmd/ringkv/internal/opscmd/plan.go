@@ -24,13 +24,14 @@ func (a *app) planCommand() *cobra.Command {
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "plan",
 		Short: "Show what a change of nodes or replicas would move",
-		Long: `Show which replicas would move if the nodes or the number of replicas changed.
-The command changes nothing. An impossible plan fails with the same error as the
-change itself.
+		Long: `Show which replicas would move if the nodes or the number of replicas changed,
+or if the cluster were regrouped. The command changes nothing. An impossible
+plan fails with the same error as the change itself.
 
 A new node is given as NAME or NAME=ZONE.`,
-		Example: cli.Examples("ringkv plan --add n4", "ringkv plan --add n4=zone-a --drain n2", "ringkv plan --remove n3", "ringkv plan --add n4,n5 --replicas 5"),
-		Args:    cli.UsageArgs(cobra.NoArgs),
+		Example: cli.Examples("ringkv plan --add n4", "ringkv plan --add n4=zone-a --drain n2", "ringkv plan --remove n3",
+			"ringkv plan --add n4,n5 --replicas 5", "ringkv plan --regroup"),
+		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, n := range add {
 				name, zone, _ := strings.Cut(n, "=")
@@ -42,13 +43,21 @@ A new node is given as NAME or NAME=ZONE.`,
 					return cli.UsageError(cmd, fmt.Errorf("--replicas: %w", err))
 				}
 			}
-			if len(r.Add)+len(r.Drain)+len(r.Remove)+r.Replicas == 0 {
-				return cli.UsageError(cmd, errors.New("name a change: --add, --drain, --remove or --replicas"))
+			switch others := len(r.Add)+len(r.Drain)+len(r.Remove)+r.Replicas > 0; {
+			case !others && !r.Regroup:
+				return cli.UsageError(cmd, errors.New("name a change: --add, --drain, --remove, --replicas or --regroup"))
+			case others && r.Regroup:
+				return cli.UsageError(cmd, errors.New("--regroup cannot be combined with other changes; make those first"))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				p, err := c.Plan(ctx, r)
-				if err != nil {
+				switch {
+				case r.Regroup && errors.Is(err, api.ErrInvalid): // it does not know the field
+					return fmt.Errorf("the node's build cannot regroup; upgrade all nodes first: %w", err)
+				case err != nil:
 					return err
+				case r.Regroup:
+					return a.PrintResult(p, "%s\n\n%s", regroupText(&p), planDetails(&p))
 				}
 				return a.PrintResult(p, "%s\n\n%s", planText(&r, &p), planDetails(&p))
 			})
@@ -58,6 +67,7 @@ A new node is given as NAME or NAME=ZONE.`,
 	cmd.Flags().StringSliceVar(&r.Drain, "drain", nil, "node to drain; repeatable")
 	cmd.Flags().StringSliceVar(&r.Remove, "remove", nil, "node to remove; repeatable")
 	cmd.Flags().StringVar(&replicas, "replicas", "", "new `number` of replicas of each partition")
+	cmd.Flags().BoolVar(&r.Regroup, "regroup", false, "show what ringkv regroup would copy and gain")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -105,14 +105,19 @@ func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, noWait b
 	if noWait {
 		return a.Printf("the cluster is %s\n", state)
 	}
-	return a.awaitMoves(ctx, before.Nodes, "the cluster", "has changed to "+number, func(c *client.Client) (progressOf, error) {
+	return a.awaitAllMoves(ctx, before.Nodes, state, "has changed to "+number)
+}
+
+// awaitAllMoves is awaitMoves for a change of the whole cluster.
+func (a *app) awaitAllMoves(ctx context.Context, nodes []api.Node, state, message string) error {
+	return a.awaitMoves(ctx, nodes, "the cluster", message, func(c *client.Client) (progressOf, error) {
 		now, err := replicasProgress(ctx, c)
 		now.state = state
 		return now, err
 	})
 }
 
-// replicasProgress tells how far a change of the number of replicas is.
+// replicasProgress tells how far a change of all partitions is.
 func replicasProgress(ctx context.Context, c *client.Client) (now progressOf, err error) {
 	moves, err := c.Moves(ctx)
 	if err != nil {
