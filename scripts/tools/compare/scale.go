@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -53,8 +54,8 @@ func (cfg *config) shapesOr(defaults ...shape) []shape {
 	return cfg.shapes
 }
 
-// scale shows what more machines bring. Each node has the same share of a core, and the same number of clients. Only this build runs in
-// all shapes: each further node of etcd would hold all its data too.
+// scale shows what more machines bring. Each node has the same share of a core, and the same number of clients. etcd runs only in the
+// first shape: each further node would hold all its data too. The build of -other runs in the first shape and in the largest cluster.
 func scale(ctx context.Context, flags *config) (*table, error) {
 	cfg := *flags
 	cfg.shapes = cfg.shapesOr(shape{1, 3}, shape{1, 6}, shape{1, 9}, shape{3, 3})
@@ -66,10 +67,13 @@ func scale(ctx context.Context, flags *config) (*table, error) {
 		about:   fmt.Sprintf("%.0f %% of a core and %d clients for each node", 100*cfg.share, cfg.clients[0]),
 		columns: []column{perSecond, gain, nodesCPU, clientCPU, shareOfCore, p99, messages, syscalls, fsyncs},
 	}
+	largest := slices.MaxFunc(cfg.shapes, func(a, b shape) int { return a.nodes - b.nodes })
 	for range cfg.rounds {
 		for _, sh := range cfg.shapes {
 			for _, s := range cfg.systems {
-				if _, thisBuild := s.(ringkv); !thisBuild && sh != cfg.shapes[0] {
+				_, thisBuild := s.(ringkv)
+				_, other := s.(otherBuild)
+				if !thisBuild && sh != cfg.shapes[0] && (!other || sh != largest) {
 					continue
 				}
 				if err := cfg.measureShape(ctx, t, s, sh); err != nil {
