@@ -24,16 +24,14 @@ import (
 // leaderScript plays a scenario on a whole cluster whose leaders are where the placement wants them.
 func leaderScript(t *testing.T, nodes, partitions int, play func(*world)) {
 	tier.Long(t)
-	s := shape{
+	playScript(t, leaderShape(nodes, partitions), play)
+}
+
+func leaderShape(nodes, partitions int) shape {
+	return shape{
 		seed: 1, nodes: nodes, replicas: 3, partitions: partitions, expect: true, threads: 1,
 		deadAfter: time.Hour, scrubInterval: 24 * time.Hour, latency: time.Millisecond, fsync: 2 * time.Millisecond,
 	}
-	runScript(t, s, func(w *world) {
-		if w.form(); w.makeWhole() {
-			w.pass(5 * time.Second)
-			play(w)
-		}
-	})
 }
 
 // traffic is a steady load: clients that pause between two requests.
@@ -251,9 +249,24 @@ func TestNothingMovesIfAllNodesAreSlow(t *testing.T) {
 	})
 }
 
-// Nine in ten requests are for eight partitions that one node leads at first.
+// The nodes have joined one by one, so the busy partitions have followers on all of them.
 func TestBusyLeadersSpread(t *testing.T) {
-	leaderScript(t, 5, 64, func(w *world) {
+	s := leaderShape(5, 64)
+	s.expect = false
+	spreadBusyLeaders(t, s, 1.5)
+}
+
+// In a regrouped cluster only two neighbors follow a node. At best one of the three leads three busy partitions, which is 1.69 times the
+// mean load, beside its part of the other requests.
+func TestBusyLeadersSpreadToTheirNeighbors(t *testing.T) {
+	spreadBusyLeaders(t, leaderShape(5, 64), 1.85)
+}
+
+// spreadBusyLeaders sends nine in ten requests to eight partitions that one node leads at first. Then no node must lead more than limit
+// times the mean load.
+func spreadBusyLeaders(t *testing.T, s shape, limit float64) {
+	tier.Long(t)
+	playScript(t, s, func(w *world) {
 		keys, placed, busy := w.probeKeys(), w.leaders(w.nodes[0]), pick(w.rng, w.nodes...)
 		var hot []string
 		shares := make([]float64, len(keys))
@@ -277,11 +290,11 @@ func TestBusyLeadersSpread(t *testing.T) {
 			return timesMean
 		}
 		first, began := busiest(), w.now()
-		for busiest() > 1.5 && w.now()-began < 2*time.Minute {
+		for busiest() > limit && w.now()-began < 2*time.Minute {
 			w.pass(5 * time.Second)
 		}
 		w.event("the busiest node led %.2f times the mean load, and %.2f after %v", first, busiest(), (w.now() - began).Round(time.Second))
-		if len(hot) < 8 || busiest() > 1.5 {
+		if len(hot) < 8 || busiest() > limit {
 			w.fail("the load of %d partitions is not spread", len(hot))
 		}
 		w.pass(5 * time.Second) // for the last transfers of the same plan

@@ -74,7 +74,25 @@ func TestRegroupUnderFaults(t *testing.T) {
 		if err != nil {
 			w.fail("the regroup does not finish: %v", err)
 		}
-		w.playFaults() // it has no steps left, and checks the histories
+		w.playFaults() // it has no steps, and checks the histories
+	})
+}
+
+func TestRegroupFailsNoRequest(t *testing.T) {
+	tier.Search(t)
+	s := grownShape(6)
+	s.seed, s.pause, s.largestValue = seed.Base(t), 300*time.Millisecond, 1<<10
+	playScript(t, s, func(w *world) {
+		cfg := w.workloadConfig(workload.All)
+		cfg.Strict = true
+		w.load = workload.Start(w.t.Context(), cfg)
+		w.pass(3 * time.Second)
+		plan, err := w.nodes[0].admin.Regroup(w.within(patience))
+		w.must(err)
+		if err := w.await(func() error { return w.checkCarriedOut(&plan) }); err != nil {
+			w.fail("the regroup does not finish: %v", err)
+		}
+		w.playFaults() // it has no steps, and checks the histories
 	})
 }
 
