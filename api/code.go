@@ -54,6 +54,7 @@ const (
 
 	CodeRestoring Code = "restoring"
 	CodeNotEmpty  Code = "not_empty"
+	CodeSuspended Code = "suspended"
 
 	CodeOtherHistory Code = "other_history"
 
@@ -103,6 +104,7 @@ var codeTable = [...]codeInfo{
 	{CodeOldBuilds, http.StatusConflict, "Old builds", false, Aborted, ErrOldBuilds},
 	{CodeUpgradePending, http.StatusConflict, "Upgrade not finished", false, Aborted, ErrUpgradePending},
 	{CodeRestoring, http.StatusServiceUnavailable, "Restoring a backup", true, Aborted, ErrRestoring},
+	{CodeSuspended, http.StatusServiceUnavailable, "Cluster suspended", true, Aborted, ErrSuspended},
 	{CodeNotEmpty, http.StatusConflict, "Cluster not empty", false, Aborted, ErrNotEmpty},
 	{CodeOtherHistory, http.StatusConflict, "Another history", false, Aborted, ErrOtherHistory},
 	{CodeCursorTooOld, http.StatusGone, "Cursor too old", false, Aborted, ErrCursorTooOld},

@@ -69,6 +69,8 @@ var (
 	ErrUpgradePending = errors.New("not possible until the upgrade of the cluster is finished")
 	// ErrRestoring is returned for keys and locks while a backup is restored into the cluster.
 	ErrRestoring = errors.New("a backup is being restored")
+	// ErrSuspended is returned for keys and locks while an operator has suspended the cluster.
+	ErrSuspended = errors.New("the cluster is suspended")
 	// ErrNotEmpty is returned for a restore if the cluster has keys, or if another backup is being restored.
 	ErrNotEmpty = errors.New("the cluster is not empty")
 	// ErrOtherHistory is returned for the changes since a position that is not in the cluster's past: it is of another cluster, or the

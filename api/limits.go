@@ -29,6 +29,7 @@ const (
 	PathRestore    = "/v1/admin/restore"
 	PathStandby    = "/v1/admin/standby"
 	PathPromote    = "/v1/admin/standby/promote"
+	PathSuspension = "/v1/admin/suspension"
 	PathChanges    = "/v1/admin/changes"
 	PathArchives   = "/v1/admin/archives" // a slash and an archive's name follow
 	PathTokens     = "/v1/auth/tokens"    // a slash and a token's id follow

@@ -93,6 +93,17 @@ func (n *Node) Standby() *backups.Standby { return n.standby }
 // Restoring reports whether this node knows that a backup is being restored.
 func (n *Node) Restoring() bool { return n.executor.ClientsWait() }
 
+// Suspend makes the cluster refuse all requests for keys and locks with ErrSuspended until Resume, even after restarts. It returns the ID
+// of the suspension, which backups carry from then on. Errors: ErrUpgradePending, ErrRestoring, ErrUnavailable (nothing was done);
+// ErrUnknownOutcome (some partitions may be suspended, and the call may be repeated).
+func (n *Node) Suspend(ctx context.Context) (id string, err error) { return n.restores.Suspend(ctx) }
+
+// Resume ends a suspension, if there is one. Errors: as Suspend.
+func (n *Node) Resume(ctx context.Context) error { return n.restores.Resume(ctx) }
+
+// Suspended reports whether this node knows that the cluster is suspended.
+func (n *Node) Suspended() bool { return n.executor.Suspended() }
+
 // AcquireLock takes a client lock, or waits for it in the order of arrival. If ctx ends first the request is cancelled.
 //
 // Requests with the same Key count as one request, at whichever node they arrive. Errors: ErrSuperseded if a later one has taken the

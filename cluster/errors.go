@@ -45,6 +45,8 @@ var (
 	ErrNotMember = router.ErrNotMember
 	// ErrRestoring is returned while a backup is restored into the cluster. Nothing was done.
 	ErrRestoring = worker.ErrRestoring
+	// ErrSuspended is returned while the cluster is suspended. Nothing was done.
+	ErrSuspended = worker.ErrSuspended
 	// ErrNotEmpty is returned for a restore into a cluster that has keys, or that another backup is being restored into. Nothing
 	// was done.
 	ErrNotEmpty = backups.ErrNotEmpty

@@ -32,6 +32,7 @@ func commands() []command.Command {
 		{Kind: command.KindRestore, Level: feature.Restores, Restore: &command.Restore{Step: command.RestoreLoad, ID: 7, Records: someRecords()}},
 		{Kind: command.KindGiveUp, Level: feature.LostKeys, Clock: 12345},
 		{Kind: command.KindCheck, Level: feature.ReplicaChecks, Clock: 12345},
+		{Kind: command.KindSuspend, Level: feature.Suspension, Epoch: 1 << 33},
 	}
 }
 

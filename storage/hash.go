@@ -73,6 +73,9 @@ func (h *stateHasher) meta(m *layout.Meta) {
 	if m.Restore.Standby { // older builds hash no such partition, so HashFormat stays
 		h.buf = command.AppendStandbyProgress(h.buf, &m.Restore.Progress)
 	}
+	if m.Suspension != 0 { // the same holds for this
+		h.buf = binary.AppendUvarint(h.buf, m.Suspension)
+	}
 	h.add(m.ExpiryThreshold.Key, h.buf)
 }
 

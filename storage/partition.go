@@ -267,6 +267,9 @@ func (p *Partition) dispatch(b engine.Batch, c *command.Command, buf *prepareBuf
 	if p.meta.Restore.Loading && refusesRestoring(c.Kind) {
 		return command.Result{Status: command.StatusRestoring}, nil
 	}
+	if p.Suspended() && refusesSuspended(c) {
+		return command.Result{Status: command.StatusSuspended}, nil
+	}
 	switch c.Kind {
 	case command.KindPut:
 		return p.put(b, c)
@@ -284,6 +287,8 @@ func (p *Partition) dispatch(b engine.Batch, c *command.Command, buf *prepareBuf
 		return p.leases.Apply(b, c)
 	case command.KindRestore:
 		return p.restore(b, c)
+	case command.KindSuspend:
+		return p.suspend(c.Epoch), nil
 	case command.KindGiveUp:
 		return command.Result{}, p.giveUp(b)
 	case command.KindCheck:

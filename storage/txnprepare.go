@@ -109,6 +109,8 @@ func (a *txnApplier) objection(prepare *command.Prepare, locks []locktable.Lock)
 	switch {
 	case a.p.meta.Restore.Loading:
 		return a.voteNoReply(command.ReasonConflict), nil // the leader refuses the next attempt
+	case a.p.Suspended():
+		return a.voteNoReply(command.ReasonSuspended), nil
 	case prepare.RejectReason != command.ReasonNone:
 		return a.voteNoReply(prepare.RejectReason), nil
 	case !prepare.BelongsTo(a.p.ringOf(prepare.Partitions), a.p.id):

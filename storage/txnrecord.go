@@ -111,7 +111,7 @@ func decodeTxnRecord(id command.TxnID, value []byte) (r txnRecord, inline []byte
 		stored:   true,
 		state:    command.TxnState(d.Enum(byte(command.TxnCommitted))),
 		protocol: command.Protocol(d.Enum(byte(command.ThreePhase))),
-		reason:   command.Reason(d.Enum(byte(command.ReasonDiskFull))),
+		reason:   command.Reason(d.Enum(byte(command.ReasonSuspended))),
 		decision: d.Decision(),
 		attempt:  command.Attempt(d.Uint32()),
 		primary:  d.Partition(),

@@ -101,6 +101,8 @@ func (c *Coordinator) attemptRefused(r *command.TxnReply) {
 		c.abort(ErrTooLarge)
 	case command.ReasonDiskFull:
 		c.abort(ErrDiskFull)
+	case command.ReasonSuspended:
+		c.abort(ErrSuspended)
 	case command.ReasonWrongPartition:
 		c.restart(ErrUnavailable)
 	case command.ReasonConflict:

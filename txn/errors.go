@@ -26,6 +26,8 @@ var (
 	ErrCrowded = fmt.Errorf("%w: those that wait for the same keys leave this one too little of its timeout", ErrOverloaded)
 	// ErrDiskFull is returned if a participant has no disk space left.
 	ErrDiskFull = errors.New("a partition of the transaction has no disk space left")
+	// ErrSuspended is returned if a participant has logged a suspension of the cluster.
+	ErrSuspended = errors.New("the cluster is suspended")
 	// ErrUnknownOutcome is returned if the transaction may have committed, or may still commit. Its status tells the outcome
 	// later.
 	ErrUnknownOutcome = errors.New("the outcome of the transaction is not known yet")

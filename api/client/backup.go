@@ -97,7 +97,7 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 		e, last := route.next(), n >= c.cfg.MaxAttempts
 		resp, err := c.pingAndStream(ctx, e, method, target, body)
 		c.noteService(ctx, e, err)
-		c.observerOf(ctx).attempted(n, e.addr, err == nil && (readOnce(body) || method == http.MethodDelete))
+		c.observerOf(ctx).attempted(n, e.addr, err == nil && (readOnce(body) || method == http.MethodDelete || method == http.MethodPut))
 		if answered == nil && isMismatch(err) {
 			answered = &Error{Op: op, Node: e.addr, Err: err}
 		}

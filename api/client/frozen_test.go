@@ -198,6 +198,11 @@ var steps = map[string]step{
 	"ReportStandby": {call: func(ctx context.Context, c *client.Client) error {
 		return expect(c.ReportStandby(ctx, time.Minute, ""), api.ErrNoRoute)
 	}},
+	"Suspend": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.Suspend(ctx)
+		return expect(err, api.ErrNoRoute)
+	}},
+	"EndSuspension": {call: func(ctx context.Context, c *client.Client) error { return expect(c.EndSuspension(ctx), api.ErrNoRoute) }},
 	"GiveUpRestore": {call: func(ctx context.Context, c *client.Client) error { return expect(c.GiveUpRestore(ctx), api.ErrNoRoute) }},
 	"DrainNode":     {call: tell((*client.Client).DrainNode)},
 	"RefillNode":    {call: tell((*client.Client).RefillNode)},

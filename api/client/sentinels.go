@@ -17,6 +17,8 @@ var (
 	ErrUpgradePending = api.ErrUpgradePending
 	// ErrRestoring is returned for keys and locks while a backup is restored into the cluster.
 	ErrRestoring = api.ErrRestoring
+	// ErrSuspended is returned for keys and locks while an operator has suspended the cluster.
+	ErrSuspended = api.ErrSuspended
 	// ErrNotEmpty is returned by Restore when the cluster has keys, or when another backup is being restored.
 	ErrNotEmpty = api.ErrNotEmpty
 	// ErrOtherHistory is returned by Changes for a position of another cluster, or from before a restore.

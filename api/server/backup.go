@@ -45,19 +45,10 @@ type backupHandler struct {
 	archiveStore archiveStore        // may be nil
 	problems     archiveProblemStore // may be nil
 	standbys     standbyStore        // may be nil
+	suspender    suspender           // may be nil
 	access       *access
 	log          *slog.Logger
 	fail         func(echo.Context, error) // responds with an error at once
-}
-
-// unlessRestoring refuses requests for keys and locks while a backup is being restored.
-func unlessRestoring(backups Backups, handle echo.HandlerFunc) echo.HandlerFunc {
-	return func(c echo.Context) error {
-		if backups.Restoring() {
-			return api.ErrRestoring
-		}
-		return handle(c)
-	}
 }
 
 // parse parses the query of a request. It also fails if there are no Backups.

@@ -42,6 +42,7 @@ type capabilities struct {
 	archives        archiveStore
 	archiveProblems archiveProblemStore
 	standbys        standbyStore
+	suspender       suspender
 	opener          WatchOpener
 	tokens          replicatedTokens
 	limiter         tokenLimiter
@@ -67,6 +68,7 @@ func (s *Server) findCapabilities() capabilities {
 	c.archives, _ = s.backups.(archiveStore)
 	c.archiveProblems, _ = s.backups.(archiveProblemStore)
 	c.standbys, _ = s.backups.(standbyStore)
+	c.suspender, _ = s.backups.(suspender)
 	c.opener, _ = s.watches.(WatchOpener)
 	c.tokens, _ = s.access.tokens.stored.(replicatedTokens)
 	c.limiter, _ = s.access.tokens.stored.(tokenLimiter)
@@ -89,6 +91,7 @@ var (
 	_ archiveStore        = node{}
 	_ archiveProblemStore = node{}
 	_ standbyStore        = node{}
+	_ suspender           = node{}
 	_ WatchOpener         = node{}
 	_ replicatedTokens    = node{}
 	_ tokenLimiter        = node{}

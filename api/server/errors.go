@@ -83,6 +83,7 @@ var nodeSentinels = [...]struct {
 	{cluster.ErrNameTaken, api.ErrNameTaken, false},
 	{cluster.ErrClosed, api.ErrUnavailable, false},
 	{cluster.ErrRestoring, api.ErrRestoring, false},
+	{cluster.ErrSuspended, api.ErrSuspended, true},
 	{cluster.ErrUnavailable, api.ErrUnavailable, false},
 	{engine.ErrCorrupt, errCorrupt, false},
 }
@@ -183,6 +184,8 @@ func txnCause(err error) error {
 	}
 	for _, m := range []struct{ from, to error }{
 		{txn.ErrUnknownOutcome, api.ErrUnknownOutcome},
+		{txn.ErrSuspended, api.ErrSuspended},
+		{cluster.ErrSuspended, api.ErrSuspended}, // of a read, beside txn.ErrUnavailable
 		{txn.ErrConflict, api.ErrConflict},
 		{txn.ErrInFlight, api.ErrInFlight},
 		{txn.ErrIdempotencyKeyReused, api.ErrKeyReused},

@@ -1996,6 +1996,68 @@ paths:
         "504": {$ref: "#/components/responses/UnknownOutcome"}
         "507": {$ref: "#/components/responses/DiskFull"}
 
+  /v1/admin/suspension:
+    put:
+      operationId: suspend
+      tags: [cluster]
+      summary: Suspend the cluster for a switchover
+      description: |
+        From now on requests for keys and locks get 503 `suspended`, even after restarts, and watches end. Backups and archives go on, and
+        their headers carry the ID. A cluster that is suspended keeps its ID, so the request can be retried. After 504, only some
+        partitions may be suspended.
+      responses:
+        "200":
+          description: All partitions are suspended.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Suspension"}
+              example: {id: "5170394821"}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: The upgrade of the cluster is not finished.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                code: upgrade_pending
+                detail: a suspension is possible once the upgrade of the cluster is finished
+                retryable: false
+                outcome: aborted
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+    delete:
+      operationId: resume
+      tags: [cluster]
+      summary: End a suspension
+      description: Never do this once a standby is promoted, because both clusters would take writes. The request can be retried.
+      responses:
+        "204": {description: No partition is suspended.}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: The upgrade of the cluster is not finished.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                code: upgrade_pending
+                detail: a suspension is possible once the upgrade of the cluster is finished
+                retryable: false
+                outcome: aborted
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+
   /v1/admin/upgrade/hold:
     post:
       operationId: holdUpgrade
@@ -3036,6 +3098,11 @@ components:
       properties:
         cursor: {type: string}
         time: {type: string, format: date-time}
+    Suspension:
+      type: object
+      required: [id]
+      properties:
+        id: {type: string, description: A file of an archive that carries it lacks no acknowledged write.}
     Restored:
       type: object
       required: [keys, bytes]
@@ -3801,6 +3868,7 @@ components:
             - upgrade_pending
             - wrong_cluster
             - restoring
+            - suspended
             - not_empty
             - other_history
             - cursor_too_old

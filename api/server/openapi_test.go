@@ -151,6 +151,7 @@ func TestExamples(t *testing.T) {
 		"POST /v1/admin/standby":            func() any { return new(api.Standby) },
 		"POST /v1/admin/standby/promote":    func() any { return new(api.Standby) },
 		"POST /v1/admin/restore":            func() any { return new(api.Restored) },
+		"PUT /v1/admin/suspension":          func() any { return new(api.Suspension) },
 		"GET /v1/ring":                      func() any { return new(api.Ring) },
 		"GET /v1/ring/locate":               func() any { return new(api.Location) },
 		"POST /v1/txn":                      func() any { return new(api.TxnResult) },

@@ -127,6 +127,7 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 			"PUT /v1/auth/tokens/{id}/limit",
 			"POST /v1/admin/changes", "PUT /v1/admin/archives/{name}", "DELETE /v1/admin/archives/{name}",
 			"GET " + api.PathStandby, "POST " + api.PathStandby, "PUT " + api.PathStandby, "POST " + api.PathPromote,
+			"PUT " + api.PathSuspension, "DELETE " + api.PathSuspension,
 			"POST /v1/admin/backup", "POST /v1/admin/restore", "DELETE /v1/admin/restore", "GET " + api.PathDiagnostics, "GET " + api.PathProfile,
 		},
 	} {

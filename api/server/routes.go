@@ -61,7 +61,7 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 	tokens, diagnostics := &tokenHandler{s.access.tokens.stored, s.optional.limiter}, &diagnosticsHandler{s.diagnose, s.waitCtx}
 	backups := &backupHandler{
 		backups: s.backups, archiveStore: s.optional.archives, problems: s.optional.archiveProblems,
-		standbys: s.optional.standbys, access: s.access, log: s.cfg.Logger, fail: s.fail,
+		standbys: s.optional.standbys, suspender: s.optional.suspender, access: s.access, log: s.cfg.Logger, fail: s.fail,
 	}
 	losses := newLossHandler(s.optional.losses, s.access)
 	timed, files := s.cfg.timed, web.Files()
@@ -101,6 +101,7 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 		{"POST", api.PathStandby, rightAdmin, backups.loadStandby},
 		{"PUT", api.PathStandby, rightAdmin, timed(backups.reportStandby)},
 		{"POST", api.PathPromote, rightAdmin, backups.promoteStandby},
+		{"PUT DELETE", api.PathSuspension, rightAdmin, backups.suspension},
 		{"GET", api.PathLost, rightAdmin, losses.list},
 		{"DELETE", api.PathLost + "/{id}", rightAdmin, losses.giveUp},
 		{"GET", api.PathDiagnostics, rightAdmin, diagnostics.getDiagnostics},
@@ -130,7 +131,7 @@ func (s *Server) addRoutes(routes []route) {
 	for _, r := range routes {
 		pattern, handle := echoPattern(r.path), r.handle
 		if r.right == rightKeys && s.backups != nil {
-			handle = unlessRestoring(s.backups, handle)
+			handle = s.unlessRefused(handle)
 		}
 		s.paths[pattern] = r.path
 		for method := range strings.FieldsSeq(r.methods) {

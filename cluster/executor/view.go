@@ -69,6 +69,9 @@ func (e *Executor) ConfirmRangeRead(ctx context.Context, p ring.PartitionID, sta
 
 // ReadLock returns who holds a client lock.
 func (e *Executor) ReadLock(ctx context.Context, p ring.PartitionID, name []byte) (l lease.Lease, err error) {
+	if e.Suspended() {
+		return l, worker.ErrSuspended
+	}
 	r := e.newRequest(p, worker.Read)
 	r.Op.LeaseName = name
 	err = e.run(ctx, r, func() { l = r.Op.Lease })
@@ -76,7 +79,7 @@ func (e *Executor) ReadLock(ctx context.Context, p ring.PartitionID, name []byte
 }
 
 // View returns the state of a group that this node leads, as of a moment between the call and the return at which no transaction
-// held one of the keys, or of the client locks called names, exclusively. The caller must close it. During the restore of a backup it
+// held one of the keys, or of the client locks called names, exclusively. The caller must close it. During a restore or a suspension it
 // succeeds only without keys and names, for the records of transactions.
 func (e *Executor) View(ctx context.Context, p ring.PartitionID, keys, names [][]byte) (v engine.View, err error) {
 	e.samples.read(p, keys...)

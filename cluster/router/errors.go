@@ -53,6 +53,7 @@ const (
 	statusSuperseded uint8 = 11 // another request has taken the place of an acquisition with an idempotency key
 	statusRestoring  uint8 = 12
 	statusCorrupt    uint8 = 13 // body: the reason; released builds take it for statusFailed
+	statusSuspended  uint8 = 14
 )
 
 // wireError is an error that travels as a status without a body.
@@ -72,6 +73,7 @@ func wireErrors() []wireError {
 		{statusTooLarge, engine.ErrTooLarge},
 		{statusSuperseded, worker.ErrSuperseded},
 		{statusRestoring, worker.ErrRestoring},
+		{statusSuspended, worker.ErrSuspended},
 		{statusMalformed, ErrMalformed},
 		{statusUnknown, replica.ErrOutcomeUnknown}, {statusUnknown, context.DeadlineExceeded}, {statusUnknown, context.Canceled},
 	}
@@ -126,7 +128,7 @@ func NotApplied(err error) bool {
 
 // refused reports whether a node has refused a write for a reason that its client should hear.
 func refused(err error) bool {
-	return isAny(err, diskspace.ErrFull, ErrOverloaded, worker.ErrLocked, ErrClosed, worker.ErrRestoring, engine.ErrCorrupt)
+	return isAny(err, diskspace.ErrFull, ErrOverloaded, worker.ErrLocked, ErrClosed, worker.ErrRestoring, worker.ErrSuspended, engine.ErrCorrupt)
 }
 
 func isAny(err error, targets ...error) bool {
@@ -154,7 +156,7 @@ func UnknownOutcome(err error) error { return fmt.Errorf("%w: %v", ErrUnknownOut
 func ReadError(err error) error {
 	switch {
 	case err == nil, isAny(err, engine.ErrNotFound, ErrOverloaded, worker.ErrLocked, engine.ErrCorrupt, engine.ErrTooLarge,
-		worker.ErrRestoring, budget.ErrExhausted, budget.ErrTooLarge):
+		worker.ErrRestoring, worker.ErrSuspended, budget.ErrExhausted, budget.ErrTooLarge):
 		return err
 	case errors.Is(err, transport.ErrOverloaded):
 		return fmt.Errorf("%w: %w", ErrOverloaded, err)

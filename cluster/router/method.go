@@ -43,7 +43,7 @@ const (
 	NumberReport Number = 23 // unused partition, question of package monitor → answer, both JSON; builds without it answer ErrMalformed
 
 	NumberBackup  Number = 24 // unused partition, a step of a backup as JSON → its result; builds without it answer ErrMalformed
-	NumberRestore Number = 25 // command that restores a backup → result; since level 3
+	NumberRestore Number = 25 // command that restores a backup, or since level 15 a suspend → result; since level 3
 
 	NumberFollowerRead Number = 26 // unused partition, readindex.Request with Reads → readindex.Response; since level 3
 

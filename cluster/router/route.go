@@ -77,7 +77,7 @@ func (r *Router) tryReplicas(ctx context.Context, p ring.PartitionID, o Options,
 	err = ErrNotMember
 	for _, to := range r.staleSources(p) {
 		switch err = try(ctx, to); {
-		case err == nil, errors.Is(err, engine.ErrNotFound), errors.Is(err, worker.ErrRestoring):
+		case err == nil, isAny(err, engine.ErrNotFound, worker.ErrRestoring, worker.ErrSuspended):
 			return false, err
 		case !r.ShouldRetry(p, to, o, err) && failure == nil:
 			failure = err

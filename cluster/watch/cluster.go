@@ -20,7 +20,7 @@ type Cluster interface {
 	// Sources returns the nodes that may have the change log of a partition, the preferred one first.
 	Sources(p ring.PartitionID) []ring.NodeID
 	// Read reads change logs from a node, which may be this one. It returns as soon as it has an answer to any of the wants, or
-	// without answers after about Query.Wait.
+	// without answers after about Query.Wait. ErrClosed ends all watchers.
 	Read(ctx context.Context, node ring.NodeID, q Query) ([]Answer, error)
 }
 

@@ -13,8 +13,8 @@ var (
 	ErrTooOld = errors.New("the cursor is too old: changes since then are no longer kept")
 	// ErrLagged closes a watcher that was too slow. It can be resumed from its cursor.
 	ErrLagged = errors.New("the watcher fell behind")
-	// ErrClosed is returned when the node stops. It also closes the watchers of a node that is cut off from the cluster. They can be
-	// resumed at another node.
+	// ErrClosed is returned when the node stops. It also closes the watchers of a node that is cut off from the cluster, which can be
+	// resumed at another node, and those of a suspended cluster.
 	ErrClosed = errors.New("the node is stopping")
 )
 

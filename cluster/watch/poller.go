@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"errors"
 
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
@@ -82,6 +83,10 @@ func (po *poller) handle(wants []Want, answers []Answer, err error) {
 	}
 	f.hub.mu.Lock()
 	defer f.hub.mu.Unlock()
+	if errors.Is(err, ErrClosed) {
+		f.close(ErrClosed)
+		return
+	}
 	if err != nil && f.ctx.Err() == nil {
 		f.hub.cfg.Logger.Debug("reading change logs failed", "node_id", po.node, "err", err)
 		for p := range after {

@@ -35,6 +35,7 @@ type applied struct {
 	restored    []*group // groups with a step of restoring a backup
 	metaChanged bool     // the batch changes the metadata partition
 	confChanged bool     // the batch contains a raft configuration
+	suspension  bool     // the batch may begin or end a suspension
 }
 
 // reset keeps only the memory of the slices.
@@ -73,6 +74,7 @@ func (a *applier) collect(g *group, e *raftpb.Entry, res *command.Result) {
 	if res.Status == command.StatusRestored {
 		d.restored = append(d.restored, g)
 	}
+	d.suspension = d.suspension || res.Status == command.StatusEpoch
 	d.metaChanged = d.metaChanged || g.id == ring.MetaPartition && e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0
 	tag, ours := g.rep.Applied(e.GetIndex(), e.GetTerm())
 	op, asked := tag.(*Op) // otherwise it is maintenance, or another leader's entry
@@ -169,6 +171,12 @@ func (r *result) deliver() {
 	case r.err != nil:
 	case r.res.Status == command.StatusRestoring:
 		r.err = ErrRestoring
+	case r.res.Status == command.StatusSuspended:
+		r.err = ErrSuspended
+	case r.res.Status == command.StatusEpoch:
+		if r.g.lead != nil && r.g.part.Suspended() {
+			r.g.lead.endWaits(ErrSuspended) // otherwise the expiry of a lock would grant it
+		}
 	case r.res.Status == command.StatusBlocked:
 		r.g.requeue(r.op)
 		return

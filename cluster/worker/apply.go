@@ -95,6 +95,9 @@ func (w *Worker) commitBatch() error {
 	if len(done.restored) > 0 {
 		w.backup.noteSteps(w.replicas.sorted, done.restored)
 	}
+	if done.suspension {
+		w.updateSuspended()
+	}
 	w.disk.sync.dirty = true
 	if done.confChanged {
 		if err := w.Sync(); err != nil {

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -64,10 +63,7 @@ func (l *leader) close(err error) {
 			op.finish(err)
 		}
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(l.acquires.waiting), command.WaiterID.Compare) {
-		l.g.finish(l.acquires.waiting[id], err)
-	}
-	clear(l.acquires.waiting)
+	l.endWaits(err)
 	clear(l.acquires.abandoned)
 	clear(l.inDoubt)
 	clear(l.expiring)

@@ -96,6 +96,14 @@ func (w *Worker) CancelAcquire(p ring.PartitionID, acquire *PendingAcquire) {
 	}
 }
 
+// endWaits fails all acquisitions that wait for a holder.
+func (l *leader) endWaits(err error) {
+	for _, id := range slices.SortedFunc(maps.Keys(l.acquires.waiting), command.WaiterID.Compare) {
+		l.g.finish(l.acquires.waiting[id], err)
+	}
+	clear(l.acquires.waiting)
+}
+
 // answerWaiter answers the waiter of an event, which an entry of that term has caused. If a new holder has no pending request, it
 // counts as abandoned. An event of an earlier term does not count, since the leader of that term may have answered.
 func (l *leader) answerWaiter(e *command.LeaseEvent, term uint64) {

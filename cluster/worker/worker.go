@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -34,6 +35,7 @@ type Worker struct {
 	janitor   janitor
 	indexer   indexer
 	backup    backupRestore
+	suspended atomic.Bool // a replica is
 
 	// A pass takes the Readys of several groups through one write of the log and one engine batch.
 	pass        []groupReady // between turns it is empty, except during a group commit
@@ -67,6 +69,7 @@ func Open(cfg Config, now time.Duration) (_ *Worker, err error) {
 	w.MarkLosses()
 	w.cfg.reportLevel()
 	w.backup.update(w.replicas.sorted)
+	w.updateSuspended()
 	if err := w.readState(); err != nil {
 		return nil, err
 	}

@@ -68,6 +68,7 @@ var emptyFlags = map[string]struct {
 		refused: "prefix before keep older-than stamp positions no-consumers dry-run json node" + credentialFlags,
 	},
 	"journal resume":  {args: "j/ --positions=p/", refused: "positions name skip after yes node" + credentialFlags},
+	"suspend":         {refused: "undo node" + credentialFlags},
 	"archive":         {},
 	"archive run":     {args: "target", refused: "interval full-every keep max-lag name key-file node" + credentialFlags},
 	"archive extract": {args: "ARCHIVE - --at=latest", refused: "at key-file"},

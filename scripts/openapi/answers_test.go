@@ -112,6 +112,8 @@ var exchanges = []exchange{
 	{operation: "PUT /v1/admin/standby", body: `{"max_lag_ms":60000}`, status: 204},
 	{operation: "POST /v1/admin/standby", target: "/v1/admin/standby?to=a&time=2026-03-01T02:15:00Z", body: "no backup", status: 400},
 	{operation: "POST /v1/admin/standby/promote", target: "/v1/admin/standby/promote?at=a", body: `{"created":"2026-03-01T02:15:00Z"}`, status: 409},
+	{operation: "PUT /v1/admin/suspension", status: 200},
+	{operation: "DELETE /v1/admin/suspension", status: 204},
 	{operation: "POST /v1/admin/upgrade/hold", status: 204},
 	{operation: "DELETE /v1/admin/upgrade/hold", status: 204},
 	{operation: "POST /v1/admin/upgrade/finish", status: 204},

@@ -61,6 +61,8 @@ func Append(dst []byte, c *Command) []byte {
 		return appendCondition(codec.AppendBytes(append(dst, conditionBits(&c.Cond)), c.Key), &c.Cond)
 	case KindExpire, KindPurge, KindGC, KindExpireLeases:
 		return binary.AppendUvarint(dst, uint64(c.Limit))
+	case KindSuspend:
+		return binary.AppendUvarint(dst, c.Epoch)
 	}
 	if IsTxn(c.Kind) {
 		return appendTxn(dst, c.Kind, c.Txn)
@@ -261,6 +263,8 @@ func (d *Decoder) rest(c *Command, txn *Txn) {
 		c.Lease = d.leaseCommand(c.Kind)
 	case c.Kind == KindRestore:
 		c.Restore = d.restore(c.Level)
+	case c.Kind == KindSuspend && c.Level >= feature.Suspension:
+		c.Epoch = d.Uvarint()
 	case c.Kind == KindCheck, c.Kind == KindGiveUp && c.Level >= feature.LostKeys:
 	default:
 		d.Fail(errKind)

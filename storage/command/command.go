@@ -52,6 +52,8 @@ const (
 	KindCheck Kind = 23 // changes nothing: every replica hashes its state as of this entry; since level 4
 
 	KindGiveUp Kind = 24 // halts every replica whose state was not rebuilt without the lost keys; since level 8
+
+	KindSuspend Kind = 25 // raises the partition's suspension epoch to Epoch; since level 15
 )
 
 // Command is one entry of a partition's log.
@@ -76,4 +78,7 @@ type Command struct {
 	Lease *Lease // acquire, cancel, renew, release; otherwise nil
 
 	Restore *Restore // restore, otherwise nil
+
+	// Epoch, of a suspend, orders suspensions and their ends: an odd one suspends, and an even one resumes. 0 only reads the state.
+	Epoch uint64
 }

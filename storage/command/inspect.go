@@ -52,7 +52,7 @@ func Inspect(b []byte, visit func(space LockSpace, key []byte, exclusive bool)) 
 			visit(ItemSpace, key, true)
 		}
 	case h.Kind == KindExpire || h.Kind == KindPurge || h.Kind == KindGC || h.Kind == KindExpireLeases,
-		h.Kind == KindRestore, h.Kind == KindCheck, h.Kind == KindGiveUp:
+		h.Kind == KindRestore, h.Kind == KindCheck, h.Kind == KindGiveUp, h.Kind == KindSuspend:
 	case IsLease(h.Kind):
 		name := d.Bytes()
 		if h.Kind != KindRenewLease { // a renewal changes nothing that a transaction sees

@@ -56,7 +56,7 @@ func (d *Decoder) reply() *TxnReply {
 	r := &TxnReply{Kind: ReplyKind(d.Enum(byte(ReplyAbsent)))}
 	flags := d.Byte()
 	r.Sealed, r.Superseded = flags&replySealed != 0, flags&replySuperseded != 0
-	r.Reason = Reason(d.Enum(byte(ReasonDiskFull)))
+	r.Reason = Reason(d.Enum(byte(ReasonSuspended)))
 	r.Decision = d.Decision()
 	r.Attempt = Attempt(d.Uint32())
 	if flags&replyVote != 0 {

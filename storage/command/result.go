@@ -44,6 +44,10 @@ func (s Status) String() string {
 		return "restoring"
 	case StatusChecked:
 		return "checked"
+	case StatusEpoch:
+		return "epoch"
+	case StatusSuspended:
+		return "suspended"
 	}
 	return "unknown"
 }
@@ -93,7 +97,7 @@ func DecodeResult(b []byte) (Result, error) {
 		d.Fail(codec.ErrFormat)
 	}
 	r := Result{Status: Status(d.Byte()), Version: Version(d.Uvarint()), Count: d.Uint32()}
-	if r.Status > StatusChecked {
+	if r.Status > StatusSuspended {
 		d.Fail(errors.New("unknown status"))
 	}
 	if r.Status.hasReply() {
@@ -202,4 +206,6 @@ const (
 	StatusRestored        Status = 12 // restore: the step is done
 	StatusRestoring       Status = 13 // a backup is being restored; nothing changed
 	StatusChecked         Status = 14 // check: replicas hash their state as of this entry, whose index is Version
+	StatusEpoch           Status = 15 // suspend: Version is the partition's epoch now; Count is RestoreLoading during a restore
+	StatusSuspended       Status = 16 // the cluster is suspended; nothing changed
 )

@@ -76,15 +76,16 @@ type Reason uint8
 // The reasons.
 const (
 	ReasonNone                   Reason = 0
-	ReasonConflict               Reason = 1 // another transaction holds a lock; the next attempt may succeed
-	ReasonWrongPartition         Reason = 2 // a key is not in this partition under the participant's ring
-	ReasonIdempotencyKeyReused   Reason = 3 // the idempotency key was used with another request body
-	ReasonIdempotencyKeyAnswered Reason = 4 // the idempotency key has a response, which is in the reply
-	ReasonIdempotencyKeyBusy     Reason = 5 // another transaction holds the idempotency key, or its response is not stored yet
-	ReasonRefused                Reason = 6 // a recovery or an abort ended the transaction
-	ReasonClosed                 Reason = 7 // the coordinator's incarnation is closed
-	ReasonTooLarge               Reason = 8 // its reads and writes here do not fit one batch
-	ReasonDiskFull               Reason = 9 // the leader's disk is full
+	ReasonConflict               Reason = 1  // another transaction holds a lock; the next attempt may succeed
+	ReasonWrongPartition         Reason = 2  // a key is not in this partition under the participant's ring
+	ReasonIdempotencyKeyReused   Reason = 3  // the idempotency key was used with another request body
+	ReasonIdempotencyKeyAnswered Reason = 4  // the idempotency key has a response, which is in the reply
+	ReasonIdempotencyKeyBusy     Reason = 5  // another transaction holds the idempotency key, or its response is not stored yet
+	ReasonRefused                Reason = 6  // a recovery or an abort ended the transaction
+	ReasonClosed                 Reason = 7  // the coordinator's incarnation is closed
+	ReasonTooLarge               Reason = 8  // its reads and writes here do not fit one batch
+	ReasonDiskFull               Reason = 9  // the leader's disk is full
+	ReasonSuspended              Reason = 10 // the cluster is suspended; since level 15
 )
 
 // TxnState is the state of an attempt at a participant. The numbers are on disk: append only.

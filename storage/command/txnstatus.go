@@ -36,7 +36,7 @@ func AppendTxnStatus(dst []byte, s *TxnStatus) []byte {
 // DecodeTxnStatus decodes what AppendTxnStatus wrote; anything else is ErrMalformed.
 func DecodeTxnStatus(b []byte) (TxnStatus, error) {
 	d := NewDecoder(b)
-	s := TxnStatus{State: TxnState(d.Enum(byte(TxnForgotten))), Reason: Reason(d.Enum(byte(ReasonDiskFull))), Decision: d.Decision()}
+	s := TxnStatus{State: TxnState(d.Enum(byte(TxnForgotten))), Reason: Reason(d.Enum(byte(ReasonSuspended))), Decision: d.Decision()}
 	flags := d.Flags(statusOpen)
 	s.Attempt = Attempt(d.Uint32())
 	if flags&statusOpen != 0 {

@@ -11,8 +11,8 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Format 1 has no Longest, format 2 no expiry threshold, format 3 no Restore, format 4 no standby. A partition gets the lowest format
-// from 3 on that holds its state, so that older builds understand it.
+// Format 1 has no Longest, format 2 no expiry threshold, format 3 no Restore, format 4 no standby and no suspension. A partition gets
+// the lowest format from 3 on that holds its state, so that older builds understand it.
 const (
 	metaFormat         = 5
 	metaWithoutStandby = 4
@@ -40,13 +40,14 @@ func AppendMeta(dst []byte, m *Meta) []byte {
 	}
 	if format > metaWithoutStandby {
 		dst = command.AppendStandbyProgress(append(dst, codec.BoolByte(m.Restore.Standby)), &m.Restore.Progress)
+		dst = binary.AppendUvarint(dst, m.Suspension)
 	}
 	return codec.AppendBytes(codec.AppendBytes(dst, m.ExpiryThreshold.Key), m.Conf)
 }
 
 func (m *Meta) format() byte {
 	switch {
-	case m.Restore.Standby:
+	case m.Restore.Standby, m.Suspension != 0:
 		return metaFormat
 	case m.Restore != Restore{}:
 		return metaWithoutStandby
@@ -82,6 +83,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 		}
 		if format > metaWithoutStandby {
 			m.Restore.Standby, m.Restore.Progress = d.Enum(1) == 1, d.StandbyProgress()
+			m.Suspension = d.Uvarint()
 		}
 		if key := d.Bytes(); len(key) > 0 {
 			m.ExpiryThreshold.Key = slices.Clone(key)
@@ -153,6 +155,9 @@ type Meta struct {
 	ExpiredBytes    uint64          // how many of Bytes belong to them
 
 	Restore Restore
+
+	// Suspension is the highest epoch of a command.KindSuspend. The partition is suspended while it is odd.
+	Suspension uint64
 }
 
 // Restore is the backup that was restored last, or is being restored.

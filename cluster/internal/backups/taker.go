@@ -127,6 +127,7 @@ func (t *taken) beforeSettling() (sum planned) {
 func (t *taken) header() backupfile.Header {
 	h := backupfile.Header{ID: t.id, Cluster: t.state.ClusterID, Created: time.Now().UTC().Truncate(time.Second)}
 	h.Level = backuplevel.ForHeader(t.cfg.Level())
+	h.Suspension = t.suspension()
 	if t.planned {
 		p := t.position()
 		h.Position, h.Number = p.Append(nil), p.Number()

@@ -15,7 +15,7 @@ type restoreTarget interface {
 	partitions() int
 	id() string
 	ring() *ring.Ring
-	// apply has the leader of p apply a KindRestore. It may be applied more than once, and after the return.
+	// apply has the leader of p apply a KindRestore or a KindSuspend. It may be applied more than once, and after the return.
 	apply(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error)
 	writeMeta(ctx context.Context, w keys.Write) error
 }
@@ -50,7 +50,7 @@ func (t *routedTarget) apply(ctx context.Context, p ring.PartitionID, cmd []byte
 
 // applyLocal executes a step on this node.
 func (t *routedTarget) applyLocal(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
-	if command.KindOf(cmd) != command.KindRestore {
+	if k := command.KindOf(cmd); k != command.KindRestore && k != command.KindSuspend {
 		return command.Result{}, router.ErrMalformed
 	}
 	return t.store.ApplyLocal(ctx, p, cmd)

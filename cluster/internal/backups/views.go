@@ -70,6 +70,7 @@ type viewedPartition struct {
 	InDoubt     []*command.InDoubtTxn
 	Position    position.Partition // older builds send neither this nor Restore
 	Restore     uint64             `json:",omitempty"`
+	Suspension  uint64             `json:",omitempty"` // the epoch
 
 	node ring.NodeID // that has the view
 }
@@ -278,7 +279,7 @@ func (v *backupView) describe() ([]byte, error) {
 			return nil, worker.ErrRestoring
 		}
 		o := viewedPartition{
-			Partition: part.Partition, Revision: m.Revision, Restore: m.Restore.ID,
+			Partition: part.Partition, Revision: m.Revision, Restore: m.Restore.ID, Suspension: m.Suspension,
 			Position: position.Partition{Applied: m.Applied, AppliedClock: m.Clock, Clock: part.Clock},
 		}
 		o.Keys, o.Bytes = m.Live()

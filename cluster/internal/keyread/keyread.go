@@ -26,8 +26,11 @@ import (
 // Engine is the storage of a node's replicas.
 type Engine interface{ View() engine.View }
 
-// Restore tells whether a replica of the node may have only a part of a backup.
-type Restore interface{ ClientsWait() bool }
+// Restore tells whether a replica of the node may have only a part of a backup, or is suspended.
+type Restore interface {
+	ClientsWait() bool
+	Suspended() bool
+}
 
 // Read is a confirmed read of keys in one partition, which are to be seen as of one moment.
 type Read struct {
@@ -40,7 +43,7 @@ type Read struct {
 	Progress *storage.Progress
 
 	// Err says why the view does not show the keys: readindex.ErrUnconfirmed if the replica is behind, worker.ErrLocked, a
-	// *replica.NotLeaderError if the replica is gone, or worker.ErrRestoring. A read that has an error already is left as it is.
+	// *replica.NotLeaderError if the replica is gone, or an error of NotRestoring. A read that has an error already is left as it is.
 	Err error
 
 	since uint64 // of the lock filter
@@ -102,10 +105,14 @@ func Applied(p ring.PartitionID, progress *storage.Progress, index uint64) error
 }
 
 // NotRestoring returns worker.ErrRestoring if a view that is open may show only a part of a backup. Listings and stale reads need it too. A
-// read of the metadata group goes on, since the node needs that group to finish the restore.
+// read of the metadata group goes on, since the node needs that group to finish the restore. In a suspended cluster it returns
+// worker.ErrSuspended, because another cluster may have newer values by now.
 func NotRestoring(restore Restore, partitions ...ring.PartitionID) error {
 	if restore.ClientsWait() && !slices.Contains(partitions, ring.MetaPartition) {
 		return worker.ErrRestoring
+	}
+	if restore.Suspended() && !slices.Contains(partitions, ring.MetaPartition) {
+		return worker.ErrSuspended
 	}
 	return nil
 }

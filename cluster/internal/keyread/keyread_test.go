@@ -32,6 +32,7 @@ func (n *node) View() engine.View {
 }
 
 func (n *node) ClientsWait() bool { return n.restoring }
+func (*node) Suspended() bool     { return false }
 
 func (n *node) apply(c *command.Command) {
 	b := n.engine.Batch()

@@ -174,7 +174,11 @@ func (s *WatchSource) Read(ctx context.Context, node ring.NodeID, q watch.Query)
 			q.Prefix = nil
 		}
 	}
-	return router.CallNode(ctx, s.cfg.Router, node, &s.history, 0, q)
+	answers, err := router.CallNode(ctx, s.cfg.Router, node, &s.history, 0, q)
+	if errors.Is(err, worker.ErrSuspended) { // this also reaches the watchers of a node without replicas
+		return nil, watch.ErrClosed
+	}
+	return answers, err
 }
 
 // historyLocal answers from this node's change log. It waits for changes for up to q.Wait.
@@ -183,7 +187,7 @@ func (s *WatchSource) historyLocal(ctx context.Context, _ ring.PartitionID, q wa
 	listener := s.changes.Listen()
 	defer listener.Close()
 	waited := time.After(q.Wait)
-	for {
+	for !s.cfg.Executor.Suspended() {
 		if answers, err := s.answerAll(q); len(answers) > 0 || err != nil || q.Wait == 0 {
 			return answers, err
 		}
@@ -197,6 +201,7 @@ func (s *WatchSource) historyLocal(ctx context.Context, _ ring.PartitionID, q wa
 			return nil, router.ErrClosed
 		}
 	}
+	return nil, worker.ErrSuspended
 }
 
 // answerAll returns the changes that are there now, up to q.MaxBytes.

@@ -38,6 +38,7 @@ type writer struct {
 	since        *cut // where the next begin; nil if that is the next full backup
 	provisional  bool // since can be restored only when the running or next full backup is stored
 	tokens       []backupfile.Token
+	suspension   string    // the ID in the last file of changes
 	lastStored   time.Time // of changes; zero before the first
 	broken       int       // streams in a row
 	changeErrors failureLog
@@ -227,6 +228,7 @@ func (w *writer) takeChanges(ctx context.Context) error {
 		return err
 	}
 	w.since, w.tokens, w.lastStored, w.stored, w.broken = new(s.cut), s.file.Manifest.Tokens, s.arrived, true, 0
+	w.suspension = s.file.Header.Suspension
 	if w.changed += s.Size; !w.provisional {
 		w.restorable(s.arrived)
 	}
@@ -235,6 +237,9 @@ func (w *writer) takeChanges(ctx context.Context) error {
 
 // isUnchanged reports whether a stream has nothing that the last file lacks. If no entry was applied, its records are repeated ones.
 func (w *writer) isUnchanged(s *stream) bool {
+	if s.file.Header.Suspension != w.suspension { // a planned promotion waits for this file
+		return false
+	}
 	sameToken := func(a, b backupfile.Token) bool { return a.Hash == b.Hash && bytes.Equal(a.Rights, b.Rights) }
 	hasKeys := s.records || len(s.file.Header.Whole) > 0
 	return s.file.Manifest != nil && (!hasKeys || s.Number == s.After) && slices.EqualFunc(s.file.Manifest.Tokens, w.tokens, sameToken)

@@ -144,6 +144,9 @@ func (n *Node) Damaged(ring.PartitionID) bool { return n.AllDamaged }
 // ClientsWait reports that no backup is being restored.
 func (*Node) ClientsWait() bool { return false }
 
+// Suspended reports that the cluster is not suspended.
+func (*Node) Suspended() bool { return false }
+
 // Do drops the function.
 func (*Node) Do(func(*worker.Worker)) bool { return true }
 

@@ -45,6 +45,7 @@ func tests() []test {
 		once("api/internal/redis/keyspace", "TestEveryQueueIsSerial"),
 		once("api/client", "TestFollowWithEveryPartialPage"),
 		once("cluster", "TestChangesHaveTheCausesOfWrites"),
+		once("cluster", "TestSuspensionAtEveryStepOfATransaction"),
 		once("storage/raftlog", "TestEveryFlippedBitIsNoticed"),
 		once("storage/writeback", "TestScansAmongDeletions"),
 		once("storage/badgerdb", "TestPowerCutAtEveryCall"),

@@ -189,6 +189,8 @@ func (a *App) Explain(err error, addrs []string) error {
 		return fmt.Errorf("%w\n\"ringkv status\" names the nodes that need space", err)
 	case errors.Is(err, api.ErrRestoring):
 		return fmt.Errorf("%w\nIf that was interrupted, run \"ringkv restore\" again with the same backup, or cancel it with --undo", err)
+	case errors.Is(err, api.ErrSuspended):
+		return fmt.Errorf("%w\nIf a standby has taken over, name it with --node. Otherwise \"ringkv suspend --undo\" ends the suspension", err)
 	case errors.Is(err, api.ErrNotEmpty):
 		return fmt.Errorf("%w\nRestore into a new cluster before clients write to it, or add keys to this one with --prefix, --database or --all-keys", err)
 	}

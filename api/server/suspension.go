@@ -1,0 +1,73 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+// suspender suspends the cluster. An implementation of Backups may have these methods too.
+type suspender interface {
+	Suspend(ctx context.Context) (id string, err error)
+	Resume(ctx context.Context) error
+	Suspended() bool
+}
+
+const needsSuspension = "a suspension" // feature.Suspension
+
+// dataRefusal returns why clients must not use keys and locks, or nil. It only saves work, and is nil at a node without replicas: the
+// partitions refuse these requests too.
+func (s *Server) dataRefusal() error {
+	switch {
+	case s.backups != nil && s.backups.Restoring():
+		return api.ErrRestoring
+	case s.optional.suspender != nil && s.optional.suspender.Suspended():
+		return api.ErrSuspended
+	}
+	return nil
+}
+
+// unlessRefused puts dataRefusal before a handler.
+func (s *Server) unlessRefused(handle echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		if err := s.dataRefusal(); err != nil {
+			return err
+		}
+		return handle(c)
+	}
+}
+
+// suspension answers PUT and DELETE /v1/admin/suspension.
+func (h *backupHandler) suspension(c echo.Context) error {
+	if h.suspender == nil {
+		return fmt.Errorf("%w: this node's store cannot be suspended", api.ErrNoRoute)
+	}
+	if _, err := h.parse(c, nil); err != nil {
+		return err
+	}
+	_ = http.NewResponseController(c.Response().Writer).SetWriteDeadline(time.Time{}) // the time grows with the number of partitions
+	ctx, long := h.access.beginLong(c)
+	if c.Request().Method == http.MethodDelete {
+		return reply(c, nil, long.end(h.suspender.Resume(ctx)))
+	}
+	id, err := h.suspender.Suspend(ctx)
+	if err := long.end(err); err != nil {
+		return err
+	}
+	c.Set(auditSubject, id)
+	return writeJSON(c, http.StatusOK, &api.Suspension{ID: id})
+}
+
+func (n node) Suspend(ctx context.Context) (string, error) {
+	id, err := n.Node.Suspend(ctx)
+	return id, nodeErrorOf(needsSuspension, err)
+}
+
+func (n node) Resume(ctx context.Context) error {
+	return nodeErrorOf(needsSuspension, n.Node.Resume(ctx))
+}
