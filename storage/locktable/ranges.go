@@ -80,25 +80,22 @@ func (l *Table) rangeHolder(space command.LockSpace, name []byte, exclusive bool
 	return holder
 }
 
-// SpanHolders returns the transactions that conflict with a request for a range, by a lock on a key or on a range. It visits all
-// locks. The result is sorted by ID, because the order of the hash table differs between replicas.
+// SpanHolders returns the transactions that conflict with a request for a range, by a lock on a key or on a range.
+// The result is sorted by ID, because the order of the hash table differs between replicas.
 func (l *Table) SpanHolders(span command.Span, exclusive bool) (holders []*command.InDoubtTxn) {
 	for i := range l.ranges {
 		if r := &l.ranges[i]; (exclusive || r.Exclusive) && r.Overlaps(span) {
 			holders = append(holders, r.holder)
 		}
 	}
-	for _, h := range l.buckets {
-		for ; h != nil; h = h.next {
-			switch {
-			case h.space != command.ItemSpace || !span.Contains(h.name):
-			case h.exclusive != nil:
-				holders = append(holders, h.exclusive)
-			case exclusive:
-				holders = append(holders, h.shared...)
-			}
+	l.keysIn(span, func(h *entry) {
+		switch {
+		case h.exclusive != nil:
+			holders = append(holders, h.exclusive)
+		case exclusive:
+			holders = append(holders, h.shared...)
 		}
-	}
+	})
 	slices.SortFunc(holders, func(a, b *command.InDoubtTxn) int { return a.ID.Compare(b.ID) })
 	return slices.Compact(holders)
 }

@@ -9,6 +9,8 @@ import (
 	"hash/maphash"
 	"slices"
 
+	"github.com/google/btree"
+
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -24,6 +26,7 @@ type Table struct {
 	exclusive, shared int         // number of names with an exclusive lock, and with shared locks
 	ranges            []heldRange // the oldest vote first
 	filter            filterWriter
+	sorted            *btree.BTreeG[*entry] // the entries of keys; nil until a range is requested beside many of them (sorted.go)
 }
 
 // entry is a locked name: one exclusive holder, or any number of shared ones.
@@ -229,6 +232,7 @@ func (l *Table) add(space command.LockSpace, name []byte) *entry {
 	h := l.unused()
 	h.space, h.name, h.hash = space, append(h.name[:0], name...), maphash.Bytes(l.seed, name)
 	l.link(h)
+	l.index(h)
 	return h
 }
 
@@ -268,6 +272,7 @@ func (l *Table) remove(h *entry) {
 		at = &(*at).next
 	}
 	*at, h.next = h.next, nil
+	l.unindex(h)
 	if l.exclusive+l.shared == 0 && len(l.buckets) > maxIdleBuckets {
 		l.buckets = nil // otherwise one large transaction would slow down ExclusiveKeys for good
 	}

@@ -1,0 +1,64 @@
+package locktable
+
+import (
+	"bytes"
+
+	"github.com/google/btree"
+
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// A request for a range must find the locked keys in it. A transaction may request 128 ranges by its appends, and each prepared one holds
+// two keys for each. So a scan of all locks for each range would be quadratic. The table sorts its keys once a range meets many, and keeps
+// them sorted until few are left. Partitions without ranges never pay for that.
+const (
+	sortedFrom  = 64 // locked names
+	sortedUntil = 16
+)
+
+// keysIn visits the entries of the keys in span, in any order.
+func (l *Table) keysIn(span command.Span, visit func(*entry)) {
+	if l.sorted == nil && l.exclusive+l.shared >= sortedFrom {
+		const degree = 16
+		l.sorted = btree.NewG(degree, func(a, b *entry) bool { return bytes.Compare(a.name, b.name) < 0 })
+		l.eachEntry(l.index)
+	}
+	if l.sorted != nil {
+		l.sorted.AscendRange(&entry{name: span.Start}, &entry{name: span.End}, func(h *entry) bool {
+			visit(h)
+			return true
+		})
+		return
+	}
+	l.eachEntry(func(h *entry) {
+		if h.space == command.ItemSpace && span.Contains(h.name) {
+			visit(h)
+		}
+	})
+}
+
+func (l *Table) eachEntry(visit func(*entry)) {
+	for _, h := range l.buckets {
+		for ; h != nil; h = h.next {
+			visit(h)
+		}
+	}
+}
+
+// index adds a new entry to the sorted keys, if the table has them.
+func (l *Table) index(h *entry) {
+	if l.sorted != nil && h.space == command.ItemSpace {
+		l.sorted.ReplaceOrInsert(h)
+	}
+}
+
+// unindex undoes index. It must precede the reuse of the entry, which changes its name.
+func (l *Table) unindex(h *entry) {
+	switch {
+	case l.sorted == nil:
+	case l.exclusive+l.shared < sortedUntil:
+		l.sorted = nil
+	case h.space == command.ItemSpace:
+		l.sorted.Delete(h)
+	}
+}
