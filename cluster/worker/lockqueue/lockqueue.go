@@ -88,6 +88,8 @@ type Request struct {
 	prev, next *Request // waiting requests, or granted ones
 	blockedBy  *Request // a waiting request ahead of it, if known; until that leaves, this one need not be checked
 
+	spans *requestSpans // of its ranges; nil until they are searched
+
 	asideFor     *command.InDoubtTxn // the stuck holder for which it stands aside now, or nil
 	steppedAside bool                // it has done so
 }

@@ -2,12 +2,14 @@ package lockqueue
 
 import (
 	"slices"
+	"sort"
 
 	"github.com/ringkv/ringkv/storage/command"
 )
 
 // Ranges and keys wait in one queue, by the same rules (T2). Only the search for conflicts differs, because a range has no
-// keyQueue. A range is compared with all requests, and a key with the requests in Queue.ranged.
+// keyQueue. A range is compared with all requests, and a key with the requests in Queue.ranged. Each comparison is a binary
+// search, since a request may have 144 ranges and thousands of keys.
 
 // RangeHolders are Holders that know ranges. Their Holders method also reports the ranges that contain the key. With other Holders
 // a range waits only for the queue. *locktable.Table implements it.
@@ -34,10 +36,7 @@ func (l *Lock) span() command.Span { return command.Span{Start: l.Key, End: l.En
 
 // ranges returns the locks of r on ranges. Merge sorts them last.
 func (r *Request) ranges() []Lock {
-	n := len(r.Locks)
-	for n > 0 && r.Locks[n-1].isRange() {
-		n--
-	}
+	n := sort.Search(len(r.Locks), func(i int) bool { return r.Locks[i].isRange() })
 	return r.Locks[n:]
 }
 
@@ -46,21 +45,13 @@ func (r *Request) keys() []Lock { return r.Locks[:len(r.Locks)-len(r.ranges())] 
 
 // conflictsByRange reports whether a lock of r conflicts with lock, and one of the two is a range.
 func (r *Request) conflictsByRange(lock *Lock) bool {
-	own := r.Locks
-	if !lock.isRange() {
-		own = r.ranges()
+	if r.spans == nil {
+		r.spans = spansOf(r)
 	}
-	for i := range own {
-		a, b := lock, &own[i]
-		if !a.isRange() {
-			a, b = b, a
-		}
-		overlap := b.isRange() && a.span().Overlaps(b.span()) || b.Space == command.ItemSpace && a.span().Contains(b.Key)
-		if overlap && (a.Exclusive || b.Exclusive) {
-			return true
-		}
+	if lock.isRange() {
+		return r.spans.conflicting(lock).overlaps(lock.span()) || r.spans.conflictsByKey(lock)
 	}
-	return false
+	return lock.Space == command.ItemSpace && r.spans.conflicting(lock).contains(lock.Key)
 }
 
 // eachWaiterByRange visits the waiting requests ahead of r that conflict with lock by a range, the nearest first. It returns false
