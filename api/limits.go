@@ -135,7 +135,8 @@ const (
 
 	MaxTxnItems            = 1024    // conditions and operations, both branches together
 	MaxTxnBytes            = 8 << 20 // decoded keys and values
-	MaxTxnRanges           = 16      // in the conditions and both branches; an append counts as one
+	MaxTxnRanges           = 16      // in the conditions and both branches, without appends
+	MaxTxnAppends          = 128     // in both branches; below feature level 15 each takes one of the ranges
 	MaxIncludes            = 16      // keys that one append includes
 	MaxRangeKeys           = 1000    // that one range of a transaction counts, lists or deletes
 	DefaultTxnTimeout      = 5 * time.Second

@@ -104,14 +104,14 @@ func TestRestartKeepsTheNumberAndTheLocksOfAnAppend(t *testing.T) {
 func TestAppendsOfOneBranchGetConsecutiveNumbers(t *testing.T) {
 	eachKind(t, func(t *testing.T, r *replica, k command.Kind) {
 		r.putValue(journalKey, []byte("98"))
-		results := r.finish(ledgerTxn(k, 1, slices.Repeat([]command.TxnOp{appendOp(journalKey)}, command.MaxTxnRanges)...)).Vote.Then.Results
-		for i := range command.MaxTxnRanges {
+		results := r.finish(ledgerTxn(k, 1, slices.Repeat([]command.TxnOp{appendOp(journalKey)}, command.MaxTxnAppends)...)).Vote.Then.Results
+		for i := range command.MaxTxnAppends {
 			if got := string(results[i].Value); got != fmt.Sprint(99+i) {
 				t.Errorf("append %d has number %s", i, got)
 			}
 			r.wantValue(fmt.Sprintf("%s/%019d", journalKey, 99+i), fmt.Appendf(nil, `{"0":%d}`, 98+i))
 		}
-		r.wantValue(journalKey, []byte("114"))
+		r.wantValue(journalKey, []byte("226"))
 	})
 }
 
@@ -197,7 +197,7 @@ func floods(k command.Kind) map[string]*command.Command {
 		"patches":    ledgerTxn(k, 1, all(patchOp(documentKey, `{"n":1}`))...),
 		"adds":       ledgerTxn(k, 1, all(addFieldOp(documentKey))...),
 		"conditions": conditions,
-		"includes":   ledgerTxn(k, 1, all(includes)[:command.MaxTxnRanges]...),
+		"includes":   ledgerTxn(k, 1, all(includes)[:command.MaxTxnAppends]...),
 		// An append makes the leader evaluate the whole transaction.
 		"append and adds": ledgerTxn(k, 1, append([]command.TxnOp{appendOp()}, all(addFieldOp(documentKey))[1:]...)...),
 	}

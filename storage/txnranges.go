@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/ringkv/ringkv/storage/command"
@@ -16,8 +17,8 @@ func (b *prepareBuf) narrow() {
 	b.keep = b.keep && b.lastRead == nil
 }
 
-// narrowingCost is an upper bound of what narrow adds to the body.
-const narrowingCost = command.MaxTxnRanges * (command.MaxBoundBytes + 2)
+// narrowingCost is an upper bound of what narrow adds to the body: an end for each range, and a number for each append.
+const narrowingCost = command.MaxTxnRanges*(command.MaxBoundBytes+2) + command.MaxTxnAppends*binary.MaxVarintLen64
 
 // hasRanges reports whether an encoded command has ranges.
 func hasRanges(data []byte) (found bool) {

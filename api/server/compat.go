@@ -33,6 +33,9 @@ func upgradePending(what string) error {
 
 // newestPart names the part of a transaction that older builds do not know. The members of put and add came with feature.RicherTxns.
 func newestPart(r *txn.Request) string {
+	if r.Level() >= feature.ManyAppends {
+		return "a transaction with more than 16 appends and ranges together"
+	}
 	if r.Level() >= feature.Ledgers {
 		return "append, patch, field, or a condition with min or max"
 	}

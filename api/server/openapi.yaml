@@ -543,7 +543,7 @@ paths:
 
         The body is decoded strictly. Unknown, repeated or wrongly cased members, trailing data, lone surrogates and wrong
         types return 400, and `where` is a JSON pointer to the error. Limits: 1,024 conditions and operations in both
-        branches together, 16 ranges among them, 8 MiB of decoded keys and values, and a body of about 50 MiB.
+        branches together, 16 ranges and 128 appends among them, 8 MiB of decoded keys and values, and a body of about 50 MiB.
 
         The condition `count` and the operations `list` and `delete` take a range: a `prefix` with a complete `{tag}`,
         optionally narrowed by `start` and `end`. A range cannot follow an operation of its branch that writes in it.
@@ -551,7 +551,8 @@ paths:
         cluster is finished, a range returns 409 `upgrade_pending`.
 
         `append` adds an entry to a journal: a counter `KEY`, and its entries `KEY/` + 19 digits, numbered from 1 without gaps in
-        the order of commits. It counts as one of the 16 ranges. `patch`, `add` with `field`, and conditions with `field` change
+        the order of commits. More than 16 appends and ranges together need feature level 15.
+        `patch`, `add` with `field`, and conditions with `field` change
         or test members of a JSON value. Each of them, and each included key, counts the whole stored value towards the 8 MiB
         that a transaction may read in a partition. `append`, `patch` and `add` need the permissions `read` and `write`, and
         `include` needs `read`. Until the upgrade of a cluster is finished, all of this returns 409 `upgrade_pending`, and so

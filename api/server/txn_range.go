@@ -53,13 +53,23 @@ func checkRanges(r *txn.Request) error {
 		return &api.InvalidError{Where: e.Where(), Detail: "is invalid: " + e.Reason}
 	}
 	if err != nil {
-		unit := "ranges"
-		if slices.ContainsFunc(slices.Concat(r.Then, r.Else), func(op command.TxnOp) bool { return op.Kind == command.OpAppend }) {
-			unit = "appends and ranges"
-		}
-		return &api.LimitError{What: "transaction", Limit: api.MaxTxnRanges, Actual: int64(len(p.RangeLocks())), Unit: unit}
+		return tooManyRanges(&p)
 	}
 	return nil
+}
+
+// tooManyRanges says which limit p exceeds: that of appends, or that of the other ranges.
+func tooManyRanges(p *command.Prepare) error {
+	appends := 0
+	for _, op := range slices.Concat(p.Then, p.Else) {
+		if op.Kind == command.OpAppend {
+			appends++
+		}
+	}
+	if appends > api.MaxTxnAppends {
+		return &api.LimitError{What: "transaction", Limit: api.MaxTxnAppends, Actual: int64(appends), Unit: "appends"}
+	}
+	return &api.LimitError{What: "transaction", Limit: api.MaxTxnRanges, Actual: int64(len(p.RangeLocks()) - appends), Unit: "ranges"}
 }
 
 // checkBounds returns a *command.RangeError for a bound that would void a count, or make a delete take the whole prefix. It is no part of

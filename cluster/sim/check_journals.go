@@ -50,7 +50,7 @@ func (v *txnChecker) checkJournals() {
 	}
 	for _, f := range w.txns.all {
 		if d := w.workload.requestOf(f); w.journals.transfers[d].book != nil && v.committed[d] && f.result == resultCommitted {
-			w.stats.Journals.countTransfer(f)
+			w.stats.Journals.countTransfer(f, w.journals.transfers[d].book)
 		}
 	}
 	w.journals.checkStored(func(p ring.PartitionID) engine.Reader { return v.views[p] }, w.now, &w.stats.Journals.BooksChecked)
@@ -64,6 +64,7 @@ type JournalStats struct {
 	ThreePhaseTransfers int
 	LastAgentTransfers  int // of all these, decided by a last agent
 	RecoveredTransfers  int // of all these, finished by a recovery
+	Carts               int // of all these, with an entry for each of 60 sellers
 	AppendsRefused      int // because their entry exists
 	RateRaises          int // changes of the keys that transfers only include
 	JournalLists        int // transactions that have listed the entries of a book
@@ -73,7 +74,10 @@ type JournalStats struct {
 	BooksChecked        int // at the end of a run
 }
 
-func (s *JournalStats) countTransfer(f *txnRecord) {
+func (s *JournalStats) countTransfer(f *txnRecord, b *book) {
+	if b.IsMarket() {
+		s.Carts++
+	}
 	switch protocol := f.plan.Request.Protocol; {
 	case len(f.plan.Parts) == 1:
 		s.SingleTransfers++
@@ -99,6 +103,7 @@ func (s *JournalStats) add(o *JournalStats) {
 	s.ThreePhaseTransfers += o.ThreePhaseTransfers
 	s.LastAgentTransfers += o.LastAgentTransfers
 	s.RecoveredTransfers += o.RecoveredTransfers
+	s.Carts += o.Carts
 	s.AppendsRefused += o.AppendsRefused
 	s.RateRaises += o.RateRaises
 	s.JournalLists += o.JournalLists

@@ -44,7 +44,11 @@ const (
 // current returns the book for the next request.
 func (l *journalWorkload) current() *book {
 	if n := len(l.books); n == 0 || l.books[n-1].Full() {
-		l.books = append(l.books, &book{Book: journal.NewBook("journal/", strconv.Itoa(n))})
+		newBook := journal.NewBook
+		if n%journal.MarketEvery == 1 {
+			newBook = journal.NewMarket
+		}
+		l.books = append(l.books, &book{Book: newBook("journal/", strconv.Itoa(n))})
 	}
 	return l.books[len(l.books)-1]
 }
@@ -192,11 +196,11 @@ func (c *journalClient) raiseRates(b *book, then func()) {
 	d.send()
 }
 
-// listEntries lists the entries of all journals in one transaction. It locks no counter, so only the range of an append conflicts with it.
+// listEntries lists the entries of up to 16 journals in one transaction. It locks no counter, so only the range of an append conflicts with it.
 func (c *journalClient) listEntries(b *book, then func()) {
 	w, d := c.w, c.newTxn(nil)
 	v := journal.View{Values: map[string][]byte{}, Began: w.now}
-	for _, a := range b.Accounts {
+	for _, a := range b.Accounts[:min(len(b.Accounts), command.MaxTxnRanges)] {
 		v.Prefixes = append(v.Prefixes, a.Entries())
 		d.req.Then = append(d.req.Then, command.TxnOp{
 			Kind: command.OpList, Key: []byte(a.Entries()), Range: &command.Range{Limit: command.MaxRangeKeys},

@@ -258,6 +258,7 @@ func missingInJournals(s sim.Stats) []string {
 		{"lists of entries", s.Journals.JournalLists}, {"snapshots of books", s.Journals.BookSnapshots}, {"snapshots of entries", s.Journals.EntrySnapshots},
 		{"writes that cuts have settled", s.RangeCutWrites}, {"books in backups", s.Journals.BookBackups},
 		{"transactions in doubt in a backup", s.BackupsSettled}, {"books at the end", s.Journals.BooksChecked},
+		{"carts with 60 sellers", s.Journals.Carts},
 	})
 }
 

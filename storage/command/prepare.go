@@ -58,6 +58,9 @@ func (p *Prepare) Level() feature.Level {
 	for i := range p.If {
 		level = max(level, p.If[i].Test.Traits().Level)
 	}
+	if appends, others := p.countRanges(); appends > 0 && appends+others > MaxTxnRanges {
+		level = max(level, feature.ManyAppends)
+	}
 	return level
 }
 

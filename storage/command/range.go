@@ -12,7 +12,8 @@ import (
 
 // Limits of ranges in transactions.
 const (
-	MaxTxnRanges  = 16              // in the conditions and both branches
+	MaxTxnRanges  = 16              // in the conditions and both branches, without those of appends
+	MaxTxnAppends = 128             // in both branches; below feature.ManyAppends they count towards MaxTxnRanges
 	MaxRangeKeys  = 1000            // the largest Min, Max and Limit, and the keys that a delete without a Limit removes
 	MaxBoundBytes = MaxKeyBytes + 1 // of Start and End: a zero byte after a key gives the next key
 )
@@ -139,8 +140,28 @@ func RangeLocksOf(cmd []byte) []RangeLock {
 	return c.Txn.Prepare.RangeLocks()
 }
 
-// ErrTooManyRanges is returned when a transaction has more than MaxTxnRanges ranges.
-var ErrTooManyRanges = errors.New("the transaction has more than 16 ranges")
+// ErrTooManyRanges is returned when a transaction has more than MaxTxnRanges ranges, or more than MaxTxnAppends appends.
+var ErrTooManyRanges = errors.New("the transaction has more than 16 ranges, or more than 128 appends")
+
+// countRanges returns the number of appends in p, and that of its other ranges.
+func (p *Prepare) countRanges() (appends, others int) {
+	for i := range p.If {
+		if p.If[i].Range != nil {
+			others++
+		}
+	}
+	for _, ops := range [...][]TxnOp{p.Then, p.Else} {
+		for i := range ops {
+			switch {
+			case ops[i].Kind == OpAppend:
+				appends++
+			case ops[i].Range != nil:
+				others++
+			}
+		}
+	}
+	return appends, others
+}
 
 // RangeError says what is wrong with a range.
 type RangeError struct {
@@ -173,7 +194,7 @@ func (p *Prepare) CheckRanges() error {
 			}
 		}
 	}
-	if len(p.RangeLocks()) > MaxTxnRanges {
+	if appends, others := p.countRanges(); appends > MaxTxnAppends || others > MaxTxnRanges {
 		return ErrTooManyRanges
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -51,32 +52,34 @@ func TestCheckRanges(t *testing.T) {
 		p    command.Prepare
 		want string // where, "many", or empty if it is valid
 	}{
-		"the largest count":        {count(command.Range{Min: 1000, Max: 1000, Start: long[1:], End: long[1:]}), ""},
-		"no max":                   {count(command.Range{Min: 1, Max: command.NoMax}), ""},
-		"min too large":            {count(command.Range{Min: 1001, Max: command.NoMax}), "/if/0/count"},
-		"max too large":            {count(command.Range{Max: 1001}), "/if/0/count"},
-		"min above max":            {count(command.Range{Min: 2, Max: 1}), "/if/0/count"},
-		"long start":               {count(command.Range{Start: long}), "/if/0/start"},
-		"long end":                 {count(command.Range{End: long}), "/if/0/end"},
-		"no tag":                   {then(list("t/")), "/then/0/prefix"},
-		"open tag":                 {then(list("{t")), "/then/0/prefix"},
-		"empty tag":                {then(list("{}{t}")), "/then/0/prefix"},
-		"text before the tag":      {then(list("a}{t}")), ""},
-		"the tag only in bounds":   {then(on(command.OpDeleteRange, "", command.Range{Start: []byte("a{a}"), End: []byte("ba{a}")})), "/then/0/prefix"},
-		"list without limit":       {then(on(command.OpList, "{t}", command.Range{})), "/then/0/limit"},
-		"limit too large":          {then(on(command.OpDeleteRange, "{t}", command.Range{Limit: 1001})), "/then/0/limit"},
-		"pop, and put again":       {then(list("{t}a"), remove, op(command.OpPut, "{t}a1")), ""},
-		"after a get":              {then(op(command.OpGet, "{t}a1"), remove), ""},
-		"after a put":              {then(op(command.OpPut, "{t}a1"), remove), "/then/1/prefix"},
-		"after a put beside it":    {then(op(command.OpPut, "{t}b"), remove), ""},
-		"after a deleted range":    {then(remove, list("{t}")), "/then/1/prefix"},
-		"after another range":      {then(remove, list("{t}b")), ""},
-		"a write of the other one": {command.Prepare{Then: []command.TxnOp{remove}, HasElse: true, Else: []command.TxnOp{remove}}, ""},
-		"after a touch in else":    {command.Prepare{HasElse: true, Else: []command.TxnOp{op(command.OpTouch, "{t}a"), remove}}, "/else/1/prefix"},
-		"16 ranges":                {then(slices.Repeat([]command.TxnOp{list("{t}")}, 16)...), ""},
-		"17 ranges":                {then(slices.Repeat([]command.TxnOp{list("{t}")}, 17)...), "many"},
-		"list without a range":     {then(op(command.OpList, "{t}")), "/then/0/prefix"},
-		"get with a range":         {then(on(command.OpGet, "{t}", command.Range{})), "/then/0/prefix"},
+		"the largest count":         {count(command.Range{Min: 1000, Max: 1000, Start: long[1:], End: long[1:]}), ""},
+		"no max":                    {count(command.Range{Min: 1, Max: command.NoMax}), ""},
+		"min too large":             {count(command.Range{Min: 1001, Max: command.NoMax}), "/if/0/count"},
+		"max too large":             {count(command.Range{Max: 1001}), "/if/0/count"},
+		"min above max":             {count(command.Range{Min: 2, Max: 1}), "/if/0/count"},
+		"long start":                {count(command.Range{Start: long}), "/if/0/start"},
+		"long end":                  {count(command.Range{End: long}), "/if/0/end"},
+		"no tag":                    {then(list("t/")), "/then/0/prefix"},
+		"open tag":                  {then(list("{t")), "/then/0/prefix"},
+		"empty tag":                 {then(list("{}{t}")), "/then/0/prefix"},
+		"text before the tag":       {then(list("a}{t}")), ""},
+		"the tag only in bounds":    {then(on(command.OpDeleteRange, "", command.Range{Start: []byte("a{a}"), End: []byte("ba{a}")})), "/then/0/prefix"},
+		"list without limit":        {then(on(command.OpList, "{t}", command.Range{})), "/then/0/limit"},
+		"limit too large":           {then(on(command.OpDeleteRange, "{t}", command.Range{Limit: 1001})), "/then/0/limit"},
+		"pop, and put again":        {then(list("{t}a"), remove, op(command.OpPut, "{t}a1")), ""},
+		"after a get":               {then(op(command.OpGet, "{t}a1"), remove), ""},
+		"after a put":               {then(op(command.OpPut, "{t}a1"), remove), "/then/1/prefix"},
+		"after a put beside it":     {then(op(command.OpPut, "{t}b"), remove), ""},
+		"after a deleted range":     {then(remove, list("{t}")), "/then/1/prefix"},
+		"after another range":       {then(remove, list("{t}b")), ""},
+		"a write of the other one":  {command.Prepare{Then: []command.TxnOp{remove}, HasElse: true, Else: []command.TxnOp{remove}}, ""},
+		"after a touch in else":     {command.Prepare{HasElse: true, Else: []command.TxnOp{op(command.OpTouch, "{t}a"), remove}}, "/else/1/prefix"},
+		"16 ranges":                 {then(slices.Repeat([]command.TxnOp{list("{t}")}, 16)...), ""},
+		"17 ranges":                 {then(slices.Repeat([]command.TxnOp{list("{t}")}, 17)...), "many"},
+		"128 appends and 16 ranges": {then(slices.Concat(slices.Repeat([]command.TxnOp{list("{u}")}, 16), appends(128))...), ""},
+		"129 appends":               {command.Prepare{Then: appends(64), HasElse: true, Else: appends(65)}, "many"},
+		"list without a range":      {then(op(command.OpList, "{t}")), "/then/0/prefix"},
+		"get with a range":          {then(on(command.OpGet, "{t}", command.Range{})), "/then/0/prefix"},
 	} {
 		err, got := c.p.CheckRanges(), ""
 		if bad, ok := errors.AsType[*command.RangeError](err); ok {
@@ -135,4 +138,27 @@ func FuzzRanges(f *testing.F) {
 			}
 		}
 	})
+}
+
+func appends(n int) []command.TxnOp {
+	key := []byte("{t}")
+	return slices.Repeat([]command.TxnOp{{Kind: command.OpAppend, Key: key, Range: command.JournalRange(key), Edit: &command.Edit{}}}, n)
+}
+
+// Older builds skip a command with more than 16 appends and ranges together.
+func TestLevelOfManyAppends(t *testing.T) {
+	count := []command.TxnCondition{{Test: command.TestCount, Key: []byte("{u}"), Range: &command.Range{}}}
+	for name, c := range map[string]struct {
+		p    command.Prepare
+		want feature.Level
+	}{
+		"16 appends":             {command.Prepare{Then: appends(16)}, feature.Ledgers},
+		"15 appends and a count": {command.Prepare{If: count, Then: appends(15)}, feature.Ledgers},
+		"16 appends and a count": {command.Prepare{If: count, Then: appends(16)}, feature.ManyAppends},
+		"17 in two branches":     {command.Prepare{Then: appends(9), HasElse: true, Else: appends(8)}, feature.ManyAppends},
+	} {
+		if got := c.p.Level(); got != c.want {
+			t.Errorf("%s: level %d, want %d", name, got, c.want)
+		}
+	}
 }

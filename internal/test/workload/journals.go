@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/check/journal"
 	"github.com/ringkv/ringkv/txn/serial"
 )
@@ -38,7 +39,7 @@ type book struct {
 	open atomic.Bool // its documents exist
 }
 
-// forgets reports whether clients trim an account's journal, and give its entries TTLs. The other two journals keep all entries, so their
+// forgets reports whether clients trim an account's journal, and give its entries TTLs. The other journals keep all entries, so their
 // replay is exact.
 func (b *book) forgets(a *journal.Account) bool { return a == &b.Accounts[2] || a == &b.Accounts[3] }
 
@@ -46,7 +47,12 @@ func (j *journals) current() *book {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if n := len(j.books); n == 0 || j.books[n-1].Full() {
-		j.books = append(j.books, &book{Book: journal.NewBook(journalPrefix, strconv.Itoa(n))})
+		newBook := journal.NewBook
+		// A contended cart may lock its partitions one after the other. At a distance that takes longer than a strict run allows.
+		if n%journal.MarketEvery == 1 && j.has(feature.ManyAppends) && !j.Strict {
+			newBook = journal.NewMarket
+		}
+		j.books = append(j.books, &book{Book: newBook(journalPrefix, strconv.Itoa(n))})
 	}
 	return j.books[len(j.books)-1]
 }
@@ -134,6 +140,9 @@ func (j *journals) transfer(ctx context.Context, c *worker, b *book) {
 		j.Fail("%v", err)
 	}
 	j.Add(fmt.Sprintf("transfers with journals in protocol %q", result.Protocol), 1)
+	if b.IsMarket() {
+		j.Add(CountCarts, 1)
+	}
 	leg := c.rng.IntN(len(t.Legs))
 	var number int64 // of that leg's entry; 0 if the results were lost
 	if len(values) == 2*len(t.Legs) {
@@ -209,10 +218,10 @@ func (j *journals) raiseRates(ctx context.Context, c *worker, b *book) {
 	b.Raised(rate, began, j.Now())
 }
 
-// listEntries lists the entries of all journals in one transaction. It locks no counter, so only the range of an append conflicts with it.
+// listEntries lists the entries of up to 16 journals in one transaction. It locks no counter, so only the range of an append conflicts with it.
 func (j *journals) listEntries(ctx context.Context, c *worker, b *book) {
 	v, txn := journal.View{Values: map[string][]byte{}, Began: j.Now()}, client.NewTxn(AnyProtocol(c.rng)...)
-	for _, a := range b.Accounts {
+	for _, a := range b.Accounts[:min(len(b.Accounts), api.MaxTxnRanges)] {
 		v.Prefixes = append(v.Prefixes, a.Entries())
 		txn.List(client.Range{Prefix: a.Entries()}, api.MaxRangeKeys)
 	}

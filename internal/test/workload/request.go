@@ -22,6 +22,7 @@ const (
 	CountOrders      = "orders acknowledged in crowds"
 	CountReplayed    = "entries of journals that were replayed"
 	CountTrims       = "trims of journals"
+	CountCarts       = "carts with an entry for each of 60 sellers"
 	CountExpiring    = "appends with a TTL"
 	CountDecided     = "histories of ranges, in order"
 	CountUndecided   = "histories of ranges, undecided"

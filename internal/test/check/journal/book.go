@@ -3,6 +3,7 @@
 //
 // A Book has a few accounts. Each has a balance, a journal and a rate under one tag. A leg of a transfer adds to a balance, and appends an
 // entry that includes the new balance and the rate. No transfer writes a rate. Other transactions add 1 to all rates of a book together.
+// A market is a book with 61 accounts. Each of its transfers is a cart, which pays 60 sellers.
 // Entries may be trimmed or expire. A view may lack only those, and their numbers stay taken.
 package journal
 
@@ -16,12 +17,18 @@ import (
 )
 
 const (
-	// Accounts is the number of accounts of a book.
+	// Accounts is the number of accounts of a book, unless it is a market.
 	Accounts = 4
+	// Sellers is the number of accounts that a cart pays.
+	Sellers = 60
+	// MarketEvery is the distance between the markets in a series of books.
+	MarketEvery = 6
 	// MinBalance is the lower bound of every addition to a balance. Balances begin at 0.
 	MinBalance = -40
 	// maxTransfers keeps a book below 100 keys, so that one page lists it.
 	maxTransfers = 28
+	// maxCarts is that number for a market. A cart costs as much as 30 transfers.
+	maxCarts = 3
 )
 
 // Names of the members that an append adds to an entry, and the pointer to the balance in a document.
@@ -51,7 +58,7 @@ func (a *Account) Entry(number int64) string { return fmt.Sprintf("%s%019d", a.E
 // Book is the history of the keys with one prefix. Its methods may be called from any goroutine.
 type Book struct {
 	Prefix   string
-	Accounts [Accounts]Account
+	Accounts []Account
 
 	mu        sync.Mutex // guards what follows, and the unexported fields of transfers and legs
 	transfers []*Transfer
@@ -101,8 +108,16 @@ type raise struct {
 }
 
 // NewBook returns a book whose tags contain name. Half of its accounts are documents.
-func NewBook(prefix, name string) *Book {
-	b := &Book{Prefix: prefix + name + "/"}
+func NewBook(prefix, name string) *Book { return newBook(prefix, name, Accounts) }
+
+// NewMarket is NewBook for a market.
+func NewMarket(prefix, name string) *Book { return newBook(prefix, name, Sellers+1) }
+
+// IsMarket reports whether the transfers of b are carts.
+func (b *Book) IsMarket() bool { return len(b.Accounts) > Accounts }
+
+func newBook(prefix, name string, accounts int) *Book {
+	b := &Book{Prefix: prefix + name + "/", Accounts: make([]Account, accounts)}
 	for i := range b.Accounts {
 		tag := fmt.Sprintf("%s{%s.%d}", b.Prefix, name, i)
 		b.Accounts[i] = Account{Balance: tag + "balance", Journal: tag + "log", Rate: tag + "rate", IsDocument: i%2 == 1}
@@ -114,7 +129,7 @@ func NewBook(prefix, name string) *Book {
 func (b *Book) Full() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.transfers) >= maxTransfers
+	return len(b.transfers) >= maxTransfers || b.IsMarket() && len(b.transfers) >= maxCarts
 }
 
 // Begin draws a transfer, whose outcome is unknown until Commit or Abort. One in four appends twice to the payer's journal.
@@ -122,6 +137,11 @@ func (b *Book) Begin(rng *rand.Rand, now time.Duration) *Transfer {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t := &Transfer{ID: len(b.transfers), began: now, visible: never}
+	b.transfers = append(b.transfers, t)
+	if b.IsMarket() {
+		b.fillCart(t, rng)
+		return t
+	}
 	order, amount := rng.Perm(Accounts), 1+rng.Int64N(20)
 	if rng.IntN(4) == 0 {
 		t.addLeg(&b.Accounts[order[0]], -1)
@@ -130,8 +150,18 @@ func (b *Book) Begin(rng *rand.Rand, now time.Duration) *Transfer {
 		t.addLeg(&b.Accounts[order[1]], amount)
 	}
 	t.addLeg(&b.Accounts[order[0]], -amount)
-	b.transfers = append(b.transfers, t)
 	return t
+}
+
+// fillCart draws a buyer, who deposits the price of a cart and pays it to all other accounts.
+func (b *Book) fillCart(t *Transfer, rng *rand.Rand) {
+	order, price := rng.Perm(len(b.Accounts)), 1+rng.Int64N(20)
+	buyer := &b.Accounts[order[0]]
+	t.addLeg(buyer, Sellers*price)
+	for _, seller := range order[1:] {
+		t.addLeg(&b.Accounts[seller], price)
+	}
+	t.addLeg(buyer, -Sellers*price)
 }
 
 func (t *Transfer) addLeg(a *Account, amount int64) {
