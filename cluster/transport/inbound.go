@@ -57,6 +57,7 @@ func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bo
 	defer t.unregister(in)
 	if p := (*t.peers.Load())[from]; p != nil {
 		p.skipBackoff()
+		p.followRenewal()
 	}
 	stop := context.AfterFunc(in.ctx, func() { _ = conn.Close() })
 	defer stop()

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -36,7 +37,11 @@ type peer struct {
 	conn    atomic.Pointer[streamConn] // the latest
 	retry   chan struct{}              // holds a token to end the pause before the next attempt
 
-	renewing  sync.Mutex // held while a stream is opened that replaces the current one; locked before mu
+	// renewing holds a token while a stream is opened that replaces the current one. It is taken before mu. It is no mutex, since it is held
+	// across a dial.
+	renewing chan struct{}
+	followed atomic.Pointer[x509.Certificate] // the peer's certificate for which followRenewal has last replaced the stream
+
 	mu        sync.Mutex // guards the fields below
 	connected bool
 	since     time.Time // when connected last changed
@@ -47,7 +52,7 @@ type peer struct {
 }
 
 func newPeer(t *Transport, id ring.NodeID, addr string) *peer {
-	p := &peer{t: t, id: id, addr: addr, retry: make(chan struct{}, 1), since: time.Now()}
+	p := &peer{t: t, id: id, addr: addr, retry: make(chan struct{}, 1), renewing: make(chan struct{}, 1), since: time.Now()}
 	p.ctx, p.cancel = context.WithCancelCause(t.ctx)
 	p.session.Store(p.newSession())
 	return p

@@ -16,6 +16,9 @@ import (
 
 // When the certificates of nodes change, each node replaces its streams. The old stream stays open until the calls on it have ended:
 // a caller whose stream ends earlier cannot know whether its request was carried out.
+//
+// A stream has a certificate at both ends, and only the node that dialed it can replace it. So a node that sees a new certificate in a
+// renewal replaces its own stream to that node too. Otherwise that stream would keep the old one, and end when its secret is deleted.
 
 const (
 	// headerRenewal marks a stream that replaces another one of the same process without ending it.
@@ -62,6 +65,31 @@ func (in *inbound) endIfUntrusted() {
 	}
 }
 
+// followRenewal replaces the stream to the peer if the peer has renewed its own stream with another certificate than this one has. It does so
+// once for each certificate. Otherwise two nodes that dial and listen with different certificates would renew for ever.
+func (p *peer) followRenewal() {
+	p.t.mu.Lock()
+	in := p.t.inbound[p.id]
+	p.t.mu.Unlock()
+	if in == nil || !in.renewal || !p.isRenewable() {
+		return
+	}
+	shown := certificateOf(in.conn.Conn)
+	if !shown.Equal(certificateOf(p.conn.Load().Conn)) && !shown.Equal(p.followed.Swap(shown)) {
+		p.t.spawn(p.renew)
+	}
+}
+
+// certificateOf returns the certificate of the other end of a connection, nil if it has none.
+func certificateOf(conn net.Conn) *x509.Certificate {
+	if secured, ok := conn.(*tls.Conn); ok {
+		if certs := secured.ConnectionState().PeerCertificates; len(certs) > 0 {
+			return certs[0]
+		}
+	}
+	return nil
+}
+
 // renew replaces the current stream, if there is one. Otherwise run connects with the new configuration anyway.
 func (p *peer) renew() {
 	for attempt := 1; ; attempt++ {
@@ -100,8 +128,8 @@ func (p *peer) tryRenew() error {
 
 // replaceStream opens a stream with session s in the place of the current one. It returns nil if there is none to replace.
 func (p *peer) replaceStream(s *session, next *renewal) (*streamConn, *bufio.Reader, error) {
-	p.renewing.Lock() // a stream with an older certificate must not replace this one
-	defer p.renewing.Unlock()
+	p.renewing <- struct{}{} // a stream with an older certificate must not replace this one
+	defer func() { <-p.renewing }()
 	if !p.isRenewable() {
 		return nil, nil, nil
 	}
@@ -161,6 +189,7 @@ func (p *peer) serveRenewing(s *session, conn *streamConn, r *bufio.Reader) erro
 	if conn.tlsChanges != p.t.tlsChanges.Load() { // during the handshake, when renew found no stream
 		p.t.spawn(p.renew)
 	}
+	p.followRenewal() // the peer's certificate may have changed then too
 	err := p.serve(s, conn, r)
 	for next := p.takeNext(); next != nil; next = p.takeNext() {
 		s.end(err)

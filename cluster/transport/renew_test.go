@@ -54,8 +54,7 @@ func nodeTLS(certs ...tls.Certificate) *tls.Config {
 // TestRenewTLS replaces the certificates of two nodes step by step while they call each other. No call is lost, not even one that
 // takes longer than the replacement. A node that still has the old certificate is cut off in the end.
 //
-// It needs the real clock: its callers never pause, and a renewal waits on a mutex for the dial of the previous one. Either stops
-// virtual time.
+// It needs the real clock: its callers never pause, which stops virtual time.
 func TestRenewTLS(t *testing.T) {
 	testnet.Real(t)
 	old, next := certificate(t), certificate(t)
@@ -147,4 +146,75 @@ func eventually(t *testing.T, so func() bool) {
 			t.Fatal("waited in vain")
 		}
 	}
+}
+
+// The nodes take each step of a replacement one after the other, as they do when an operator changes their files. So the caller has renewed
+// its stream before the callee has its new certificate. A call that begins after both have changed must outlast the deletion of the old one.
+func TestStreamToANodeGetsItsNewCertificate(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		old, next := certificate(t), certificate(t)
+		var trust [2]atomic.Pointer[tls.Config]
+		var nodes [2]*node
+		addrs := make(map[ring.NodeID]string)
+		for i := range nodes {
+			trust[i].Store(nodeTLS(old, next))
+			cfg := testnetConfig(t, ring.NodeID(i+1))
+			cfg.Handler = handlerFunc(func(_ context.Context, _ ring.NodeID, _ uint8, body []byte) (uint8, []byte) {
+				time.Sleep(3 * time.Second)
+				return 0, body
+			})
+			nodes[i] = startTrusting(t, cfg, &trust[i])
+			addrs[ring.NodeID(i+1)] = nodes[i].Addr().String()
+		}
+		for _, n := range nodes {
+			n.SetPeers(addrs)
+		}
+		eventually(t, func() bool { return nodes[0].Connected(2) && nodes[1].Connected(1) })
+		step := func(cfg *tls.Config) {
+			for i, n := range nodes {
+				time.Sleep(time.Second)
+				trust[i].Store(cfg)
+				n.RenewTLS()
+			}
+			time.Sleep(time.Second)
+		}
+		step(nodeTLS(next, old))
+		var calls sync.WaitGroup
+		for i, n := range nodes {
+			calls.Go(func() {
+				if _, err := n.Call(t.Context(), ring.NodeID(2-i), 1, nil); err != nil {
+					t.Errorf("call from node %d: %v", i+1, err)
+				}
+			})
+		}
+		step(nodeTLS(next))
+		calls.Wait()
+	})
+}
+
+// Each renewal shows the other node a certificate that differs from the one of its own stream.
+func TestRenewalsEndIfNodesDialWithOtherCertificates(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		listening, dialing := certificate(t), certificate(t)
+		var dials atomic.Int64
+		split := nodeTLS(listening, dialing)
+		split.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			if dials.Add(1) > 20 {
+				return &listening, nil // ends the renewals, so that virtual time passes
+			}
+			return &dialing, nil
+		}
+		var trust atomic.Pointer[tls.Config]
+		trust.Store(split)
+		one, two := startTrusting(t, testnetConfig(t, 1), &trust), startTrusting(t, testnetConfig(t, 2), &trust)
+		addrs := map[ring.NodeID]string{1: one.Addr().String(), 2: two.Addr().String()}
+		one.SetPeers(addrs)
+		two.SetPeers(addrs)
+		time.Sleep(time.Second)
+		one.RenewTLS()
+		time.Sleep(10 * time.Second)
+		if n := dials.Load(); n < 3 || n > 5 {
+			t.Errorf("%d streams, want two, the renewal, and at most one more from each node", n)
+		}
+	})
 }
