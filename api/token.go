@@ -11,6 +11,10 @@ type Token struct {
 	Monitor bool     `json:"monitor"` // metrics and moves
 	Admin   bool     `json:"admin"`   // everything
 
+	// Append has prefixes of journals to which it may append, without Read and Write. Unless it has Write too, it cannot give an entry a TTL,
+	// or append to a key that ends in "/" and 19 digits, which may be an entry.
+	Append []string `json:"append,omitempty"`
+
 	ExpiresInMs int64 `json:"expires_in_ms,omitempty"` // 0: it does not expire
 	MaxWork     int64 `json:"max_work,omitempty"`      // units of work a second that each node allows it; 0: no limit
 }
@@ -24,6 +28,7 @@ type TokenRequest struct {
 	Admin   bool     `json:"admin,omitempty"`
 	TTL     string   `json:"ttl,omitempty"`      // a Go duration such as "720h"; "" for a token that does not expire
 	MaxWork int64    `json:"max_work,omitempty"` // as in Token
+	Append  []string `json:"append,omitempty"`   // as in Token; it needs feature level 15
 }
 
 // TokenLimitPath follows PathTokens and the id of a token in the path of its limit.
@@ -42,6 +47,6 @@ type Tokens struct {
 // Limits of access tokens.
 const (
 	MaxTokenNameBytes = 64
-	MaxTokenPrefixes  = 64            // read and write together
+	MaxTokenPrefixes  = 64            // read, write and append together
 	MaxTokenWork      = 1_000_000_000 // the highest MaxWork
 )

@@ -51,7 +51,7 @@ func TestRestoreElsewhere(t *testing.T) {
 		for range writes {
 			from.must("write", <-sem)
 		}
-		_, err := from.nodes[0].CreateToken(t.Context(), [32]byte{7}, TokenRights{Name: "shop"}, 0)
+		_, err := from.nodes[0].CreateToken(t.Context(), [32]byte{7}, TokenRights{Name: "shop", Append: []string{"ledger/"}}, 0)
 		from.must("create token", err)
 		file := from.backup("")
 
@@ -86,8 +86,8 @@ func TestRestoreElsewhere(t *testing.T) {
 				t.Errorf("%s: version %d, TTL %v; want version %d, TTL %v", w.Key, got.Version, got.TTL, want.Version, want.TTL)
 			}
 		}
-		if _, err := n.FindToken(t.Context(), [32]byte{7}); err != nil {
-			t.Errorf("access token: %v", err)
+		if token, err := n.FindToken(t.Context(), [32]byte{7}); err != nil || len(token.Append) != 1 {
+			t.Errorf("access token: %+v, %v", token, err)
 		}
 		if res, _, err := n.Write(t.Context(), Write{Key: []byte("new")}); err != nil || res.Version <= 1<<40 {
 			t.Errorf("a new key has version %d, %v; want more than %d", res.Version, err, 1<<40)

@@ -114,8 +114,11 @@ func may(sender *api.Token, right, key string) error {
 }
 
 func prefixesOf(sender *api.Token, right string) []string {
-	if right == "write" {
+	switch right {
+	case "write":
 		return sender.Write
+	case "append":
+		return sender.Append
 	}
 	return sender.Read
 }

@@ -216,8 +216,13 @@ func (n node) TxnID(e *watch.Event) string { return n.idKeys().Format(e.Txn, e.P
 func (n node) idKeys() txn.IDKeys { return txn.IDKeys{Cluster: n.ClusterID(), Private: n.TxnKey()} }
 
 func (n node) CreateToken(ctx context.Context, hash [32]byte, t api.Token, ttl time.Duration) (api.Token, error) {
-	rights := cluster.TokenRights{Name: t.Name, Read: t.Read, Write: t.Write, Monitor: t.Monitor, Admin: t.Admin, MaxWork: t.MaxWork}
+	rights := cluster.TokenRights{
+		Name: t.Name, Read: t.Read, Write: t.Write, Append: t.Append, Monitor: t.Monitor, Admin: t.Admin, MaxWork: t.MaxWork,
+	}
 	created, err := n.Node.CreateToken(ctx, hash, rights, ttl)
+	if len(t.Append) > 0 {
+		return nodeToken(&created), nodeErrorOf("a token with the permission to append", err)
+	}
 	return nodeToken(&created), nodeErrorOf(needsLimits, err)
 }
 
@@ -250,7 +255,8 @@ func (n node) RevokeToken(ctx context.Context, id string) error {
 
 func nodeToken(t *cluster.Token) api.Token {
 	token := api.Token{
-		ID: t.ID, Name: t.Name, Read: orEmpty(t.Read), Write: orEmpty(t.Write), Monitor: t.Monitor, Admin: t.Admin, MaxWork: t.MaxWork,
+		ID: t.ID, Name: t.Name, Read: orEmpty(t.Read), Write: orEmpty(t.Write), Append: t.Append, Monitor: t.Monitor, Admin: t.Admin,
+		MaxWork: t.MaxWork,
 	}
 	if t.TTL > 0 {
 		token.ExpiresInMs = api.TTLMillis(t.TTL)

@@ -555,7 +555,8 @@ paths:
         `patch`, `add` with `field`, and conditions with `field` change
         or test members of a JSON value. Each of them, and each included key, counts the whole stored value towards the 8 MiB
         that a transaction may read in a partition. `append`, `patch` and `add` need the permissions `read` and `write`, and
-        `include` needs `read`. Until the upgrade of a cluster is finished, all of this returns 409 `upgrade_pending`, and so
+        `include` needs `read`. For `append`, the permission `append` is enough.
+        Until the upgrade of a cluster is finished, all of this returns 409 `upgrade_pending`, and so
         does a condition with `min` or `max`.
 
         A transaction continues if its client disconnects. To learn the outcome, send an `Idempotency-Key`, and then the same
@@ -3232,6 +3233,12 @@ components:
         name: {type: string, maxLength: 64}
         read: {type: array, items: {type: string}, description: Prefixes of keys and lock names that the bearer may read. An empty string permits all.}
         write: {type: array, items: {type: string}, description: Prefixes of keys and lock names that the bearer may write.}
+        append:
+          type: array
+          items: {type: string}
+          description: >-
+            Prefixes of journals to which the bearer may append, without `read` and `write`. Without `write`, an append with a `ttl`, or to
+            a key that ends in `/` and 19 digits, returns 403. It needs feature level 15.
         monitor: {type: boolean, description: Metrics and moves.}
         admin: {type: boolean, description: Everything.}
         ttl: {type: string, description: "A duration such as 720h; without it, the token does not expire."}
@@ -3255,6 +3262,7 @@ components:
         token: {type: string}
         read: {type: array, items: {type: string}}
         write: {type: array, items: {type: string}}
+        append: {type: array, items: {type: string}}
         monitor: {type: boolean}
         admin: {type: boolean}
         expires_in_ms: {type: integer}

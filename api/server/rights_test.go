@@ -18,10 +18,11 @@ import (
 
 // The names of the tokens that have a right. All requests of the table are for keys that begin with a/.
 const (
-	anyToken  = "other read write both monitor admin"
-	readers   = "read both admin"
-	writers   = "write both admin"
+	anyToken  = "other read write both append read+append write+append monitor admin"
+	readers   = "read both read+append admin"
+	writers   = "write both write+append admin"
 	readWrite = "both admin"
+	appenders = "both append read+append write+append admin"
 	monitors  = "monitor admin"
 	admins    = "admin"
 )
@@ -31,7 +32,8 @@ func withTokensOfAllKinds() server.Option {
 	own, other := []string{"a/"}, []string{"a/z", "b/"}
 	stored := &memoryTokens{byKey: make(map[[32]byte]api.Token)}
 	for name, token := range map[string]api.Token{
-		"other": {Read: other, Write: other}, "read": {Read: own}, "write": {Write: own}, "both": {Read: own, Write: own},
+		"other": {Read: other, Write: other, Append: other}, "read": {Read: own}, "write": {Write: own}, "both": {Read: own, Write: own},
+		"append": {Append: own}, "read+append": {Read: own, Append: own}, "write+append": {Write: own, Append: own},
 		"monitor": {Monitor: true}, "admin": {Admin: true},
 	} {
 		token.ID, token.Name = name, name
@@ -65,6 +67,8 @@ func rightsOfKeys() []rightsRow {
 		return rightsRow{may: may, operation: "POST /v1/txn", body: "{" + members + "}"}
 	}
 	const get, put = `{"op":"get","key":"a/1"}`, `{"op":"put","key":"a/1","value":""}`
+	const entry, expiring = `{"op":"append","key":"a/{t}","value":""}`, `{"op":"append","key":"a/{t}","value":"","ttl":"1h"}`
+	const mayExpire = "both write+append admin"
 	return []rightsRow{
 		{may: readers, operation: "GET /v1/kv/{key}"},
 		{may: writers, operation: "PUT /v1/kv/{key}"},
@@ -100,8 +104,15 @@ func rightsOfKeys() []rightsRow {
 		txn(readWrite, `"if":[{"key":"a/1","exists":true}],"then":[`+get+`],"else":[`+put+`]`),
 		txn(readers, `"then":[{"op":"list","prefix":"a/{t}","limit":1}]`),
 		txn(readWrite, `"then":[{"op":"delete","prefix":"a/{t}"}]`),
-		txn(readWrite, `"then":[{"op":"append","key":"a/{t}","value":""}]`),
-		txn(readWrite, `"then":[{"op":"append","key":"a/{t}","json":{},"include":{"n":"a/{t}/n"}}]`),
+		{may: appenders, operation: "POST /v1/batch/txn", body: txnBatchOf([]string{`{"then":[` + entry + `]}`}).body},
+		{may: mayExpire, operation: "POST /v1/batch/txn", body: txnBatchOf([]string{`{"then":[` + expiring + `]}`}).body},
+		txn(appenders, `"then":[`+entry+`]`),
+		txn(appenders, `"then":[{"op":"append","key":"a/{t}/000000000000000001","json":{},"stamp":"at"}]`),
+		txn(mayExpire, `"then":[{"op":"append","key":"a/{t}/0000000000000000001","value":""}]`),
+		txn(mayExpire, `"then":[`+entry+`,`+expiring+`]`),
+		txn("both read+append admin", `"if":[{"key":"a/{t}","value":"1"}],"then":[`+entry+`],"else":[`+entry+`]`),
+		txn(readWrite, `"if":[{"key":"a/{t}","value":"1"}],"then":[`+entry+`],"else":[`+expiring+`]`),
+		txn("both read+append admin", `"then":[{"op":"append","key":"a/{t}","json":{},"include":{"n":"a/{t}/n"}}]`),
 		txn(admins, `"then":[{"op":"append","key":"a/{t}","json":{},"include":{"n":"a/{t}/n","m":"b/{t}"}}]`),
 		txn(readWrite, `"then":[{"op":"patch","key":"a/1","json":{}}]`),
 		txn(readWrite, `"then":[{"op":"add","key":"a/1","field":"/n","by":1}]`),
@@ -233,6 +244,10 @@ func TestTokenIsCreatedAsAskedForOrNotAtAll(t *testing.T) {
 		{`{"name":"x","admin":true,"expires":"1h"}`, 0},
 		{`{"name":"x","admin":true}{"ttl":"1h"}`, 0},
 		{`{"admin":true}`, 0},
+		{`{"name":"x","append":["a"]}`, http.StatusServiceUnavailable},
+		{`{"name":"x","append":[]}`, 0},
+		{`{"name":"x","read":["a"],"append":[` + strings.Repeat(`"a",`, api.MaxTokenPrefixes-1) + `"a"]}`, 0},
+		{`{"name":"x","append":["` + strings.Repeat("a", api.MaxKeyBytes+1) + `"]}`, http.StatusRequestEntityTooLarge},
 		{`{"name":"` + strings.Repeat("x", api.MaxTokenNameBytes+1) + `","admin":true}`, 0},
 		{`{"name":"x","read":[` + strings.Repeat(`"a",`, api.MaxTokenPrefixes) + `"a"]}`, 0},
 		{`{"name":"x","write":["` + strings.Repeat("a", api.MaxKeyBytes+1) + `"]}`, http.StatusRequestEntityTooLarge},

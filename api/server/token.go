@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -121,7 +122,8 @@ func (h *tokenHandler) create(ctx context.Context, c echo.Context) error {
 	_, _ = rand.Read(random[:]) // never fails
 	text := "rkv-" + base64.RawURLEncoding.EncodeToString(random[:])
 	token := api.Token{
-		Name: req.Name, Read: orEmpty(req.Read), Write: orEmpty(req.Write), Monitor: req.Monitor, Admin: req.Admin, MaxWork: req.MaxWork,
+		Name: req.Name, Read: orEmpty(req.Read), Write: orEmpty(req.Write), Append: req.Append, Monitor: req.Monitor, Admin: req.Admin,
+		MaxWork: req.MaxWork,
 	}
 	if token, err = h.tokens.CreateToken(ctx, sha256.Sum256([]byte(text)), token, ttl); err != nil {
 		return err
@@ -135,17 +137,19 @@ func (h *tokenHandler) create(ctx context.Context, c echo.Context) error {
 // decodeTokenRequest decodes a request for a new token, and checks its name and rights.
 func decodeTokenRequest(body []byte) (api.TokenRequest, error) {
 	req, err := decodeObject[api.TokenRequest](body)
+	prefixes := slices.Concat(req.Read, req.Write, req.Append)
 	switch {
 	case err != nil:
 		return req, err
 	case req.Name == "" || len(req.Name) > api.MaxTokenNameBytes:
 		return req, &api.InvalidError{Where: "name", Detail: fmt.Sprintf("must be 1 to %d bytes long", api.MaxTokenNameBytes)}
-	case len(req.Read)+len(req.Write) > api.MaxTokenPrefixes:
-		return req, &api.InvalidError{Where: "read and write", Detail: fmt.Sprintf("must have up to %d prefixes together", api.MaxTokenPrefixes)}
-	case len(req.Read)+len(req.Write) == 0 && !req.Monitor && !req.Admin:
-		return req, &api.InvalidError{Where: "body", Detail: "grants no permission: set read, write, monitor or admin"}
+	case len(prefixes) > api.MaxTokenPrefixes:
+		detail := fmt.Sprintf("must have up to %d prefixes together", api.MaxTokenPrefixes)
+		return req, &api.InvalidError{Where: "read, write and append", Detail: detail}
+	case len(prefixes) == 0 && !req.Monitor && !req.Admin:
+		return req, &api.InvalidError{Where: "body", Detail: "grants no permission: set read, write, append, monitor or admin"}
 	}
-	for _, prefix := range append(req.Read, req.Write...) {
+	for _, prefix := range prefixes {
 		if err := checkLimit("prefix", len(prefix), api.MaxKeyBytes); err != nil {
 			return req, err
 		}

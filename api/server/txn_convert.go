@@ -125,22 +125,16 @@ func mayTransact(r *http.Request, t *txn.Request) error {
 	return nil
 }
 
-// mayExecute is mayTransact for one operation. A permission for the counter of a journal is a prefix of its entries too.
+// mayExecute is mayTransact for one operation.
 func mayExecute(sender *api.Token, op *command.TxnOp) (err error) {
-	keys := op.Range
 	if op.Kind == command.OpAppend {
-		keys = nil
+		return mayAppend(sender, op)
 	}
 	if operationOf(op.Kind).reads {
-		err = mayUse(sender, "read", op.Key, keys)
+		err = mayUse(sender, "read", op.Key, op.Range)
 	}
 	if err == nil && op.Kind.Exclusive() {
-		err = mayUse(sender, "write", op.Key, keys)
-	}
-	for i := 0; err == nil && op.Edit != nil && i < len(op.Edit.Members); i++ {
-		if included := op.Edit.Members[i].Key; included != nil {
-			err = may(sender, "read", string(included))
-		}
+		err = mayUse(sender, "write", op.Key, op.Range)
 	}
 	return err
 }

@@ -12,8 +12,9 @@ const TokenPrefix = "token/"
 // Token is the name and the rights of an access token. Package cluster stores them together with the token's end by the wall clock.
 type Token struct {
 	Name    string   `json:"name"`
-	Read    []string `json:"read,omitempty"`  // prefixes of keys
-	Write   []string `json:"write,omitempty"` // prefixes of keys
+	Read    []string `json:"read,omitempty"`   // prefixes of keys
+	Write   []string `json:"write,omitempty"`  // prefixes of keys
+	Append  []string `json:"append,omitempty"` // prefixes of journals; since feature.AppendTokens
 	Monitor bool     `json:"monitor,omitempty"`
 	Admin   bool     `json:"admin,omitempty"`
 	MaxWork int64    `json:"max_work,omitempty"` // units of work a second at each node, 0 for no limit; since feature.TokenLimits

@@ -79,7 +79,7 @@ var emptyFlags = map[string]struct {
 	"token":           {},
 	"token create": {
 		args: "shop --monitor", emptyArgs: []int{0},
-		refused: "monitor admin ttl max-work json" + clientFlags + credentialFlags, all: "read write",
+		refused: "monitor admin ttl max-work json" + clientFlags + credentialFlags, all: "read write append",
 	},
 	"token limit":    {args: "0000000000000001 --max-work=1", refused: "max-work" + clientFlags + credentialFlags},
 	"token revoke":   {args: "0000000000000001", refused: clientFlags + credentialFlags},
@@ -321,6 +321,7 @@ func TestEmptyMeansAll(t *testing.T) {
 	n := newRefusingNode(t)
 	for line, want := range map[string]string{
 		"token create x --read _ --write _": `"read":[""],"write":[""]`,
+		"token create x --append _":         `"append":[""]`,
 		"list _":                            "GET /v1/kv?limit=500 ",
 		"get --prefix _":                    "GET /v1/kv?limit=500 ",
 	} {

@@ -76,6 +76,7 @@ const (
 	Standbys        Level = 15 // a restore that takes steps until it is promoted
 	Suspension      Level = 15 // partitions log that the cluster is suspended, and then refuse clients
 	ManyAppends     Level = 15 // appends have a limit of their own; older builds count them among the 16 ranges of a transaction
+	AppendTokens    Level = 15 // tokens may have the permission to append; older nodes would refuse their appends
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

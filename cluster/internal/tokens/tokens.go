@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -93,10 +94,13 @@ func (t *storedToken) at(now time.Time) (Token, bool) {
 	return token, left > 0
 }
 
-// Create stores a token. ttl 0 means that it does not expire.
+// Create stores a token. ttl 0 means that it does not expire. Errors: ErrUpgradePending for what older nodes would ignore.
 func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, ttl time.Duration) (Token, error) {
 	if err := t.checkLimit(token.MaxWork); err != nil {
 		return Token{}, err
+	}
+	if len(token.Append) > 0 && t.cfg.Level() < feature.AppendTokens {
+		return Token{}, keys.ErrUpgradePending
 	}
 	value, err := encodeToken(token, ttl)
 	if err != nil {

@@ -35,7 +35,7 @@ var mayBeEmpty = map[string]string{
 	"put":           "VALUE --content-type --content-encoding",
 	"txn":           "--protocol",
 	"import":        "--encoding --format",
-	"token create":  "NAME --read --write",
+	"token create":  "NAME --read --write --append",
 	"lock":          "COMMAND ARG --owner", // lockFlags.check refuses the owner
 	"bench":         "--protocol",
 	"demo bank":     "--protocol",

@@ -40,18 +40,26 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 		Use:   "create NAME",
 		Short: "Create an access token and print it",
 		Long: `Create an access token and print it. The token is shown only once, because the
-cluster stores only its hash. A prefix of "" permits all keys.`,
-		Example: cli.Examples("ringkv token create shop --read shop/ --write shop/ --ttl 720h > shop.token"),
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+cluster stores only its hash. A prefix of "" permits all keys.
+
+With --append and without --write, a token can add entries to journals, but
+cannot change, delete or expire them. An append adds 1 to whatever number its
+key has, so keep balances outside of that prefix.`,
+		Example: cli.Examples("ringkv token create shop --read shop/ --write shop/ --ttl 720h > shop.token",
+			"ringkv token create till --append ledger/ > till.token"),
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(r.Read)+len(r.Write) == 0 && !r.Monitor && !r.Admin {
-				return cli.UsageError(cmd, errors.New("the token would have no permission: add --read, --write, --monitor or --admin"))
+			if len(r.Read)+len(r.Write)+len(r.Append) == 0 && !r.Monitor && !r.Admin {
+				return cli.UsageError(cmd, errors.New("the token would have no permission: add --read, --write, --append, --monitor or --admin"))
 			}
 			if slices.Contains(r.Read, "") {
 				a.Note("--read is empty, so the token may read every key")
 			}
 			if slices.Contains(r.Write, "") {
 				a.Note("--write is empty, so the token may write every key")
+			}
+			if slices.Contains(r.Append, "") {
+				a.Note("--append is empty, so the token may append to every journal")
 			}
 			r.Name = args[0]
 			if ttl != 0 {
@@ -68,6 +76,7 @@ cluster stores only its hash. A prefix of "" permits all keys.`,
 	})
 	cmd.Flags().StringArrayVar(&r.Read, "read", nil, "prefix of keys and locks that the token may read; repeatable")
 	cmd.Flags().StringArrayVar(&r.Write, "write", nil, "prefix of keys and locks that the token may write; repeatable")
+	cmd.Flags().StringArrayVar(&r.Append, "append", nil, "prefix of journals to which the token may append; repeatable")
 	cmd.Flags().BoolVar(&r.Monitor, "monitor", false, "allow the token to read metrics and health")
 	cmd.Flags().BoolVar(&r.Admin, "admin", false, "grant all permissions")
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until the token expires (default: never)")
@@ -87,7 +96,7 @@ func (a *app) tokenListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			const header = "ID\tNAME\tREAD\tWRITE\tRIGHTS\tEXPIRES IN\tMAX WORK\n"
+			const header = "ID\tNAME\tREAD\tWRITE\tAPPEND\tRIGHTS\tEXPIRES IN\tMAX WORK\n"
 			return a.PrintResult(&api.Tokens{Tokens: tokens}, "%s", cli.Table(header, tokens, tokenLine))
 		}),
 	})
@@ -113,7 +122,10 @@ func tokenLine(t *api.Token) string {
 	if t.ExpiresInMs > 0 {
 		expires = (time.Duration(t.ExpiresInMs) * time.Millisecond).Round(time.Second).String()
 	}
-	cells := []string{t.ID, orDash(t.Name), prefixes(t.Read), prefixes(t.Write), orDash(strings.Join(rights, " ")), expires, limitText(t.MaxWork)}
+	cells := []string{
+		t.ID, orDash(t.Name), prefixes(t.Read), prefixes(t.Write), prefixes(t.Append), orDash(strings.Join(rights, " ")), expires,
+		limitText(t.MaxWork),
+	}
 	return strings.Join(cells, "\t")
 }
 

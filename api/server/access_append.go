@@ -1,0 +1,45 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// mayAppend returns an api.ErrForbidden unless sender may execute an append, and read the keys that it includes.
+func mayAppend(sender *api.Token, op *command.TxnOp) error {
+	err := mayExtendJournal(sender, op)
+	for i := 0; err == nil && i < len(op.Edit.Members); i++ {
+		if included := op.Edit.Members[i].Key; included != nil {
+			err = may(sender, "read", string(included))
+		}
+	}
+	return err
+}
+
+var entrySuffix = regexp.MustCompile(`/[0-9]{19}$`)
+
+// mayExtendJournal judges the permissions for the journal of an append. A permission for the counter is a prefix of the entries too.
+//
+// The permission "append" must not change or remove an entry. An append could do that in two ways, which therefore need "write". A TTL
+// deletes its entry later. And an append to an entry whose value is a number takes that for a counter, and adds 1 to it.
+func mayExtendJournal(sender *api.Token, op *command.TxnOp) error {
+	key := string(op.Key)
+	lacksAppend, lacksWrite := may(sender, "append", key), may(sender, "write", key)
+	switch {
+	case lacksAppend != nil && lacksWrite != nil && len(sender.Append) > 0:
+		return lacksAppend
+	case lacksAppend != nil:
+		return cmp.Or(may(sender, "read", key), lacksWrite)
+	case lacksWrite == nil:
+		return nil
+	case op.TTL != 0:
+		return fmt.Errorf("%w: the permission to append does not let an entry expire, so leave out the ttl", lacksWrite)
+	case entrySuffix.MatchString(key):
+		return fmt.Errorf("%w: a key that ends in / and 19 digits may be an entry, so give the journal another name", lacksWrite)
+	}
+	return nil
+}
