@@ -110,9 +110,6 @@ func TestWholeNodes(t *testing.T) {
 				if passed && (total[workload.CountTrims] == 0 || total[workload.CountExpiring] == 0) {
 					t.Error("no journal was trimmed, or no entry had a TTL")
 				}
-				if t.Logf("%d carts", total[workload.CountCarts]); passed && total[workload.CountCarts] == 0 {
-					t.Error("no cart with 60 sellers was acknowledged")
-				}
 				if passed && *crowdsFlag > 0 && total[workload.CountOrders] == 0 {
 					t.Error("no order of a crowd was acknowledged")
 				}

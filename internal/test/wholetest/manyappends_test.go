@@ -13,6 +13,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/workload"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // cartOf pays 1 to each seller, and appends the new balance to that seller's journal. tag returns the tag of a seller's keys.
@@ -67,6 +69,23 @@ func TestCartHasAnEntryForEachSeller(t *testing.T) {
 				w.fail("%d sellers have %d entries", shop.sellers, entries)
 			}
 		}
+	})
+}
+
+// A random run has few carts, and faults may fail them all.
+func TestCheckedWorkloadHasCarts(t *testing.T) {
+	tier.Long(t)
+	scriptWithPartitions(t, 3, func(w *world, c *client.Client) {
+		w.load = w.startWorkload(workload.Journals)
+		w.must(w.await(func() error {
+			if w.Counts()[workload.CountCarts] == 0 {
+				return errors.New("no cart with 60 sellers was acknowledged")
+			}
+			return nil
+		}))
+		w.load.Stop()
+		w.load.ReadAll(true, c)
+		w.load.Check()
 	})
 }
 
