@@ -81,6 +81,9 @@ func run(ctx context.Context, c *client.Client, args []string) error {
 // book books b unless the account lacks the money. A guard key records the reference, so a duplicate books nothing, however late it comes
 // and whatever else differs. A refusal writes no guard key, so the same reference can succeed later. After an error, call book again.
 func book(ctx context.Context, c *client.Client, account string, b booking) error {
+	if b.Reference == "" {
+		return errors.New("a booking needs a reference, by which duplicates are found")
+	}
 	guard := "accounts/{" + account + "}/booked/" + b.Reference
 	r, err := c.Transact(ctx, client.NewTxn(client.ExactlyOnce(), client.TxnTimeout(timeout)).
 		IfAbsent(guard).

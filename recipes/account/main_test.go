@@ -159,3 +159,11 @@ func TestBalanceAtEachHourAfterEachTrim(t *testing.T) {
 		}
 	}
 }
+
+// All bookings with an unset variable as their reference would count as duplicates of the first.
+func TestEmptyReferenceIsRefused(t *testing.T) {
+	_, c := newClient(t)
+	if err := book(t.Context(), c, "7", booking{Amount: 100}); err == nil {
+		t.Error("it was booked")
+	}
+}

@@ -25,6 +25,7 @@ import (
 	"os"
 	"strconv"
 	"time"
+	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/api/client"
 )
@@ -107,6 +108,9 @@ func run(ctx context.Context, c *client.Client, args []string) error {
 func authorize(ctx context.Context, c *client.Client, id string, h hold) error {
 	if id == "" || h.Payer == "" || h.Payee == "" || h.Amount <= 0 {
 		return fmt.Errorf("%w: a hold needs an id, a payer, a payee and an amount above 0", errRefused)
+	}
+	if !utf8.ValidString(h.Payer) || !utf8.ValidString(h.Payee) { // JSON would change the name, and so pay another account
+		return fmt.Errorf("%w: write the payer and the payee in UTF-8", errRefused)
 	}
 	h.State = open
 	err := c.Txn(ctx, func(tx *client.Tx) error {

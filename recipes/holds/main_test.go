@@ -111,6 +111,7 @@ func TestCommands(t *testing.T) {
 		"other terms":     {"!authorize a ada shop 10 1h, !authorize a ada bob 60 1h, !authorize a bob shop 60 1h", held},
 		"bad capture":     {"!capture a 61, !capture a 0, !capture a -1, !capture a 1.5, !capture a, !capture b 1", held},
 		"bad hold":        {"!authorize b ada shop -1 1h, !authorize b ada shop 0 1h, !authorize b ada shop 1 0s, !authorize b ada  1 1h", held},
+		"not UTF-8":       {"!authorize b ada caf\xe9 1 1h, !capture b 1", held},
 		"pay the payer":   {"authorize b ada ada 10 1h, capture b 4", held},
 		"after a refusal": {"!authorize b ada shop 60 1h, void a, authorize b ada shop 60 1h", held},
 	} {
