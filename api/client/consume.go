@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -33,7 +34,8 @@ const (
 // GroupEntry.ID. Consecutive entries may share one tx. fn is called concurrently for different journals.
 //
 // If fn fails or panics, its journal waits, and retries with pauses that grow to a minute. If entries were trimmed or replaced, the journal
-// stops until Resume. All other journals go on, and nothing is skipped. Group.OnProblem and Journals give the reason.
+// stops until "ringkv journal resume" or Resume. All other journals go on, and nothing is skipped. Group.OnProblem and Journals give
+// the reason.
 //
 // The token needs read for g.Journals, and read and write for g.Positions. Once the worker has joined its group, it outlasts outages; see
 // Config.OnOutage. The hook gets one call for each transaction.
@@ -57,6 +59,8 @@ type worker struct {
 	queue   *journalQueue
 	scanDue chan struct{} // holds at most one request
 
+	seesGroup, seesJournals atomic.Bool // the watch has begun, and has not ended
+
 	reporting sync.Mutex          // guards reported, and orders the calls of OnProblem
 	reported  map[string]struct{} // the names that reportOnce has reported since the last scan began
 }
@@ -76,14 +80,21 @@ func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) er
 		return nil, &api.InvalidError{Where: "Takeover", Detail: fmt.Sprintf("is %v: must be at least %v", g.Takeover, minTakeover)}
 	}
 	if g.OnProblem == nil {
-		g.OnProblem = func(p JournalProblem) {
-			slog.Warn("ringkv: a consumer group does not advance", "group", g.Positions, "journal", g.Journals+p.Name, "kind", p.Kind, "reason", p.Reason)
-		}
+		g.OnProblem = g.warn
 	}
 	return &worker{
-		c: c, group: g, fn: fn, members: groupMembers{self: rand.Text()}, queue: newJournalQueue(),
+		c: c, group: g, fn: fn, members: groupMembers{self: rand.Text()}, queue: newJournalQueue(g.Concurrency),
 		scanDue: make(chan struct{}, 1), reported: make(map[string]struct{}),
 	}, nil
+}
+
+// warn is the default of OnProblem.
+func (g *Group) warn(p JournalProblem) {
+	message := "ringkv: a consumer group does not advance"
+	if p.Stopped() {
+		message = `ringkv: a consumer group has stopped at a journal: to continue, run "ringkv journal resume"`
+	}
+	slog.Warn(message, "group", g.Positions, "journal", g.Journals+p.Name, "kind", p.Kind, "reason", p.Reason)
 }
 
 func (w *worker) run(caller context.Context) error {
@@ -140,6 +151,8 @@ func (w *worker) watchJournals(ctx context.Context) error {
 		return err
 	}
 	defer watch.Close()
+	w.seesJournals.Store(true)
+	defer w.seesJournals.Store(false)
 	w.requestScan()
 	var lastName string
 	var lastVersion api.Version
@@ -186,22 +199,20 @@ func (w *worker) scanWhenDue(ctx context.Context) error {
 			return ctx.Err()
 		}
 		if err := w.scan(ctx); err != nil {
-			w.requestScan()
 			return err
 		}
 	}
 }
 
-// scan makes each journal of this worker due whose position is not at its last entry.
+// scan makes each journal of this worker due whose position is not at its last entry. After an error that may pass it continues
+// where it was: under a token's limit, a scan that began anew might never reach the last journals.
 func (w *worker) scan(ctx context.Context) error {
 	w.reporting.Lock()
 	clear(w.reported)
 	w.reporting.Unlock()
-	for journal, err := range w.c.Journals(ctx, w.group) {
-		problem := journal.Problem
-		switch {
-		case err != nil:
-			return err
+	s := &groupScan{c: w.c, group: w.group}
+	s.yield = func(journal JournalStatus, _ error) bool {
+		switch problem := journal.Problem; {
 		case problem == nil && journal.settled():
 		case !w.members.owns(strings.TrimSuffix(journal.Name, "/")):
 		case problem != nil && problem.Kind != ProblemFailing:
@@ -209,8 +220,9 @@ func (w *worker) scan(ctx context.Context) error {
 		default:
 			w.queue.addWhenRoom(journal.Name)
 		}
+		return true
 	}
-	return nil
+	return outlast(ctx, s.run)
 }
 
 func (w *worker) report(p JournalProblem) {

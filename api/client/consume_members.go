@@ -59,9 +59,13 @@ func (w *worker) announce(ctx context.Context) error {
 	return err
 }
 
-// stayMember renews this worker's key until that fails.
+// stayMember renews this worker's key until that fails. While a watch cannot begin, as while a partition is unavailable, it lets the key
+// expire: the other workers would leave journals to one that notices no append.
 func (w *worker) stayMember(ctx context.Context) error {
 	for routine.Sleep(ctx, w.memberTTL()/3) {
+		if !w.seesGroup.Load() || !w.seesJournals.Load() {
+			continue
+		}
 		if err := w.announce(ctx); err != nil {
 			return err
 		}
@@ -83,6 +87,7 @@ func (w *worker) watchGroup(ctx context.Context) error {
 		return err
 	}
 	defer watch.Close()
+	defer w.seesGroup.Store(false)
 	workers := make(map[string]bool)
 	for {
 		change, err := watch.Next(ctx)
@@ -102,6 +107,7 @@ func (w *worker) watchGroup(ctx context.Context) error {
 			w.queue.endPause(name)
 			w.wake(name)
 		}
+		w.seesGroup.Store(change.Cursor != CursorInitial)
 		if change.Cursor == CursorInitial {
 			continue
 		}

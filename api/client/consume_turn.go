@@ -76,7 +76,12 @@ func (t *turn) run(ctx context.Context) turnResult {
 	case err != nil:
 		return t.readFailed(ctx, err)
 	}
-	return t.handle(ctx, view)
+	before := t.reader.at
+	result := t.handle(ctx, view)
+	if result == turnFailed && t.reader.at != before {
+		return turnFailedAnew
+	}
+	return result
 }
 
 // readFailed stores no problem, because a journal without new entries has no commit that would clear it.

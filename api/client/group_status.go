@@ -82,11 +82,12 @@ func (c *Client) journalStatus(g *Group, name string, counter Item, stored group
 	return status
 }
 
-// groupScan merges three listings in the order of names: the counters, the positions and the problems.
+// groupScan merges three listings in the order of names: the counters, the positions and the problems. After an error, run continues.
 type groupScan struct {
 	c     *Client
 	group Group
 	yield func(JournalStatus, error) bool
+	done  string // the last name that was visited
 
 	// open has the yielded names that are prefixes of the current one. Their folders may still follow: "{7}-old" sorts between "{7}" and "{7}/".
 	open       []string
@@ -105,12 +106,12 @@ func (s *groupScan) run(ctx context.Context) error {
 	}
 	positions, problems := &folderCursor{}, &folderCursor{}
 	if g.Positions != "" {
-		positions = s.c.openFolder(ctx, g.Positions)
+		positions = s.c.openFolder(ctx, g.Positions, s.done)
 		defer positions.stop()
-		problems = s.c.openFolder(ctx, g.Positions+problemsFolder)
+		problems = s.c.openFolder(ctx, g.Positions+problemsFolder, s.done)
 		defer problems.stop()
 	}
-	counters := s.c.openFolder(ctx, g.Journals)
+	counters := s.c.openFolder(ctx, g.Journals, s.done)
 	defer counters.stop()
 	for {
 		name := counters.name
@@ -127,6 +128,7 @@ func (s *groupScan) run(ctx context.Context) error {
 		if err := s.visit(ctx, name, counter, position, problem); err != nil {
 			return err
 		}
+		s.done = name
 	}
 }
 
@@ -199,10 +201,13 @@ type folderCursor struct {
 	stop   func()
 }
 
-func (c *Client) openFolder(ctx context.Context, prefix string) *folderCursor {
+// openFolder returns a cursor at the first name after the given one, which may be empty.
+func (c *Client) openFolder(ctx context.Context, prefix, after string) *folderCursor {
 	f := &folderCursor{prefix: prefix}
-	f.next, f.stop = iter.Pull2(c.List(ctx, ListOptions{Prefix: prefix, Start: prefix + "\x00", Delimiter: "/", PageSize: api.MaxListLimit}))
+	opts := ListOptions{Prefix: prefix, Start: prefix + cmp.Or(after, "\x00"), Delimiter: "/", PageSize: api.MaxListLimit}
+	f.next, f.stop = iter.Pull2(c.List(ctx, opts))
 	f.advance()
+	f.take(after)
 	return f
 }
 
