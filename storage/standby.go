@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -111,7 +112,11 @@ func sealStandby(state *layout.Restore, seal *command.StandbyProgress) bool {
 	return true
 }
 
+// loadStep records no changes. A step is not atomic, so watchers must not see it, and the promotion empties the change log anyway.
 func (p *Partition) loadStep(b engine.Batch, records []byte) error {
+	recorder := p.recorder
+	p.recorder = change.Recorder{}
+	defer func() { p.recorder = recorder }()
 	return command.VisitChanged(records, func(rec *command.RestoredRecord) error {
 		switch {
 		case rec.Item != nil:

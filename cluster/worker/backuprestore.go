@@ -43,7 +43,8 @@ func loadedKeys(g *group) (keys uint64, restoring bool) {
 }
 
 // noteStep is called when a step of a restore is applied, and not visible yet. The arguments are what loadedKeys said before the step. A
-// restore that is refused, or undone without a key, leaves watchers alone.
+// restore that is refused, or undone without a key, leaves watchers alone. A standby ends their watches at its begin, because it may
+// last for years.
 func (b *backupRestore) noteStep(g *group, keysBefore uint64, wasRestoring bool) {
 	m := g.part.Meta()
 	if m.Restore.Loading {
@@ -51,7 +52,7 @@ func (b *backupRestore) noteStep(g *group, keysBefore uint64, wasRestoring bool)
 	}
 	finished := !m.Restore.Loading && !m.Restore.GivenUp
 	undone := m.Keys < keysBefore && (m.Restore.GivenUp || !m.Restore.Standby) // the loads of a standby delete keys too
-	if wasRestoring && (finished || undone) {
+	if wasRestoring && (finished || undone) || !wasRestoring && g.part.Standby() {
 		b.replaced = append(b.replaced, g)
 	}
 }
