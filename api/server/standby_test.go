@@ -68,6 +68,7 @@ func TestStandbyRoutes(t *testing.T) {
 			{"POST", step + "to=a", x, 200, `"state":"following","applied":{"cursor":"a","time":"2000-01-01T00:00:00Z"}`},
 			{"GET", api.PathKV + "/x", "", 503, `"restoring"`},
 			{"GET", api.PathKV + "/x?consistency=stale", "", 503, `"restoring"`},
+			{"POST", api.PathRestore + "?into=a", x, 409, "it is a standby"},
 			{"POST", step + "to=a", x, 409, "the standby is at a"},
 			{"POST", step + "from=a&to=b", stepFile(t, backupfile.Header{Whole: []uint32{0}}, "y"), 400, "without whole partitions"},
 			{"POST", step + "from=a&to=b", y[:len(y)-1], 400, "incomplete"},

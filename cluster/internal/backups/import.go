@@ -48,6 +48,9 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []by
 	if err := r.enter(); err != nil {
 		return Restored{}, err
 	}
+	if err := r.refuseStandby(ctx); err != nil {
+		return Restored{}, err
+	}
 	file, err := r.spool(body)
 	if err != nil {
 		return Restored{}, err

@@ -204,7 +204,7 @@ func restoreID(states []command.Result, backupID uint64) (uint64, error) {
 			continue
 		}
 		if isStandby(*st) {
-			return 0, fmt.Errorf(`%w: it is a standby; promote it with "ringkv standby promote", or delete its keys with %s`, ErrNotEmpty, undoCommand)
+			return 0, errIsStandby
 		}
 		if uint64(st.Version)-backupID >= maxRestores {
 			return 0, fmt.Errorf("%w: another backup is being restored; send that one again, or cancel it with %s", ErrNotEmpty, undoCommand)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -16,6 +17,21 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
+
+// errIsStandby is returned for a restore or an import into a standby.
+var errIsStandby = fmt.Errorf(`%w: it is a standby; promote it with "ringkv standby promote", or delete its keys with %s`, ErrNotEmpty, undoCommand)
+
+// refuseStandby returns errIsStandby if the cluster is one. Writes to a standby get an error that asks for a retry, and it lasts.
+func (r *Restorer) refuseStandby(ctx context.Context) error {
+	if !r.cfg.Executor.ClientsWait() {
+		return nil
+	}
+	state, err := r.step(ctx, decider, command.Restore{Step: command.RestoreState, ID: 1})
+	if err == nil && isStandby(state) {
+		return errIsStandby
+	}
+	return err
+}
 
 // Standby loads steps into this cluster, and promotes it. All of its state is in the partitions, so any node may continue, and several
 // may try at once.
@@ -187,7 +203,7 @@ func (s *Standby) Load(ctx context.Context, from string, to standby.Point, body 
 	}
 	l := loader{Restorer: s.r, loaded: make([]bool, partitions)}
 	if from == "" {
-		l.id, err = s.begin(ctx, partitions, file.Header.ID)
+		l.id, err = s.begin(ctx, partitions)
 	} else {
 		l.id, err = s.id(ctx)
 	}
@@ -224,7 +240,7 @@ func (s *Standby) id(ctx context.Context) (uint64, error) {
 
 // begin makes all partitions a standby, unless they are one, and returns its ID. It takes nothing back after a refusal: meanwhile
 // another request may have loaded the only copy of the keys.
-func (s *Standby) begin(ctx context.Context, partitions int, backupID uint64) (uint64, error) {
+func (s *Standby) begin(ctx context.Context, partitions int) (uint64, error) {
 	states, err := s.states(ctx, partitions)
 	if err != nil {
 		return 0, err
@@ -234,22 +250,24 @@ func (s *Standby) begin(ctx context.Context, partitions int, backupID uint64) (u
 			return 0, err
 		}
 	}
-	id, err := standbyID(states, backupID)
+	id, err := standbyID(states)
 	if err != nil {
 		return 0, err
 	}
 	return id, s.r.eachAfterDecider(ctx, partitions, func(ctx context.Context, p ring.PartitionID) error {
 		res, err := s.r.step(ctx, p, command.Restore{Step: command.StandbyBegin, ID: id, After: uint64(states[p].Version)})
-		if !errors.Is(err, standby.ErrConflict) || res.Count&command.RestoreStandby != 0 {
+		overtaken := res.Count&command.RestoreStandby != 0 && (p == decider || uint64(res.Version) == id) // by another follower
+		if !errors.Is(err, standby.ErrConflict) || overtaken || res.Count&(command.RestoreHasKeys|command.RestoreLoading) == 0 {
 			return err
 		}
-		return fmt.Errorf("%w: partition %d has got a key, or a restore or an undo has begun; if other partitions are a standby, end that with %s",
+		return fmt.Errorf("%w: partition %d has got a key, or another restore has begun; if other partitions are a standby, end that with %s",
 			ErrNotEmpty, p, undoCommand)
 	})
 }
 
-// standbyID returns the ID of the standby that has begun, or a new one if the cluster is empty.
-func standbyID(states []command.Result, backupID uint64) (uint64, error) {
+// standbyID returns the ID of the standby that has begun, or a new one if the cluster is empty. A new one is random. Each standby
+// numbers its steps from 1, so with the ID of an earlier one it would take late copies of that one's loads.
+func standbyID(states []command.Result) (uint64, error) {
 	switch status := statusOf(states[decider]); {
 	case status.State == standby.Promoted:
 		return 0, fmt.Errorf("%w: it was promoted, which is final; start a new cluster for a new standby", ErrNotEmpty)
@@ -264,7 +282,7 @@ func standbyID(states []command.Result, backupID uint64) (uint64, error) {
 	case slices.ContainsFunc(states, func(s command.Result) bool { return s.Count&command.RestoreHasKeys != 0 }):
 		return 0, fmt.Errorf("%w: only a cluster without keys can become a standby, and expired ones count for up to three minutes", ErrNotEmpty)
 	}
-	return restoreID(states, backupID)
+	return rand.Uint64() | 1, nil
 }
 
 // runStep announces a step, loads its records, and completes it.
