@@ -83,7 +83,11 @@ func (r *restoring) send(p ring.PartitionID, step command.Restore, then func(com
 		r.w.after(requestTimeout, again)
 		return
 	}
-	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: feature.Restores, Restore: &step})
+	level := feature.Restores
+	if step.Step.OfStandby() {
+		level = feature.Standbys
+	}
+	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: level, Restore: &step})
 	r.w.send(gateway, &request{kind: txnCommand, group: p, data: cmd, done: func(rep reply) {
 		if rep.outcome != answered {
 			r.w.after(r.w.randomDuration(0, requestTimeout), again)
@@ -152,8 +156,9 @@ func (r *restoring) check() {
 		waiting++
 		key := fmt.Sprintf("restored/%d", i)
 		r.read(key, func(rep reply) {
-			if !rep.found || rep.item.Version != r.versions[key] || string(rep.item.Value) != fmt.Sprintf("value %d", i) {
-				r.w.violate("restored %s as %q with version %d, %t; want version %d", key, rep.item.Value, rep.item.Version, rep.found, r.versions[key])
+			want, exists := r.versions[key]
+			if rep.found != exists || exists && (rep.item.Version != want || string(rep.item.Value) != fmt.Sprintf("value %d", i)) {
+				r.w.violate("restored %s as %q with version %d, %t; want version %d", key, rep.item.Value, rep.item.Version, rep.found, want)
 			}
 			done()
 		})

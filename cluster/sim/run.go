@@ -45,9 +45,12 @@ func seedCryptoRand(seed uint64) (restore func()) {
 func (w *world) simulate() {
 	defer w.killProcesses()
 	w.bootstrap()
-	if w.cfg.Restore {
+	switch {
+	case w.cfg.Restore && w.cfg.Standby:
+		w.startStandby(w.startAllClients)
+	case w.cfg.Restore:
 		w.startRestore(w.startAllClients)
-	} else {
+	default:
 		w.startAllClients()
 	}
 	w.startFaults()

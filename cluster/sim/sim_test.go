@@ -278,17 +278,25 @@ func zeros(counts []count) (kinds []string) {
 }
 
 // TestRestore restores a backup into a new cluster under faults. -seed repeats one run.
-func TestRestore(t *testing.T) {
+func TestRestore(t *testing.T) { runRestores(t, 20, sim.Config{Restore: true, LockClients: 2}) }
+
+// TestStandby takes a standby through some steps under faults, and promotes it. Its runs are short, since the clients matter little.
+func TestStandby(t *testing.T) {
+	runRestores(t, 12, sim.Config{Restore: true, Standby: true, Clients: 1, TxnClients: 1, FaultTime: 5 * time.Second, FaultInterval: 100 * time.Millisecond})
+}
+
+func runRestores(t *testing.T, runs int, cfg sim.Config) {
 	tier.Long(t)
-	first, runs := firstSeed(t), 20
+	first := firstSeed(t)
 	if seed := option[uint64](t, "seed"); seed != 0 {
 		first, runs = seed, 1
 	}
 	var sum sim.Stats
 	for i := range runs {
-		rep := sim.Run(sim.Config{Seed: first + uint64(i), Restore: true, LockClients: 2})
+		cfg.Seed = first + uint64(i)
+		rep := sim.Run(cfg)
 		if rep.Err != nil {
-			t.Errorf("repeat with: go test ./cluster/sim -run TestRestore -seed=%d\n%v", first+uint64(i), rep.Err)
+			t.Errorf("repeat with: go test ./cluster/sim -run %s -seed=%d\n%v", t.Name(), cfg.Seed, rep.Err)
 		}
 		sum = sum.Add(rep.Stats)
 	}

@@ -30,6 +30,7 @@ func tests() []test {
 		{"cmd/ringkv/systemtest", "TestKill", "-seed=%d", nil, ` FAILURE: (.*)`},
 		{"txn", "TestMany", "-seed=%d", nil, `_test\.go:\d+: seed \d+: (.*)`},
 		{"cluster", "TestChangesAgainstModel", "-changes-seed=%d", nil, logged},
+		{"cluster/internal/backups", "TestStandbyAgainstModel", "-standby-seed=%d", nil, logged},
 		rapid("ring", "TestLaws"),
 		rapid("storage", "TestTxnModel"),
 		rapid("storage", "TestLeaseModel"),
