@@ -2887,8 +2887,9 @@ class Follower:
 
 # A later request may succeed after these errors.
 _PASSING = (UnavailableError, OutcomeUnknownError, ConflictError, CursorTooOldError)
-# What becomes of a journal after its turn: it rests until it changes, goes to the end of the queue, or pauses.
-_TurnResult = Literal["done", "more", "failed"]
+# What becomes of a journal after its turn: it rests until it changes, goes to the end of the queue, or pauses. If it has advanced
+# before its failure, it has failed anew, and gets the shortest pause.
+_TurnResult = Literal["done", "more", "failed", "failed anew"]
 
 
 def _folder(what: str, prefix: Data) -> str:
@@ -2926,13 +2927,18 @@ class _GroupState:
 
 
 class _DueJournals:
-    """The journals that a worker must look at. It hands them out in the order in which they became due, and none twice at a time."""
+    """The journals that a worker must look at. It hands them out in the order in which they became due, and none twice at a time.
 
-    def __init__(self) -> None:
+    A failure may take as long as a timeout. So retries get at most half of the turns that run at a time, and other journals pass them.
+    """
+
+    def __init__(self, concurrency: int) -> None:
         mutex = threading.RLock()  # guards all attributes
         self._changed, self._room = threading.Condition(mutex), threading.Condition(mutex)
         self._due: Dict[str, float] = {}  # when each waiting or paused journal is due
-        self._heap: List[Tuple[float, str]] = []  # the items of _due, and outdated ones
+        self._waiting: List[Tuple[float, str]] = []  # a heap of the items of _due that are no retries
+        self._retries: List[Tuple[float, str]] = []  # a heap of the others, and of outdated ones
+        self._retry_slots = max(concurrency // 2, 1)  # how many more retries may run
         self._running: Dict[str, bool] = {}  # whether each has become due again since its turn began
         self._pauses: Dict[str, float] = {}  # the bound of the last pause of each journal whose last turn has failed
         self._closed = False
@@ -2952,35 +2958,45 @@ class _DueJournals:
 
     def _push(self, name: str, pause: float) -> None:
         self._due[name] = time.monotonic() + pause
-        heapq.heappush(self._heap, (self._due[name], name))
+        heapq.heappush(self._retries if name in self._pauses else self._waiting, (self._due[name], name))
         self._changed.notify()
+
+    def _next_heap(self) -> List[Tuple[float, str]]:
+        """The heap whose first journal is next; an empty one if there is none, or if no further retry may run."""
+        if self._retries and self._retry_slots and (not self._waiting or self._retries[0] < self._waiting[0]):
+            return self._retries
+        return self._waiting
 
     def any_due(self) -> bool:
         with self._changed:
-            return bool(self._heap) and self._heap[0][0] <= time.monotonic()
+            heap = self._next_heap()
+            return bool(heap) and heap[0][0] <= time.monotonic()
 
     def take(self) -> Optional[str]:
         """Waits for the next journal; None once the queue is closed. Call finish after its turn."""
         with self._changed:
             while not self._closed:
+                heap = self._next_heap()
                 if not self.any_due():
-                    self._changed.wait(self._heap[0][0] - time.monotonic() if self._heap else None)
+                    self._changed.wait(heap[0][0] - time.monotonic() if heap else None)
                     continue
-                due, name = heapq.heappop(self._heap)
+                due, name = heapq.heappop(heap)
                 if self._due.get(name) == due:
                     del self._due[name]
                     self._running[name] = False
+                    self._retry_slots -= name in self._pauses
                     self._room.notify()
-                    if self._heap:
+                    if self._next_heap():
                         self._changed.notify()  # another thread must now wait for the end of the next pause
                     return name
             return None
 
     def finish(self, name: str, result: _TurnResult) -> None:
         with self._changed:
+            self._retry_slots += name in self._pauses
             woken, longest = self._running.pop(name), self._pauses.pop(name, 0.1)
-            if result == "failed":
-                self._pauses[name] = min(2 * longest, 60.0)
+            if result in ("failed", "failed anew"):
+                self._pauses[name] = min(2 * longest, 60.0) if result == "failed" else 0.2
                 self._push(name, random.uniform(0.5, 1) * self._pauses[name])
             elif result == "more" or woken:
                 self._push(name, 0.0)
@@ -2999,6 +3015,8 @@ class _Worker:
     expired: two workers at one journal cost only time.
     """
 
+    due: _DueJournals  # set by run
+
     def __init__(
         self, client: Client, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
         on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, timeout: Optional[Seconds],
@@ -3013,17 +3031,22 @@ class _Worker:
         if not callable(handle) or not callable(self._on_problem):
             raise TypeError(f"{self.op}: handle and on_problem must be functions")
         self.client, self.handle, self.from_first_left, self.timeout = client, handle, from_first_left, client._limit(timeout)
-        self.due, self.ended = _DueJournals(), threading.Event()
+        self.ended = threading.Event()
         self._id = uuid.uuid4().hex
         self._others: Optional[Set[str]] = None  # None until they are known; it is replaced, never changed
         self._scan_due = threading.Event()
         self._watches: Dict[str, Watch] = {}  # by prefix
+        self._seen: Set[str] = set()  # the prefixes whose watches have begun, and have not ended
         self._errors: List[BaseException] = []  # that have ended threads
         self._reporting = threading.Lock()  # guards _reported, and orders the calls of _on_problem
         self._reported: Set[Tuple[str, str]] = set()  # names and kinds, since the last scan began
 
     def run(self, concurrency: int, ttl: float, stop: threading.Event) -> None:
-        """Starts the threads, and renews this worker's key until it must stop."""
+        """Starts the threads, and renews this worker's key until it must stop.
+
+        While a watch cannot begin, it lets the key expire: the other workers would leave journals to one that notices no append.
+        """
+        self.due = _DueJournals(concurrency)
         key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
         announce = _Request(self.op, "PUT", f"{key}?ttl={_ttl(ttl)}", self.client._name.encode(), write=True)  # a second copy is harmless
         turns: List[threading.Thread] = []
@@ -3035,7 +3058,7 @@ class _Worker:
             turns.extend(self._start(self._take_turns) for _ in range(concurrency))
             renewed = time.monotonic()
             while not stop.wait(_GLANCE) and not self.ended.is_set():
-                if time.monotonic() >= renewed + ttl / 3 - _GLANCE:
+                if time.monotonic() >= renewed + ttl / 3 - _GLANCE and self._seen == {self.journals, self.positions + _LIVE}:
                     renewed = time.monotonic()
                     with contextlib.suppress(*_PASSING):
                         self.client._send(announce, max(ttl, _SILENCE))
@@ -3065,8 +3088,7 @@ class _Worker:
                 try:
                     loop()
                 except _PASSING as e:
-                    if not self.ended.wait(1.0):
-                        logging.getLogger("ringkv").warning("%s: it tries again after this error: %s", self.op, e)
+                    self._pause_after(e)
                 except BaseException as e:
                     self._errors.append(e)
                     self.ended.set()
@@ -3074,6 +3096,10 @@ class _Worker:
         thread = threading.Thread(target=_background(outlast), name="ringkv consume", daemon=True)
         thread.start()
         return thread
+
+    def _pause_after(self, error: Exception) -> None:
+        if not self.ended.wait(1.0):
+            logging.getLogger("ringkv").warning("%s: it tries again after this error: %s", self.op, error)
 
     @contextlib.contextmanager
     def _watch(self, prefix: str, initial: bool) -> Iterator[Watch]:
@@ -3083,6 +3109,7 @@ class _Worker:
         try:
             yield watch
         finally:
+            self._seen.discard(prefix)
             watch._disconnect()  # close would keep the socket for as long as a traceback refers to the watch
 
     def owns(self, name: str) -> bool:
@@ -3099,6 +3126,7 @@ class _Worker:
                 left = folder + "/" == _WORKERS and event.kind != "put"
                 if event.kind == "reset":
                     workers.clear()
+                    self._seen.discard(self.positions + _LIVE)
                 elif left:
                     workers.discard(name)
                 elif folder + "/" == _WORKERS:
@@ -3107,6 +3135,7 @@ class _Worker:
                     self._wake(name, end_pause=True)
                 if event.cursor != _INITIAL:
                     self._others = workers - {self._id}
+                    self._seen.add(self.positions + _LIVE)
                     if left or event.kind == "ready":  # this worker may have gained journals
                         self._scan_due.set()
 
@@ -3114,6 +3143,7 @@ class _Worker:
         """Wakes the journals that change. It requests a scan for the changes before its watch began."""
         last = None
         with self._watch(self.journals, False) as events:
+            self._seen.add(self.journals)
             self._scan_due.set()
             for event in events:
                 name, below, _ = event.key[len(self.journals) :].partition("/")
@@ -3173,8 +3203,18 @@ class _Worker:
         """Yields the names directly below the journals and the positions in their order, each with its item in both."""
 
         def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
-            for item in self.client.list(folder, start=folder + "\0", delimiter="/"):
-                yield _bytes(item.key[len(folder) :], "key"), folder, item
+            last = ""
+            while True:
+                try:
+                    for item in self.client.list(folder, start=last or folder + "\0", delimiter="/"):
+                        if item.key != last:
+                            last = item.key
+                            yield _bytes(item.key[len(folder) :], "key"), folder, item
+                    return
+                except _PASSING as e:  # under a token's limit, a scan that began anew might never reach the last journals
+                    self._pause_after(e)
+                    if self.ended.is_set():
+                        raise
 
         for name, found in itertools.groupby(heapq.merge(names(self.journals), names(self.positions)), lambda row: row[0]):
             items = {folder: item for _, folder, item in found}
@@ -3210,7 +3250,8 @@ class _Worker:
 
     def _log(self, problem: JournalProblem) -> None:
         logging.getLogger("ringkv").warning(
-            "group %r does not advance in %r (%s): %s", self.positions, self.journals + problem.name, problem.kind, problem.reason,
+            "group %r does not advance in %r (%s): %s%s", self.positions, self.journals + problem.name, problem.kind, problem.reason,
+            '. To continue, run "ringkv journal resume"' if problem.stopped else "",
             exc_info=problem.error if problem.kind == "failing" else None,
         )
 
@@ -3229,7 +3270,7 @@ class _JournalTurn:
         worker, entries = self._worker, []
         try:
             self._state = state = _GroupState(worker.client, worker.positions, self._name)
-            problem = state.problem
+            before, problem = state.position, state.problem
             if not problem or problem.kind == "failing":  # a stop holds even if a journal that has started again reaches the position
                 after = state.position or (None if worker.from_first_left else Position.START)
                 self._follower = Follower(worker.client, self._key, after, None)
@@ -3241,7 +3282,8 @@ class _JournalTurn:
         if problem:
             worker.report(problem, once=True)
             return "done"
-        return self._handle(entries)
+        result = self._handle(entries)
+        return "failed anew" if result == "failed" and state.position != before else result
 
     def _handle(self, entries: List[Entry]) -> _TurnResult:
         """Commits entries. After a failure it takes them one by one, so that the position stops just before the cause."""

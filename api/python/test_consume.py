@@ -226,6 +226,68 @@ class TestConsume(GroupTest):
                 eventually("a read has failed", lambda: logs.output)
             self.await_seen({"{7}": "ab"})
 
+    def test_pauses_do_not_grow_while_a_journal_advances(self):
+        runs, pauses, push = collections.Counter(), [], ringkv._DueJournals._push
+
+        def flaky(tx, entry):
+            runs[entry.text] += 1
+            if runs[entry.text] == 1:
+                raise KeyError("try again")
+            record(tx, entry)
+
+        self.append("{1}", "abcd")
+        with mock.patch.object(ringkv._DueJournals, "_push", lambda due, name, pause: (pauses.append(pause), push(due, name, 0.0))):
+            self.start(flaky)
+            self.await_seen({"{1}": "abcd"})
+        self.assertLessEqual(max(pauses), 0.2)
+
+    def test_slow_failures_delay_no_other_journal(self):
+        runs, timeout = collections.Counter(), threading.Event()
+
+        def handle(tx, entry):
+            runs[entry.name] += 1
+            if entry.text == "!" and not timeout.is_set():
+                if runs[entry.name] > 1:
+                    timeout.wait()
+                raise TimeoutError
+            record(tx, entry)
+
+        self.append("{1}", "!")
+        self.append("{2}", "!")
+        with mock.patch.object(ringkv.random, "uniform", lambda low, high: 0.0):  # no pauses
+            self.start(handle, concurrency=2)
+            self.addCleanup(timeout.set)
+            self.await_problems({"{1}": "failing", "{2}": "failing"})
+            self.append("{3}", "a")
+            self.await_seen({"{3}": "a"})
+            timeout.set()
+            self.await_seen({"{1}": "!", "{2}": "!", "{3}": "a"})
+
+    def test_worker_that_cannot_watch_lets_its_key_expire(self):
+        refusal = ringkv.UnavailableError("too many watches")
+        with self.kv.watch("at/live/workers/") as events, mock.patch.object(self.kv, "watch", side_effect=refusal):
+            with self.assertLogs("ringkv") as logs:
+                self.start(takeover=3)
+                eventually("a watch has failed", lambda: logs.output)
+            self.assertEqual([events.poll(PATIENCE).kind for _ in range(2)], ["put", "expire"])
+
+    def test_scan_continues_after_an_error(self):
+        listed = self.kv.list
+
+        def limited(prefix, **options):
+            for n, item in enumerate(listed(prefix, **options)):
+                if prefix == "j/" and n == 3:
+                    raise ringkv.UnavailableError("too many requests")
+                yield item
+
+        self.append("{1}", "a")
+        self.append("{2}", "b")
+        self.append("{3}", "c")
+        with mock.patch.object(self.kv, "list", limited), self.assertLogs("ringkv"):
+            self.start()
+            self.await_seen({"{1}": "a", "{2}": "b", "{3}": "c"})
+        self.assertEqual(self.problems, [])
+
     def test_ways_to_stop(self):
         self.append("{7}", "a")
         earlier = set(threading.enumerate())
