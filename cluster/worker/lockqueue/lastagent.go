@@ -7,16 +7,20 @@ import (
 )
 
 // WaitsFor reports whether a new request would wait for a holder, or for a granted or waiting prepare, that accept accepts. One of the
-// arguments of accept is nil.
+// arguments of accept is nil. It is called once for each, even if they conflict with r on hundreds of locks.
 func (q *Queue) WaitsFor(r *Request, h Holders, accept func(holder *command.InDoubtTxn, prepare *Request) bool) (found bool) {
+	askedPrepares, askedHolders := make(map[*Request]bool), make(map[*command.InDoubtTxn]bool)
 	q.eachBlocker(r, h, func(b blocker) bool {
-		other := cmp.Or(b.waiter, q.prepares[b.txn])
-		found = other != nil && other.Kind == Prepare && accept(nil, other)
+		if other := cmp.Or(b.waiter, q.prepares[b.txn]); other != nil && other.Kind == Prepare && !askedPrepares[other] {
+			askedPrepares[other] = true
+			found = accept(nil, other)
+		}
 		return !found
 	})
 	if !found {
 		q.eachHolder(r, h, func(o *command.InDoubtTxn) bool {
-			found = accept(o, nil)
+			found = !askedHolders[o] && accept(o, nil)
+			askedHolders[o] = true
 			return !found
 		})
 	}
