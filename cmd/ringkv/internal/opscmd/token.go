@@ -59,7 +59,7 @@ key has, so keep balances outside of that prefix.`,
 				a.Note("--write is empty, so the token may write every key")
 			}
 			if slices.Contains(r.Append, "") {
-				a.Note("--append is empty, so the token may append to every journal")
+				a.Note("--append is empty, so the token may append to every key")
 			}
 			r.Name = args[0]
 			if ttl != 0 {
