@@ -25,7 +25,7 @@ def order(kv: ringkv.Client, number: str) -> None:
 def ship(tx: ringkv.Tx, message: ringkv.GroupEntry) -> None:
     """Packs the parcel of a message. It deletes the previous message, but keeps this one, by which the group notices a restore."""
     tx.add("parcels/" + message.text, 1).delete(f"{message.journal}/{message.number - 1:019}")
-    print(f"message {message.number} ships order {message.text}", flush=True)  # an outside effect: it may be repeated
+    print("packing order", message.text, flush=True)  # may be printed twice, but only one transaction commits
 
 
 if __name__ == "__main__":
