@@ -74,7 +74,7 @@ func (p *patcher) plainWrites(ctx context.Context, upTo uint64) (map[string]plai
 		}
 		switch c, ok := decodeValid(e.Data); {
 		case !ok:
-		case c.Kind == command.KindRestore: // it may load or delete any key
+		case c.Kind == command.KindRestore && !c.Restore.Step.AsksState(): // it may load or delete any key
 			clear(writes)
 		case c.Kind != command.KindPut && c.Kind != command.KindDelete, !unconditional(&c.Cond):
 			_, _ = command.Inspect(e.Data, follow) // it is valid

@@ -22,6 +22,9 @@ const (
 // OfStandby reports whether s is a step of a standby.
 func (s RestoreStep) OfStandby() bool { return s >= StandbyBegin }
 
+// AsksState reports whether s changes nothing. Any cluster may log such a step.
+func (s RestoreStep) AsksState() bool { return s == RestoreState || s == StandbyState }
+
 // MaxCursorBytes limits the cursor of a restore point.
 const MaxCursorBytes = 256
 

@@ -40,8 +40,10 @@ type memoryCluster struct {
 
 func newMemoryCluster(t *testing.T, partitions int) *memoryCluster {
 	t.Helper()
-	c := &memoryCluster{t: t, level: feature.Newest, engine: &countingEngine{Engine: memdb.New()}, meta: make(map[string]string)}
-	var err error
+	c := &memoryCluster{t: t, level: feature.Newest, meta: make(map[string]string)}
+	e, err := memdb.NewDisk().Open(memdb.Options{MaxBatchBytes: 16 << 20}) // as in a node, a storage.Batch reaches its own limit first
+	c.must(err)
+	c.engine = &countingEngine{Engine: e}
 	c.rg, err = ring.New(partitions)
 	c.must(err)
 	c.parts = make([]*storage.Partition, partitions)

@@ -268,7 +268,7 @@ func (w *writtenKeys) add(state engine.Reader, data []byte) error {
 	_, named := w.prepared[h.ID]
 	switch {
 	case malformed != nil: // it changes nothing
-	case h.Kind == command.KindRestore, h.Kind == command.KindGiveUp:
+	case h.Kind == command.KindRestore && !asksState(data), h.Kind == command.KindGiveUp:
 		return errUnknownKeys
 	case h.Kind == command.KindPrepare:
 		w.prepared[h.ID] = struct{}{}
@@ -276,6 +276,12 @@ func (w *writtenKeys) add(state engine.Reader, data []byte) error {
 		return storage.VisitPrepared(state, w.p, h.ID, func(op *command.TxnOp) { op.VisitLocks(w.addLock) })
 	}
 	return nil //nolint:nilerr // a malformed command writes no key
+}
+
+// asksState reports whether an encoded KindRestore changes nothing.
+func asksState(data []byte) bool {
+	c, err := command.Decode(data)
+	return err == nil && c.Restore.Step.AsksState()
 }
 
 func (w *writtenKeys) addLock(space command.LockSpace, key []byte, exclusive bool) {

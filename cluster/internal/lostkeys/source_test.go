@@ -56,3 +56,13 @@ func TestWrittenKeysOfAppendsAndPatches(t *testing.T) {
 		}
 	}
 }
+
+// Any cluster may be asked whether it is a standby. That must not cost the keys of a replica that is behind.
+func TestWrittenKeysOfAStandby(t *testing.T) {
+	for step, want := range map[command.RestoreStep]error{command.StandbyState: nil, command.StandbyLoad: errUnknownKeys} {
+		data := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: feature.Standbys, Restore: &command.Restore{Step: step, ID: 1}})
+		if err := new(writtenKeys).add(nil, data); !errors.Is(err, want) {
+			t.Errorf("step %d: %v, want %v", step, err, want)
+		}
+	}
+}
