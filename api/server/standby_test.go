@@ -2,14 +2,19 @@ package server_test
 
 import (
 	"bytes"
+	"crypto/tls"
+	"fmt"
+	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/test/testnet"
+	"github.com/ringkv/ringkv/internal/testlog"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -100,6 +105,43 @@ func TestStandbyRoutes(t *testing.T) {
 			if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.text) {
 				t.Errorf("%s %s: %d %s, want %d with %s", tt.method, tt.target, w.Code, w.Body, tt.status, tt.text)
 			}
+		}
+	})
+}
+
+// While a node accepts clients without TLS, they need no credential. They must not bring tokens by a promotion. The audit log has all
+// requests, and sums up those of the follower.
+func TestPromotionBringsNoTokensWithoutACredential(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		var log testlog.Log
+		n := startNode(t, cluster.Config{Partitions: 1})
+		cfg := server.Config{TLS: &tls.Config{}, AcceptPlain: true, Authenticate: func(c string) bool { return c == "right" }, AuditLog: &log}
+		s := newServer(t, cfg, server.ForNode(n), server.WithBackups(server.BackupsOf(n)), server.WithTokens(server.TokensOf(n)))
+		credential := []string{"Authorization: Bearer right"}
+		first := stepFile(t, backupfile.Header{}, "x")
+		do(t, s, call{method: "POST", target: api.PathStandby + "?time=2000-01-01T00:00:00Z&to=a", body: first, header: credential})
+		for range 3 {
+			do(t, s, call{method: "GET", target: api.PathStandby, header: credential})
+		}
+		promote := call{method: "POST", target: api.PathPromote + "?at=a", body: fmt.Sprintf(
+			`{"created":"2000-01-01T00:00:00Z","keys":1,"bytes":2,"tokens":[{"hash":"%064d","rights":{"name":"mine","admin":true}}]}`, 1)}
+		resp, body := ask(t, listen(t, s), promote)
+		if tokens, err := n.Tokens(); resp.StatusCode != http.StatusForbidden || len(tokens) > 0 || err != nil || !n.Restoring() {
+			t.Errorf("without a credential: %d %s; tokens %+v, %v", resp.StatusCode, body, tokens, err)
+		}
+		promote.header = credential
+		w := do(t, s, promote)
+		if tokens, err := n.Tokens(); w.Code != http.StatusOK || len(tokens) != 1 || err != nil {
+			t.Errorf("with a credential: %d %s; tokens %+v, %v", w.Code, w.Body, tokens, err)
+		}
+		time.Sleep(2 * time.Minute)
+		var got []string
+		for _, line := range auditLines(t, &log) {
+			got = append(got, fmt.Sprint(line["action"], " ", line["status"], " ", line["repeated"]))
+		}
+		want := "POST %[1]s 200 <nil>, GET %[1]s 200 <nil>, POST %[1]s/promote 403 <nil>, POST %[1]s/promote 200 <nil>, GET %[1]s 200 2"
+		if strings.Join(got, ", ") != fmt.Sprintf(want, api.PathStandby) {
+			t.Errorf("the audit log has %q", got)
 		}
 	})
 }
