@@ -93,6 +93,9 @@ func (n *Node) Standby() *backups.Standby { return n.standby }
 // Restoring reports whether this node knows that a backup is being restored.
 func (n *Node) Restoring() bool { return n.executor.ClientsWait() }
 
+// IsStandby reports whether this node knows that the cluster is a standby. Then Restoring holds too.
+func (n *Node) IsStandby() bool { return n.executor.Standby() }
+
 // Suspend makes the cluster refuse all requests for keys and locks with ErrSuspended until Resume, even after restarts. It returns the ID
 // of the suspension, which backups carry from then on. Errors: ErrUpgradePending, ErrRestoring, ErrUnavailable (nothing was done);
 // ErrUnknownOutcome (some partitions may be suspended, and the call may be repeated).

@@ -46,3 +46,12 @@ func (n *Node) archiveLags() (lags []health.Archive) {
 	}
 	return lags
 }
+
+func (n *Node) standbyHealth() health.Standby {
+	notes := n.standby.Notes()
+	s := health.Standby{Loaded: !notes.Time.IsZero(), MaxLag: notes.MaxLag, Problem: notes.Problem, KeysToLoad: notes.Keys}
+	if s.Loaded {
+		s.Age = max(time.Since(notes.Time), 0)
+	}
+	return s
+}

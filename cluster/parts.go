@@ -116,6 +116,7 @@ func (n *Node) buildMonitor() {
 		Lacks:          n.snapshots.Lacks,
 		MetadataBehind: n.tokens.Behind,
 		Archives:       n.archiveLags,
+		Standby:        n.standbyHealth,
 		WrongAddresses: n.addressCheck.Wrong,
 		CPUThrottled:   n.cfg.CPUThrottled,
 		Jobs:           n.proc.Jobs,

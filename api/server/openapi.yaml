@@ -3292,8 +3292,8 @@ components:
                 description: >-
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
                   damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions, job_failing,
-                  cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address, redis_hangups
-                  and busy_client. Later versions may have more.
+                  cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address, redis_hangups,
+                  busy_client, suspended, standby_behind and standby_failing. Later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}

@@ -89,6 +89,9 @@ func (e *Executor) StateListener() worker.StateListener { return e.reads }
 // after it has opened its view.
 func (e *Executor) ClientsWait() bool { return e.started.Load() && e.loop.worker.ClientsWait() }
 
+// Standby reports whether a replica of this node belongs to a standby.
+func (e *Executor) Standby() bool { return e.started.Load() && e.loop.worker.Standby() }
+
 // Suspended reports whether a replica of this node is suspended.
 func (e *Executor) Suspended() bool { return e.started.Load() && e.loop.worker.Suspended() }
 

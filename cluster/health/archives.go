@@ -12,6 +12,7 @@ type Archive struct {
 	Lag, MaxLag time.Duration
 	Problem     string        // what keeps failing; "" if nothing does
 	ProblemFor  time.Duration // since the first report with a problem
+	Missing     bool          // it stands for the archive that a promoted cluster lacks; Lag counts from the promotion
 }
 
 // checkArchives finds archives whose archivers keep failing, or that are further behind than these allow.
@@ -19,8 +20,18 @@ func checkArchives(f *Facts) (Check, []Problem) {
 	var problems []Problem
 	var lags []string
 	for _, a := range f.Archives {
-		lags = append(lags, fmt.Sprintf("%s is %s behind", a.Name, about(a.Lag)))
 		forget := Step{Text: "If the archive is no longer kept, make the cluster forget it.", Action: "archive forget " + a.Name}
+		if a.Missing {
+			lags = append(lags, "none since the promotion")
+			problems = append(problems, Problem{
+				Code: "archive_behind", State: Warning, Since: f.Now.Add(-a.Lag),
+				Summary: "The cluster has had no archive since its promotion.",
+				Effect:  "Clients are not affected. If the cluster is lost, so are all writes since then.",
+				Steps:   []Step{{Text: `Start "ringkv archive run" with a new target.`}, forget},
+			})
+			continue
+		}
+		lags = append(lags, fmt.Sprintf("%s is %s behind", a.Name, about(a.Lag)))
 		if a.Problem != "" {
 			problems = append(problems, Problem{
 				Code: "archive_failing", State: Warning, Since: f.Now.Add(-a.ProblemFor),

@@ -186,7 +186,7 @@ func (f *Facts) nodesDown(down []int) Problem {
 			p.Since = seen
 		}
 	}
-	if f.available() {
+	if f.available() && !f.isStandby() {
 		p.Summary += " All keys are available and no data is lost."
 	}
 	p.Effect = f.rebuilding(down)

@@ -21,6 +21,7 @@ type Facts struct {
 	Partitions []Partition
 	Metadata   Partition // the group that stores members and placement
 	Archives   []Archive
+	Standby    Standby // counts only if the Figures of some node say that the cluster is one
 	// UnequalReplicas are the partitions whose replicas differ; nil if they were not compared.
 	UnequalReplicas *int
 	// SecondsLeft is the time until all moves have ended, 0 if it is not known.
@@ -69,6 +70,8 @@ type Figures struct {
 	LastRefused   time.Time // zero: none in the last hour
 
 	Restoring bool // a backup is being restored, and clients must not see its replicas
+	Standby   bool `json:",omitempty"` // its replicas belong to a standby; then Restoring is false
+	Suspended bool `json:",omitempty"`
 
 	CertificateExpiry time.Time // of HTTPS; zero: it has none that expires
 	DamagedReplicas   int       // that are not replaced yet

@@ -8,9 +8,9 @@ import (
 // rules are all rules, the most important first. A rule returns no check if the facts are not sufficient. Judge makes a check
 // as bad as the worst problem of its rule.
 var rules = []func(f *Facts) (Check, []Problem){
-	checkLeaders, checkRestore, checkMetadata, checkAddresses, checkNodes, checkLossy, checkReplicas, checkDisks, checkCopySpace, checkFsync,
-	checkSick, checkSaturation, checkThrottling, checkBehind, checkWrites, checkHangUps, checkEquality, checkJobs, checkArchives,
-	checkCertificates, checkVersions,
+	checkLeaders, checkRestore, checkSuspension, checkMetadata, checkAddresses, checkNodes, checkLossy, checkReplicas, checkDisks,
+	checkCopySpace, checkFsync, checkSick, checkSaturation, checkThrottling, checkBehind, checkStandby, checkWrites, checkHangUps,
+	checkEquality, checkJobs, checkArchives, checkCertificates, checkVersions,
 }
 
 // Judge applies all rules. The worst problem comes first.
@@ -36,5 +36,9 @@ func Judge(f *Facts) Report {
 		return r
 	}
 	r.Summary, r.Effect = "All is well.", join(moving(f), tolerance(f))
+	if f.isStandby() {
+		r.Summary = "This standby is ready to take over."
+		r.Effect = join("Its data is "+about(f.Standby.Age)+" old. It serves no keys until it is promoted.", moving(f))
+	}
 	return r
 }

@@ -24,7 +24,8 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	f := m.recorded(now.Truncate(history.Step).Round(0))
 	f.DiskFree, f.DiskReserve, f.DiskLevel = m.cfg.Disk.FreeBytes(), m.cfg.Disk.Reserve(), int(m.cfg.Disk.Usage())
 	f.DamagedReplicas, f.UnequalPartitions = m.cfg.Damaged(), m.cfg.Unequal()
-	f.Restoring = m.cfg.Executor.ClientsWait()
+	f.Standby, f.Suspended = m.cfg.Executor.Standby(), m.cfg.Executor.Suspended()
+	f.Restoring = m.cfg.Executor.ClientsWait() && !f.Standby
 	if m.cfg.MetadataBehind != nil {
 		f.MetadataBehind = m.cfg.MetadataBehind()
 	}

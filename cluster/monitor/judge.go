@@ -101,6 +101,8 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 	f.Partitions, f.Metadata = m.partitions(s, answers, index)
 	f.SecondsLeft = secondsLeft(movesOf(s, answers))
 	f.UnequalReplicas = unequal(f.Nodes)
+	f.Standby = m.standby()
+	f.Standby.Keys = ledKeys(answers)
 	return f
 }
 
@@ -109,6 +111,25 @@ func (m *Monitor) archives() []health.Archive {
 		return nil
 	}
 	return m.cfg.Archives()
+}
+
+func (m *Monitor) standby() health.Standby {
+	if m.cfg.Standby == nil {
+		return health.Standby{}
+	}
+	return m.cfg.Standby()
+}
+
+// ledKeys counts the keys of all partitions whose leaders have answered.
+func ledKeys(answers []answer) (keys uint64) {
+	for i := range answers {
+		for _, g := range answers[i].groups() {
+			if g.Leads && g.Partition != ring.MetaPartition {
+				keys += g.Keys
+			}
+		}
+	}
+	return keys
 }
 
 // lacksForCopies is the most disk space that a node lacks for one of the replicas that s places on it.

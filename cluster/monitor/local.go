@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"context"
+	"math"
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/executor"
@@ -33,6 +34,8 @@ type Local struct {
 	Replicas   int    // that each partition should have
 	Members    []LocalMember
 	Archives   []health.Archive
+	Standby    *health.Standby // nil unless the cluster is one; then Restoring is false
+	Suspended  bool
 
 	Leaderless int // partitions of the cluster without a leader that runs
 	Quorumless int // those among them of which too few voters run to elect one
@@ -87,7 +90,9 @@ func (l Local) Metrics() []metric.Sample {
 			metric.Gauge("ringkv_archive_max_lag_seconds", a.MaxLag.Seconds(), "Lag beyond which an archive is behind (--max-lag).", "archive", a.Name),
 			metric.Flag("ringkv_archive_failing", a.Problem != "", "1 while the archiver reports that a part of its work keeps failing.", "archive", a.Name))
 	}
+	all = append(all, standbyMetrics(l.Standby)...)
 	return append(all,
+		metric.Flag("ringkv_suspended", l.Suspended, "1 while an operator has suspended the cluster: keys and locks cannot be used."),
 		metric.Flag("ringkv_restoring", l.Restoring,
 			"1 while a backup is being restored, even after an interruption: keys and locks cannot be used."),
 		metric.Flag("ringkv_metadata_without_quorum", l.MetadataQuorumless,
@@ -105,6 +110,22 @@ func (l Local) Metrics() []metric.Sample {
 	)
 }
 
+func standbyMetrics(s *health.Standby) []metric.Sample {
+	var lag, maxLag float64
+	if s != nil {
+		lag, maxLag = s.Age.Seconds(), s.MaxLag.Seconds()
+	}
+	if s != nil && !s.Loaded {
+		lag = math.Inf(1)
+	}
+	return []metric.Sample{
+		metric.Flag("ringkv_standby", s != nil, "1 while this node has replicas of a standby. Otherwise the other standby metrics are 0."),
+		metric.Gauge("ringkv_standby_lag_seconds", lag, "Age of the restore point that the standby has loaded, +Inf before the first one."),
+		metric.Gauge("ringkv_standby_max_lag_seconds", maxLag, "Age beyond which the standby is behind (--max-lag)."),
+		metric.Flag("ringkv_standby_failing", s != nil && s.Problem != "", "1 while ringkv standby run reports that its work keeps failing."),
+	}
+}
+
 // Local describes the cluster as this node knows it. If the worker does not answer before ctx ends, its part is that of the last call.
 func (m *Monitor) Local(ctx context.Context) Local {
 	l := Local{Version: m.cfg.Version, Reserve: m.cfg.Disk.Reserve(), Copies: len(m.cfg.Copies()), Received: m.cfg.Received()}
@@ -116,7 +137,10 @@ func (m *Monitor) Local(ctx context.Context) Local {
 	}
 	groups := m.localGroups(ctx)
 	l.Partitions, l.Replicas, l.Restoring = s.Partitions, s.Replicas, m.cfg.Executor.ClientsWait()
-	l.Archives = m.archives()
+	l.Archives, l.Suspended = m.archives(), m.cfg.Executor.Suspended()
+	if m.cfg.Executor.Standby() {
+		l.Standby, l.Restoring = new(m.standby()), false
+	}
 	up := make(map[ring.NodeID]bool)
 	for _, n := range s.Present() {
 		up[n.ID] = m.cfg.Alive(n.ID)

@@ -65,9 +65,10 @@ type Config struct {
 	Lacks func() map[ring.PartitionID]int64
 
 	Archives          func() []health.Archive
-	CertificateExpiry func() time.Time     // of HTTPS; nil: the node has no certificate that expires
-	MetadataBehind    func() time.Duration // see health.Figures
-	CPUThrottled      func() time.Duration // see cluster.Config
+	Standby           func() health.Standby // without Keys
+	CertificateExpiry func() time.Time      // of HTTPS; nil: the node has no certificate that expires
+	MetadataBehind    func() time.Duration  // see health.Figures
+	CPUThrottled      func() time.Duration  // see cluster.Config
 
 	WrongAddresses func() []health.WrongAddress // see health.Figures
 

@@ -21,16 +21,23 @@ func startsWork(k command.Kind) bool {
 // after it has opened its view.
 func (w *Worker) ClientsWait() bool { return w.backup.partial.Load() }
 
+// Standby reports whether clients wait because a replica of this node belongs to a standby. Any goroutine may call it.
+func (w *Worker) Standby() bool { return w.backup.standby.Load() }
+
 // backupRestore follows the restore of a backup into the cluster.
 type backupRestore struct {
 	partial  atomic.Bool
-	replaced []*group // whose keys the steps in the open batch have replaced
+	standby  atomic.Bool // the restore is a standby
+	replaced []*group    // whose keys the steps in the open batch have replaced
 }
 
 // update also waits for installations: a snapshot may bring a part of a backup.
 func (b *backupRestore) update(groups []*group) {
 	b.partial.Store(slices.ContainsFunc(groups, func(g *group) bool {
 		return g.part.Restoring() || (g.install != nil || g.halted()) && b.partial.Load()
+	}))
+	b.standby.Store(slices.ContainsFunc(groups, func(g *group) bool {
+		return g.part.Standby() || (g.install != nil || g.halted()) && b.standby.Load()
 	}))
 }
 

@@ -62,6 +62,15 @@ groups:
           summary: A backup is being restored.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-restore-is-not-complete
 
+      - alert: RingkvSuspended
+        expr: max by (job) (ringkv_suspended) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: The cluster is suspended.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-cluster-is-suspended
+
       - alert: RingkvNodeDown
         expr: max by (job, member) (ringkv_member_up) == 0
         for: 1m
@@ -235,6 +244,25 @@ groups:
         annotations:
           summary: The archive {{ $labels.archive }} keeps failing. "ringkv status" says why.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
+
+      # The lag is infinite until the first restore point is loaded.
+      - alert: RingkvStandbyBehind
+        expr: min by (job) (ringkv_standby_lag_seconds and ringkv_standby == 1) > max by (job) (ringkv_standby_max_lag_seconds)
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ if lt $value 1e12 }}The data of the standby is {{ $value | humanizeDuration }} old.
+            {{- else }}The standby has no complete restore point yet.{{ end }}
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
+
+      - alert: RingkvStandbyFailing
+        expr: avg by (job) (ringkv_standby_failing and ringkv_standby == 1) >= 0.5
+        labels:
+          severity: warning
+        annotations:
+          summary: The standby keeps failing. "ringkv status" says why.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
 
       - alert: RingkvJobFailing
         expr: |

@@ -180,6 +180,54 @@ tests:
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
       - {alertname: RingkvArchiveFailing, eval_time: 12m, exp_alerts: []}
 
+  - name: a standby loads, follows, and falls behind
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_standby_lag_seconds{job="ringkv", instance="a"}', values: Inf Inf 3 2 62 122}
+      - {series: 'ringkv_standby{job="ringkv", instance="a"}', values: 1x5}
+      - {series: 'ringkv_standby{job="ringkv", instance="b"}', values: 0x5} # it has no replica
+      - {series: 'ringkv_standby_lag_seconds{job="ringkv", instance="b"}', values: 0x5}
+      - {series: 'ringkv_standby_max_lag_seconds{job="ringkv", instance="a"}', values: 60x5}
+      - {series: 'ringkv_standby_failing{job="ringkv", instance="a"}', values: 0 0 0 0 0 1}
+    alert_rule_test:
+      - alertname: RingkvStandbyBehind
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: ringkv, severity: warning}
+            exp_annotations:
+              summary: The standby has no complete restore point yet.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
+      - {alertname: RingkvStandbyBehind, eval_time: 3m, exp_alerts: []}
+      - {alertname: RingkvStandbyFailing, eval_time: 3m, exp_alerts: []}
+      - alertname: RingkvStandbyBehind
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: ringkv, severity: warning}
+            exp_annotations:
+              summary: The data of the standby is 2m 2s old.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
+      - alertname: RingkvStandbyFailing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: ringkv, severity: warning}
+            exp_annotations:
+              summary: The standby keeps failing. "ringkv status" says why.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
+
+  - name: a suspension that lasts
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_suspended{job="ringkv", instance="a"}', values: 1x10}
+    alert_rule_test:
+      - {alertname: RingkvSuspended, eval_time: 4m, exp_alerts: []}
+      - alertname: RingkvSuspended
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: ringkv, severity: critical}
+            exp_annotations:
+              summary: The cluster is suspended.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-cluster-is-suspended
+
   - name: a restore that was interrupted
     interval: 15s
     input_series:

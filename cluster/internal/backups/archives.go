@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -19,6 +20,9 @@ import (
 const (
 	// archivePrefix begins the keys of archives in the metadata group. The name follows.
 	archivePrefix = "archive/"
+	// expectedArchive is the key of the report that a promotion stores: the source had an archive, and this cluster has none. The first
+	// report of any archive ends that warning, and so does Forget.
+	expectedArchive = archivePrefix + "default"
 	// maxArchives bounds the series of a metric, and the warnings.
 	maxArchives = 64
 )
@@ -29,6 +33,7 @@ type Archive struct {
 	Lag, MaxLag time.Duration
 	Problem     string
 	ProblemFor  time.Duration // since the first report with a problem; Report ignores it
+	Missing     bool          // see expectedArchive; Report ignores it
 }
 
 // storedArchive is the last report of an archiver. Its lag grows by the wall clock, which every node can read alone, also while the
@@ -40,6 +45,13 @@ type storedArchive struct {
 
 	Problem    string `json:"problem,omitempty"` // since feature.ArchiveProblems
 	ProblemFor int64  `json:"problem_for_ms,omitempty"`
+
+	Missing bool `json:"missing,omitempty"` // since feature.Standbys
+}
+
+// missingArchive returns the report for expectedArchive.
+func missingArchive() storedArchive {
+	return storedArchive{ReportedAt: time.Now().UnixMilli(), Missing: true}
 }
 
 // Archives keeps what archivers report in the metadata group. Nothing but health and a metric depends on it.
@@ -62,7 +74,11 @@ func (a *Archives) Report(ctx context.Context, r Archive) error {
 	s := storedArchive{ReportedAt: time.Now().UnixMilli(), Lag: r.Lag.Milliseconds(), MaxLag: r.MaxLag.Milliseconds(), Problem: r.Problem}
 	others := 0
 	for _, known := range a.List() {
-		if known.Name != r.Name {
+		if known.Missing && known.Name != r.Name {
+			if err := a.Forget(ctx, known.Name); err != nil && !errors.Is(err, engine.ErrNotFound) {
+				return err
+			}
+		} else if known.Name != r.Name {
 			others++
 		} else if r.Problem != "" {
 			s.ProblemFor = known.ProblemFor.Milliseconds()
@@ -107,7 +123,7 @@ func (a *Archives) List() (list []Archive) {
 		age := max(time.Since(time.UnixMilli(s.ReportedAt)), 0)
 		known := Archive{
 			Name: strings.TrimPrefix(string(items[i].Key), archivePrefix),
-			Lag:  time.Duration(s.Lag)*time.Millisecond + age, MaxLag: time.Duration(s.MaxLag) * time.Millisecond,
+			Lag:  time.Duration(s.Lag)*time.Millisecond + age, MaxLag: time.Duration(s.MaxLag) * time.Millisecond, Missing: s.Missing,
 		}
 		if s.Problem != "" {
 			known.Problem, known.ProblemFor = s.Problem, time.Duration(s.ProblemFor)*time.Millisecond+age

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/ringkv/ringkv/internal/standby"
 	"github.com/ringkv/ringkv/ring"
@@ -72,7 +71,7 @@ func (s *Standby) finish(ctx context.Context, partitions int, sealed command.Res
 		if err := s.r.restoreTokens(ctx, p.Tokens); err != nil {
 			return err
 		}
-		s.noteOrLog(ctx, promotionNote, storedNotes{Promoted: time.Now().UTC()})
+		s.noteOrLog(ctx, expectedArchive, missingArchive())
 	}
 	return s.r.eachAfterDecider(ctx, partitions, func(ctx context.Context, p ring.PartitionID) error {
 		_, err := s.r.step(ctx, p, command.Restore{Step: command.StandbyFinish, ID: uint64(sealed.Version), Revision: sealed.Standby.Floor})

@@ -13,9 +13,8 @@ import (
 
 // The keys of a standby's notes in the metadata group. Each has one kind of writer, so a late write cannot undo that of another.
 const (
-	dataNote      = "standby/data"
-	reportNote    = "standby/report"
-	promotionNote = "standby/promotion"
+	dataNote   = "standby/data"
+	reportNote = "standby/report"
 )
 
 const (
@@ -26,22 +25,20 @@ const (
 )
 
 // StandbyNotes is what every node can tell of a standby without asking another one. Only health and metrics depend on it. The
-// partitions say whether the cluster is a standby. If it is none, all fields but Promoted are left over, and mean nothing.
+// partitions say whether the cluster is a standby. If it is none, the notes are left over, and mean nothing.
 type StandbyNotes struct {
-	Time     time.Time     // of the last complete restore point; zero during the first load
-	Keys     uint64        // during the first load: about how many it brings
-	MaxLag   time.Duration // beyond which the cluster warns
-	Problem  string        // what keeps failing in the follower
-	Promoted time.Time     // zero unless the cluster was promoted
+	Time    time.Time     // of the last complete restore point; zero during the first load
+	Keys    uint64        // during the first load: about how many it brings
+	MaxLag  time.Duration // beyond which the cluster warns
+	Problem string        // what keeps failing in the follower
 }
 
 // storedNotes is the value of a key. Each key has other fields.
 type storedNotes struct {
-	Time     time.Time `json:"time,omitzero"`
-	Keys     uint64    `json:"keys,omitempty"`
-	MaxLag   int64     `json:"max_lag_ms,omitempty"`
-	Problem  string    `json:"problem,omitempty"`
-	Promoted time.Time `json:"promoted,omitzero"`
+	Time    time.Time `json:"time,omitzero"`
+	Keys    uint64    `json:"keys,omitempty"`
+	MaxLag  int64     `json:"max_lag_ms,omitempty"`
+	Problem string    `json:"problem,omitempty"`
 }
 
 // Report stores what a follower says of its work, until the next report. Errors: ErrUpgradePending, and those of a write.
@@ -52,7 +49,7 @@ func (s *Standby) Report(ctx context.Context, maxLag time.Duration, problem stri
 	return s.note(ctx, reportNote, storedNotes{MaxLag: maxLag.Milliseconds(), Problem: problem})
 }
 
-func (s *Standby) note(ctx context.Context, key string, n storedNotes) error {
+func (s *Standby) note(ctx context.Context, key string, n any) error {
 	value, err := json.Marshal(n)
 	if err != nil {
 		return err
@@ -61,7 +58,7 @@ func (s *Standby) note(ctx context.Context, key string, n storedNotes) error {
 }
 
 // noteOrLog is note for work that must go on without it. A lost note makes the data look older than it is.
-func (s *Standby) noteOrLog(ctx context.Context, key string, n storedNotes) {
+func (s *Standby) noteOrLog(ctx context.Context, key string, n any) {
 	ctx, cancel := context.WithTimeout(ctx, noteTime)
 	defer cancel()
 	if err := s.note(ctx, key, n); err != nil {
@@ -75,12 +72,12 @@ func (s *Standby) Notes() StandbyNotes {
 	if s.r.cfg.Member() {
 		v := s.r.cfg.View()
 		defer v.Close()
-		for _, key := range [...]string{dataNote, reportNote, promotionNote} {
+		for _, key := range [...]string{dataNote, reportNote} {
 			if it, err := storage.Get(v, ring.MetaPartition, []byte(key)); err == nil {
 				_ = json.Unmarshal(it.Value, &n)
 			}
 		}
 	}
 	maxLag := cmp.Or(time.Duration(n.MaxLag)*time.Millisecond, defaultStandbyLag)
-	return StandbyNotes{Time: n.Time, Keys: n.Keys, MaxLag: maxLag, Problem: n.Problem, Promoted: n.Promoted}
+	return StandbyNotes{Time: n.Time, Keys: n.Keys, MaxLag: maxLag, Problem: n.Problem}
 }

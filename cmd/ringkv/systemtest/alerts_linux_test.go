@@ -20,7 +20,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/fleet"
@@ -51,6 +53,8 @@ func TestAlerts(t *testing.T) {
 	t.Cleanup(func() { _ = c.Close() })
 	w.prometheus = newPrometheus(f)
 	w.interruptRestore(c)
+	w.neglectStandby(c)
+	w.suspend(c)
 	w.storeTables(c)
 	endFailure := w.failJob()
 	endThrottling := w.throttle(f.Nodes[0])
@@ -146,6 +150,40 @@ func (w *alertWatch) interruptRestore(c *client.Client) {
 	}
 	w.wantsSame("RingkvRestoring")
 	if err := c.GiveUpRestore(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// neglectStandby makes the cluster a standby with old data and a problem, until the alerts fire.
+func (w *alertWatch) neglectStandby(c *client.Client) {
+	t := w.f.T
+	t.Helper()
+	var backup bytes.Buffer
+	file, err := backupfile.NewWriter(&backup, backupfile.Header{ID: 1 << 40, Cluster: "source"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = file.Close(0, nil)
+	_, loadErr := c.LoadStandby(t.Context(), api.StandbyStep{To: api.StandbyPoint{Cursor: "a", Time: time.Now().Add(-time.Hour)}}, &backup)
+	if err := errors.Join(err, loadErr, c.ReportStandby(t.Context(), time.Minute, "its counts differ")); err != nil {
+		t.Fatal(err)
+	}
+	w.wants("RingkvStandbyBehind")
+	w.wants("RingkvStandbyFailing")
+	if err := c.GiveUpRestore(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// suspend suspends the cluster until the alert fires.
+func (w *alertWatch) suspend(c *client.Client) {
+	t := w.f.T
+	t.Helper()
+	if _, err := c.Suspend(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	w.wantsSame("RingkvSuspended")
+	if err := c.EndSuspension(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }

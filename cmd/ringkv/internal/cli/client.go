@@ -188,7 +188,7 @@ func (a *App) Explain(err error, addrs []string) error {
 	case errors.Is(err, api.ErrDiskFull):
 		return fmt.Errorf("%w\n\"ringkv status\" names the nodes that need space", err)
 	case errors.Is(err, api.ErrRestoring):
-		return fmt.Errorf("%w\nIf that was interrupted, run \"ringkv restore\" again with the same backup, or cancel it with --undo", err)
+		return fmt.Errorf("%w\n\"ringkv status\" says what the cluster waits for", err)
 	case errors.Is(err, api.ErrSuspended):
 		return fmt.Errorf("%w\nIf a standby has taken over, name it with --node. Otherwise \"ringkv suspend --undo\" ends the suspension", err)
 	case errors.Is(err, api.ErrNotEmpty):

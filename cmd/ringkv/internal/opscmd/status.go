@@ -88,14 +88,15 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 	return healthErr
 }
 
-// archivesText names the archives, so that a cluster which has lost its archiver, such as a restored one, shows that.
+// archivesText names the archives, so that a cluster which has lost its archiver, such as a restored one, shows that. A standby can have
+// none, and shows the age of its data instead.
 func archivesText(h *api.Health) string {
-	summary := "none"
-	if i := slices.IndexFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == "archives" }); i >= 0 {
-		summary = h.Checks[i].Summary
+	head, summary := "archives: ", "none"
+	if i := slices.IndexFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == "standby" || c.Code == "archives" }); i >= 0 {
+		head, summary = h.Checks[i].Code+": ", h.Checks[i].Summary
 	}
 	var b bytes.Buffer
-	writeFolded(&b, "archives: ", summary)
+	writeFolded(&b, head, summary)
 	return b.String()
 }
 

@@ -1,0 +1,79 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Standby is how far a standby has followed its archive.
+type Standby struct {
+	Loaded      bool          // it has a complete restore point
+	Age, MaxLag time.Duration // of that restore point
+	Problem     string        // what keeps failing in "ringkv standby run"; "" if nothing does
+
+	Keys       uint64 // in the partitions that have a leader
+	KeysToLoad uint64 // unless Loaded: about how many the first restore point has
+}
+
+func (f *Facts) isStandby() bool {
+	return slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Figures != nil && n.Figures.Standby })
+}
+
+// checkStandby finds a standby that cannot take over, or would lose too many writes. That it serves no client is no problem.
+func checkStandby(f *Facts) (Check, []Problem) {
+	if !f.isStandby() {
+		return Check{}, nil
+	}
+	s := &f.Standby
+	c := Check{Code: "standby", State: OK, Summary: "its data is " + about(s.Age) + " old"}
+	var problems []Problem
+	if s.Problem != "" {
+		problems = append(problems, Problem{
+			Code: "standby_failing", State: Warning, Summary: fmt.Sprintf("The standby keeps failing: %s.", s.Problem),
+			Effect: "It may lack writes of its source, and a promotion may be refused.",
+			Steps:  []Step{{Text: `Fix the error in the log of "ringkv standby run", and restart it if it has exited.`}},
+		})
+	}
+	follower := Step{Text: `Check that "ringkv standby run" is running, and read its log.`}
+	switch {
+	case !s.Loaded:
+		c.Summary = s.progress()
+		problems = append(problems, Problem{
+			Code: "standby_behind", State: Warning, Summary: "The standby has no complete restore point yet.",
+			Effect: "It can't be promoted before the first one is loaded: " + s.progress() + ".",
+			Steps:  []Step{{Text: "Wait while the number of keys rises."}, follower},
+		})
+	case s.Age > s.MaxLag:
+		problems = append(problems, Problem{
+			Code: "standby_behind", State: Warning, Since: f.Now.Add(s.MaxLag - s.Age),
+			Summary: fmt.Sprintf("The data of the standby is %s old.", about(s.Age)),
+			Effect:  "A promotion takes longer, and loses all writes that the archive lacks.",
+			Steps:   []Step{follower, {Text: `Run "ringkv archive status". If the archive is behind too, look at the archiver and the source.`}},
+		})
+	}
+	return c, problems
+}
+
+// progress describes the first load.
+func (s *Standby) progress() string {
+	if s.KeysToLoad == 0 {
+		return fmt.Sprintf("%d keys are loaded", s.Keys)
+	}
+	return fmt.Sprintf("%d of about %d keys are loaded (%d %%)", s.Keys, s.KeysToLoad, min(100*s.Keys/s.KeysToLoad, 100))
+}
+
+// checkSuspension finds a cluster that an operator has suspended. There is no check of it otherwise.
+func checkSuspension(f *Facts) (Check, []Problem) {
+	if !slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Figures != nil && n.Figures.Suspended }) {
+		return Check{}, nil
+	}
+	return Check{"suspension", Outage, "suspended"}, []Problem{{
+		Code: "suspended", State: Outage, Summary: "The cluster is suspended.", Effect: "Keys and locks can't be used. Archiving goes on.",
+		Steps: []Step{
+			{Text: `To switch over, pass the ID that "ringkv suspend" prints to "ringkv standby promote --planned".`},
+			{Text: "If a standby was promoted, stop this cluster. Don't resume it, or both would take writes."},
+			{Text: `Otherwise "ringkv suspend --undo" resumes it.`},
+		},
+	}}
+}
