@@ -4,7 +4,8 @@
 # Runs the example at the top of the Dockerfile twice on one volume.
 # Brings docker-compose.yml up for real and does to it what happens to clusters: puts on one node, reads on another,
 # stops a node, kills another, takes a third off the network and back, adds a fourth and removes it, restarts all, and recreates all
-# on their volumes, at last with docker-compose.secure.yml. Copies the image's binary to FILE, for other tests.
+# on their volumes, at last with docker-compose.secure.yml. Fails over between the sites of docker-compose.sites.yml.
+# Copies the image's binary to FILE, for other tests.
 # Every value that was acknowledged must be read back, byte for byte, at every step. Leaves nothing behind.
 #
 # A read may be refused while leaders change (it is tried again until a deadline); a wrong or missing value is never
@@ -68,6 +69,7 @@ clean_up() {
 	docker rm -f "$example" >/dev/null 2>&1 || true
 	docker volume rm "$example" >/dev/null 2>&1 || true
 	compose --profile n4 --profile archiver down --volumes --timeout 5 >/dev/null 2>&1 || true
+	COMPOSE_FILE=docker-compose.sites.yml compose down --volumes --timeout 5 >/dev/null 2>&1 || true
 	docker rmi -f "$RINGKV_IMAGE" "$stage" >/dev/null 2>&1 || true
 	if [ -n "$made_base" ]; then
 		docker rmi -f "$base" >/dev/null 2>&1 || true
@@ -289,6 +291,25 @@ test_archiver() {
 	read_all n1
 }
 
+# test_sites follows the comment of docker-compose.sites.yml.
+test_sites() {
+	local -x COMPOSE_FILE=docker-compose.sites.yml
+	local written=$work/sites # the cluster does not have these keys
+	compose up -d --no-build >"$work/up.log" 2>&1 || die "compose up of the sites: $(cat "$work/up.log")"
+	wait_nodes a b
+	put_some site a
+	wait_for "$deadline" "the last write in the archive" archived site/a/12
+	wait_for "$deadline" "the standby's first restore point" standby_is_ready
+	compose kill a archiver >/dev/null 2>&1
+	compose run --rm -T follower standby promote /data/archive --yes >"$work/body" 2>&1 || die "promote: $(cat "$work/body")"
+	read_all b
+	put_some promoted b
+	compose down --volumes --timeout 5 >/dev/null 2>&1
+}
+
+archived() { [[ $(docker exec "$(container archiver)" /ringkv archive changes /data/archive --initial) == *"\"$1\""* ]]; }
+standby_is_ready() { [[ $(inside b status) == *'standby: its data'* ]]; }
+
 # test_secured turns security on: the containers are recreated with docker-compose.secure.yml. From then on, requests use HTTPS.
 test_secured() {
 	local -r dir=$work/secret
@@ -344,6 +365,9 @@ fi
 
 test_example
 step "the Dockerfile's example has started twice on one volume, in different containers: everything is there"
+
+test_sites
+step "site A killed, and its standby promoted: everything is there"
 
 compose up -d --no-build >"$work/up.log" 2>&1 || die "compose up: $(cat "$work/up.log")"
 wait_nodes n1 n2 n3

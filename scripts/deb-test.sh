@@ -2,14 +2,14 @@
 # Usage: scripts/deb-test.sh [BINARY]
 #
 # Does with the Debian package what its users do, under systemd in a throw-away copy of this machine: install, start, write,
-# restart, crash, back up, archive, upgrade while it runs, remove, install again, purge. Packs BINARY, or builds ringkv first. Needs root on
+# restart, crash, back up, archive, follow, upgrade while it runs, remove, install again, purge. Packs BINARY, or builds ringkv first. Needs root on
 # Linux, and systemd.
 set -euo pipefail
 
 step() { printf '%4ds  %s\n' "$SECONDS" "$*"; }
 die() {
 	echo "FAIL: $*" >&2
-	journalctl -u ringkv -u ringkv-archive --no-pager 2>/dev/null | tail -20 >&2
+	journalctl -u ringkv -u ringkv-archive -u ringkv-standby --no-pager 2>/dev/null | tail -20 >&2
 	exit 1
 }
 
@@ -30,6 +30,26 @@ await_restart() {
 		[ "$SECONDS" -lt "$end" ] || return 1
 		sleep 0.2
 	done
+}
+
+# follow_archive starts a second cluster, has the standby's service follow the archive into it, and promotes it.
+follow_archive() {
+	local -r end=$((SECONDS + 60)) node=127.0.0.1:9080
+	systemd-run --quiet --unit site-b ringkv serve --name b --data-dir /var/lib/site-b --secret-file /etc/ringkv/cluster.secret \
+		--http "$node" --peer 127.0.0.1:9947 --gossip 127.0.0.1:9946
+	echo "RINGKV_NODES=$node" >>/etc/ringkv/standby.env
+	systemctl enable --quiet --now ringkv-standby || die "the standby's service does not start"
+	until ringkv status --node "$node" 2>&1 | grep -q 'standby: its data'; do
+		[ "$SECONDS" -lt "$end" ] || die "the standby has loaded no restore point"
+		sleep 0.2
+	done
+	ringkv standby promote /var/lib/ringkv-archive/default --yes --node "$node" >/dev/null || die "the standby is not promoted"
+	[ "$(ringkv get first --node "$node")" = 1 ] || die "the promoted standby lacks a key"
+	until [ "$(systemctl show --property ActiveState --value ringkv-standby)" = inactive ]; do
+		[ "$SECONDS" -lt "$end" ] || die "the standby's service does not end after the promotion"
+		sleep 0.2
+	done
+	systemctl stop site-b
 }
 
 # await_archived KEY: until the service's archive can restore KEY.
@@ -82,6 +102,10 @@ inside() {
 	systemctl enable --quiet --now ringkv-archive || die "the archiver does not start"
 	await_archived first
 	step "archived by the second service"
+
+	systemd-analyze verify ringkv-standby.service || die "systemd-analyze finds faults in the standby's unit"
+	follow_archive
+	step "followed into a second cluster by the third service, and promoted"
 
 	echo '# changed by the operator' >>/etc/ringkv/ringkv.yaml
 	before=$(main_pid)

@@ -24,7 +24,7 @@ const base = "../../deploy/kubernetes"
 // manifests are the objects that "kubectl apply -k deploy/kubernetes" creates.
 type manifests struct {
 	set      apps.StatefulSet
-	archiver apps.Deployment
+	client   apps.Deployment // the archiver, or the standby's follower
 	budget   policy.PodDisruptionBudget
 	services map[string]core.Service
 }
@@ -51,7 +51,7 @@ func build(t *testing.T, components ...string) *manifests {
 			t.Fatal(err)
 		}
 		var service core.Service
-		kinds := map[string]any{"apps/v1 StatefulSet": &m.set, "policy/v1 PodDisruptionBudget": &m.budget, "v1 Service": &service, "apps/v1 Deployment": &m.archiver}
+		kinds := map[string]any{"apps/v1 StatefulSet": &m.set, "policy/v1 PodDisruptionBudget": &m.budget, "v1 Service": &service, "apps/v1 Deployment": &m.client}
 		kind := r.GetApiVersion() + " " + r.GetKind()
 		if kinds[kind] == nil {
 			t.Fatalf("%s %s: this test does not know the kind", kind, r.GetName())
@@ -107,16 +107,21 @@ func TestReferences(t *testing.T) {
 }
 
 // TestArchiver shows that the archiver finds the nodes and their secret, and that nothing takes it for a node.
-func TestArchiver(t *testing.T) {
-	m := build(t, "archiver")
-	pod := m.archiver.Spec.Template
+func TestArchiver(t *testing.T) { checkClient(t, "archiver") }
+
+// TestStandby shows the same for the pod that loads a standby.
+func TestStandby(t *testing.T) { checkClient(t, "standby") }
+
+func checkClient(t *testing.T, component string) {
+	m := build(t, component)
+	pod := m.client.Spec.Template
 	for name, s := range m.services {
 		if labels.SelectorFromSet(s.Spec.Selector).Matches(labels.Set(pod.Labels)) {
-			t.Errorf("Service %s selects the archiver", name)
+			t.Errorf("Service %s selects the %s", name, component)
 		}
 	}
-	if !labels.Equals(m.archiver.Spec.Selector.MatchLabels, pod.Labels) {
-		t.Errorf("the Deployment selects %v, and its pods have %v", m.archiver.Spec.Selector.MatchLabels, pod.Labels)
+	if !labels.Equals(m.client.Spec.Selector.MatchLabels, pod.Labels) {
+		t.Errorf("the Deployment selects %v, and its pods have %v", m.client.Spec.Selector.MatchLabels, pod.Labels)
 	}
 	env := map[string]string{}
 	for _, v := range pod.Spec.Containers[0].Env {
@@ -127,7 +132,7 @@ func TestArchiver(t *testing.T) {
 		nodes = append(nodes, fmt.Sprintf("%s-%d.%s:8080", m.set.Name, i, m.set.Spec.ServiceName))
 	}
 	if want := strings.Join(nodes, ","); env["RINGKV_NODES"] != want {
-		t.Errorf("the archiver asks %s, want %s", env["RINGKV_NODES"], want)
+		t.Errorf("the %s asks %s, want %s", component, env["RINGKV_NODES"], want)
 	}
 	mounted := map[string]string{} // the path of each secret
 	for _, mount := range pod.Spec.Containers[0].VolumeMounts {
@@ -138,7 +143,7 @@ func TestArchiver(t *testing.T) {
 		mounted[pod.Spec.Volumes[i].Secret.SecretName] = mount.MountPath
 	}
 	if want := mounted["ringkv"] + "/cluster.secret"; env["RINGKV_SECRET_FILE"] != want {
-		t.Errorf("the archiver reads %s, want %s", env["RINGKV_SECRET_FILE"], want)
+		t.Errorf("the %s reads %s, want %s", component, env["RINGKV_SECRET_FILE"], want)
 	}
 }
 
