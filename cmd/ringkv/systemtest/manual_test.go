@@ -22,15 +22,16 @@ import (
 )
 
 const (
-	checkout = "../../.."
-	tutorial = "docs/tutorial.md"
+	checkout     = "../../.."
+	tutorial     = "docs/tutorial.md"
+	standbyGuide = "docs/standby.md"
 
 	// minExamples notices blocks that lose their language, and so their test.
 	minExamples = 56
 )
 
-// TestManual runs the examples of all pages in sequence on one "ringkv dev". The tutorial comes last, because it kills a node.
-// docs/contributing.md says how to write an example.
+// TestManual runs the examples of all pages in sequence on one "ringkv dev". Two pages come last: the tutorial kills a node, and the
+// guide to standbys suspends the cluster. docs/contributing.md says how to write an example.
 func TestManual(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -42,9 +43,9 @@ func TestManual(t *testing.T) {
 	for i, page := range pages {
 		pages[i] = strings.TrimPrefix(page, checkout+"/")
 	}
-	pages = slices.DeleteFunc(pages, func(page string) bool { return page == tutorial })
+	pages = slices.DeleteFunc(pages, func(page string) bool { return page == tutorial || page == standbyGuide })
 	examples := 0
-	for _, page := range slices.Concat([]string{"README.md"}, pages, []string{tutorial}) {
+	for _, page := range slices.Concat([]string{"README.md"}, pages, []string{tutorial, standbyGuide}) {
 		text := readFile(t, page)
 		console, goCode, python := blocks(text, "console"), blocks(text, "go"), blocks(text, "python")
 		if n := len(console) + len(goCode) + len(python); n > 0 {
@@ -141,6 +142,9 @@ func startManualCluster(t *testing.T) *manualCluster {
 		nodes = append(nodes, fmt.Sprintf("127.0.0.1:%d", httpPort+i))
 		m.actual = append(m.actual, fmt.Sprintf("127.0.0.1:%d", 8081+i), nodes[i], fmt.Sprint("-p ", 6381+i), fmt.Sprint("-p ", redisPort+i))
 	}
+	for i, addr := range freeport.ForTest(t, 3) { // of the standby
+		m.actual = append(m.actual, [...]string{"127.0.0.1:9081", "127.0.0.1:9101", "127.0.0.1:9201"}[i], addr)
+	}
 	python, err := filepath.Abs(checkout + "/api/python")
 	bin := t.TempDir()
 	// In a terminal curl shows no progress.
@@ -185,6 +189,8 @@ func (m *manualCluster) runConsole(t *testing.T, block string) {
 		switch {
 		case strings.HasPrefix(command, "ringkv dev"):
 			got = m.welcome
+		case strings.HasSuffix(command, " &"):
+			m.background(t, strings.TrimSuffix(command, " &"))
 		case command == "echo $?":
 			got, exitCode = strconv.Itoa(exitCode), 0
 		case strings.HasPrefix(command, "ringkv status"): // it takes the nodes some seconds to notice a change
@@ -254,6 +260,22 @@ func (m *manualCluster) shell(t *testing.T, command string, enough func(output s
 			return output, -1
 		}
 	}
+}
+
+// background starts a command that runs until the end of the page. Its output is not compared.
+func (m *manualCluster) background(t *testing.T, command string) {
+	var out testlog.Log
+	cmd := exec.Command("bash", "-c", "exec "+command)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = m.dir, m.env, &out, &out
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		if err := cmd.Wait(); err != nil || t.Failed() {
+			t.Errorf("%s ended with %v:\n%s", command, err, fleet.Tail(out.String(), 30))
+		}
+	})
 }
 
 // variable matches what differs between clusters: versions, fencing tokens, remaining times, and ids of transactions.
