@@ -42,6 +42,7 @@ type Config struct {
 
 	Member    func() bool
 	Level     func() feature.Level // of the cluster
+	Suspended func() bool          // as far as this node knows
 	Memory    *budget.Budget
 	DiskUsage func() worker.DiskUsage
 	Corrupt   func(p ring.PartitionID, err error) // is called when a view has damaged data

@@ -124,8 +124,10 @@ func follows(now, since *position.Position) error {
 }
 
 // pace says when this node may begin the next cut for changes. Every node is held by every cut, so each keeps the pace of the whole
-// cluster by itself, whichever nodes the archivers ask. The zero value is ready.
+// cluster by itself, whichever nodes the archivers ask.
 type pace struct {
+	suspended func() bool
+
 	mu     sync.Mutex // guards what follows
 	hold   uint64     // the ID of this node's hold, until that ends
 	began  time.Time  // of its last hold
@@ -159,8 +161,11 @@ func (p *pace) rest(held time.Duration) {
 	}
 }
 
-// left returns the time until the next cut may begin.
+// left returns the time until the next cut may begin. A suspended cluster has no writers to protect, and a switchover waits for its cut.
 func (p *pace) left() time.Duration {
+	if p.suspended() {
+		return 0
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return max(time.Until(p.began.Add(holdShare*p.length)), time.Until(p.until))

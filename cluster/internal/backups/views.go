@@ -95,7 +95,7 @@ type Views struct {
 
 // NewViews returns the Views of a node.
 func NewViews(cfg Config) *Views {
-	b := &Views{cfg: cfg}
+	b := &Views{cfg: cfg, pace: pace{suspended: cfg.Suspended}}
 	// There is no pool: the Taker limits the backups, and snapshot streams that fill theirs must not keep a backup from running.
 	b.open = pinned.New[*backupView](pinned.Config{
 		Context: cfg.Context, Go: cfg.Go, DiskUsage: cfg.DiskUsage, MaxIdle: maxViewIdle, ErrNoView: errNoView,
