@@ -148,7 +148,10 @@ func (s *standby) seek(ctx context.Context) error {
 		return err
 	}
 	f.newest = namePrefix(c.file)
-	return f.poll(ctx)
+	if err := f.poll(ctx); err != nil || f.presence != lost {
+		return err
+	}
+	return f.relist(ctx) // it confirms the loss, so that a follower need not wait for the file
 }
 
 // runner is the state of RunStandby.

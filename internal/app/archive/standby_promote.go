@@ -11,8 +11,12 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
-// conflictsToWarn is after how many lost races with a follower a promotion advises to stop it.
-const conflictsToWarn = 20
+const (
+	// conflictsToWarn is after how many lost races with a follower a promotion advises to stop it.
+	conflictsToWarn = 20
+	// switchoverPoll replaces pollEvery while a promotion waits for a suspension, because neither site serves clients then.
+	switchoverPoll = 200 * time.Millisecond
+)
 
 // ErrResumed is returned when the archive shows that the source has taken writes again after the planned suspension.
 var ErrResumed = errors.New("the source was resumed after that suspension")
@@ -179,6 +183,7 @@ func (p *promoter) passLastFiles(ctx context.Context, idle noStepError) (reached
 			return false, err
 		}
 		if !arrived || f.at.suspension != p.Planned && !hasLaterBackup {
+			f.pollAt = time.Now().Add(switchoverPoll)
 			return false, f.wait(ctx, idle)
 		}
 	}
@@ -258,7 +263,7 @@ func (p *promoter) withoutArchive(ctx context.Context, cause error) (api.Promoti
 	if !p.Force {
 		return api.Promotion{}, fmt.Errorf("%w\nIf TARGET is right and cannot be repaired, --force promotes the standby as it is, at %s", cause, at)
 	}
-	p.Logger.Warn("the standby is promoted as it is", "restore_point", at, "error", cause)
+	p.Logger.Warn("--force takes the standby as it is", "restore_point", at, "error", cause)
 	if f := p.feed; f.archive != nil && f.presence == present && f.at.position != nil {
 		if request, err := p.request(ctx); !isArchiveLoss(err) {
 			return request, err

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/app/archive"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -167,6 +168,9 @@ func (a *app) confirmFailover(ctx context.Context, p archive.Promoted) error {
 		line, _ := bufio.NewReader(a.Stdin).ReadString('\n') // at the end of the input, the answer is no
 		return strings.ToLower(strings.TrimSpace(line)), nil
 	})
+	if !output.IsTerminal(a.Stdin) { // no echo has ended the line
+		_, _ = fmt.Fprintln(a.Stderr)
+	}
 	if err != nil || said == "y" || said == "yes" {
 		return err
 	}
