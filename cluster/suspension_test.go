@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"testing"
@@ -126,14 +127,33 @@ func TestInterruptedSuspension(t *testing.T) {
 	})
 }
 
-func TestNoSuspensionDuringARestore(t *testing.T) {
+func TestSuspensionAndRestoreExcludeEachOther(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
-		n := c.nodes[0]
-		c.interruptRestore(c.backup(""))
+		n, file := c.nodes[0], c.backup("")
+		c.suspend(0)
+		if _, err := n.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrSuspended) || n.Restoring() {
+			t.Errorf("got %v, want ErrSuspended; restoring: %t", err, n.Restoring())
+		}
+		c.must("resume", n.Resume(t.Context()))
+		c.interruptRestore(file)
 		if _, err := n.Suspend(t.Context()); !errors.Is(err, ErrRestoring) || n.Suspended() {
 			t.Errorf("got %v, want ErrRestoring; suspended: %t", err, n.Suspended())
+		}
+	})
+}
+
+func TestSuspensionWaitsForItsFeatureLevel(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := newRoster(t, 1)
+		s := r.firstState(1)
+		s.Nodes[0].Incarnation = 1 // it has run an older build, so the level does not rise at once
+		r.foundAt(s, feature.Suspension-1)
+		r.start(1)
+		r.awaitReady()
+		if _, err := r.running[1].Suspend(t.Context()); !errors.Is(err, ErrUpgradePending) {
+			t.Errorf("got %v, want ErrUpgradePending", err)
 		}
 	})
 }

@@ -58,7 +58,7 @@ func (r *Restorer) setSuspended(ctx context.Context, suspended bool) (uint64, er
 	after := r.raiseEpochs(ctx, before.answered, epoch)
 	switch missing := len(all) - len(after.answered); {
 	case missing > 0:
-		return 0, fmt.Errorf("%w: %d of %d partitions have not confirmed the change; retry when they have leaders: %v",
+		return 0, fmt.Errorf("%w: %d of %d partitions have not confirmed the change, so retry it: %v",
 			router.ErrUnknownOutcome, missing, len(all), cmp.Or(after.failure, before.failure))
 	case after.highest > epoch:
 		return 0, fmt.Errorf("%w: another request has suspended or resumed the cluster meanwhile", router.ErrUnknownOutcome)
