@@ -15,7 +15,7 @@ import (
 	"github.com/ringkv/ringkv/internal/testlog"
 )
 
-// Archiver is a "ringkv archive run".
+// Archiver is a "ringkv archive run", or the "ringkv standby run" of NewFollower.
 type Archiver struct {
 	Fleet  *Fleet
 	Target string
@@ -24,6 +24,8 @@ type Archiver struct {
 	Flags  []string
 	Binary string // the program that it runs
 
+	command string // "archive" or "standby"
+
 	Cmd   *exec.Cmd
 	Ended chan struct{} // closed when Cmd has ended
 	Log   testlog.Log
@@ -31,14 +33,21 @@ type Archiver struct {
 
 // NewArchiver returns an archiver that is not started yet. The files of target appear in dir. The end of the test kills it.
 func (f *Fleet) NewArchiver(target, dir string, flags ...string) *Archiver {
-	a := &Archiver{Fleet: f, Target: target, Dir: dir, Flags: flags, Binary: Binary(f.T)}
+	a := &Archiver{Fleet: f, Target: target, Dir: dir, Flags: flags, Binary: Binary(f.T), command: "archive"}
 	f.T.Cleanup(func() {
 		a.End(syscall.SIGKILL)
 		if f.T.Failed() {
-			f.T.Logf("log of the archiver to %s:\n%s", target, Tail(a.Log.String(), 30))
+			f.T.Logf("log of %s run %s:\n%s", a.command, target, Tail(a.Log.String(), 30))
 		}
 	})
 	return a
+}
+
+// NewFollower returns the follower that makes f a standby of the archive. It is not started yet. The end of the test kills it.
+func (a *Archiver) NewFollower(f *Fleet, flags ...string) *Archiver {
+	follower := f.NewArchiver(a.Target, a.Dir, flags...)
+	follower.Key, follower.command = a.Key, "standby"
+	return follower
 }
 
 // Command returns a command for the archive and the nodes of f.
@@ -61,7 +70,7 @@ func (a *Archiver) Must(f *Fleet, args ...string) string {
 
 // Start starts the archiver, without waiting for its first file.
 func (a *Archiver) Start() {
-	cmd, ended := a.Command(a.Fleet, slices.Concat([]string{"archive", "run", a.Target}, a.Flags)...), make(chan struct{})
+	cmd, ended := a.Command(a.Fleet, slices.Concat([]string{a.command, "run", a.Target}, a.Flags)...), make(chan struct{})
 	cmd.Stdout, cmd.Stderr = &a.Log, &a.Log
 	if err := cmd.Start(); err != nil {
 		a.Fleet.T.Error(err)

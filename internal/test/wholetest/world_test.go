@@ -45,6 +45,7 @@ type world struct {
 	logInFiles    bool          // raft logs are real files, so they do not count as heap. No fault of a disk reaches them
 
 	nodes     []*node // also those that have left
+	elsewhere int     // so many numbers of nodes belong to other sites
 	processes sync.WaitGroup
 	desk      *memnet.Host // the operator's; no fault cuts it off
 	clients   []*client.Client
@@ -179,7 +180,7 @@ func (w *world) form() {
 }
 
 func (w *world) addNode() *node {
-	i := len(w.nodes) + 1
+	i := w.elsewhere + len(w.nodes) + 1
 	n := &node{name: fmt.Sprint("n", i), ip: nodeIP(i), disk: w.newDisk()}
 	if w.shape.zones > 0 {
 		n.zone = fmt.Sprint("z", w.rng.IntN(w.shape.zones))
