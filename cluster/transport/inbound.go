@@ -31,6 +31,7 @@ type inbound struct {
 	from       ring.NodeID
 	instanceID string // of the process that dialed
 	renewal    bool   // the stream replaces another one, whose requests may still end
+	order      uint64 // of its handshake
 	conn       *streamConn
 	out        *outbox
 	ctx        context.Context // ends with the stream; parent of the contexts of requests
@@ -40,12 +41,13 @@ type inbound struct {
 }
 
 // serveInbound serves a stream until it breaks. It returns after the last handler of its requests.
-func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bool, conn net.Conn) {
+func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bool, order uint64, conn net.Conn) {
 	in := &inbound{
 		t:          t,
 		from:       from,
 		instanceID: instanceID,
 		renewal:    renewal,
+		order:      order,
 		conn:       newStreamConn(conn, t.cfg.ReadTimeout, &t.counters),
 		out:        t.newResponseOutbox(),
 	}
@@ -79,7 +81,8 @@ func (t *Transport) newResponseOutbox() *outbox {
 	return o
 }
 
-// register makes in the current stream of its node and ends the previous one. It returns false if the stream must not start.
+// register makes in the current stream of its node and ends the previous one, unless a later handshake has overtaken that of in. It returns
+// false if the stream must not start.
 func (t *Transport) register(in *inbound) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,11 +92,15 @@ func (t *Transport) register(in *inbound) bool {
 	if t.tlsChanges.Load() > 0 && t.verify(in.conn.Conn) != nil { // RenewTLS may have run since refuseUntrusted
 		return false
 	}
+	current := in
 	if old := t.inbound[in.from]; old != nil {
+		if old.order > in.order {
+			old, current = in, old
+		}
 		t.replaced[old] = struct{}{}
-		endReplaced(old, in)
+		endReplaced(old, current)
 	}
-	t.inbound[in.from] = in
+	t.inbound[in.from] = current
 	maps.DeleteFunc(t.refusals, func(key refusal, _ struct{}) bool { return key.from == in.from })
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"math/big"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -215,6 +216,58 @@ func TestRenewalsEndIfNodesDialWithOtherCertificates(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if n := dials.Load(); n < 3 || n > 5 {
 			t.Errorf("%d streams, want two, the renewal, and at most one more from each node", n)
+		}
+	})
+}
+
+// stallingListener pauses the goroutine that has accepted the next stream after stall was set, as a busy node may.
+type stallingListener struct {
+	net.Listener
+	stall *atomic.Bool
+}
+
+func (l stallingListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return stallingConn{conn, l.stall}, err
+}
+
+type stallingConn struct {
+	net.Conn
+	stall *atomic.Bool
+}
+
+func (c stallingConn) Write(b []byte) (int, error) {
+	stalls := strings.HasPrefix(string(b), "HTTP/1.1 101") && c.stall.Swap(false)
+	n, err := c.Conn.Write(b)
+	if stalls {
+		time.Sleep(100 * time.Millisecond)
+	}
+	return n, err
+}
+
+// A node renews twice in a row if it gets a new certificate together with its peer. The peer must not take the second stream for the
+// replaced one, which it ends after a minute.
+func TestRenewalThatOvertakesAnotherStaysOpen(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		var stall atomic.Bool
+		cfg := testnetConfig(t, 1)
+		cfg.Listener = stallingListener{cfg.Listener, &stall}
+		cfg.Handler = handlerFunc(func(_ context.Context, _ ring.NodeID, _ uint8, body []byte) (uint8, []byte) {
+			time.Sleep(10 * time.Second)
+			return 0, body
+		})
+		callee, caller := start(t, cfg), start(t, testnetConfig(t, 2))
+		caller.SetPeers(map[ring.NodeID]string{1: callee.Addr().String()})
+		time.Sleep(time.Second)
+		stall.Store(true)
+		caller.RenewTLS()
+		caller.RenewTLS()
+		time.Sleep(55 * time.Second)
+		if stall.Load() || !callee.HasStreamFrom(2) {
+			t.Error("no stream has stalled, or the callee knows of none")
+		}
+		if _, err := caller.Call(t.Context(), 1, 1, nil); err != nil {
+			t.Error(err)
 		}
 	})
 }

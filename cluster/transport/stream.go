@@ -135,11 +135,12 @@ func (t *Transport) acceptStream(w http.ResponseWriter, r *http.Request) {
 	if buffered.Reader.Buffered() > 0 { // a dialer must wait for the response before it sends
 		return
 	}
+	order := t.handshakes.Add(1) // before the response, after which the dialer may open its next stream
 	if err := t.accept(conn); err != nil {
 		return
 	}
 	t.levels.peers.Store(from, parseLevel(r.Header, headerLevel))
-	t.serveInbound(from, r.Header.Get(headerInstance), r.Header.Get(headerRenewal) != "", conn)
+	t.serveInbound(from, r.Header.Get(headerInstance), r.Header.Get(headerRenewal) != "", order, conn)
 }
 
 func (t *Transport) accept(conn net.Conn) error {

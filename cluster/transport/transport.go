@@ -44,6 +44,7 @@ type Transport struct {
 	calls      sync.Pool // of *call
 	levels     levels
 	tlsChanges atomic.Uint64 // number of calls of RenewTLS
+	handshakes atomic.Uint64 // number of accepted streams
 
 	ctx    context.Context // ends when Close is called
 	cancel context.CancelCauseFunc
