@@ -18,7 +18,7 @@ const trimStep = 256
 type TrimOptions struct {
 	Before    int64     // the entries below this number
 	Keep      int64     // all but this many last entries
-	OlderThan time.Time // the entries before the one that Seek finds for this time
+	OlderThan time.Time // the entries before the first one whose stamp is at or after this time
 	Stamp     string    // the member with an entry's time, for OlderThan
 
 	// Positions has the Group.Positions of the journal's consumers. Trim keeps every entry from a group's position on, and all entries if
@@ -179,9 +179,29 @@ func (t *trim) wanted(ctx context.Context) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		before = earlier + 1
+		if before, err = t.firstRecent(ctx, earlier+1); err != nil {
+			return 0, err
+		}
 	}
 	return max(min(before, t.last), 1), nil
+}
+
+// firstRecent returns the number of the first entry below end whose stamp is not old; end if there is none. The bisection trusts the order
+// of stamps. But whoever may append can write an old time into new entries, and must not cause the deletion of recent ones.
+func (t *trim) firstRecent(ctx context.Context, end int64) (int64, error) {
+	if end == 1 {
+		return end, nil
+	}
+	for item, err := range t.c.List(ctx, ListOptions{Prefix: t.key + "/", Start: EntryKey(t.key, 1), End: EntryKey(t.key, end)}) {
+		if err != nil {
+			return 0, err
+		}
+		e := Entry{Position: JournalPosition{Number: entryNumber(t.key, item.Key)}, Value: item.Value}
+		if stamped, err := e.stamp(t.opts.Stamp); err == nil && e.Position.Number > 0 && !stamped.Before(t.opts.OlderThan) {
+			return e.Position.Number, nil
+		}
+	}
+	return end, nil
 }
 
 // deletePlanned deletes the entries below result.Before. It names each key, since a range could contain keys that are no entries.

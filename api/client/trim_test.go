@@ -87,6 +87,23 @@ func TestTrim(t *testing.T) {
 	}
 }
 
+// Whoever may append chooses the members of an entry. Old times in new entries must not make Trim delete the recent ones before them.
+func TestTrimKeepsRecentEntriesBeforeBackdatedOnes(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		const key = "ledger/{1}"
+		m := newMarket(t)
+		m.stampedJournal(key, 9, func(int64) bool { return true })
+		m.commit(client.NewTxn().Put(client.EntryKey(key, 1), []byte("no stamp")))
+		for range 12 {
+			m.commit(client.NewTxn().AppendJSON(key, map[string]any{"at": minute(0)}))
+		}
+		got, err := m.c.Trim(t.Context(), key, client.TrimOptions{OlderThan: minute(4), Stamp: "at", NoConsumers: true})
+		if want := (client.TrimResult{Deleted: 3, Before: 4}); got != want || err != nil {
+			t.Errorf("got %+v, %v; want %+v", got, err, want)
+		}
+	})
+}
+
 func TestTrimSparesAJournalThatStartsAgainMeanwhile(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)

@@ -1220,7 +1220,7 @@ class Client:
         stamp: str = "", positions: Union[str, Iterable[str]] = (), no_consumers: bool = False, dry_run: bool = False,
         timeout: Optional[Seconds] = None,
     ) -> TrimResult:
-        """Deletes a journal's entries below the number before, or all but the last keep, or those that seek finds to be older_than.
+        """Deletes a journal's entries below the number before, or all but the last keep, or those before the first not older_than.
 
         positions names the groups that consume the journal, as in consume. Without any, pass no_consumers. It keeps the last entry,
         and every entry from a group's position on; all entries if a group has no position. It raises a JournalChangedError if the
@@ -1240,7 +1240,7 @@ class Client:
 
         def first_kept(last: int) -> int:
             if since:
-                return journal.count_earlier(stamp, since, last) + 1
+                return journal.first_recent(stamp, since, journal.count_earlier(stamp, since, last) + 1)
             return numbers["before"] if keep is None else last - keep + 1
 
         return journal.trim(first_kept, groups, dry_run)
@@ -2616,6 +2616,18 @@ class _Journal:
             else:
                 high, result = middle, entry.number - 1
         return result
+
+    def first_recent(self, stamp: str, since: datetime, end: int) -> int:
+        """The number of the first entry below end whose stamp is at or after since; end if there is none.
+
+        count_earlier trusts the order of stamps. But whoever may append can write an old time into new entries.
+        """
+        for item in self._client.list(self.key + b"/", end=_entry_key(self.key, end), timeout=self._timeout):
+            number = _entry_number(self.key, _bytes(item.key, "key"))
+            with contextlib.suppress(InvalidRequestError):  # it has no stamp
+                if number and self._stamp(Entry(Position(number, item.version), item.value), stamp) >= since:
+                    return number
+        return end
 
     def _first(self, low: int, high: int) -> Optional[Entry]:
         """The first entry whose number lies within these inclusive bounds."""

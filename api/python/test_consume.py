@@ -418,6 +418,13 @@ class TestRetention(GroupTest):
         ):
             self.assertEqual((self.kv.trim(KEY, **options), self.kv.count(KEY + "/") - 1), (ringkv.TrimResult(*want), left), options)
 
+    def test_trim_keeps_recent_entries_before_backdated_ones(self):
+        self.fill(9)
+        self.kv.put_many({entry_key(1): "no stamp", entry_key(2) + "x": json.dumps({"at": self.day(9).isoformat()})})
+        for _ in range(12):
+            self.kv.append(KEY, {"at": self.day(0).isoformat()})
+        self.assertEqual(self.kv.trim(KEY, older_than=self.day(4), stamp="at", no_consumers=True), ringkv.TrimResult(3, 4, None))
+
     def test_trim_refuses(self):
         self.fill(5)
         self.kv.put_many({"ahead/{7}": "6.0", "replaced/{7}": f"4.{2**50}", "stopped/{7}": "4.0", "bad/{7}": "4"})
