@@ -44,7 +44,7 @@ cluster stores only its hash. A prefix of "" permits all keys.
 
 With --append and without --write, a token can add entries to journals, but
 cannot change, delete or expire them. An append adds 1 to whatever number its
-key has, so keep balances outside of that prefix.`,
+key has and returns the sum, so keep balances outside of that prefix.`,
 		Example: cli.Examples("ringkv token create shop --read shop/ --write shop/ --ttl 720h > shop.token",
 			"ringkv token create till --append ledger/ > till.token"),
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
@@ -96,12 +96,16 @@ func (a *app) tokenListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			const header = "ID\tNAME\tREAD\tWRITE\tAPPEND\tRIGHTS\tEXPIRES IN\tMAX WORK\n"
-			return a.PrintResult(&api.Tokens{Tokens: tokens}, "%s", cli.Table(header, tokens, tokenLine))
+			return a.PrintResult(&api.Tokens{Tokens: tokens}, "%s", tokenTable(tokens))
 		}),
 	})
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// tokenTable has new columns last, so that scripts find the released ones at their positions.
+func tokenTable(tokens []api.Token) string {
+	return cli.Table("ID\tNAME\tREAD\tWRITE\tRIGHTS\tEXPIRES IN\tMAX WORK\tAPPEND\n", tokens, tokenLine)
 }
 
 func tokenLine(t *api.Token) string {
@@ -123,8 +127,8 @@ func tokenLine(t *api.Token) string {
 		expires = (time.Duration(t.ExpiresInMs) * time.Millisecond).Round(time.Second).String()
 	}
 	cells := []string{
-		t.ID, orDash(t.Name), prefixes(t.Read), prefixes(t.Write), prefixes(t.Append), orDash(strings.Join(rights, " ")), expires,
-		limitText(t.MaxWork),
+		t.ID, orDash(t.Name), prefixes(t.Read), prefixes(t.Write), orDash(strings.Join(rights, " ")), expires,
+		limitText(t.MaxWork), prefixes(t.Append),
 	}
 	return strings.Join(cells, "\t")
 }
