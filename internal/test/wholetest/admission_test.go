@@ -220,7 +220,7 @@ func TestOperatorLimitsAFlood(t *testing.T) {
 	s.tls, s.cores, s.fsync = true, 0.004, 5*time.Millisecond
 	playScript(t, s, func(w *world) {
 		admin := w.nodes[0].admin
-		token, err := admin.CreateToken(w.within(patience), api.TokenRequest{Name: "reports", Write: []string{""}, TTL: "1h"})
+		token, err := admin.CreateToken(w.within(patience), api.TokenRequest{Name: "reports", Write: []string{""}, Append: []string{"a"}, TTL: "1h"})
 		w.must(err)
 		w.pass(time.Second)
 		flood := w.newClient(w.net.Host(clientIP(1)), client.Config{Nodes: []string{w.nodes[1].http()}, Direct: true, Token: token.Token})
@@ -254,7 +254,7 @@ func TestOperatorLimitsAFlood(t *testing.T) {
 			w.fail("top shows %+v", c)
 		}
 		tokens, err := admin.Tokens(w.within(patience))
-		if w.must(err); tokens[0].MaxWork != limit || tokens[0].ExpiresInMs == 0 || len(tokens[0].Write) != 1 {
+		if w.must(err); tokens[0].MaxWork != limit || tokens[0].ExpiresInMs == 0 || len(tokens[0].Write) != 1 || len(tokens[0].Append) != 1 {
 			w.fail("the token is now %+v", tokens[0])
 		}
 		if err := w.checkHealthy(w.nodes[0]); err != nil {
