@@ -122,6 +122,8 @@ type feed struct {
 	load func(ctx context.Context, v *verifiedFile, deleted [][]byte) error
 	// dropped, if set, is called for each listed file that path drops because its number is not above the feed's.
 	dropped func(File)
+	// stalled, if set, is called before each pause after a failure, since the retries may never return. It may end their context.
+	stalled func()
 
 	archive *Archive // its Catalog is the last full listing, without names; nil after a poll, which outdates it
 	ahead   []File   // sorted, without names

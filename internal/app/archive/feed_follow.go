@@ -182,6 +182,9 @@ func (f *feed) pauseAfter(ctx context.Context, err error) error {
 		return err
 	}
 	f.warnOfSilence(err)
+	if f.stalled != nil {
+		f.stalled()
+	}
 	if !routine.Sleep(ctx, pollEvery) {
 		return ctx.Err()
 	}

@@ -73,10 +73,10 @@ type standby struct {
 	asked time.Time   // when that arrived
 
 	manifest *backupfile.Manifest // of the feed's file; nil if that was not read
-	// renewal is the last file with the feed's number, if it is later than the feed's. It has the same keys, but a newer time and
-	// possibly other access tokens.
-	renewal       File
-	renewsToFulls bool // the renewal may be a full backup, which takes long to read
+	// renewals are the later files with the feed's number, sorted. They have the same keys, but newer times and possibly other access
+	// tokens. Only the last intact one is loaded.
+	renewals      []File
+	renewsToFulls bool // a renewal may be a full backup, which takes long to read
 
 	suspensions map[string]bool // the IDs in the restore points that it has been at
 }
@@ -135,7 +135,7 @@ func (s *standby) open(ctx context.Context) error {
 // seek moves the feed to the standby's restore point. It lists only the names from there on, so its time does not grow with the archive.
 func (s *standby) seek(ctx context.Context) error {
 	f := s.feed
-	s.manifest, s.renewal = nil, File{}
+	s.manifest, s.renewals = nil, nil
 	if s.state.Applied == nil {
 		return nil
 	}
@@ -203,12 +203,30 @@ func endsStandby(err error) bool {
 	return isDueToFiles(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid)
 }
 
-// follow reads the state of the standby, and takes steps until one fails.
+// follow is takeSteps, but a promotion or an undo also ends its wait for an archive that is unreachable or gone.
 func (r *runner) follow(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	r.feed.stalled = func() {
+		if time.Since(r.asked) < askEvery {
+			return
+		}
+		r.asked = time.Now()
+		if state, err := r.Cluster.StandbyProgress(ctx); err == nil && state.State != r.state.State {
+			cancel(errMoved)
+		}
+	}
+	err := r.takeSteps(ctx)
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+// takeSteps reads the state of the standby, and takes steps until one fails.
+func (r *runner) takeSteps(ctx context.Context) error {
 	if err := r.ask(ctx, false); err != nil {
 		return err
 	}
-	if err := r.open(ctx); err != nil {
+	// After a promotion the archive may be gone.
+	if err := r.open(ctx); err != nil && (r.state.State != api.StandbyPromoted || errors.Is(err, ErrOtherSource)) {
 		return err
 	}
 	if err := r.admit(ctx); err != nil {

@@ -152,6 +152,9 @@ func (p *promoter) reachNewest(ctx context.Context) error {
 	f := p.feed
 	for {
 		p.suspensions[f.at.suspension] = true
+		if f.doubt == suspected && p.hasLaterBackup() {
+			f.listAt = time.Now() // a follower would wait --max-lag for a late file, but now neither site serves clients
+		}
 		err := p.advance(ctx)
 		idle, isIdle := errors.AsType[noStepError](err)
 		reached := false
@@ -162,7 +165,7 @@ func (p *promoter) reachNewest(ctx context.Context) error {
 			return err
 		}
 		if reached {
-			return f.failed[p.renewal.Name] // an earlier file may have a token that was revoked
+			return f.failed[p.lastRenewal().Name] // an earlier file may have a token that was revoked
 		}
 	}
 }
@@ -174,9 +177,7 @@ func (p *promoter) passLastFiles(ctx context.Context, idle noStepError) (reached
 		p.listed = true
 		return false, p.list(ctx)
 	}
-	hasLaterBackup := slices.ContainsFunc(f.ahead, func(file File) bool {
-		return file.Full && f.at.Number < file.Number && file.Number <= f.limit()
-	})
+	hasLaterBackup := p.hasLaterBackup()
 	if p.Planned != "" {
 		arrived, err := p.hasSuspensionArrived(ctx)
 		if err != nil {
@@ -197,6 +198,13 @@ func (p *promoter) passLastFiles(ctx context.Context, idle noStepError) (reached
 		p.Logger.Warn("the archive's newest files cannot be restored, so their writes are lost", "error", idle.error)
 	}
 	return true, nil
+}
+
+func (p *promoter) hasLaterBackup() bool {
+	f := p.feed
+	return slices.ContainsFunc(f.ahead, func(file File) bool {
+		return file.Full && f.at.Number < file.Number && file.Number <= f.limit()
+	})
 }
 
 // hasSuspensionArrived reports whether the archive's newest file carries the planned suspension.

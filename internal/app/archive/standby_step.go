@@ -33,8 +33,10 @@ func (s *standby) advance(ctx context.Context) error {
 	if path := f.path(); len(path) > 0 {
 		return f.readFiles(ctx, path)
 	}
-	if s.renewal.Name != "" && f.failed[s.renewal.Name] == nil {
-		return f.readFiles(ctx, []File{s.renewal})
+	for _, file := range slices.Backward(s.renewals) {
+		if f.failed[file.Name] == nil {
+			return f.readFiles(ctx, []File{file})
+		}
 	}
 	obstacle := f.obstacle()
 	if obstacle == nil {
@@ -53,9 +55,17 @@ func (s *standby) advance(ctx context.Context) error {
 }
 
 func (s *standby) noteRenewal(file File) {
-	if compareCuts(file, s.feed.at.File) > 0 && compareCuts(file, s.renewal) > 0 && (!file.Full || s.renewsToFulls) {
-		s.renewal = file.named()
+	if compareCuts(file, s.feed.at.File) > 0 && compareCuts(file, s.lastRenewal()) > 0 && (!file.Full || s.renewsToFulls) {
+		s.renewals = append(s.renewals, file.named())
 	}
+}
+
+// lastRenewal returns the zero File if there is none.
+func (s *standby) lastRenewal() File {
+	if len(s.renewals) == 0 {
+		return File{}
+	}
+	return s.renewals[len(s.renewals)-1]
 }
 
 // repeat completes the announced step. Until then the standby has a mix of two restore points, and takes no other step.
@@ -301,9 +311,7 @@ func (s *standby) send(ctx context.Context, to point, manifest *backupfile.Manif
 // moveTo moves the feed after a step.
 func (s *standby) moveTo(to point) error {
 	s.suspensions[to.suspension] = true
-	if to.Number != s.renewal.Number || compareCuts(to.File, s.renewal) >= 0 {
-		s.renewal = File{}
-	}
+	s.renewals = slices.DeleteFunc(s.renewals, func(file File) bool { return compareCuts(file, to.File) <= 0 })
 	if to.Number == s.feed.at.Number {
 		clear(s.feed.failed) // a renewal replaces none of these files
 	}

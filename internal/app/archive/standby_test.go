@@ -398,3 +398,56 @@ func TestPlannedPromotion(t *testing.T) {
 		})
 	})
 }
+
+// The disaster may take the archive too. Then the follower waits for a listing, and must still notice the promotion.
+func TestFollowerWithoutArchiveEndsAfterAPromotion(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		running := s.follow()
+		defer running.kill()
+		w.stop()
+		w.remove(w.target.names("")...)
+		w.pass(3 * w.MaxLag)
+		if _, err := s.promote(archive.PromoteOptions{Force: true}); err != nil {
+			t.Fatal(err)
+		}
+		restarted := s.follow()
+		defer restarted.kill()
+		w.pass(10 * time.Second)
+		for name, p := range map[string]*process{"running": running, "restarted": restarted} {
+			if !p.hasEnded() || p.err != nil {
+				t.Errorf("the %s follower: ended %t, with %v", name, p.hasEnded(), p.exit())
+			}
+		}
+	})
+}
+
+// An idle source's files differ only in their tokens. If the last one is damaged, the one before it still has the revocation.
+func TestForcedPromotionKeepsARevocation(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		w.cluster.change(func() { w.cluster.tokens = []string{"leaked"} })
+		s.followsFor(5 * time.Second)
+		w.cluster.change(func() { w.cluster.tokens = []string{"new"} })
+		w.pass(w.MaxLag)
+		w.stop()
+		w.cutShort(slices.Max(w.target.names(".changes")))
+		s.promotionFails(archive.PromoteOptions{}, backupfile.ErrCut, "--force")
+		_, err := s.promote(archive.PromoteOptions{Force: true})
+		if tokens := s.promotion.Tokens; err != nil || len(tokens) != 1 || tokens[0].Hash != "new" {
+			t.Errorf("promoted with the tokens %v: %v\n%s", tokens, err, &s.log)
+		}
+	})
+}
+
+// Neither site serves clients during a switchover, so it must not wait for a late file as a follower does.
+func TestSwitchoverPassesAGapAtOnce(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		w.loseChangeLogs(true)
+		w.work(2)
+		w.cluster.suspend("planned")
+		began := time.Now()
+		s.promotesToLatest(archive.PromoteOptions{Planned: "planned"})
+		if took := time.Since(began); took > 2*w.Interval {
+			t.Errorf("the promotion has waited for %v", took)
+		}
+	})
+}
