@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"sync/atomic"
@@ -34,11 +35,17 @@ type backupRestore struct {
 // update also waits for installations: a snapshot may bring a part of a backup.
 func (b *backupRestore) update(groups []*group) {
 	b.partial.Store(slices.ContainsFunc(groups, func(g *group) bool {
-		return g.part.Restoring() || (g.install != nil || g.halted()) && b.partial.Load()
+		return g.part.Restoring() || installsPartOfBackup(g) || (g.install != nil || g.halted()) && b.partial.Load()
 	}))
 	b.standby.Store(slices.ContainsFunc(groups, func(g *group) bool {
 		return g.part.Standby() || (g.install != nil || g.halted()) && b.standby.Load()
 	}))
+}
+
+// installsPartOfBackup reports whether a group has begun to install the snapshot of a partition that is being restored.
+func installsPartOfBackup(g *group) bool {
+	in := cmp.Or(g.install, g.restore)
+	return in != nil && in.steps != nil && in.steps.Meta().Restore.Loading
 }
 
 // loadedKeys returns how many keys a group has while a backup is restored into it, and false at other times.

@@ -54,21 +54,18 @@ func (g *group) beginInstall(rd replica.Ready) {
 	g.host.cfg.Logger.Debug("installing snapshot", "partition", g.id, "index", rd.Snapshot.GetMetadata().GetIndex())
 }
 
-// stepInstalls takes one step of one installation. It returns the group if that was the last step.
-func (s *replicaSet) stepInstalls() (*group, error) {
+// stepInstalls takes one step of one installation. It returns its group, nil if there is none, and whether that was the last step.
+func (s *replicaSet) stepInstalls() (g *group, done bool, err error) {
 	i := slices.IndexFunc(s.sorted, (*group).installing)
 	if i < 0 {
-		return nil, nil
+		return nil, false, nil
 	}
-	g := s.sorted[i]
-	switch done, err := s.stepInstall(cmp.Or(g.install, g.restore), g.id); {
-	case done:
-		return g, nil
-	case errors.Is(err, errGivenUp):
-		return nil, s.giveUp(g, err)
-	default:
-		return nil, err
+	g = s.sorted[i]
+	done, err = s.stepInstall(cmp.Or(g.install, g.restore), g.id)
+	if errors.Is(err, errGivenUp) {
+		err = s.giveUp(g, err)
 	}
+	return g, done, err
 }
 
 // errGivenUp is returned for an installation or a deletion that cannot go on, although the node can.

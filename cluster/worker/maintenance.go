@@ -38,15 +38,19 @@ func (w *Worker) stepMaintenance() error {
 	if err := w.indexer.step(); err != nil {
 		return err
 	}
-	g, err := w.replicas.stepInstalls()
-	if g != nil {
+	g, done, err := w.replicas.stepInstalls()
+	if done {
 		err = w.resume(g)
 	}
-	if err == nil && g != nil && g.id == ring.MetaPartition {
+	if err == nil && done && g.id == ring.MetaPartition {
 		err = w.readState()
 	}
 	if err != nil {
 		return err
+	}
+	if g != nil { // the first step of an installation shows no key, so readers know in time what the snapshot brings
+		w.backup.update(w.replicas.sorted)
+		w.updateSuspended()
 	}
 	if err := w.disk.keepUp(w.replicas.sorted, w.diskUsage); err != nil {
 		return err
