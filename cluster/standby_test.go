@@ -247,3 +247,20 @@ func TestStandbyWithAFullDisk(t *testing.T) {
 		}
 	})
 }
+
+// An announced step prevents the promotion. So one that frees space must not wait for space.
+func TestStandbyWithAFullDiskTakesDeletions(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		p := newStandbyPair(t, 1, func(*Config) {})
+		p.step(0)
+		p.standby.fill(reserve*3/4, 0)
+		p.source.must("delete", p.source.delete(0, "k5"))
+		file, err := p.source.changes(0, &p.archive, func() {})
+		p.source.must("changes", err)
+		p.archive.add(p.source, file)
+		p.round++
+		p.standby.must("a step that only deletes", p.load(0, file))
+		p.promote()
+	})
+}

@@ -24,7 +24,7 @@ func SpaceOf(cmd []byte) Space {
 	case KindAcquireLease:
 		return SpaceNew
 	case KindRestore:
-		if len(cmd) > stepOffset && RestoreStep(cmd[stepOffset]).loads() {
+		if len(cmd) > stepOffset && RestoreStep(cmd[stepOffset]).loads() && !onlyDeletes(cmd) {
 			return SpaceNew
 		}
 	case KindPrepare, KindSingle:
@@ -36,6 +36,23 @@ func SpaceOf(cmd []byte) Space {
 		}
 	}
 	return SpaceNone
+}
+
+// onlyDeletes reports whether an encoded KindRestore is a StandbyLoad whose records are all deletions. It reads no further than the
+// first other record.
+func onlyDeletes(cmd []byte) bool {
+	c, err := Decode(cmd)
+	if err != nil || c.Restore.Step != StandbyLoad {
+		return false
+	}
+	d := NewDecoder(c.Restore.Records)
+	for d.Err == nil && len(d.Rest) > 0 {
+		if d.Byte() != recordDeletion {
+			return false
+		}
+		d.Bytes()
+	}
+	return d.Err == nil
 }
 
 // NeedsSpace reports whether an encoded command may store more data: whether it has SpaceNew.

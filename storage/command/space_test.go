@@ -36,3 +36,22 @@ func TestSpaceOfPrepares(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyLoadsThatStoreNeedSpace(t *testing.T) {
+	deletion := func() []byte { return command.AppendDeletedKey(nil, []byte("k")) }
+	for name, tt := range map[string]struct {
+		records []byte
+		want    command.Space
+	}{
+		"deletions":          {command.AppendDeletedKey(deletion(), []byte("l")), command.SpaceNone},
+		"a key":              {command.AppendRestoredItem(deletion(), &command.RestoredItem{Key: []byte("l"), Version: 1}), command.SpaceNew},
+		"an idempotency key": {command.AppendRestoredResponse(deletion(), &command.RestoredResponse{Response: []byte("r")}), command.SpaceNew},
+		"malformed":          {append(deletion(), 0), command.SpaceNew},
+	} {
+		load := &command.Restore{Step: command.StandbyLoad, ID: 1, Records: tt.records}
+		cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: feature.Standbys, Restore: load})
+		if got := command.SpaceOf(cmd); got != tt.want {
+			t.Errorf("%s: space %d, want %d", name, got, tt.want)
+		}
+	}
+}
