@@ -39,6 +39,8 @@ type Partition struct {
 
 	known *knownSpans // of ranges; a knownTotal may keep it for longer than the partition
 
+	undone map[layout.Bucket][]byte // during an undo: the key of each bucket below which nothing is left to delete
+
 	txns                  txnIndex
 	locks                 locktable.Table
 	progress              Progress
@@ -87,7 +89,7 @@ func OpenPartition(r engine.Reader, id ring.PartitionID) (*Partition, error) {
 
 // load reads everything but the Meta that is kept in memory.
 func (p *Partition) load(r engine.Reader) (err error) {
-	p.known = new(knownSpans)
+	p.known, p.undone = new(knownSpans), nil
 	if p.nextExpiry, err = p.firstExpiry(r); err != nil {
 		return err
 	}

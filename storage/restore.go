@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"slices"
+
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -126,8 +128,14 @@ func (p *Partition) addResponse(b engine.Batch, r *command.RestoredResponse) err
 	return p.writeIdempotency(b, &rec, r.Response)
 }
 
-// maxUndo is how many keys one RestoreUndo deletes at most.
-const maxUndo = 64
+// maxUndo is how many keys one RestoreUndo deletes at most. Released builds have logged such entries for restores, so only the limit of a
+// standby can be higher.
+func (p *Partition) maxUndo() int {
+	if p.meta.Restore.Standby {
+		return 1024
+	}
+	return 64
+}
 
 // undoRestore deletes some keys, then some idempotency keys, and ends the restore when none is left. An entry of a level below
 // feature.CompleteUndo leaves idempotency keys until they expire. From feature.ExclusiveRestores on, the first step makes
@@ -144,16 +152,34 @@ func (p *Partition) undoRestore(b engine.Batch, level feature.Level) (command.Re
 		return command.Result{}, err
 	}
 	if deleted == 0 {
-		p.meta.Restore = layout.Restore{ID: p.meta.Restore.ID, GivenUp: true}
+		p.meta.Restore, p.undone = layout.Restore{ID: p.meta.Restore.ID, GivenUp: true}, nil
 	}
 	return command.Result{Status: command.StatusRestored, Count: uint32(deleted)}, nil
+}
+
+// scanToUndo scans a bucket from where the last entry has stopped. Otherwise each entry would read past the deletions of all earlier ones.
+// The result is that of a scan from the start, because nothing is stored once the restore is given up. So a restart may forget the place.
+func (p *Partition) scanToUndo(b engine.Batch, bucket layout.Bucket, fn func(k, value []byte) (bool, error)) error {
+	start, end := layout.BucketRange(p.id, bucket)
+	if !p.meta.Restore.GivenUp {
+		return b.Scan(start, end, false, fn)
+	}
+	if p.undone == nil {
+		p.undone = make(map[layout.Bucket][]byte)
+	}
+	if last, ok := p.undone[bucket]; ok {
+		start = slices.Clone(last)
+	}
+	return b.Scan(start, end, false, func(k, value []byte) (bool, error) {
+		p.undone[bucket] = append(p.undone[bucket][:0], k...)
+		return fn(k, value)
+	})
 }
 
 func (p *Partition) undoItems(b engine.Batch) (deleted int, err error) {
 	var keys [][]byte
 	size := 0
-	start, end := layout.BucketRange(p.id, layout.BucketItem)
-	err = b.Scan(start, end, false, func(k, value []byte) (bool, error) {
+	err = p.scanToUndo(b, layout.BucketItem, func(k, value []byte) (bool, error) {
 		rec, err := layout.DecodeItem(value)
 		if err != nil {
 			return false, err
@@ -163,7 +189,7 @@ func (p *Partition) undoItems(b engine.Batch) (deleted int, err error) {
 			keys = append(keys, key)
 			size += int(rec.ChunkCount())
 		}
-		return len(keys) < maxUndo && size < maxChunks, nil
+		return len(keys) < p.maxUndo() && size < maxChunks, nil
 	})
 	if err != nil {
 		return 0, err
@@ -185,8 +211,7 @@ func (p *Partition) undoItems(b engine.Batch) (deleted int, err error) {
 func (p *Partition) undoResponses(b engine.Batch) (deleted int, err error) {
 	var found []layout.IdempotencyExpiry
 	size := 0
-	start, end := layout.BucketRange(p.id, layout.BucketIdempotencyKey)
-	err = b.Scan(start, end, false, func(k, value []byte) (bool, error) {
+	err = p.scanToUndo(b, layout.BucketIdempotencyKey, func(k, value []byte) (bool, error) {
 		var hash [16]byte
 		copy(hash[:], k[layout.PrefixBytes:])
 		rec, _, err := decodeIdempotency(hash, value)
@@ -194,7 +219,7 @@ func (p *Partition) undoResponses(b engine.Batch) (deleted int, err error) {
 			found = append(found, layout.IdempotencyExpiry{At: rec.expiresAt, Hash: hash})
 			size += int(rec.chunkCount())
 		}
-		return len(found) < maxUndo && size < maxChunks, err
+		return len(found) < p.maxUndo() && size < maxChunks, err
 	})
 	if err != nil {
 		return 0, err
@@ -211,7 +236,7 @@ func (p *Partition) undoResponses(b engine.Batch) (deleted int, err error) {
 // may have to take the entry back.
 func (p *Partition) restoreCost(r *command.Restore) int {
 	if r.Step == command.RestoreUndo { // idempotency keys cost less: they may have more chunks, but are short
-		return (2*maxUndo + 2*maxChunks) * layout.WriteCost(command.MaxKeyBytes)
+		return (2*p.maxUndo() + 2*maxChunks) * layout.WriteCost(command.MaxKeyBytes)
 	}
 	cost, replaced := 0, 0 // a key of a restore replaces at most itself, loaded before
 	if r.Step == command.StandbyLoad {
