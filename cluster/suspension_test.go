@@ -157,3 +157,21 @@ func TestSuspensionWaitsForItsFeatureLevel(t *testing.T) {
 		}
 	})
 }
+
+// A standby may be promoted at any time after the suspension, and would lack a later token. A leaked token can still be revoked.
+func TestSuspendedClusterOnlyRevokesTokens(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		n := c.nodes[0]
+		token, err := n.CreateToken(t.Context(), [32]byte{1}, TokenRights{Name: "early"}, 0)
+		c.must("create token", err)
+		c.suspend(0)
+		_, createErr := n.CreateToken(t.Context(), [32]byte{2}, TokenRights{Name: "late"}, 0)
+		_, limitErr := n.LimitToken(t.Context(), token.ID, 5)
+		if !errors.Is(createErr, ErrSuspended) || !errors.Is(limitErr, ErrSuspended) {
+			t.Errorf("a new token: %v; a new limit: %v", createErr, limitErr)
+		}
+		c.must("revoke token", n.RevokeToken(t.Context(), token.ID))
+	})
+}

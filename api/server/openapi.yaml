@@ -2006,7 +2006,7 @@ paths:
       description: |
         From now on requests for keys and locks get 503 `suspended`, even after restarts, and watches end. Backups and archives go on, and
         their headers carry the ID. A cluster that is suspended keeps its ID, so the request can be retried. After 504, only some
-        partitions may be suspended.
+        partitions may be suspended. Access tokens can be revoked, but neither created nor limited.
       responses:
         "200":
           description: All partitions are suspended.

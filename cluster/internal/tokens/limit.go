@@ -1,6 +1,7 @@
 package tokens
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,9 +22,10 @@ func (t *Tokens) checkLimit(maxWork int64) error {
 	return nil
 }
 
-// Limit sets the limit of the token with this ID, and keeps its permissions and its end. Errors: ErrNotFound, ErrUpgradePending.
+// Limit sets the limit of the token with this ID, and keeps its permissions and its end. Errors: ErrNotFound, ErrUpgradePending,
+// worker.ErrSuspended.
 func (t *Tokens) Limit(ctx context.Context, id string, maxWork int64) (Token, error) {
-	if err := t.checkLimit(maxWork); err != nil {
+	if err := cmp.Or(t.checkSuspension(), t.checkLimit(maxWork)); err != nil {
 		return Token{}, err
 	}
 	for {

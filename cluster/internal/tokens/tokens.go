@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -94,9 +95,10 @@ func (t *storedToken) at(now time.Time) (Token, bool) {
 	return token, left > 0
 }
 
-// Create stores a token. ttl 0 means that it does not expire. Errors: ErrUpgradePending for what older nodes would ignore.
+// Create stores a token. ttl 0 means that it does not expire. Errors: ErrUpgradePending for what older nodes would ignore;
+// worker.ErrSuspended.
 func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, ttl time.Duration) (Token, error) {
-	if err := t.checkLimit(token.MaxWork); err != nil {
+	if err := cmp.Or(t.checkSuspension(), t.checkLimit(token.MaxWork)); err != nil {
 		return Token{}, err
 	}
 	if len(token.Append) > 0 && t.cfg.Level() < feature.AppendTokens {
@@ -111,6 +113,14 @@ func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, t
 		return Token{}, fmt.Errorf("store access token: %w", err)
 	}
 	return Token{TokenRights: token, ID: tokenID(key), TTL: ttl}, nil
+}
+
+// checkSuspension refuses a change that a promoted standby might lack. Revoke does not call it: a suspended cluster still has its data.
+func (t *Tokens) checkSuspension() error {
+	if t.cfg.Executor.Suspended() {
+		return worker.ErrSuspended
+	}
+	return nil
 }
 
 // Find returns the token with this hash as this node knows it. Errors: ErrNotFound.
