@@ -25,6 +25,9 @@ func Regroup(q, n int, members []Member, prev Placement) (Placement, error) {
 		if next.Coupling().cost() >= best.Coupling().cost() {
 			return best, nil
 		}
+		if slices.EqualFunc(best.Replicas, next.Replicas, func(a, b []NodeID) bool { return a[0] == b[0] }) {
+			return next, nil // a round depends only on the leaders, so another one would repeat this one
+		}
 		best = next
 	}
 }
