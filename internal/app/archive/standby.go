@@ -179,7 +179,7 @@ func RunStandby(ctx context.Context, cfg StandbyConfig, maxLag time.Duration) er
 		pause := conflictPause
 		switch {
 		case ctx.Err() != nil:
-			return nil
+			return nil //nolint:nilerr // the end of ctx is the regular end of a follower
 		case errors.Is(err, errPromoted):
 			cfg.Logger.Info("the standby was promoted, so there is nothing to follow")
 			return nil

@@ -207,7 +207,7 @@ func TestKeysDeletedOutOfSightNeverReturn(t *testing.T) {
 		standby.promote(a, archive.PromoteOptions{})
 		standby.equalsExtract(a)
 		for prefix, want := range map[string]int{"join/": 0, "gap/": 0, "stays/": 40, "later/": 40} {
-			if n, err := standby.operator().Count(w.within(patience), prefix); err != nil || int(n) != want {
+			if n, err := standby.operator().Count(w.within(patience), prefix); err != nil || n != want {
 				w.fail("%d keys begin with %s, want %d: %v", n, prefix, want, err)
 			}
 		}
