@@ -182,12 +182,7 @@ func (w *worker) wake(name string) {
 	}
 }
 
-func (w *worker) requestScan() {
-	select {
-	case w.scanDue <- struct{}{}:
-	default:
-	}
-}
+func (w *worker) requestScan() { routine.Signal(w.scanDue) }
 
 // scanWhenDue scans on request, and after each scanInterval.
 func (w *worker) scanWhenDue(ctx context.Context) error {

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/url"
 
@@ -12,7 +13,7 @@ import (
 // Losses returns what each damaged partition has lost on all its replicas. It changes nothing. The nodes read all of those partitions,
 // so only ctx limits its time. It needs the right "admin". Errors: *Error, with ErrUpgradePending.
 func (c *Client) Losses(ctx context.Context) ([]api.Loss, error) {
-	v, err := fetchUntimed[api.Losses](ctx, c, "losses", http.MethodGet, api.PathLost)
+	v, err := fetchUntimed[api.Losses](ctx, c, "losses", http.MethodGet, api.PathLost, nil)
 	return v.Losses, err
 }
 
@@ -20,14 +21,14 @@ func (c *Client) Losses(ctx context.Context) ([]api.Loss, error) {
 // That cannot be undone. The partition serves nothing meanwhile. It needs the right "admin". Errors: *Error, with ErrGiveUpRefused if nothing
 // was done. After ErrUnknownOutcome, call Losses and give up what it returns: the partition may serve nothing until then.
 func (c *Client) GiveUpLoss(ctx context.Context, id string) (api.Loss, error) {
-	return fetchUntimed[api.Loss](ctx, c, "accept loss", http.MethodDelete, api.PathLost+"/"+url.PathEscape(id))
+	return fetchUntimed[api.Loss](ctx, c, "accept loss", http.MethodDelete, api.PathLost+"/"+url.PathEscape(id), nil)
 }
 
-// fetchUntimed is fetch for a request without a body that may take any time.
-func fetchUntimed[T any](ctx context.Context, c *Client, op, method, target string) (v T, err error) {
+// fetchUntimed is fetch for a request that may take any time. body may be nil.
+func fetchUntimed[T any](ctx context.Context, c *Client, op, method, target string, body io.Reader) (v T, err error) {
 	ctx, o := c.observe(ctx, op, "")
 	defer o.end(&err)
-	resp, err := c.stream(ctx, op, method, target, nil)
+	resp, err := c.stream(ctx, op, method, target, body)
 	if err != nil {
 		return v, err
 	}

@@ -15,13 +15,13 @@ import (
 // Standby says whether the cluster is a standby, and counts its keys. That costs a log entry in each partition. It needs the permission
 // admin. Errors: *Error, with ErrUpgradePending.
 func (c *Client) Standby(ctx context.Context) (api.Standby, error) {
-	return c.standby(ctx, "standby", http.MethodGet, api.PathStandby, nil)
+	return fetchUntimed[api.Standby](ctx, c, "standby", http.MethodGet, api.PathStandby, nil)
 }
 
 // StandbyProgress is Standby without Counts, for one log entry. It may report the end of a promotion or an undo that some partitions
 // have yet to finish.
 func (c *Client) StandbyProgress(ctx context.Context) (api.Standby, error) {
-	return c.standby(ctx, "standby", http.MethodGet, api.PathStandby+"?"+api.QueryBrief, nil)
+	return fetchUntimed[api.Standby](ctx, c, "standby", http.MethodGet, api.PathStandby+"?"+api.QueryBrief, nil)
 }
 
 // LoadStandby takes a standby to another restore point. For the first step, body is a backup, and the cluster must have no keys.
@@ -37,7 +37,7 @@ func (c *Client) LoadStandby(ctx context.Context, step api.StandbyStep, body io.
 	if step.From != "" {
 		q.Set(api.QueryFrom, step.From)
 	}
-	return c.standby(ctx, "load standby", http.MethodPost, api.PathStandby+"?"+q.Encode(), body)
+	return fetchUntimed[api.Standby](ctx, c, "load standby", http.MethodPost, api.PathStandby+"?"+q.Encode(), body)
 }
 
 // ReportStandby makes the standby warn if its data is older than maxLag, and while problem is not "". That holds until the next
@@ -50,7 +50,7 @@ func (c *Client) ReportStandby(ctx context.Context, maxLag time.Duration, proble
 	return c.change(ctx, "report standby", http.MethodPut, api.PathStandby, body)
 }
 
-// PromoteStandby lets clients use a standby whose last restore point has the cursor at. That is final. The call may be repeated after
+// PromoteStandby lets clients use a standby whose last restore point has the cursor at. That is final. The call may be retried after
 // any error, and after a success. It needs the permission admin.
 //
 // Errors: *Error, with ErrConflict if the standby is not at that restore point or has begun a step, ErrConditionFailed if its counts
@@ -61,20 +61,5 @@ func (c *Client) PromoteStandby(ctx context.Context, at string, p api.Promotion)
 		return api.Standby{}, &Error{Op: "promote standby", Err: err}
 	}
 	target := api.PathPromote + "?" + url.Values{api.QueryAt: {at}}.Encode()
-	return c.standby(ctx, "promote standby", http.MethodPost, target, jsonBody{bytes.NewReader(body)})
-}
-
-// standby sends a request whose time grows with the partitions or the keys, and decodes the response.
-func (c *Client) standby(ctx context.Context, op, method, target string, body io.Reader) (s api.Standby, err error) {
-	ctx, o := c.observe(ctx, op, "")
-	defer o.end(&err)
-	resp, err := c.stream(ctx, op, method, target, body)
-	if err != nil {
-		return s, err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if err := json.NewDecoder(resp.Body).Decode(&s); err != nil {
-		return api.Standby{}, &Error{Op: op, Err: malformed(err)}
-	}
-	return s, nil
+	return fetchUntimed[api.Standby](ctx, c, "promote standby", http.MethodPost, target, jsonBody{bytes.NewReader(body)})
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 
 	"github.com/ringkv/ringkv/api"
@@ -11,17 +10,9 @@ import (
 // Suspend makes the cluster refuse all requests for keys and locks with ErrSuspended until EndSuspension, even after restarts.
 // It returns the ID of the suspension, which is the same if the cluster was suspended already.
 //
-// Errors: *Error, with ErrUnknownOutcome if only some partitions may be suspended: then the call may be repeated.
-func (c *Client) Suspend(ctx context.Context) (s api.Suspension, err error) {
-	resp, err := c.stream(ctx, "suspend", http.MethodPut, api.PathSuspension, nil)
-	if err != nil {
-		return s, err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if err := json.NewDecoder(resp.Body).Decode(&s); err != nil {
-		return s, &Error{Op: "suspend", Err: malformed(err)}
-	}
-	return s, nil
+// Errors: *Error, with ErrUnknownOutcome if only some partitions may be suspended: then retry it.
+func (c *Client) Suspend(ctx context.Context) (api.Suspension, error) {
+	return fetchUntimed[api.Suspension](ctx, c, "suspend", http.MethodPut, api.PathSuspension, nil)
 }
 
 // EndSuspension resumes the cluster, if it is suspended. It must not be called once a standby is promoted, because both clusters would
