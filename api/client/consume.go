@@ -62,7 +62,12 @@ type worker struct {
 	seesGroup, seesJournals atomic.Bool // the watch has begun, and has not ended
 
 	reporting sync.Mutex          // guards reported, and orders the calls of OnProblem
-	reported  map[string]struct{} // the names that reportOnce has reported since the last scan began
+	reported  map[problemKey]bool // since the last scan began
+}
+
+type problemKey struct {
+	name string
+	kind ProblemKind
 }
 
 func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) error) (*worker, error) {
@@ -84,7 +89,7 @@ func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) er
 	}
 	return &worker{
 		c: c, group: g, fn: fn, members: groupMembers{self: rand.Text()}, queue: newJournalQueue(g.Concurrency),
-		scanDue: make(chan struct{}, 1), reported: make(map[string]struct{}),
+		scanDue: make(chan struct{}, 1), reported: make(map[problemKey]bool),
 	}, nil
 }
 
@@ -125,7 +130,7 @@ func (w *worker) run(caller context.Context) error {
 	return err
 }
 
-// outlast runs loop again after each error that may pass. It returns the first other error, or any once ctx has ended.
+// outlast runs loop again after each error that may pass. It returns the first other error, or the last one once ctx has ended.
 func outlast(ctx context.Context, loop func(context.Context) error) error {
 	for {
 		err := loop(ctx)
@@ -223,14 +228,14 @@ func (w *worker) scan(ctx context.Context) error {
 func (w *worker) report(p JournalProblem) {
 	w.reporting.Lock()
 	defer w.reporting.Unlock()
-	w.reported[p.Name+" "+string(p.Kind)] = struct{}{}
+	w.reported[problemKey{p.Name, p.Kind}] = true
 	w.group.OnProblem(p)
 }
 
 // reportOnce reports a problem that every append to its journal would otherwise repeat.
 func (w *worker) reportOnce(p JournalProblem) {
 	w.reporting.Lock()
-	_, known := w.reported[p.Name+" "+string(p.Kind)]
+	known := w.reported[problemKey{p.Name, p.Kind}]
 	w.reporting.Unlock()
 	if !known {
 		w.report(p)

@@ -138,17 +138,9 @@ func (t *turn) commit(ctx context.Context, entries []Entry) (tried int, err erro
 		if !bytes.Equal(position, t.stored.position) {
 			return errMoved
 		}
-		for began := time.Now(); tried < len(entries); {
-			tried++
-			if err := t.call(ctx, tx, entries[tried-1]); err != nil {
-				return err
-			}
-			if tried > 1 && tx.refusedRead.Load() { // even if the function has ignored that error
-				return errNotShared
-			}
-			if len(tx.ops)+len(tx.readSet) >= sharedItems || time.Since(began) >= sharedTime || ctx.Err() != nil {
-				break
-			}
+		tried, err = t.callFirst(ctx, tx, entries)
+		if err != nil {
+			return err
 		}
 		if _, written := tx.writeSet[key]; written {
 			return fmt.Errorf("the function writes %s, which is the group's position: give the positions a folder of their own", shorten(key))
@@ -164,6 +156,24 @@ func (t *turn) commit(ctx context.Context, entries []Entry) (tried int, err erro
 		t.stored = groupState{position: []byte(t.reader.at.String())}
 	}
 	return tried, err
+}
+
+// callFirst runs the function for as many of the first entries as one transaction takes. It returns for how many it has run.
+func (t *turn) callFirst(ctx context.Context, tx *Tx, entries []Entry) (tried int, _ error) {
+	began := time.Now()
+	for _, e := range entries {
+		tried++
+		if err := t.call(ctx, tx, e); err != nil {
+			return tried, err
+		}
+		if tried > 1 && tx.refusedRead.Load() { // even if the function has ignored that error
+			return tried, errNotShared
+		}
+		if len(tx.ops)+len(tx.readSet) >= sharedItems || time.Since(began) >= sharedTime || ctx.Err() != nil {
+			break
+		}
+	}
+	return tried, nil
 }
 
 // call runs the function for one entry. A panic is a failure of that entry alone.

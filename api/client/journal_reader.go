@@ -145,7 +145,8 @@ func (c *Client) checkJournalKey(key string) error {
 func (r *journalReader) look(ctx context.Context) (view journalView, err error) {
 	view.counter, r.counter = r.counter, 0
 	if view.counter < max(r.at.Number, 1) { // the caller may have read it before the position
-		if view.counter, err = r.readCounter(ctx); err != nil {
+		view.counter, err = r.readCounter(ctx)
+		if err != nil {
 			return view, err
 		}
 	}

@@ -66,22 +66,25 @@ type trim struct {
 	anchors []JournalPosition
 }
 
+// run plans again after a step whose condition has failed: another trim may have deleted the entry at an earlier position.
 func (t *trim) run(ctx context.Context) error {
-	err := t.checkOptions()
-	if err != nil {
+	if err := t.checkOptions(); err != nil {
 		return err
 	}
+	var refusal error // of the previous plan
 	for {
 		last, anchors := t.last, t.anchors
-		if planErr := t.plan(ctx); planErr != nil {
-			return planErr
-		}
-		if err != nil && t.last == last && slices.Equal(t.anchors, anchors) { // the same plan would fail again
+		if err := t.plan(ctx); err != nil {
 			return err
 		}
-		if err = t.deletePlanned(ctx); !errors.Is(err, ErrConditionFailed) { // another trim may have deleted the entry at an earlier position
+		if refusal != nil && t.last == last && slices.Equal(t.anchors, anchors) { // the same plan would fail again
+			return refusal
+		}
+		err := t.deletePlanned(ctx)
+		if !errors.Is(err, ErrConditionFailed) {
 			return err
 		}
+		refusal = err
 	}
 }
 
@@ -109,24 +112,27 @@ func (t *trim) checkOptions() error {
 	return t.check()
 }
 
-// plan finds the first entry to keep. It reads the positions before the counter, so a lower counter is no race.
+// plan finds the first entry to keep. It reads the positions first, so a counter below one of them means that the journal has changed.
 func (t *trim) plan(ctx context.Context) error {
 	positions := make([]JournalPosition, len(t.opts.Positions))
 	t.anchors = nil
 	for i, group := range t.opts.Positions {
-		var err error
-		if positions[i], err = t.readPosition(ctx, group); err != nil {
+		position, err := t.readPosition(ctx, group)
+		if err != nil {
 			return err
 		}
+		positions[i] = position
 	}
 	counter, err := t.c.Get(ctx, t.key)
 	if err != nil {
 		return err
 	}
-	if t.last, err = counterOf(counter); err != nil {
+	t.last, err = counterOf(counter)
+	if err != nil {
 		return err
 	}
-	if t.result.Before, err = t.wanted(ctx); err != nil {
+	t.result.Before, err = t.wanted(ctx)
+	if err != nil {
 		return err
 	}
 	t.result.HeldBy = ""
@@ -168,7 +174,7 @@ func (t *trim) readPosition(ctx context.Context, group string) (JournalPosition,
 	return *position, nil
 }
 
-// wanted returns the number of the first entry that the options keep, apart from the groups.
+// wanted returns the number of the first entry that the options keep. It ignores the positions of groups.
 func (t *trim) wanted(ctx context.Context) (int64, error) {
 	before := t.opts.Before
 	switch {
@@ -179,7 +185,8 @@ func (t *trim) wanted(ctx context.Context) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if before, err = t.firstRecent(ctx, earlier+1); err != nil {
+		before, err = t.firstRecent(ctx, earlier+1)
+		if err != nil {
 			return 0, err
 		}
 	}
@@ -192,7 +199,7 @@ func (t *trim) firstRecent(ctx context.Context, end int64) (int64, error) {
 	if end == 1 {
 		return end, nil
 	}
-	for item, err := range t.c.List(ctx, ListOptions{Prefix: t.key + "/", Start: EntryKey(t.key, 1), End: EntryKey(t.key, end)}) {
+	for item, err := range t.c.List(ctx, t.entriesBelow(end)) {
 		if err != nil {
 			return 0, err
 		}
@@ -204,13 +211,19 @@ func (t *trim) firstRecent(ctx context.Context, end int64) (int64, error) {
 	return end, nil
 }
 
+// entriesBelow returns the range of the entries below a number. It may contain other keys too.
+func (t *trim) entriesBelow(number int64) ListOptions {
+	return ListOptions{Prefix: t.key + "/", Start: EntryKey(t.key, 1), End: EntryKey(t.key, number)}
+}
+
 // deletePlanned deletes the entries below result.Before. It names each key, since a range could contain keys that are no entries.
 func (t *trim) deletePlanned(ctx context.Context) error {
 	if t.result.Before == 1 {
 		return nil
 	}
 	var step []string
-	old := ListOptions{Prefix: t.key + "/", Start: EntryKey(t.key, 1), End: EntryKey(t.key, t.result.Before), KeysOnly: true, PageSize: api.MaxListLimit}
+	old := t.entriesBelow(t.result.Before)
+	old.KeysOnly, old.PageSize = true, api.MaxListLimit
 	for item, err := range t.c.List(ctx, old) {
 		if err != nil {
 			return err
