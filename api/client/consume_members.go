@@ -59,8 +59,8 @@ func (w *worker) announce(ctx context.Context) error {
 	return err
 }
 
-// stayMember renews this worker's key until that fails. While a watch cannot begin, as while a partition is unavailable, it lets the key
-// expire: the other workers would leave journals to one that notices no append.
+// stayMember renews this worker's key until that fails. It lets the key expire while a watch cannot begin, as when a partition is
+// unavailable. Otherwise the other workers would leave journals to one that notices no append.
 func (w *worker) stayMember(ctx context.Context) error {
 	for routine.Sleep(ctx, w.memberTTL()/3) {
 		if !w.seesGroup.Load() || !w.seesJournals.Load() {

@@ -42,7 +42,7 @@ func (s JournalStatus) settled() bool {
 // Journals yields the journals of a group in the order of their names. Whatever else lies directly below g.Journals comes with
 // ProblemInvalid. g.Positions may be empty; then no journal has a position. Like a listing, the result is not a snapshot.
 //
-// An error is the last element. Errors: *Error; ErrInvalid, also if g.Journals contains folders but no journal.
+// An error is the last element. Errors: *Error; ErrInvalid, for example if g.Journals contains folders but no journal.
 func (c *Client) Journals(ctx context.Context, g Group) iter.Seq2[JournalStatus, error] {
 	return func(yield func(JournalStatus, error) bool) {
 		s := &groupScan{c: c, group: g, yield: yield}

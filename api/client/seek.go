@@ -37,7 +37,7 @@ func (c *Client) Seek(ctx context.Context, key, stamp string, t time.Time) (_ Jo
 	return JournalPosition{Number: earlier}, nil
 }
 
-// countEarlier returns the number before that of the first entry up to last whose stamp is at or after t; last if there is none.
+// countEarlier finds the first entry up to last whose stamp is at or after t. It returns that entry's number minus 1, or last if there is none.
 func (r *journalReader) countEarlier(ctx context.Context, stamp string, t time.Time, last int64) (int64, error) {
 	if stamp == "" {
 		return 0, &api.InvalidError{Where: "the stamp", Detail: "is empty: name the member that has the time of an entry"}

@@ -84,9 +84,9 @@ func (tx *Tx) call(ctx context.Context, fn func(tx *Tx) error) error {
 	return err
 }
 
-// checkConflict takes the result of a request with conditions on everything read, which follow own conditions of the function. If one
-// of the former failed, or the request was aborted by conflicts, the run is stale. A lost lock ends the transaction instead: its token never
-// becomes valid again.
+// checkConflict takes the result of a request. The conditions below index own are the function's, and the others cover everything read.
+// The run is stale if one of the others has failed, or if conflicts have aborted the request. A lost lock ends the transaction instead: its
+// token never becomes valid again.
 func (tx *Tx) checkConflict(err error, own int) {
 	var refused *TxnFailedError
 	switch {
@@ -145,7 +145,7 @@ func (w writeEntry) deleted() bool { return w.value == nil && w.unknown == nil }
 
 // Get returns the value of key. For an absent key it returns nil and no error, unlike Client.Get; an empty value is not nil. It
 // prefers what this transaction has written, then what it has read before, then what the cluster has.
-// The caller owns the slice. Errors: *Error; also after an Add, AddField or Patch of the key, an Append to its journal,
+// The caller owns the slice. Errors: *Error. Get fails after an Add, AddField or Patch of the key, an Append to its journal,
 // or a delete of a range that contains it.
 func (tx *Tx) Get(ctx context.Context, key string) (_ []byte, err error) {
 	ctx, o := tx.client.observe(ctx, "txn get", key)

@@ -34,8 +34,8 @@ func (l *listRead) addConditions(t *Txn) {
 // the last one do not matter. Each listed key and each List takes one of the commit's 1,024 conditions and operations. A transaction
 // may call List 16 times.
 //
-// Errors: *Error; also after an Add, AddField or Patch of one of the keys, an Append to a journal that r overlaps, or a delete of a range
-// that r overlaps.
+// Errors: *Error. List fails after an Add, AddField or Patch of one of the keys, an Append to a journal that r overlaps, or a delete of a
+// range that r overlaps.
 func (tx *Tx) List(ctx context.Context, r Range, limit int) (_ []Item, err error) {
 	ctx, o := tx.client.observe(ctx, "txn list", r.Prefix)
 	defer o.end(&err)
