@@ -11,13 +11,18 @@ import (
 
 // mayAppend returns an api.ErrForbidden unless sender may execute an append, and read the keys that it includes.
 func mayAppend(sender *api.Token, op *command.TxnOp) error {
-	err := mayExtendJournal(sender, op)
-	for i := 0; err == nil && i < len(op.Edit.Members); i++ {
-		if included := op.Edit.Members[i].Key; included != nil {
-			err = may(sender, "read", string(included))
+	if err := mayExtendJournal(sender, op); err != nil {
+		return err
+	}
+	for _, member := range op.Edit.Members {
+		if member.Key == nil {
+			continue
+		}
+		if err := may(sender, "read", string(member.Key)); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 var entrySuffix = regexp.MustCompile(`/[0-9]{19}$`)
@@ -30,9 +35,9 @@ func mayExtendJournal(sender *api.Token, op *command.TxnOp) error {
 	key := string(op.Key)
 	lacksAppend, lacksWrite := may(sender, "append", key), may(sender, "write", key)
 	switch {
-	case lacksAppend != nil && lacksWrite != nil && len(sender.Append) > 0:
+	case lacksAppend != nil && lacksWrite != nil && len(sender.Append) > 0: // name the permission that this token is meant to use
 		return lacksAppend
-	case lacksAppend != nil:
+	case lacksAppend != nil: // "read" and "write" together permit an append too
 		return cmp.Or(may(sender, "read", key), lacksWrite)
 	case lacksWrite == nil:
 		return nil

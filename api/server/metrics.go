@@ -93,8 +93,8 @@ func (m *routeMetrics) observe(status int, took time.Duration) {
 // loadOf returns the metrics of a route. Requests for keys, transactions and locks also count in the history of monitor, unless that is nil.
 func (m *metrics) loadOf(method string, r *route, monitor Monitor) *routeMetrics {
 	load := m.route(method, r.path)
-	logs := isWrite(method) || r.path == api.PathStandby // whose GET appends to the raft logs
-	load.admin, load.traced = logs && r.right == rightAdmin, r.right == rightKeys
+	writes := isWrite(method) || r.path == api.PathStandby // even a GET of the standby appends to the raft logs
+	load.admin, load.traced = writes && r.right == rightAdmin, r.right == rightKeys
 	if monitor != nil && r.right == rightKeys && r.path != api.PathWatch && !strings.HasPrefix(r.path, api.PathBatch) { // a batch counts its operations
 		load.recorder, load.timed = monitor.Recorder(), r.path == keyPath || r.path == api.PathTxn
 	}
