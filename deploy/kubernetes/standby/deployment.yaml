@@ -5,7 +5,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringkv-standby
 spec:
-  # During an update two pods run for a moment, which does no harm.
+  # During an update two pods run briefly, which does no harm.
   replicas: 1
   selector:
     matchLabels:

@@ -13,8 +13,8 @@ import (
 const (
 	// longBatch is the number of blind writes that are worth a commit of their own, although other commands follow.
 	longBatch = 64
-	// longPipeline is the number of commands that are worth locking a hot key together with calm ones, and of jobs that are worth
-	// reserving hot keys of several partitions.
+	// longPipeline is the number of commands that are worth locking a hot key together with uncontended ones, and of jobs that are
+	// worth reserving hot keys of several partitions.
 	longPipeline = 32
 	// bulkPipeline is the number of commands that a client would send again if each had a commit of its own. So writes of hot keys end no
 	// merge while that many wait, and for keyspace.Timeout afterwards, which covers the rest of the pipeline.

@@ -23,8 +23,8 @@ import (
 // strangers have separate limits, so that neither can keep the other out.
 //
 // A connection begins as a stranger. With its first accepted request that is not for monitoring, it takes a place among the clients. If
-// none is free, an idle connection or a watch is closed (makeRoom), or else the request waits. When there are too many strangers, the oldest
-// are closed.
+// none is free, an idle connection or a watch is closed (makeRoom), or else the request waits. When too many connections are
+// unauthenticated, the oldest are closed.
 //
 //	stranger ──► client ──► closed
 //	   │  ▲        ▲           ▲
@@ -39,13 +39,13 @@ type Limiter struct {
 	running       sync.WaitGroup
 	open          atomic.Int64 // the count of running
 
-	mu        sync.Mutex // guards the fields below, and those of Open that say so
-	all       map[*Open]struct{}
-	clients   int
-	owners    map[admission.Client]*owner
-	watches   int        // of all owners
-	strangers *list.List // of *Open, the oldest first
-	waiting   []*Open    // in order of arrival
+	mu              sync.Mutex // guards the fields below, and those of Open that say so
+	all             map[*Open]struct{}
+	clients         int
+	owners          map[admission.Client]*owner
+	watches         int        // of all owners
+	unauthenticated *list.List // of *Open, the oldest first
+	waiting         []*Open    // in order of arrival
 }
 
 // Open is an open connection. It tells its Limiter what happens to it.
@@ -99,7 +99,7 @@ var ErrFull = errors.New("all client connections are busy")
 func NewLimiter(clients, files int) *Limiter {
 	return &Limiter{
 		clientLimit: clients, strangerLimit: min(max(files/4, 2), maxStrangers), left: make(chan struct{}, 1),
-		all: make(map[*Open]struct{}), owners: make(map[admission.Client]*owner), strangers: list.New(),
+		all: make(map[*Open]struct{}), owners: make(map[admission.Client]*owner), unauthenticated: list.New(),
 	}
 }
 
@@ -131,13 +131,13 @@ func (l *Limiter) add(accepted net.Conn) *Open {
 // addStranger adds c to the strangers. mu is held.
 func (l *Limiter) addStranger(c *Open) {
 	c.since = time.Now()
-	c.stranger = l.strangers.PushBack(c)
+	c.stranger = l.unauthenticated.PushBack(c)
 }
 
 // removeStranger removes c from the strangers and from those that wait. mu is held.
 func (l *Limiter) removeStranger(c *Open) {
 	if c.stranger != nil {
-		l.strangers.Remove(c.stranger)
+		l.unauthenticated.Remove(c.stranger)
 		c.stranger = nil
 	}
 	if i := slices.Index(l.waiting, c); i >= 0 {
@@ -180,11 +180,11 @@ func (l *Limiter) remove(c *Open) {
 func (l *Limiter) oldestStranger() (c *Open, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.strangers.Len()+len(l.waiting) < l.strangerLimit {
+	if l.unauthenticated.Len()+len(l.waiting) < l.strangerLimit {
 		return nil, false
 	}
 	now := time.Now()
-	for e := l.strangers.Front(); e != nil; e = e.Next() {
+	for e := l.unauthenticated.Front(); e != nil; e = e.Next() {
 		c, _ := e.Value.(*Open)
 		switch age := now.Sub(c.since); {
 		case age < silentGrace:
@@ -196,7 +196,7 @@ func (l *Limiter) oldestStranger() (c *Open, full bool) {
 	return nil, true
 }
 
-// Admit gives the stranger c a place among the clients. Errors: ErrFull, ErrTooManyWatches, and that of ctx.
+// Admit gives c a place among the clients, unless it has one. Errors: ErrFull, ErrTooManyWatches, and that of ctx.
 func (l *Limiter) Admit(ctx context.Context, c *Open, r Request, closeIdle CloseIdle) error {
 	if !c.IsStranger() {
 		return nil
