@@ -76,7 +76,7 @@ func (a *app) countParts(ctx context.Context, c *client.Client, counter *partCou
 func duTable(parts []keyPart, others otherParts, total keyUsage) string {
 	var rows []keyPart
 	for _, p := range parts {
-		rows = append(rows, keyPart{string(cli.AppendPlain(nil, p.name)), p.keyUsage})
+		rows = append(rows, keyPart{plain(p.name), p.keyUsage})
 	}
 	if others.Parts == 1 {
 		rows = append(rows, keyPart{"(1 other part)", others.keyUsage})

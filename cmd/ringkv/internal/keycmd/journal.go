@@ -46,7 +46,8 @@ func refuseJournalKey(prefix string) error {
 	return fmt.Errorf("%q looks like the key of one journal: give its folder %q", prefix, folder)
 }
 
-// journalsOf is Client.Journals, but also finds a counter below its position while no worker runs. That journal would seem to be done.
+// journalsOf is Client.Journals, but reports a counter below its position as changed even if no worker has stored that problem. Otherwise
+// the journal would seem to have no backlog.
 func journalsOf(ctx context.Context, c *client.Client, g client.Group) iter.Seq2[client.JournalStatus, error] {
 	return func(yield func(client.JournalStatus, error) bool) {
 		for j, err := range c.Journals(ctx, g) {

@@ -152,7 +152,7 @@ func journalJSON(g client.Group, j client.JournalStatus) any {
 	return row
 }
 
-// needsOperator reports whether the journal has stopped. So has a valid journal whose position is invalid.
+// needsOperator reports whether a journal has stopped, or has a position that cannot be parsed.
 func needsOperator(j client.JournalStatus) bool {
 	return j.Problem != nil && j.Problem.Stopped() || hasProblem(j, client.ProblemInvalid) && j.Last > 0
 }

@@ -104,7 +104,7 @@ type trimRun struct {
 	mu       sync.Mutex // guards the fields below, and standard error
 	progress *cli.Progress
 	totals   trimTotals
-	changed  bool // a journal was skipped because it lacks a position
+	changed  bool // a journal was skipped because it no longer has a group's position
 }
 
 type trimTotals struct {
@@ -117,11 +117,24 @@ type trimTotals struct {
 }
 
 func (t *trimRun) trimKey(ctx context.Context, key string) error {
+	if err := t.checkGroupsOf(ctx, key); err != nil {
+		return err
+	}
+	result, err := t.trim(ctx, key)
+	if errors.Is(err, client.ErrJournalChanged) {
+		err = lostPosition{fmt.Errorf("%w\n%s", err, resumeFirst)}
+	}
+	t.totals.Before = result.Before
+	return t.finish(err)
+}
+
+// checkGroupsOf is checkGroup for one journal and all groups.
+func (t *trimRun) checkGroupsOf(ctx context.Context, key string) error {
 	cut := strings.LastIndex(key, "/") + 1
+	if cut == 0 { // Consume needs a folder, so the positions are a program's own
+		return nil
+	}
 	for _, positions := range t.opts.Positions {
-		if cut == 0 { // Consume needs a folder, so the position is a program's own
-			break
-		}
 		j, err := t.c.JournalStatus(ctx, client.Group{Journals: key[:cut], Positions: positions}, key[cut:])
 		if err != nil {
 			return err
@@ -130,12 +143,7 @@ func (t *trimRun) trimKey(ctx context.Context, key string) error {
 			t.warnOfUnknownGroup(positions, key)
 		}
 	}
-	result, err := t.trim(ctx, key)
-	if errors.Is(err, client.ErrJournalChanged) {
-		err = lostPosition{fmt.Errorf("%w\n%s", err, resumeFirst)}
-	}
-	t.totals.Before = result.Before
-	return t.finish(err)
+	return nil
 }
 
 const resumeFirst = `Give the group a new position with "ringkv journal resume", and trim again`
