@@ -143,7 +143,7 @@ func (f *Facts) keepLastCopy(down []int) Step {
 
 // checkRestore finds a restore that has not ended. There is no check of it while there is none.
 func checkRestore(f *Facts) (Check, []Problem) {
-	if !slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Figures != nil && n.Figures.Restoring }) {
+	if !f.anyNode(func(n *Figures) bool { return n.Restoring }) {
 		return Check{}, nil
 	}
 	return Check{"restore", Outage, "not complete"}, []Problem{{

@@ -16,8 +16,13 @@ type Standby struct {
 	KeysToLoad uint64 // unless Loaded: about how many the first restore point has
 }
 
+// anyNode reports whether the Figures of a node that has answered meet a condition.
+func (f *Facts) anyNode(condition func(*Figures) bool) bool {
+	return slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Figures != nil && condition(n.Figures) })
+}
+
 func (f *Facts) isStandby() bool {
-	return slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Figures != nil && n.Figures.Standby })
+	return f.anyNode(func(n *Figures) bool { return n.Standby })
 }
 
 // checkStandby finds a standby that cannot take over, or would lose too many writes. That it serves no client is no problem.
@@ -63,9 +68,9 @@ func (s *Standby) progress() string {
 	return fmt.Sprintf("%d of about %d keys are loaded (%d %%)", s.Keys, s.KeysToLoad, min(100*s.Keys/s.KeysToLoad, 100))
 }
 
-// checkSuspension finds a cluster that an operator has suspended. There is no check of it otherwise.
+// checkSuspension finds a cluster that an operator has suspended. Other clusters do not list this check.
 func checkSuspension(f *Facts) (Check, []Problem) {
-	if !slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Figures != nil && n.Figures.Suspended }) {
+	if !f.anyNode(func(n *Figures) bool { return n.Suspended }) {
 		return Check{}, nil
 	}
 	return Check{"suspension", Outage, "suspended"}, []Problem{{
