@@ -1220,7 +1220,10 @@ class Client:
         stamp: str = "", positions: Union[str, Iterable[str]] = (), no_consumers: bool = False, dry_run: bool = False,
         timeout: Optional[Seconds] = None,
     ) -> TrimResult:
-        """Deletes a journal's entries below the number before, or all but the last keep, or those before the first not older_than.
+        """Deletes old entries of a journal. Exactly one argument says which are old.
+
+        before: those below this number. keep: all but this many last ones. older_than, a datetime with a time zone or an age: those
+        before the first entry whose member stamp is at or after that time.
 
         positions names the groups that consume the journal, as in consume. Without any, pass no_consumers. It keeps the last entry,
         and every entry from a group's position on; all entries if a group has no position. It raises a JournalChangedError if the
@@ -2604,7 +2607,7 @@ class _Journal:
         return counter.number if counter else 0
 
     def count_earlier(self, stamp: str, since: datetime, last: int) -> int:
-        """The number before that of the first entry up to last whose stamp is at or after since; last if there is none."""
+        """Finds the first entry up to last whose stamp is at or after since. Returns its number minus 1, or last if there is none."""
         low, high, result = 0, last, last  # the entries up to low are earlier; those above high are not, and the first follows result
         while low < high:
             middle = (low + high) // 2
@@ -2650,7 +2653,7 @@ class _Journal:
             ) from None
 
     def trim(self, first_kept: Callable[[int], int], groups: List[str], dry_run: bool) -> TrimResult:
-        """Is Client.trim. first_kept takes the counter, and returns the first number to keep apart from the groups."""
+        """Implements Client.trim. first_kept takes the counter, and returns the first number that the arguments keep."""
         deleted = 0
         while True:
             # A step commits only while the journal is the one that was seen here. Positions need no condition: workers only advance them.
@@ -2996,7 +2999,8 @@ class _DueJournals:
                 if self._due.get(name) == due:
                     del self._due[name]
                     self._running[name] = False
-                    self._retry_slots -= name in self._pauses
+                    if name in self._pauses:
+                        self._retry_slots -= 1
                     self._room.notify()
                     if self._next_heap():
                         self._changed.notify()  # another thread must now wait for the end of the next pause
@@ -3005,7 +3009,8 @@ class _DueJournals:
 
     def finish(self, name: str, result: _TurnResult) -> None:
         with self._changed:
-            self._retry_slots += name in self._pauses
+            if name in self._pauses:
+                self._retry_slots += 1
             woken, longest = self._running.pop(name), self._pauses.pop(name, 0.1)
             if result in ("failed", "failed anew"):
                 self._pauses[name] = min(2 * longest, 60.0) if result == "failed" else 0.2
@@ -3056,7 +3061,7 @@ class _Worker:
     def run(self, concurrency: int, ttl: float, stop: threading.Event) -> None:
         """Starts the threads, and renews this worker's key until it must stop.
 
-        While a watch cannot begin, it lets the key expire: the other workers would leave journals to one that notices no append.
+        It lets the key expire while a watch cannot begin. Otherwise the other workers would leave journals to one that notices no append.
         """
         self.due = _DueJournals(concurrency)
         key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
@@ -3067,7 +3072,7 @@ class _Worker:
             self.client._send(announce, None)  # its errors are not retried, so that a wrong address is reported
             for loop in (self._watch_group, self._watch_journals, self._scan_when_due):
                 self._start(loop)
-            turns.extend(self._start(self._take_turns) for _ in range(concurrency))
+            turns.extend(self._start(self._take_turn) for _ in range(concurrency))
             renewed = time.monotonic()
             while not stop.wait(_GLANCE) and not self.ended.is_set():
                 if time.monotonic() >= renewed + ttl / 3 - _GLANCE and self._seen == {self.journals, self.positions + _LIVE}:
@@ -3243,13 +3248,13 @@ class _Worker:
         error = self._no_journal(folder)
         self.report(JournalProblem(folder, "invalid", str(error), error), once=True)
 
-    def _take_turns(self) -> None:
+    def _take_turn(self) -> None:
         name = self.due.take()
         if name is None:
             return
         result: _TurnResult = "failed"
         try:
-            result = _JournalTurn(self, name).run() if self.owns(name) else "done"  # then the scan of its new owner finds it
+            result = _JournalTurn(self, name).run() if self.owns(name) else "done"  # a new owner finds it by a scan
         finally:
             self.due.finish(name, result)
 
@@ -3321,12 +3326,13 @@ class _JournalTurn:
     def _transaction(self, entries: List[Entry], tx: Tx) -> None:
         """Calls handle for the first entries, and moves the position."""
         state, until = self._state, time.monotonic() + _SHARED_TIME
-        for self._tried, entry in enumerate(entries, 1):
+        for tried, entry in enumerate(entries, 1):
+            self._tried = tried
             result = self._worker.handle(tx, GroupEntry(entry.position, entry.value, self._key, self._name))
             if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):  # its body has not run
                 raise TypeError("handle is asynchronous or a generator: pass a plain function")
             # Nodes evaluate conditions before all writes, so those of this entry would not see the writes of the earlier ones.
-            if self._tried > 1 and (tx._if or tx._refused_read):
+            if tried > 1 and (tx._if or tx._refused_read):
                 raise ValueError("the entries cannot share a transaction")
             if tx._if or len(tx._then) + len(tx._read) >= _SHARED or time.monotonic() >= until or self._worker.ended.is_set():
                 break

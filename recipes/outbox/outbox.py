@@ -22,7 +22,7 @@ def order(kv: ringkv.Client, number: str) -> None:
     kv.txn().if_absent("orders/" + number).put("orders/" + number, "new").append(OUTBOX, number).otherwise().commit()
 
 
-def ship(tx: ringkv.Tx, message: ringkv.GroupEntry) -> None:
+def pack(tx: ringkv.Tx, message: ringkv.GroupEntry) -> None:
     """Packs the parcel of a message. It deletes the previous message, but keeps this one, by which the group notices a restore."""
     tx.add("parcels/" + message.text, 1).delete(f"{message.journal}/{message.number - 1:019}")
     print("packing order", message.text, flush=True)  # may be printed twice, but only one transaction commits
@@ -37,4 +37,4 @@ if __name__ == "__main__":
             if client.exists("shipping/position"):  # the last message would be shipped twice
                 sys.exit("an older version of this recipe has left its position in shipping/position: "
                          "move it to shipping/{orders}, as CHANGELOG.md says")
-            client.consume(journals="outbox/", positions="shipping/", handle=ship)
+            client.consume(journals="outbox/", positions="shipping/", handle=pack)
