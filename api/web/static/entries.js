@@ -24,8 +24,8 @@ export function drawEntries(folder, first, open) {
 }
 
 function summary(entries, first) {
-  const shown = entries.length ? `Entries ${entries[0].number} to ${entries.at(-1).number}, newest first.` : 'There are no entries here.';
-  return first > 1 ? `${shown} Those before ${first} were trimmed or have expired.` : shown;
+  const range = entries.length ? `Entries ${entries[0].number} to ${entries.at(-1).number}, newest first.` : 'There are no entries here.';
+  return first > 1 ? `${range} Those before ${first} were trimmed or have expired.` : range;
 }
 
 function pager(prefix, first) {
