@@ -63,14 +63,14 @@ deleted.`,
 
 // confirmDelete asks whether to delete the keys with a prefix, if somebody can answer and has not said yes already.
 func (a *app) confirmDelete(ctx context.Context, c *client.Client, prefix string, yes bool) error {
-	if yes || !a.canAsk() {
+	if yes || !a.CanAsk() {
 		return nil
 	}
 	n, err := c.Count(ctx, prefix)
 	if err != nil || n == 0 {
 		return err
 	}
-	agreed, err := a.ask(ctx, fmt.Sprintf("Delete %d keys that begin with %q?", n, prefix))
+	agreed, err := a.Ask(ctx, fmt.Sprintf("Delete %d keys that begin with %q?", n, prefix))
 	if err != nil || agreed {
 		return err
 	}

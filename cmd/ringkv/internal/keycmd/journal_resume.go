@@ -183,10 +183,10 @@ func (r *resumeRun) confirm(ctx context.Context, journals int) error {
 	if r.yes {
 		return nil
 	}
-	if !r.canAsk() {
+	if !r.CanAsk() {
 		return &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("nothing was changed, because there is no terminal to ask: add --yes to confirm")}
 	}
-	agreed, err := r.ask(ctx, fmt.Sprintf("Resume %s?", cli.Counted(journals, "journal")))
+	agreed, err := r.Ask(ctx, fmt.Sprintf("Resume %s?", cli.Counted(journals, "journal")))
 	if err != nil || agreed {
 		return err
 	}

@@ -1,4 +1,4 @@
-package keycmd
+package cli
 
 import (
 	"bufio"
@@ -10,11 +10,11 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
-// canAsk reports whether somebody can see a question and answer it.
-func (a *app) canAsk() bool { return output.IsTerminal(a.Stdin) && output.IsTerminal(a.Stderr) }
+// CanAsk reports whether somebody can see a question and answer it.
+func (a *App) CanAsk() bool { return output.IsTerminal(a.Stdin) && output.IsTerminal(a.Stderr) }
 
-// ask prints a question, and reports whether the answer is yes.
-func (a *app) ask(ctx context.Context, question string) (bool, error) {
+// Ask prints a question, and reports whether the answer is yes.
+func (a *App) Ask(ctx context.Context, question string) (bool, error) {
 	_, _ = fmt.Fprintf(a.Stderr, "%s [y/N] ", question)
 	said, err := routine.Await(ctx, func() (string, error) {
 		line, _ := bufio.NewReader(a.Stdin).ReadString('\n') // at the end of the input, the answer is no
