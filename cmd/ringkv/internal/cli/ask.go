@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -21,4 +22,16 @@ func (a *App) Ask(ctx context.Context, question string) (bool, error) {
 		return strings.ToLower(strings.TrimSpace(line)), nil
 	})
 	return said == "y" || said == "yes", err
+}
+
+// Confirm returns an error unless the answer to the question is yes. Without a terminal it advises --yes, which the command must have.
+func (a *App) Confirm(ctx context.Context, question string) error {
+	if !a.CanAsk() {
+		return &CodedError{Code: ExitUsage, Err: errors.New("nothing was changed, because there is no terminal to ask: add --yes to confirm")}
+	}
+	agreed, err := a.Ask(ctx, question)
+	if err != nil || agreed {
+		return err
+	}
+	return errors.New("nothing was changed")
 }

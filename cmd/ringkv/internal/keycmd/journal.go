@@ -87,6 +87,11 @@ func (a *app) warnOfUnknownGroup(positions, journals string) {
 	a.Warn(fmt.Sprintf("the group %q has no position in %q: check --positions for a typo, unless the group is new", positions, journals))
 }
 
+// warnOfUnknownJournals is for positions without journals. A wrong folder looks like deleted journals, whose remedy rewinds the group.
+func (a *app) warnOfUnknownJournals(positions, journals string) {
+	a.Warn(fmt.Sprintf("there is no journal at %q: check PREFIX for a typo before you change a position of the group %q", journals, positions))
+}
+
 // entryAfter returns the entry that follows a position; the zero Entry at the end of the journal.
 func entryAfter(ctx context.Context, c *client.Client, key string, after client.JournalPosition) (client.Entry, error) {
 	for entry, err := range c.Entries(ctx, key, after) {

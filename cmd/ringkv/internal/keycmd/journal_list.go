@@ -77,6 +77,9 @@ func (a *app) listJournals(ctx context.Context, c *client.Client, g client.Group
 	if totals.Journals > 0 && !totals.hasPosition {
 		a.warnOfUnknownGroup(g.Positions, g.Journals)
 	}
+	if totals.hasOnlyPositions() {
+		a.warnOfUnknownJournals(g.Positions, g.Journals)
+	}
 	if totals.Stopped == 0 {
 		return nil
 	}
@@ -197,6 +200,9 @@ func (t *journalTotals) add(j client.JournalStatus) {
 		}
 	}
 }
+
+// hasOnlyPositions reports whether the group has positions, but none of its journals exists.
+func (t *journalTotals) hasOnlyPositions() bool { return t.hasPosition && t.Appended == 0 }
 
 func (t *journalTotals) String() string {
 	text := fmt.Sprintf("%s, %s appended", cli.Counted(t.Journals, "journal"), countedEntries(t.Appended))

@@ -129,6 +129,9 @@ func (r *resumeRun) selectJournals(ctx context.Context) (plans []*resumption, _ 
 		if err == nil && j.Position == nil {
 			r.warnOfUnknownGroup(g.Positions, g.Journals+j.Name)
 		}
+		if err == nil && j.Last == 0 && j.Position != nil {
+			r.warnOfUnknownJournals(g.Positions, g.Journals+j.Name)
+		}
 		return []*resumption{newResumption(g, j)}, err
 	}
 	totals := journalTotals{groupTotals: &groupTotals{}}
@@ -143,6 +146,9 @@ func (r *resumeRun) selectJournals(ctx context.Context) (plans []*resumption, _ 
 	}
 	if !totals.hasPosition {
 		r.warnOfUnknownGroup(g.Positions, g.Journals)
+	}
+	if totals.hasOnlyPositions() {
+		r.warnOfUnknownJournals(g.Positions, g.Journals)
 	}
 	if totals.Failing > 0 {
 		r.Note("workers retry a failing entry in %s. To pass over one, add --name NAME --skip", cli.Counted(totals.Failing, "journal"))
@@ -183,14 +189,7 @@ func (r *resumeRun) confirm(ctx context.Context, journals int) error {
 	if r.yes {
 		return nil
 	}
-	if !r.CanAsk() {
-		return &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("nothing was changed, because there is no terminal to ask: add --yes to confirm")}
-	}
-	agreed, err := r.Ask(ctx, fmt.Sprintf("Resume %s?", cli.Counted(journals, "journal")))
-	if err != nil || agreed {
-		return err
-	}
-	return errors.New("nothing was changed")
+	return r.Confirm(ctx, fmt.Sprintf("Resume %s?", cli.Counted(journals, "journal")))
 }
 
 // eachPlan calls fn concurrently, and returns the first error.
