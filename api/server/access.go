@@ -139,7 +139,7 @@ func mayRange(sender *api.Token, right string, low, high []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w for all keys of the range", missingRight(sender, right))
+	return fmt.Errorf("%w for all keys of the range that begins at %q", missingRight(sender, right), low)
 }
 
 // principal separates the idempotency keys of different tokens. It is "" for the operator and without access control.

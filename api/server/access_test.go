@@ -197,6 +197,9 @@ func TestRights(t *testing.T) {
 	if err := json.Unmarshal(ask("operator", "GET", "/v1/kv?limit=1", "").Body.Bytes(), &page); err != nil || page.Next == "" {
 		t.Fatalf("no cursor: %v", err)
 	}
+	if w := ask(shop.Token, "GET", "/v1/kv?prefix=bank/", ""); !strings.Contains(w.Body.String(), `begins at \"bank/\"`) {
+		t.Errorf("a refused listing does not name its range: %s", w.Body)
+	}
 	if w := ask(shop.Token, "GET", "/v1/kv?cursor="+page.Next, ""); w.Code != http.StatusForbidden {
 		t.Errorf("a cursor of all keys: %d %s", w.Code, w.Body)
 	}
