@@ -90,6 +90,9 @@ func (s *Server) fail(c echo.Context, err error) {
 
 // problem returns the problem document for an error of r, and logs errors of the node itself.
 func (s *Server) problem(r *http.Request, err error, write bool) *api.Problem {
+	if errors.Is(err, api.ErrRestoring) && s.isStandby() { // its partitions know only of a restore
+		err = errStandby
+	}
 	p := api.NewProblem(mapContextError(err, write), write)
 	var again *repeatableError
 	p.Retryable = p.Retryable || p.Code == api.CodeUnknownOutcome && errors.As(err, &again)

@@ -22,11 +22,13 @@ const needsSuspension = "a suspension" // feature.Suspension
 
 var errStandby = detailed{api.ErrRestoring, "this cluster is a standby, and serves no keys or locks until it is promoted"}
 
+func (s *Server) isStandby() bool { return s.optional.node != nil && s.optional.node.IsStandby() }
+
 // dataRefusal returns why clients must not use keys and locks, or nil. It only saves work, and is nil at a node without replicas: the
 // partitions refuse these requests too.
 func (s *Server) dataRefusal() error {
 	switch {
-	case s.optional.node != nil && s.optional.node.IsStandby():
+	case s.isStandby():
 		return errStandby
 	case s.backups != nil && s.backups.Restoring():
 		return api.ErrRestoring
