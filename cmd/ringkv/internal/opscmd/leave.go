@@ -3,6 +3,7 @@ package opscmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -132,6 +133,8 @@ func (a *app) awaitMoves(ctx context.Context, nodes []api.Node, subject, message
 			rounds, last = 0, now
 		}
 		switch {
+		case errors.Is(ctx.Err(), context.Canceled):
+			return fmt.Errorf("%s: stopped waiting; the operation continues: %w", subject, context.Cause(ctx))
 		case ctx.Err() != nil:
 			return fmt.Errorf("%s: timed out; the operation continues: %w", subject, context.Cause(ctx))
 		case err != nil: // for example during an election
