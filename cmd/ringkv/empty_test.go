@@ -60,7 +60,7 @@ var emptyFlags = map[string]struct {
 	"lock": {args: "name --wait=0s -- true", emptyArgs: []int{3}, refused: "ttl wait owner json node" + credentialFlags},
 	"restore": {
 		args:    "ARCHIVE --at=latest --prefix=shop/ --into=check/ --overwrite",
-		refused: "prefix into database overwrite all-keys keep-ttl undo at key-file node" + credentialFlags,
+		refused: "prefix into database overwrite all-keys keep-ttl undo yes at key-file node" + credentialFlags,
 	},
 	"journal": {},
 	"journal trim": {
@@ -68,7 +68,7 @@ var emptyFlags = map[string]struct {
 		refused: "prefix before keep older-than stamp positions no-consumers dry-run json node" + credentialFlags,
 	},
 	"journal resume":  {args: "j/ --positions=p/", refused: "positions name skip after yes node" + credentialFlags},
-	"suspend":         {refused: "undo node" + credentialFlags},
+	"suspend":         {refused: "undo yes node" + credentialFlags},
 	"archive":         {},
 	"archive run":     {args: "target", refused: "interval full-every keep max-lag name key-file node" + credentialFlags},
 	"archive extract": {args: "ARCHIVE - --at=latest", refused: "at key-file"},

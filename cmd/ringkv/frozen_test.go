@@ -65,7 +65,7 @@ var asked = []struct {
 	{command: "backup", args: "backup -", code: cli.ExitError}, // a clienttest.Node has no backups, but it answers
 	{command: "restore", args: "restore -", code: cli.ExitError, unsafe: true},
 	{command: "suspend", args: "suspend", code: cli.ExitError},
-	{command: "suspend", args: "suspend --undo", code: cli.ExitError},
+	{command: "suspend", args: "suspend --undo --yes", code: cli.ExitError},
 	{command: "archive run", args: "archive run never-created", code: cli.ExitError}, // it repeats all but the refusal of the second node
 	{command: "archive forget", args: "archive forget none", code: cli.ExitError, unsafe: true},
 	{command: "standby run", args: "standby run never-created", code: cli.ExitError},

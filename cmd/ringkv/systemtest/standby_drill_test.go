@@ -156,13 +156,20 @@ func TestStandbyCommands(t *testing.T) {
 	expect(f, "", 4, "restore --undo", "standby", "run", dir)
 	expect(f, "", 4, "--force", "standby", "promote", dir, "--yes")
 	expect(f, "", 0, "can be promoted", "standby", "promote", dir, "--dry-run", "--force")
+	expect(f, "", 1, "this cluster is a standby", "suspend")
+	expect(f, "", 1, "this cluster is a standby", "backup", "-")
+	expect(f, "", 1, "the nodes of the source", "suspend", "--undo", "--yes")
+	expect(f, "", 2, "the only copy", "restore", "--undo")
+	expect(source, "", 0, "", "restore", "--undo")
 	if _, err := standby.Get(t.Context(), "tick"); !errors.Is(err, api.ErrRestoring) {
 		t.Errorf("after all refusals, a get: %v", err)
 	}
-	expect(f, "", 0, "", "restore", "--undo")
+	expect(f, "", 0, "", "restore", "--undo", "--yes")
 	follower.Start()
 	awaitStandby(f, a.AwaitMoment(c))
 
+	a.Must(source, "suspend")
+	expect(source, "", 0, "", "suspend", "--undo", "--yes")
 	if _, err := c.Put(t.Context(), "last", []byte("write")); err != nil {
 		t.Fatal(err)
 	}
@@ -172,6 +179,8 @@ func TestStandbyCommands(t *testing.T) {
 	}
 	expect(f, "", 0, "promoted with 2 keys", "standby", "promote", dir, "--planned", strings.TrimSpace(string(id)))
 	expect(f, "", 0, "write", "get", "last")
+	expect(source, "", 2, "both clusters will take writes", "suspend", "--undo")
+	expect(source, "", 0, string(id), "suspend") // a new suspension would have another ID
 	wantFollowerExit(follower, 0, "was promoted")
 	expect(f, "", 0, "already promoted", "standby", "promote", dir)
 	expect(f, "", 0, `"promoted":true`, "standby", "promote", dir, "--json")

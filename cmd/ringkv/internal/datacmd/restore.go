@@ -31,7 +31,8 @@ replicas.
 
 Clients cannot use the cluster until the restore is complete. If the command is
 interrupted, run it again with the same backup or restore point. Or cancel the
-restore with --undo, which deletes the keys restored so far.
+restore with --undo, which deletes the keys restored so far. At a standby,
+--undo deletes all keys, so it asks first, or needs --yes.
 
 With --prefix or --into, the command adds the keys with a prefix to a cluster
 that is in use. Existing keys are not changed, unless you add --overwrite.
@@ -55,6 +56,7 @@ of the restore point. Keys that have expired since then are skipped. With
 func (a *app) restoreCommand() *cobra.Command {
 	var (
 		undo     bool
+		yes      bool
 		database int
 		move     move
 		from     archiveFlags
@@ -74,6 +76,9 @@ func (a *app) restoreCommand() *cobra.Command {
 		}),
 		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if yes && !undo {
+				return cli.UsageError(cmd, errYesWithoutUndo)
+			}
 			if move.allKeys && cmd.Flags().Changed("prefix") {
 				return cli.UsageError(cmd, errors.New("--all-keys and --prefix exclude each other: leave one out"))
 			}
@@ -88,7 +93,7 @@ func (a *app) restoreCommand() *cobra.Command {
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				switch {
 				case undo:
-					return c.GiveUpRestore(ctx)
+					return a.undoRestore(ctx, c, yes)
 				case cmd.Flags().Changed("at") || cmd.Flags().Changed("key-file") || isArchive(args[0]):
 					return a.restoreArchive(cmd, c, args[0], &from, move)
 				}
@@ -103,6 +108,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&move.allKeys, "all-keys", false, "add the keys of all Redis databases to the existing data")
 	cmd.Flags().BoolVar(&move.keepTTL, "keep-ttl", false, "use the TTLs of the restore point, even for keys that have expired since")
 	cmd.Flags().BoolVar(&undo, "undo", false, "cancel an interrupted restore, and delete its keys")
+	cmd.Flags().BoolVar(&yes, "yes", false, "with --undo: delete the keys of a standby without a question")
 	from.addAt(cmd)
 	from.addKeyFile(cmd)
 	number := cmd.Flags().Lookup("database")

@@ -18,10 +18,11 @@ The command prints the ID of the suspension. Pass it to "ringkv standby promote
 --planned". If the cluster is suspended already, it prints the same ID again.
 
 --undo ends the suspension. Never do that once the standby is promoted: both
-clusters would take writes.`
+clusters would take writes. This cluster cannot know of a promotion, so the
+command asks. Without a terminal it changes nothing, unless --yes is given.`
 
 func (a *app) suspendCommand() *cobra.Command {
-	var undo bool
+	var undo, yes bool
 	cmd := a.StreamCommand(&cobra.Command{
 		Use:     "suspend",
 		Short:   "Stop serving clients, for a switchover to a standby",
@@ -29,9 +30,12 @@ func (a *app) suspendCommand() *cobra.Command {
 		Example: cli.Examples("ringkv suspend", "ringkv suspend --undo"),
 		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if yes && !undo {
+				return cli.UsageError(cmd, errYesWithoutUndo)
+			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if undo {
-					return c.EndSuspension(ctx)
+					return a.undoSuspension(ctx, c, yes)
 				}
 				s, err := c.Suspend(ctx)
 				if err != nil {
@@ -43,5 +47,6 @@ func (a *app) suspendCommand() *cobra.Command {
 		},
 	})
 	cmd.Flags().BoolVar(&undo, "undo", false, "end the suspension, and serve clients again")
+	cmd.Flags().BoolVar(&yes, "yes", false, "with --undo: confirm that no standby has been promoted")
 	return cmd
 }
