@@ -106,7 +106,8 @@ func TestTxConditions(t *testing.T) {
 			ctx, runs := t.Context(), 0
 			j.transact(client.NewTxn().Put("want", []byte("paid")).PutJSON("order", map[string]string{"status": "new"}))
 			err := j.c.Txn(ctx, func(tx *client.Tx) error {
-				if runs++; runs > 2 {
+				runs++
+				if runs > 2 {
 					return errors.New("the function runs too often")
 				}
 				want, err := tx.Get(ctx, "want")

@@ -33,6 +33,9 @@ func Judge(f *Facts) Report {
 	if len(r.Problems) > 0 {
 		worst := &r.Problems[0]
 		r.State, r.Summary, r.Effect = worst.State, worst.Summary, worst.Effect
+		if f.isStandby() && f.Standby.Loaded && worst.Code != "standby_behind" { // the dashboard shows little else
+			r.Effect = join(r.Effect, "This cluster is a standby. Its data is "+about(f.Standby.Age)+" old.")
+		}
 		return r
 	}
 	r.Summary, r.Effect = "All is well.", join(moving(f), tolerance(f))

@@ -14,11 +14,12 @@ func TestStandby(t *testing.T) {
 		state   health.State
 		says    string
 	}{
-		"current":    {health.Standby{Loaded: true, Age: 3 * time.Second, MaxLag: time.Minute}, health.OK, "ready to take over. Its data is 3 seconds old."},
-		"behind":     {health.Standby{Loaded: true, Age: time.Hour, MaxLag: time.Minute}, health.Warning, "is 60 minutes old"},
-		"first load": {health.Standby{Keys: 250, KeysToLoad: 1000}, health.Warning, "250 of about 1000 keys are loaded (25 %)"},
-		"no size":    {health.Standby{Keys: 250}, health.Warning, "250 keys are loaded"},
-		"failing":    {health.Standby{Loaded: true, MaxLag: time.Minute, Problem: "its counts differ"}, health.Warning, "failing: its counts differ."},
+		"current":                    {health.Standby{Loaded: true, Age: 3 * time.Second, MaxLag: time.Minute}, health.OK, "ready to take over. Its data is 3 seconds old."},
+		"behind":                     {health.Standby{Loaded: true, Age: time.Hour, MaxLag: time.Minute}, health.Warning, "is 60 minutes old"},
+		"first load":                 {health.Standby{Keys: 250, KeysToLoad: 1000}, health.Warning, "250 of about 1000 keys are loaded (25 %)"},
+		"no size":                    {health.Standby{Keys: 250}, health.Warning, "250 keys are loaded"},
+		"age beside another problem": {health.Standby{Loaded: true, Age: 3 * time.Second, MaxLag: time.Minute, Problem: "x"}, health.Warning, "is a standby. Its data is 3 seconds old."},
+		"failing":                    {health.Standby{Loaded: true, MaxLag: time.Minute, Problem: "its counts differ"}, health.Warning, "failing: its counts differ."},
 	} {
 		f := cluster(3)
 		f.Standby = tt.standby

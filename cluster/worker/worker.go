@@ -35,7 +35,7 @@ type Worker struct {
 	janitor   janitor
 	indexer   indexer
 	backup    backupRestore
-	suspended atomic.Bool // a replica is
+	suspended atomic.Bool // at least one running replica is suspended
 
 	// A pass takes the Readys of several groups through one write of the log and one engine batch.
 	pass        []groupReady // between turns it is empty, except during a group commit

@@ -195,7 +195,7 @@ func RunStandby(ctx context.Context, cfg StandbyConfig, maxLag time.Duration) er
 	}
 }
 
-// endsStandby reports whether no retry can mend an error.
+// endsStandby reports whether an error is permanent.
 func endsStandby(err error) bool {
 	if errors.As(err, new(requestError)) {
 		return errors.Is(err, api.ErrUnauthorized) || errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrInvalid)

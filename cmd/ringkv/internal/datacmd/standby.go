@@ -1,7 +1,6 @@
 package datacmd
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/app/archive"
-	"github.com/ringkv/ringkv/internal/routine"
 )
 
 func (a *app) standbyCommand() *cobra.Command {
@@ -140,6 +138,9 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 			}
 			return a.withStandby(cmd, args[0], &f, func(ctx context.Context, cfg archive.StandbyConfig) error {
 				p, err := archive.Promote(ctx, cfg, opts)
+				if err != nil && ctx.Err() != nil {
+					return fmt.Errorf(`%w: the promotion was interrupted. Run the command again to finish it, or "ringkv status" to see the state`, err)
+				}
 				if err != nil {
 					return err
 				}
@@ -162,16 +163,12 @@ func describePromoted(p archive.Promoted) string {
 
 // confirmFailover asks whether the old site has stopped. Without an answer, nothing is promoted.
 func (a *app) confirmFailover(ctx context.Context, p archive.Promoted) error {
-	_, _ = fmt.Fprintf(a.Stderr, "%s\nLater writes will be lost. If clients still write to the source, the two sites will diverge.\n"+
-		"Are all clients of the source stopped? [y/N] ", describePromoted(p))
-	said, err := routine.Await(ctx, func() (string, error) {
-		line, _ := bufio.NewReader(a.Stdin).ReadString('\n') // at the end of the input, the answer is no
-		return strings.ToLower(strings.TrimSpace(line)), nil
-	})
+	agreed, err := a.Ask(ctx, describePromoted(p)+"\nLater writes will be lost. If clients still write to the source, the two sites will diverge.\n"+
+		"Are all clients of the source stopped?")
 	if !output.IsTerminal(a.Stdin) { // no echo has ended the line
 		_, _ = fmt.Fprintln(a.Stderr)
 	}
-	if err != nil || said == "y" || said == "yes" {
+	if err != nil || agreed {
 		return err
 	}
 	return errors.New("nothing was promoted. Stop the clients and answer yes, or give --yes. If the source still runs, " +
