@@ -233,6 +233,9 @@ func (c *journalClient) snapshot(b *book, prefix string, then func()) {
 	if ring.HasTag([]byte(prefix)) {
 		s.partitions, count = []ring.PartitionID{w.ring.Partition([]byte(prefix))}, &w.stats.Journals.EntrySnapshots
 	}
+	if b.IsMarket() {
+		s.limit *= len(b.Accounts)
+	}
 	s.stalls = 0.2 * float64(w.rng.IntN(2))
 	v := journal.View{Prefixes: []string{prefix}, Values: map[string][]byte{}, Began: w.now}
 	end := w.atTheLatest(snapshotTimeout+answerSlack, then)

@@ -77,6 +77,7 @@ type snapshotRead struct {
 	calm        bool // see checkProgress
 	pauses      int  // that it has asked for
 	cuts        int  // attempts
+	limit       int  // the items of one read; it must exceed the keys of the range
 	views       map[uint64][]sortedmap.Item
 }
 
@@ -89,7 +90,7 @@ var (
 func (w *world) newSnapshotRead(gateway *node, span sortedmap.Span) *snapshotRead {
 	return &snapshotRead{
 		scheduler: gateway.sched, partitions: w.allGroups()[1:], keys: rangeread.Range{Start: []byte(span.Start), End: []byte(span.End)},
-		views: make(map[uint64][]sortedmap.Item),
+		limit: 100, views: make(map[uint64][]sortedmap.Item),
 	}
 }
 
@@ -133,7 +134,7 @@ func sortedPage(items []sortedmap.Item) rangeread.Page[sortedmap.Item] {
 }
 
 func (s *snapshotRead) everything() rangeread.Query {
-	return rangeread.Query{Range: s.keys, Limit: 100, MaxBytes: math.MaxInt32}
+	return rangeread.Query{Range: s.keys, Limit: s.limit, MaxBytes: math.MaxInt32}
 }
 
 // Shares implements rangeread.Cluster.
