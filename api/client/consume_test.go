@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -359,10 +358,11 @@ func TestHookSeesEachTransactionOfAGroup(t *testing.T) {
 		m := newMarket(t)
 		want := m.fill(3, 2)
 		var log callLog
-		var once sync.Once
 		c := newClient(t, client.Config{Nodes: m.cluster.Addrs(), Hook: log.hook})
 		m.start(c, pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
-			once.Do(func() { _, _ = c.Exists(ctx, "own call") })
+			if e.Name == "{0}" && e.Position.Number == 1 {
+				_, _ = c.Exists(ctx, "own call")
+			}
 			return countEntry(ctx, tx, e)
 		})
 		m.wantPoints(time.Hour, want)
