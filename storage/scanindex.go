@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -17,6 +18,10 @@ var ErrNoIndex = errors.New("storage: no usable key index")
 
 // defaultMaxEntries takes a millisecond or two to skip.
 const defaultMaxEntries = 16 << 10
+
+// maxFolderSteps is how many entries of a folder a scan steps over before it seeks behind them. A seek reads a block of each level, and
+// costs more than so many steps. A folder of journals has very many small folders.
+const maxFolderSteps = 64
 
 // IndexScanOptions are the options of ScanIndex.
 type IndexScanOptions struct {
@@ -43,7 +48,7 @@ func ScanIndex(v engine.View, o IndexScanOptions) (items []IndexedItem, next []b
 	}
 	s := indexScan{scan: scan{liveReader: liveReader{r: v}, o: &o.ScanOptions}, selected: o.Partitions}
 	s.left = cmp.Or(o.MaxEntries, defaultMaxEntries)
-	if err = s.run(v, layout.IndexPartition, s.visitEntry); errors.Is(err, engine.ErrCorrupt) {
+	if err = s.run(v, layout.IndexPartition, s.step); errors.Is(err, engine.ErrCorrupt) {
 		err = fmt.Errorf("%w: %s", ErrNoIndex, err.Error())
 	}
 	if err != nil {
@@ -63,6 +68,29 @@ type indexScan struct {
 	found      []IndexedItem
 	thresholds map[ring.PartitionID]*layout.ExpiryThreshold // those that were read
 	itemKey    []byte                                       // reused
+
+	passing []byte // the folder whose remaining entries are skipped; empty if there is none
+	steps   int    // over those entries
+}
+
+// step is visitEntry, but does not seek behind a small folder.
+func (s *indexScan) step(k, value []byte) (bool, error) {
+	key := k[layout.PrefixBytes:]
+	if len(s.passing) > 0 && bytes.HasPrefix(key, s.passing) {
+		s.steps++
+		if s.steps < maxFolderSteps {
+			return true, nil
+		}
+		s.seek = PastFolder(s.passing, s.o.Reverse)
+		return false, nil
+	}
+	more, err := s.visitEntry(k, value)
+	if s.seek == nil || err != nil {
+		return more, err
+	}
+	s.passing = append(s.passing[:0], s.o.Folders.Of(key)...)
+	s.seek, s.steps = nil, 0
+	return true, nil
 }
 
 func (s *indexScan) visitEntry(k, value []byte) (bool, error) {

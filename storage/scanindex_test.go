@@ -36,3 +36,34 @@ func TestIndexScanSkipsTaggedFoldersOfOtherPartitions(t *testing.T) {
 		}
 	}
 }
+
+// scanCountingView counts the scans of the engine.
+type scanCountingView struct {
+	countingView
+	scans int
+}
+
+func (v *scanCountingView) Scan(start, end []byte, keysOnly bool, fn func(k, value []byte) (bool, error)) error {
+	v.scans++
+	return v.countingView.Scan(start, end, keysOnly, fn)
+}
+
+func TestIndexScanSeeksOnlyBehindLargeFolders(t *testing.T) {
+	e := memdb.New()
+	check(t, storage.CreateIndex(e))
+	b := withKeys(t, e, 0)
+	for folder, keys := range map[string]int{"{a}/": 3, "{b}/": 500, "{c}/": 1, "{d}/": 10} {
+		for i := range keys {
+			b.apply(0, putOf(fmt.Sprint(folder, i), 1))
+		}
+	}
+	b.commit()
+	v := &scanCountingView{countingView: countingView{View: e.View()}}
+	defer v.Close()
+	items, next, err := storage.ScanIndex(v, storage.IndexScanOptions{
+		ScanOptions: storage.ScanOptions{Folders: storage.Folders{Delimiter: "/"}}, Partitions: func(ring.PartitionID) bool { return true },
+	})
+	if err != nil || next != nil || len(items) != 4 || v.scans != 2 || v.records > 100 {
+		t.Errorf("%d items from %d scans and %d records, next %q, %v", len(items), v.scans, v.records, next, err)
+	}
+}
