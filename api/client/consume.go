@@ -198,6 +198,9 @@ func (w *worker) scanWhenDue(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+		if w.members.others.Load() == nil { // no journal is this worker's yet, and watchGroup requests the scan again
+			continue
+		}
 		if err := w.scan(ctx); err != nil {
 			return err
 		}
