@@ -173,7 +173,7 @@ func (t *turn) callFirst(ctx context.Context, tx *Tx, entries []Entry) (tried in
 			break
 		}
 	}
-	return tried, nil
+	return tried, nil //nolint:nilerr // the commit reports the end of ctx
 }
 
 // call runs the function for one entry. A panic is a failure of that entry alone.
