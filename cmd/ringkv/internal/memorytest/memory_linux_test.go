@@ -68,7 +68,7 @@ func TestNodesWith512MiB(t *testing.T) {
 			t.Fatalf("%s has not found the limit of its cgroup", n.name)
 		}
 	}
-	c.phase(t, "3000 watchers", c.watchers)
+	c.phase(t, "3072 watchers", c.watchers)
 	c.phase(t, "2500 puts", c.puts)
 	c.phase(t, "a node catches up with 300 MiB", c.fill)
 	c.phase(t, "reads of 200 MB", c.largeReads)
@@ -141,9 +141,10 @@ func (c *cluster) phase(t *testing.T, name string, load func(*testing.T)) {
 	})
 }
 
-// watchers has 3,000 watchers get two values, beside 100 that read nothing.
+// watchers opens as many watches as a node of this size allows. All get two values, except 100 that read nothing.
 func (c *cluster) watchers(t *testing.T) {
-	const reading, stalled, values = 3000, 100, 2
+	const allowed, stalled, values = 3072, 100, 2
+	const reading = allowed - stalled
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	var readers sync.WaitGroup
