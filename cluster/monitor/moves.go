@@ -166,13 +166,8 @@ func neededBecauseOf(g *worker.GroupMembers, target []ring.NodeID, answers []ans
 	return why
 }
 
-// describeCopy says how far the next of the missing replicas is. One that is being copied comes first. One that has arrived comes last,
-// because it may be waiting for the others.
+// describeCopy says how far the next of the missing replicas is. One that is being copied comes first.
 func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answers []answer) {
-	arrived := without(g.Learners, g.Behind)
-	if others := without(missing, arrived); len(others) > 0 {
-		missing = others
-	}
 	for _, id := range missing {
 		i := indexOf(answers, id)
 		if i < 0 {
@@ -184,7 +179,7 @@ func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answ
 			continue
 		}
 		mv.ToNode, mv.WaitsFor = a.node.Name, ""
-		switch {
+		switch learner := slices.Contains(g.Learners, id); {
 		case copying != nil:
 			mv.Step = "copying data"
 			mv.BytesDone = min(copying.Bytes, mv.Bytes)
@@ -199,7 +194,7 @@ func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answ
 			mv.Step, mv.WaitsFor = "waiting", a.node.Name+", which is down"
 		case a.report != nil && a.report.Figures != nil && a.report.Figures.DiskLevel > 0, a.report != nil && a.report.Lacks[g.Partition] > 0:
 			mv.Step, mv.WaitsFor = "waiting", "disk space on "+a.node.Name
-		case slices.Contains(arrived, id):
+		case learner && !slices.Contains(g.Behind, id):
 			mv.Step, mv.BytesDone = "catching up with new writes", mv.Bytes
 		default:
 			mv.Step, mv.WaitsFor = "waiting", "other raft snapshots to "+a.node.Name

@@ -141,11 +141,6 @@ func (r *reconfigurer) replaceVoters() *raftpb.ConfChangeV2 {
 			cc.Changes = append(cc.Changes, single(raftpb.ConfChangeAddNode, id))
 		}
 	}
-	// A group that lacks no voter promotes its learners together. One alone would vote beside the voter that it replaces, perhaps in the
-	// same zone, until the last copy has arrived. The loss of that zone would then stop the group.
-	if settled < len(r.target.Voters) && len(r.cs.GetVoters()) >= len(r.target.Voters) {
-		cc.Changes = nil
-	}
 	all := settled == len(r.target.Voters) && r.remainingQuorum()
 	for _, v := range r.cs.GetVoters() {
 		if id := ID(v); all && id != r.self && !slices.Contains(r.target.Voters, id) {
