@@ -1,13 +1,12 @@
 package archive
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/timetext"
 )
 
 // When selects a moment. The zero value is the latest.
@@ -22,12 +21,6 @@ func At(t time.Time) When { return When{time: &t} }
 // Number selects the last file with a number.
 func Number(n uint64) When { return When{number: &n} }
 
-// timePattern is RFC 3339, and what logs, databases and the names of the files make of it. Its groups are the date, the hour, the minute,
-// the seconds, an offset, and the name of a zone.
-var timePattern = regexp.MustCompile(`^(\d{4}-?\d\d-?\d\d)(?:[T ]+(\d\d):?(\d\d):?(\d\d(?:[.,]\d+)?)? *([+-]\d\d(?::?\d\d)?)? *([A-Z]*))?$`)
-
-const timeExamples = "2030-01-31T14:05:00Z or 2030-01-31T15:05:00+01:00"
-
 // ParseWhen reads a time with its zone, "latest", or the number of a file. It guesses neither a zone nor a time of day.
 func ParseWhen(text string) (When, error) {
 	upper := strings.ToUpper(strings.TrimSpace(text))
@@ -37,36 +30,11 @@ func ParseWhen(text string) (When, error) {
 	if n, err := strconv.ParseUint(upper, 10, 64); err == nil {
 		return Number(n), nil
 	}
-	t, err := ParseTime(text, "latest, the number of a file")
+	t, err := timetext.Parse(text, "latest, the number of a file")
 	if err != nil {
 		return When{}, err
 	}
 	return At(t), nil
-}
-
-// ParseTime reads a time with its zone. others names the other forms that the caller takes, for the error about a text that is no time.
-func ParseTime(text, others string) (time.Time, error) {
-	m := timePattern.FindStringSubmatch(strings.ToUpper(strings.TrimSpace(text)))
-	if m == nil {
-		return time.Time{}, errors.New("must be " + others + ", or a time with its zone, such as " + timeExamples)
-	}
-	date, hour, minute, seconds := strings.ReplaceAll(m[1], "-", ""), m[2], m[3], cmp.Or(m[4], "00")
-	offset, zone := strings.ReplaceAll(m[5], ":", ""), m[6]
-	switch {
-	case hour == "":
-		return time.Time{}, errors.New("has no time of day: write it with its zone, such as " + timeExamples)
-	case zone == "AM" || zone == "PM": // behind an offset it would pass as the name of the zone
-		return time.Time{}, errors.New("has AM or PM: write the hour from 00 to 23, and the zone, like " + timeExamples)
-	case offset == "" && (zone == "Z" || zone == "UTC" || zone == "GMT"):
-		offset = "+00"
-	case offset == "": // names such as CST and IST stand for several zones
-		return time.Time{}, errors.New("has no zone as Z for UTC or as an offset: write it like " + timeExamples)
-	}
-	t, err := time.Parse("20060102150405-0700", date+hour+minute+seconds+(offset + "00")[:5])
-	if err != nil {
-		return time.Time{}, errors.New("there is no such date or time: the order is year, month, day")
-	}
-	return t, nil
 }
 
 // find returns the file of a moment. Its errors advise a value for flag. Errors: ErrNoMoment.

@@ -5,7 +5,7 @@ package rules
 var layers = []string{
 	// Small libraries.
 	"internal/codec", "internal/feature", "internal/freeport", "internal/bitflip", "internal/routine", "internal/textfile",
-	"internal/dirsync",
+	"internal/dirsync", "internal/timetext",
 	"internal/secret", "internal/certfile", "internal/mixedtls", "internal/sched", "internal/metric", "cluster/hotkeys",
 	"internal/admission",
 	"internal/traffic", "internal/budget", "internal/network", "internal/redisformat", "internal/mediatype", "internal/jsondoc", "ring",

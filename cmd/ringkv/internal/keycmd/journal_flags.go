@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/units"
-	"github.com/ringkv/ringkv/internal/app/archive"
+	"github.com/ringkv/ringkv/internal/timetext"
 )
 
 // singleFlag is a text that must not be given twice. A command would otherwise ignore the first group or journal in silence.
@@ -59,12 +59,12 @@ func parseOlderThan(text string, now time.Time) (time.Time, error) {
 	return t, err
 }
 
-// parseAgeOrTime parses a duration, which counts back from now, or a time with its zone. others is for the error of archive.ParseTime.
+// parseAgeOrTime parses a duration, which counts back from now, or a time with its zone. others is for the error of timetext.Parse.
 func parseAgeOrTime(text string, now time.Time, others string) (time.Time, error) {
 	age, err := units.Duration(text)
 	switch {
 	case err != nil:
-		return archive.ParseTime(text, others)
+		return timetext.Parse(text, others)
 	case age < 0:
 		return time.Time{}, errors.New("a duration counts back from now: write it without a sign")
 	}
