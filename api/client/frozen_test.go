@@ -228,6 +228,9 @@ var steps = map[string]step{
 	"ForgetArchive": {call: func(ctx context.Context, c *client.Client) error {
 		return expect(c.ForgetArchive(ctx, "a"), api.ErrNoRoute)
 	}},
+	"ForgetGroup": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.ForgetGroup(ctx, "points/at/"), api.ErrNoRoute)
+	}},
 	"Losses": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Losses(ctx); return err }},
 	"GiveUpLoss": {call: func(ctx context.Context, c *client.Client) error {
 		_, err := c.GiveUpLoss(ctx, "0-0")
