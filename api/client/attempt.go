@@ -214,6 +214,9 @@ func (c *Client) judge(ctx context.Context, cl *call, e *endpoint, resp *respons
 	if ctxErr := contextError(ctx, time.Now()); ctxErr != nil {
 		return attemptResult{err: fmt.Errorf("%w (%w)", ctxErr, err), outcome: cl.noResponseOutcome(sent), ended: ctxErr}
 	}
+	if throttled, ok := errors.AsType[*throttledError](err); ok {
+		return attemptResult{err: throttled.error, outcome: cl.notSentOutcome(), retry: true, after: throttled.after}
+	}
 	e.markFailed()
 	if !sent {
 		return attemptResult{err: &unreachableError{err}, outcome: cl.notSentOutcome(), retry: true, ringStale: true, unsent: true}

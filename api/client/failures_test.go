@@ -89,7 +89,7 @@ func kindOf(err error) string {
 		return "success"
 	case errors.Is(err, client.ErrUnknownOutcome):
 		return "unknown"
-	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrNotReady):
+	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrNotReady), errors.Is(err, client.ErrTooManyRequests):
 		return "unavailable"
 	case errors.Is(err, client.ErrForbidden), errors.Is(err, client.ErrUnauthorized):
 		return "denied"

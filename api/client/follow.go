@@ -124,6 +124,7 @@ func isTransient(err error) bool {
 		return true
 	}
 	return errors.Is(err, ErrUnavailable) || errors.Is(err, ErrInternal) || errors.Is(err, ErrRestoring) ||
+		errors.Is(err, ErrTooManyRequests) || errors.Is(err, ErrRequestTimeout) ||
 		errors.Is(err, context.DeadlineExceeded) // a call gives up shortly before its context ends
 }
 

@@ -26,12 +26,17 @@ type identity struct {
 // errNotRingkv is wrapped if another program has responded.
 var errNotRingkv = errors.New("is not a ringkv HTTP address")
 
+// throttledError is returned if a proxy answers 429 before a node has shown itself at its address.
+type throttledError struct {
+	error
+	after time.Duration // its Retry-After
+}
+
+func (e *throttledError) Unwrap() error { return e.error }
+
 // checkResponse returns an error unless resp, the response of e to a call, counts.
 func (c *Client) checkResponse(ctx context.Context, e *endpoint, resp *response) error {
 	if resp.cluster == "" && e.headerless.Load() {
-		return nil
-	}
-	if resp.cluster == "" && resp.status == http.StatusTooManyRequests && e.hasResponded() { // a proxy would refuse the questions too
 		return nil
 	}
 	if err := c.checkAddress(ctx, e, resp); err != nil {
@@ -46,6 +51,9 @@ func (c *Client) checkResponse(ctx context.Context, e *endpoint, resp *response)
 // checkAddress returns an error unless e, which has just sent resp, leads to a node of the client's cluster.
 func (c *Client) checkAddress(ctx context.Context, e *endpoint, resp *response) (err error) {
 	found := identity{cluster: resp.cluster}
+	if found.cluster == "" && resp.status == http.StatusTooManyRequests && e.hasResponded() { // a proxy would refuse the questions too
+		return nil
+	}
 	if found.cluster == "" {
 		found, err = c.identify(ctx, e, identifyingPaths[1:])
 	}
@@ -107,6 +115,8 @@ func clusterInBody(body []byte) (cluster string, ok bool) {
 func (c *Client) notRingkv(e *endpoint, resp *response) error {
 	said := plainError(resp)
 	switch {
+	case resp.status == http.StatusTooManyRequests:
+		return &throttledError{said, retryAfter(resp.retryAfter)}
 	case resp.status >= http.StatusInternalServerError:
 		return fmt.Errorf("%s %w, or a proxy there reaches no node: %v", e.addr, errNotRingkv, said)
 	case slices.ContainsFunc(c.topo.Load().seeds, (*endpoint).hasResponded):

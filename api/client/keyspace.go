@@ -67,7 +67,7 @@ func (s keySpace) permits(target string) error {
 			return nil
 		}
 	}
-	if path == api.PathCluster {
+	if path == api.PathCluster || path == api.PathGroups {
 		return nil
 	}
 	return fmt.Errorf("%w: the call reaches beyond the client's prefix: use the client that WithPrefix was called on", api.ErrInvalid)

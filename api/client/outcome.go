@@ -69,8 +69,7 @@ func (cl *call) classify(resp *response, space keySpace) attemptResult {
 	if known {
 		space.shortenProblem(p)
 	}
-	transient := resp.status >= 500 || resp.status == http.StatusTooManyRequests ||
-		resp.status == http.StatusRequestTimeout
+	transient := resp.status >= 500 || asksToRetry(resp.status)
 	v.ringStale = transient
 	if !cl.write {
 		v.retry = known && p.Retryable || transient && !(known && p.Code == api.CodeNotReady) // a node says if it will never be ready
@@ -78,8 +77,16 @@ func (cl *call) classify(resp *response, space keySpace) attemptResult {
 	}
 	v.outcome = writeOutcome(resp.status, p)
 	v.evaluated = cl.patchFailed(&v)
-	v.retry = known && p.Retryable && v.outcome == api.Aborted && p.Code != api.CodeLockHeld // the node has waited for the lock already
+	v.retry = asksToRetry(resp.status)
+	if known {
+		v.retry = p.Retryable && v.outcome == api.Aborted && p.Code != api.CodeLockHeld // the node has waited for the lock already
+	}
 	return v
+}
+
+// asksToRetry reports whether a status means, even from a proxy, that the request was not processed and may be sent again.
+func asksToRetry(status int) bool {
+	return status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
 }
 
 // writeOutcome returns the outcome of a write that got an error response. p is nil if the body is no problem
@@ -130,6 +137,10 @@ func statusError(status int) error {
 	switch {
 	case status == http.StatusServiceUnavailable:
 		return api.ErrUnavailable
+	case status == http.StatusTooManyRequests:
+		return api.ErrTooManyRequests
+	case status == http.StatusRequestTimeout:
+		return api.ErrRequestTimeout
 	case status >= 500:
 		return api.ErrInternal
 	case status >= 400:
@@ -139,11 +150,13 @@ func statusError(status int) error {
 	}
 }
 
-// retryAfter parses the value of a Retry-After header, in seconds.
+// retryAfter parses the value of a Retry-After header: seconds, or a date, which only proxies send.
 func retryAfter(value string) time.Duration {
-	seconds, err := strconv.Atoi(value)
-	if err != nil || seconds < 0 {
-		return 0
+	var pause time.Duration
+	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil {
+		pause = time.Duration(min(seconds, 3600)) * time.Second
+	} else if date, err := http.ParseTime(value); err == nil {
+		pause = max(time.Until(date), 0)
 	}
-	return min(time.Duration(min(seconds, 3600))*time.Second, maxRetryAfter)
+	return min(pause, maxRetryAfter)
 }

@@ -70,7 +70,7 @@ var (
 	ErrDiskFull = api.ErrDiskFull
 	// ErrOverloaded is returned when a bounded queue of the node was full at every attempt.
 	ErrOverloaded = api.ErrOverloaded
-	// ErrTooManyRequests is returned when the node has reached its limit of concurrent requests of this kind.
+	// ErrTooManyRequests is returned when a limit of the node, of the token or of a proxy has refused every attempt.
 	ErrTooManyRequests = api.ErrTooManyRequests
 	// ErrNotReady is returned when the node was starting or stopping at every attempt.
 	ErrNotReady = api.ErrNotReady

@@ -25,6 +25,7 @@ import base64
 import contextlib
 import contextvars
 import copy
+import email.utils
 import functools
 import hashlib
 import heapq
@@ -203,7 +204,11 @@ _ERRORS: Dict[str, Type[Error]] = {
     "unauthorized": AccessDeniedError,
     "forbidden": AccessDeniedError,
     "disk_full": UnavailableError,
+    "request_timeout": UnavailableError,
+    "too_many_requests": UnavailableError,
 }
+# Even from a proxy, these statuses mean that the request was not processed and may be sent again.
+_TRY_AGAIN = {408: "request_timeout", 429: "too_many_requests"}
 
 
 # ---------------------------------------------------------------------------------------------------------------- values
@@ -3414,6 +3419,16 @@ class _Answer:
             raise _not_ours(self)
         return int(version)
 
+    def retry_after(self) -> float:
+        """The seconds until a retry, at most 10. Only proxies give a date."""
+        text = self.headers.get("Retry-After", "")
+        if text.isdecimal():
+            return min(float(text), 10.0)
+        try:
+            return min(max(email.utils.mktime_tz(date) - time.time(), 0.0), 10.0) if (date := email.utils.parsedate_tz(text)) else 0.0
+        except (ValueError, OverflowError):
+            return 0.0
+
     def fields(self) -> Dict[str, Any]:
         """The body if it is a JSON object, else {}."""
         try:
@@ -3481,8 +3496,11 @@ class _Call:
         """Notes that a node did not get the request. What another one has answered says more."""
         if isinstance(cause, ssl.SSLCertVerificationError):
             self._untrusted = f"the certificate of {node.address} is not trusted: {cause}"
-        if isinstance(cause, _NotRingkv) and cause.answer.status < 500 and cause.answer.status not in (408, 429):
+        if isinstance(cause, _NotRingkv) and cause.answer.status < 500 and cause.answer.status not in _TRY_AGAIN:
             self._foreign[node.address] = cause.answer  # the other statuses may be of a proxy that is busy, or whose nodes are down
+        if isinstance(cause, _NotRingkv) and cause.answer.status == 429:  # its proxy has refused the question too
+            self._after, self.failure = cause.answer.retry_after(), self.error(cause.answer, {})
+            self.failure.node = node.address
         if not self.failure.node:
             self.failure = UnavailableError(f"{node.address} does not answer: {cause}")
 
@@ -3508,12 +3526,11 @@ class _Call:
         error.node = node.address
         if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held"):
             raise error  # this holds for all attempts
-        after = answer.headers.get("Retry-After", "")
-        self._after = min(float(after), 10.0) if after.isdigit() else 0.0
-        self.failure = error
-        server = answer.status >= 500 and code != "disk_full" or answer.status in (408, 429)
+        self._after, self.failure = answer.retry_after(), error
+        server = answer.status >= 500 and code != "disk_full"
         self._doubt = self._doubt or self.request.write and problem.get("outcome", "unknown" if server else "") == "unknown"
-        again = problem.get("retryable") or server and code != "not_ready"  # a node says if it will never be ready
+        # A node says if it will never be ready.
+        again = problem.get("retryable") or answer.status in _TRY_AGAIN or server and code != "not_ready"
         error._refusal = bool(again) and self.once and not self._doubt
         if not again or error._refusal or self._doubt and not self.request.repeat:
             raise self._given_up([])
@@ -3523,7 +3540,8 @@ class _Call:
         """Waits before the next attempt. Raises the last error if there is no time for one."""
         now = time.monotonic()
         pause = max(self._after, random.uniform(0.5, 1) * self._backoff)
-        nobody = not met and (len(self._foreign) >= len(nodes) or now - self.started > _FIRST_CONTACT and len(self.tried) >= len(nodes))
+        silent = not self.failure.node and now - self.started > _FIRST_CONTACT and len(self.tried) >= len(nodes)
+        nobody = not met and (len(self._foreign) >= len(nodes) or silent)
         if now + pause >= self.deadline or nobody or self.failure.node and self.too_late(pause):
             raise self._given_up(nodes, met)
         if not self.request.stop:
@@ -3555,7 +3573,7 @@ class _Call:
 
     def error(self, answer: _Answer, problem: Dict[str, Any]) -> Error:
         """The error that an answer with this problem stands for."""
-        code = problem.get("code", "")
+        code = problem.get("code") or _TRY_AGAIN.get(answer.status, "")
         failed = problem.get("failed", [])
         kind = LockLostError if any("lock" in f or "lock_b64" in f for f in failed) else _ERRORS.get(code)
         if any(f.get("code") == "not_json" for f in failed):
