@@ -62,9 +62,18 @@ var txnMembers = [...]string{"if", "then", "else", "protocol", "timeout"}
 //
 // Errors: *InvalidError and *LimitError with a JSON pointer such as "/then/3/by".
 func DecodeTxn(body []byte, maxValueBytes int64) (*Txn, error) {
+	return decodeTxn(body, cmp.Or(maxValueBytes, DefaultMaxValueBytes), true)
+}
+
+// DecodePartialTxn is DecodeTxn for a body to which the caller adds conditions or operations, so "then" may be absent or empty.
+func DecodePartialTxn(body []byte) (*Txn, error) {
+	return decodeTxn(body, DefaultMaxValueBytes, false)
+}
+
+func decodeTxn(body []byte, maxValueBytes int64, whole bool) (*Txn, error) {
 	const usualOps = 2 // a transfer between two accounts
 	d := newDecoder(body)
-	d.maxValue = cmp.Or(maxValueBytes, DefaultMaxValueBytes)
+	d.maxValue = maxValueBytes
 	t := &Txn{Protocol: ProtocolAuto, Timeout: DefaultTxnTimeout}
 	err := d.request(txnMembers[:], func(name string) (err error) {
 		switch name {
@@ -80,7 +89,7 @@ func DecodeTxn(body []byte, maxValueBytes int64) (*Txn, error) {
 			t.Timeout, err = d.duration(MinTxnTimeout, MaxTxnTimeout, "must be a duration from 1ms to 60s, such as 500ms or 2s")
 		}
 		return err
-	}, func(seen strictjson.Members) error { return d.checkTxn(t, seen) })
+	}, func(seen strictjson.Members) error { return d.checkTxn(t, seen, whole) })
 	if err != nil {
 		return nil, err
 	}
@@ -122,12 +131,14 @@ func (d *decoder) protocol() (TxnProtocol, error) {
 	}
 }
 
-func (d *decoder) checkTxn(t *Txn, seen strictjson.Members) error {
+func (d *decoder) checkTxn(t *Txn, seen strictjson.Members, whole bool) error {
 	switch {
 	case d.items > MaxTxnItems:
 		return &LimitError{What: "transaction", Limit: MaxTxnItems, Actual: int64(d.items), Unit: "conditions and operations"}
 	case d.bytes > MaxTxnBytes:
 		return &LimitError{What: "transaction", Limit: MaxTxnBytes, Actual: d.bytes}
+	case !whole:
+		return nil
 	case seen.Has("then") && len(t.Then) == 0 && len(t.If) == 0:
 		return d.ErrorAt("must not be empty if there is no condition", "then")
 	}

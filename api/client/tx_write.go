@@ -67,6 +67,11 @@ func (tx *Tx) DeleteFirst(r Range, limit int) { tx.deleteIn(r, NewTxn().DeleteFi
 
 // deleteIn buffers the only operation of t, which deletes keys of r.
 func (tx *Tx) deleteIn(r Range, t *Txn) {
+	for key := range tx.writeSet {
+		if r.contains(key) {
+			tx.writeSet[key] = writeEntry{unknown: errRangeDeleted}
+		}
+	}
 	tx.cleared = append(tx.cleared, r)
 	tx.ops = append(tx.ops, tx.operationOf(t))
 }

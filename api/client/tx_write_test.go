@@ -129,3 +129,22 @@ func TestTxConditions(t *testing.T) {
 		})
 	}
 }
+
+func TestTxDoesNotReadAKeyThatItHasDeletedByARange(t *testing.T) {
+	testnet.Run(t, "after a put", func(t *testing.T) {
+		j, ctx := newJournal(t, 1), t.Context()
+		errNotEmpty := errors.New("the cart is not empty")
+		err := j.c.Txn(ctx, func(tx *client.Tx) error {
+			tx.Put("{cart}/1", []byte("tea"))
+			tx.DeleteRange(client.Range{Prefix: "{cart}/"})
+			value, err := tx.Get(ctx, "{cart}/1")
+			if value != nil {
+				return errNotEmpty
+			}
+			return err
+		})
+		if errors.Is(err, errNotEmpty) {
+			t.Errorf("Txn returned an error about a state that never existed: %v", err)
+		}
+	})
+}

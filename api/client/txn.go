@@ -55,6 +55,9 @@ func (t *Txn) decoded() *Txn {
 		return t
 	}
 	req, err := api.DecodeTxn(t.raw, 0)
+	if err != nil && (t.req.If != nil || t.req.Then != nil) { // they may be all that the body lacks
+		req, err = api.DecodePartialTxn(t.raw)
+	}
 	if err != nil {
 		return &Txn{err: err}
 	}

@@ -434,3 +434,15 @@ func TestTxnStatus(t *testing.T) {
 		}
 	})
 }
+
+func TestTxnFromJSONTakesItsOnlyOperationsFromMethods(t *testing.T) {
+	testnet.Run(t, "conditions in JSON", func(t *testing.T) {
+		j := newJournal(t, 1)
+		for _, body := range []string{`{"if":[{"key":"a","exists":false}]}`, `{"then":[]}`} {
+			_, err := j.c.Transact(t.Context(), client.TxnFromJSON([]byte(body)).Put("b", nil))
+			if err != nil {
+				t.Errorf("%s and a put: %v", body, err)
+			}
+		}
+	})
+}
