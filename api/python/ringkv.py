@@ -440,6 +440,11 @@ def _document(document: Document, what: str) -> Any:
     """A copy of a JSON object, so that later changes by the caller do not reach the request."""
     if not isinstance(document, Mapping):
         raise TypeError(f'{what} is of type {type(document).__name__}: pass a dict, such as {{"status": "paid"}}')
+    return _json_copy(dict(document), what)
+
+
+def _json_copy(document: Any, what: str) -> Any:
+    """A copy of any JSON value."""
 
     def unique(members: List[Tuple[str, Any]]) -> Dict[str, Any]:
         if len(dict(members)) < len(members):
@@ -447,7 +452,7 @@ def _document(document: Document, what: str) -> Any:
         return dict(members)
 
     try:
-        return json.loads(json.dumps(dict(document), ensure_ascii=False, allow_nan=False).encode(), object_pairs_hook=unique)
+        return json.loads(json.dumps(document, ensure_ascii=False, allow_nan=False).encode(), object_pairs_hook=unique)
     except ValueError as e:
         raise InvalidRequestError(f"{what} cannot be written as JSON: {e}") from None
 
@@ -1108,6 +1113,14 @@ class Client:
         """Returns an empty transaction, for conditions and operations that are known in advance."""
         return Txn(self)
 
+    def _snapshot(self, keys: Sequence[Data], timeout: Optional[Seconds]) -> List[Optional[Item]]:
+        """Reads keys as of one point in time."""
+        txn = Txn(self)
+        for key in keys:
+            txn.get(key)
+        result = txn._run("transaction", None, timeout)
+        return [result.get(i) for i in range(len(keys))]
+
     @_hooked("txn")
     def run_transaction(self, fn: Callable[[Tx], T], *, timeout: Optional[Seconds] = None) -> T:
         """Runs a function that reads, decides and writes, as one transaction, and returns what it returns.
@@ -1562,12 +1575,27 @@ class Client:
 # ---------------------------------------------------------------------------------------------------------- transactions
 
 
+class _Range:
+    """The keys with a prefix from start (inclusive) to end (exclusive), as the program names them. An empty end sets no bound."""
+
+    def __init__(self, prefix: Data, start: Data, end: Data) -> None:
+        self.prefix, self.start, self.end = _bytes(prefix, "prefix"), _bytes(start, "start"), _bytes(end, "end")
+
+    def __contains__(self, key: bytes) -> bool:
+        return key.startswith(self.prefix) and self.start <= key and (not self.end or key < self.end)
+
+    def overlaps(self, other: _Range) -> bool:
+        lowest = max(self.prefix, self.start, other.prefix, other.start)
+        return lowest in self and lowest in other
+
+
 @dataclass(frozen=True)
 class _Op:
     kind: str
     key: Optional[bytes]  # None for a range, which is in fields
     value: Optional[bytes]  # of a put
     fields: Dict[str, Any]  # the rest of its JSON
+    cleared: Optional[_Range] = None  # of a delete_range
 
     def json(self, prefix: bytes) -> Dict[str, Any]:
         if self.key is None:
@@ -1672,9 +1700,23 @@ class _Operations:
             fields.update(_json_field("content_type", content_type, "content_type"))
         return self._do("put", key, _bytes(value, "value"), fields)
 
+    def put_json(self: Ops, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False) -> Ops:
+        """Stores a dict, a list or any other value as JSON, with the content type application/json."""
+        text = json.dumps(_json_copy(value, "value"), ensure_ascii=False, separators=(",", ":"))
+        return self.put(key, text, ttl=ttl, keep_ttl=keep_ttl, content_type="application/json")
+
     def delete(self: Ops, key: Data) -> Ops:
         """Deletes a key. It succeeds even if the key is absent."""
         return self._do("delete", key, None, {})
+
+    def delete_range(self: Ops, prefix: Data, *, start: Data = "", end: Data = "", limit: Optional[int] = None) -> Ops:
+        """Deletes the first keys of a range (see if_count), or all. Without limit, more than 1,000 fail the transaction.
+
+        It cannot follow a write in the range. In a Tx, later reads in the range fail, except those of keys that were written since.
+        """
+        bounds = _bounds(self._client._prefix, prefix, start, end)
+        fields = bounds if limit is None else {**bounds, "limit": limit}
+        return self._append(_Op("delete", None, None, fields, _Range(prefix, start, end)))
 
     def add(
         self: Ops, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
@@ -1800,11 +1842,6 @@ class Txn(_Operations):
         bounds = _bounds(self._client._prefix, prefix, start, end)
         return self._append(_Op("list", None, None, {**bounds, "limit": limit, "keys_only": keys_only}))
 
-    def delete_range(self, prefix: Data, *, start: Data = "", end: Data = "", limit: Optional[int] = None) -> Txn:
-        """Deletes the first keys of a range, as list finds them, or all. Without limit, more than 1,000 fail the transaction."""
-        bounds = _bounds(self._client._prefix, prefix, start, end)
-        return self._append(_Op("delete", None, None, bounds if limit is None else {**bounds, "limit": limit}))
-
     def otherwise(self) -> Txn:
         """The operations that follow take place if a condition does not hold. commit then succeeds in both cases."""
         self._else = self._else or []
@@ -1826,7 +1863,9 @@ class Tx(_Operations):
     def __init__(self, client: Client, deadline: float, runs: Optional[_Runs] = None) -> None:
         super().__init__(client)
         self._deadline = deadline
-        self._runs = runs or _Runs(self._left(), client._commits)
+        self._runs = runs or _Runs(max(deadline - time.monotonic(), 0.0), client._commits)
+        self._result: Optional[TxnResult] = None  # of its commit
+        self._stale = ""  # why check has failed: the function runs again, even if it has caught that error
         self._read: Dict[bytes, Optional[Item]] = {}
         self._listed = Txn(client)  # has the conditions that list adds
         self._refused_read = False  # a read has come too late, even if the function has caught that error
@@ -1838,6 +1877,8 @@ class Tx(_Operations):
         if any(_entry_number(journal, raw) for journal in self._journals()):  # it may be the new entry
             raise self._read_too_late(raw, "append")
         for op in reversed(self._then):
+            if op.cleared and raw in op.cleared:
+                raise self._read_too_late(raw, "delete_range")
             if op.key == raw and op.kind in ("add", "patch", "append"):
                 raise self._read_too_late(raw, op.kind)
             if op.key == raw and op.kind != "touch":
@@ -1846,6 +1887,31 @@ class Tx(_Operations):
             self._read[raw] = self._client.get(raw, timeout=self._left())
         return self._read[raw]
 
+    @_hooked("txn get many")
+    def get_many(self, keys: Iterable[Data]) -> List[Optional[Item]]:
+        """Returns the keys as get would, in their order, but without TTLs and content types. One request reads all that are not known yet."""
+        if isinstance(keys, (str, bytes)):
+            raise TypeError("keys is a single key: pass a list")
+        names = [_bytes(key, "key") for key in keys]
+        _batched("txn get many", len(names))
+        known = {*self._read, *(op.key for op in self._then if op.kind != "touch")}
+        unknown = [name for name in dict.fromkeys(names) if name not in known]
+        if unknown:
+            self._read.update(zip(unknown, self._client._snapshot(unknown, self._left())))
+        return [self.get(name) for name in names]
+
+    @_hooked("txn check")
+    def check(self) -> None:
+        """Verifies that everything read so far existed at one point in time. If not, it raises, and the function runs again.
+
+        run_transaction checks before it returns, so call this only before work that must not see inconsistent values.
+        """
+        try:
+            self._send([], [])
+        except _Stale as e:
+            self._stale = str(e)
+            raise
+
     @_hooked("txn list", "prefix")
     def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> List[Item]:
         """Returns the first keys of a range (see if_count), up to 1,000, with the writes of this transaction (with version 0).
@@ -1853,20 +1919,17 @@ class Tx(_Operations):
         The transaction runs again if a key in the range changes, disappears or appears before the commit. If limit keys are
         returned, keys after the last one do not matter. Each key takes one of the commit's 1,024 conditions and operations.
         """
-        head, low, high = _bytes(prefix, "prefix"), _bytes(start, "start"), _bytes(end, "end")
+        wanted = _Range(prefix, start, end)
+        head, low, high = wanted.prefix, wanted.start, wanted.end
         if not _has_tag(self._client._prefix + head):
             raise InvalidRequestError(f"{_quoted('list', prefix)}: the prefix of a range must contain a complete {{tag}}")
         if not 1 <= limit <= 1000:
             raise InvalidRequestError(f"{_quoted('list', prefix)}: the limit of a range must be from 1 to 1,000")
-        for journal in self._journals():
-            first_entry, last_entry = _entry_key(journal, 1), _entry_key(journal, _MAX_INT)
-            least = max(head, low, first_entry)  # the first key that can be both in the range and an entry
-            if least <= last_entry and least.startswith(head) and (not high or least < high):
-                raise self._read_too_late(head, "append")
-        written = {  # the last write of each key
-            op.key: op for op in self._then
-            if op.key and op.kind != "touch" and op.key.startswith(head) and low <= op.key and (not high or op.key < high)
-        }
+        if any(wanted.overlaps(_Range(journal + b"/", _entry_key(journal, 1), journal + b"/:")) for journal in self._journals()):
+            raise self._read_too_late(head, "append")
+        if any(op.cleared and wanted.overlaps(op.cleared) for op in self._then):
+            raise self._read_too_late(head, "delete_range")
+        written = {op.key: op for op in self._then if op.key and op.kind != "touch" and op.key in wanted}  # the last write of each key
         deleted = {key for key, op in written.items() if op.kind == "delete"}
         page = self._client.list(head, start=low, end=high, limit=limit + len(deleted), timeout=self._left())
         stored = {_bytes(item.key, "key"): item for item in page}
@@ -1885,7 +1948,7 @@ class Tx(_Operations):
 
     def _read_too_late(self, key: bytes, kind: str) -> ValueError:
         self._refused_read = True
-        article = "a" if kind == "patch" else "an"
+        article = "an" if kind in ("add", "append") else "a"
         return ValueError(f"{_text(key)!r} is read after {article} {kind}: its value is known only after the commit. Read it first")
 
     def _journals(self) -> Set[bytes]:
@@ -1893,44 +1956,48 @@ class Tx(_Operations):
         return {op.key for op in self._then if op.key and op.kind == "append"}
 
     def _left(self) -> float:
-        return max(self._deadline - time.monotonic(), 0.0)
+        return max(min(self._deadline - time.monotonic(), self._runs.limit), 0.0)
 
     def _attempt(self, fn: Callable[[Tx], T]) -> T:
         """Runs fn once, and commits. Raises _Stale if something has changed that it has read, whatever fn has made of it."""
         try:
             result = fn(self)
         except Exception as raised:  # perhaps only because it has read keys at different points in time
-            self._if, self._then = [], []
             try:
-                self._commit()
+                self._send([], [])
             except Error as failed:
                 failed.args = (f"the reads that led to {raised!r} could not be checked: {failed}",)
                 raise failed from raised
             raise
-        self._commit()
+        self._result = self._send(self._if, self._then)
         return result
 
-    def _commit(self) -> None:
-        """Commits the writes if nothing has changed that was read; otherwise it raises _Stale."""
-        if not self._then and not self._if and not self._listed._if and len(self._read) <= 1:
-            return
-        own, self._if = self._if, self._listed._if[:]
+    def _send(self, conditions: Sequence[Dict[str, Any]], writes: Sequence[_Op]) -> Optional[TxnResult]:
+        """Commits writes if nothing has changed that was read; otherwise it raises _Stale. Returns None if that needs no request."""
+        if self._stale:
+            raise _Stale(self._stale)
+        if not writes and not conditions and not self._listed._if and len(self._read) <= 1:
+            return None
+        txn = Txn(self._client)
+        txn._if += self._listed._if
         for key, item in self._read.items():
-            self.if_version(key, item.version if item else 0)
-        reads = len(self._if)
-        self._if += own
-        if not self._runs.before_commit() and self._then:
+            txn.if_version(key, item.version if item else 0)
+        reads = len(txn._if)
+        txn._if += conditions
+        txn._then += writes
+        if not self._runs.before_commit() and writes:
             raise _Stale("others were faster")
         try:
-            self._run("transaction", None, self._left(), self._runs.reserve)
+            result = txn._run("transaction", None, self._left(), self._runs.reserve)
         except ConflictError as e:
             raise _Stale(str(e)) from None
         except ConditionFailedError as e:
             if e.failed and e.failed[0].section == "if" and e.failed[0].index < reads:
                 raise _Stale(str(e)) from None
             raise
-        if self._then:
+        if writes:
             self._runs.committed()
+        return result
 
 
 @dataclass
@@ -1950,7 +2017,7 @@ class _Runs:
 
     def __init__(self, limit: float, commits: Optional[_Commits] = None) -> None:
         self._started = self._committing = time.monotonic()  # of the current run, and of the last commit
-        self.deadline, self.reserve = self._started + limit, _reserve(limit)
+        self.limit, self.deadline, self.reserve = limit, self._started + limit, _reserve(limit)
         self._late = self.deadline - self.reserve  # a later commit may be cut short, which leaves its outcome unknown
         self._commits = commits or _Commits()
         self._window = 0.0  # 0 until a run has lost

@@ -56,6 +56,8 @@ CALLS = {
     "Client.watch": lambda kv: kv.watch("k").close(),
     "Txn.commit": lambda kv: kv.txn().put("k", "2").commit(),
     "Tx.get": lambda tx: tx.get("k"),
+    "Tx.get_many": lambda tx: tx.get_many(["k", "l"]),
+    "Tx.check": lambda tx: tx.check(),
     "Tx.list": lambda tx: tx.list("{a}"),
     "Lock.acquire": lambda lock: lock.acquire(),
     "Lock.release": lambda lock: lock.release(),

@@ -94,9 +94,14 @@ class TestOtherPrograms(unittest.TestCase):
                 handler.wfile.write(b"HTTP/1.1 429 Too Many Requests\r\nContent-Length: 0\r\n\r\n")
 
         node = Fake(self, say(200, 7, ETag='"3"'))
-        with mock.patch.object(Handler, "do_GET", limited), mock.patch.object(ringkv, "_FIRST_CONTACT", PATIENCE):
+        with mock.patch.object(Handler, "do_GET", limited), mock.patch.object(ringkv, "_FIRST_CONTACT", 0):
             with ringkv.Client(node.address, timeout=PATIENCE) as kv:
                 self.assertEqual(getattr(kv.get("a"), "value"), b"7")
+
+    def test_retry_after_may_be_a_date(self) -> None:
+        for text, want in (("Thu, 01 Jan 1970 00:16:47 GMT", 7), ("Thu, 01 Jan 1970 00:00:00 GMT", 0), ("3", 3), ("soon", 0), ("99", 10)):
+            with mock.patch.object(ringkv.time, "time", lambda: 1000.0):
+                self.assertEqual(ringkv._Answer(429, mock.Mock(get=lambda *_, text=text: text), b"").retry_after(), want, text)
 
     def test_weakened_etag_is_sent_in_its_strong_form(self) -> None:
         node = Fake(self, say(200, "", ETag='W/"3"'))

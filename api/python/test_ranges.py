@@ -52,6 +52,53 @@ class TestRanges(test_ringkv.NodesTest):
         self.app.run_transaction(write)
         self.assertRaisesRegex(ringkv.InvalidRequestError, "tag", self.kv.run_transaction, lambda tx: tx.list("{}{a}"))
 
+    def test_function_can_delete_a_range_as_in_go(self) -> None:
+        def clear(tx: ringkv.Tx) -> None:
+            tx.delete_range("", start="c", limit=1).put("e", "new")
+            self.assertRaisesRegex(ValueError, "after a delete_range", tx.get, "d")
+            self.assertRaisesRegex(ValueError, "after a delete_range", tx.list, "")
+            self.assertEqual([show(tx.list("", end="c")), getattr(tx.get("e"), "text")], ["b=B", "new"])
+
+        self.app.run_transaction(clear)
+        self.assertEqual(show(list(self.app.list())), "b=B e=new f=F")
+        self.assertRaisesRegex(ValueError, "after a delete_range", self.app.run_transaction, lambda tx: tx.put("b", "").delete_range("").get("b"))
+        self.app.run_transaction(lambda tx: tx.delete_range(""))
+        self.assertEqual(self.app.count(), 0)
+
+    def test_function_reads_several_keys_and_puts_json(self) -> None:
+        seen: List[List[str]] = []
+
+        def copy(tx: ringkv.Tx) -> None:
+            tx.put("b", "own")
+            seen.append([item.text if item else "" for item in tx.get_many(["b", "d", "x", "d"])])
+            if len(seen) == 1:
+                self.app.put("x", "ä")
+            tx.put_json("copy", seen[-1])
+
+        self.app.run_transaction(copy)
+        self.assertEqual(seen, [["own", "D", "", "D"], ["own", "D", "ä", "D"]])
+        stored = self.app.get("copy")
+        assert stored
+        self.assertEqual((stored.text, stored.content_type), ('["own","D","ä","D"]', "application/json"))
+        self.assertRaises(ringkv.InvalidRequestError, self.app.txn().put_json, "a", float("nan"))
+
+    def test_failed_check_runs_the_function_again_even_if_it_is_caught(self) -> None:
+        passed: List[bool] = []
+
+        def read(tx: ringkv.Tx) -> None:
+            tx.get("b")
+            if not passed:
+                self.app.txn().put("b", "1").put("d", "1").commit()
+            tx.get("d")
+            try:
+                tx.check()
+                passed.append(True)
+            except Exception:
+                passed.append(False)
+
+        self.app.run_transaction(read)
+        self.assertEqual(passed, [False, True])
+
     def test_list_runs_again(self) -> None:
         def runs(limit: int, meddle: Callable[[ringkv.Txn], ringkv.Txn]) -> int:
             seen: List[str] = []
