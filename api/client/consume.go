@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,10 +19,12 @@ const (
 	opConsume = "consume"
 
 	defaultConcurrency = 16
-	defaultTakeover    = 15 * time.Second
-	minTakeover        = time.Second
-	// scanInterval is the longest time for which a worker relies on its watch.
-	scanInterval = 10 * time.Minute
+	// spareTurns is the number of turns with a slow call that do not count towards defaultConcurrency.
+	spareTurns      = 64
+	defaultTakeover = 15 * time.Second
+	minTakeover     = time.Second
+	// stallTime is how long a call of the function may run, or reads and commits may fail, until a worker reports that.
+	stallTime = 30 * time.Second
 )
 
 // Consume makes this program a worker of a consumer group until ctx ends. It calls fn for each entry of its share of the group's journals,
@@ -37,16 +38,20 @@ const (
 // stops until "ringkv journal resume" or Resume. All other journals go on, and nothing is skipped. Group.OnProblem and Journals give
 // the reason.
 //
-// The token needs read for g.Journals, and read and write for g.Positions. Once the worker has joined its group, it outlasts outages; see
-// Config.OnOutage. The hook gets one call for each transaction.
+// A call that has run for 30s is reported as failing too. It goes on, and may still commit. Its context is canceled only once it cannot
+// commit any more, as after "ringkv journal resume --skip". So give outside calls a timeout.
 //
-// Consume returns after the last call of fn, and always with an error: *Error; ErrInvalid; ErrForbidden; ErrClosed; the error of ctx.
+// The token needs read for g.Journals, and read and write for g.Positions. Once the worker has reached the cluster, it outlasts outages;
+// see Config.OnOutage. The hook gets one call for each transaction.
+//
+// Consume returns after the last call of fn, and always with an error: *Error; ErrInvalid, for example if the group consumes another
+// folder than g.Journals; ErrForbidden; ErrClosed; the error of ctx.
 func (c *Client) Consume(ctx context.Context, g Group, fn func(ctx context.Context, tx *Tx, e GroupEntry) error) error {
 	w, err := c.newWorker(g, fn)
-	if err != nil {
-		return &Error{Op: opConsume, Key: g.Journals, Err: err}
+	if err == nil {
+		err = w.run(ctx)
 	}
-	return w.run(ctx)
+	return failedAs(opConsume, g.Journals, err)
 }
 
 // worker is one run of Consume. Its correctness rests on counters and positions alone. Watches, members and the queue only decide when it
@@ -57,9 +62,18 @@ type worker struct {
 	fn      func(context.Context, *Tx, GroupEntry) error
 	members groupMembers
 	queue   *journalQueue
-	scanDue chan struct{} // holds at most one request
+	scanDue chan struct{} // holds at most one signal
 
-	seesGroup, seesJournals atomic.Bool // the watch has begun, and has not ended
+	groupWatch, journalsWatch atomic.Pointer[Watcher] // nil unless the watch runs
+	reportRefused             sync.Once
+
+	// mu guards what follows. A change of the members and its request for a scan are one step, so no figures claim to cover journals
+	// that the worker has gained but not scanned.
+	mu                sync.Mutex
+	view              string                   // names the members; "" until they are known
+	others            map[string]workerFigures // by their IDs
+	succeeds          bool                     // the group has had an earlier worker, or one has left
+	requested, during scanRequest              // of the next scan, and of the one that runs
 
 	reporting sync.Mutex          // guards reported, and orders the calls of OnProblem
 	reported  map[problemKey]bool // since the last scan began
@@ -74,7 +88,6 @@ func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) er
 	if err := g.check(); err != nil {
 		return nil, err
 	}
-	g.Concurrency = cmp.Or(g.Concurrency, defaultConcurrency)
 	g.Takeover = cmp.Or(g.Takeover, defaultTakeover)
 	switch {
 	case fn == nil:
@@ -83,12 +96,18 @@ func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) er
 		return nil, &api.InvalidError{Where: "Concurrency", Detail: fmt.Sprintf("is %d: must be at least 1", g.Concurrency)}
 	case g.Takeover < minTakeover:
 		return nil, &api.InvalidError{Where: "Takeover", Detail: fmt.Sprintf("is %v: must be at least %v", g.Takeover, minTakeover)}
+	case g.MaxLag != 0 && (g.MaxLag < g.Takeover || g.MaxLag > api.MaxTTL):
+		return nil, &api.InvalidError{Where: "MaxLag", Detail: fmt.Sprintf("is %v: must be from Takeover, which is %v, to %v", g.MaxLag, g.Takeover, api.MaxTTL)}
 	}
 	if g.OnProblem == nil {
 		g.OnProblem = g.warn
 	}
+	queue := newJournalQueue(g.Concurrency, 0)
+	if g.Concurrency == 0 {
+		queue = newJournalQueue(defaultConcurrency, spareTurns)
+	}
 	return &worker{
-		c: c, group: g, fn: fn, members: groupMembers{self: rand.Text()}, queue: newJournalQueue(g.Concurrency),
+		c: c, group: g, fn: fn, members: groupMembers{self: rand.Text()}, queue: queue,
 		scanDue: make(chan struct{}, 1), reported: make(map[problemKey]bool),
 	}, nil
 }
@@ -106,31 +125,59 @@ func (w *worker) run(caller context.Context) error {
 	ctx, cancel := context.WithCancel(caller)
 	defer cancel()
 	defer context.AfterFunc(w.c.lifetime, cancel)()
-	background := w.c.unobserved(ctx)
-	defer w.leave(background)
-	if err := w.announce(background); err != nil { // not retried, so that a wrong address is reported
+	err := w.checkFolder(w.c.unobserved(ctx))
+	if err == nil {
+		err = w.work(ctx)
+	}
+	if caller.Err() != nil || w.c.lifetime.Err() != nil {
+		return w.c.whyStopped(caller)
+	}
+	return err
+}
+
+// checkFolder fails if the group consumes another folder. Its first request outlasts only a limit, so that a wrong address is reported.
+func (w *worker) checkFolder(ctx context.Context) error {
+	stored, err := w.c.checkJournalsKey(ctx, &w.group)
+	for errors.Is(err, ErrTooManyRequests) && routine.Sleep(ctx, maxPause) {
+		stored, err = w.c.checkJournalsKey(ctx, &w.group)
+	}
+	w.succeeds = stored
+	if err != nil || stored {
 		return err
 	}
-	var tasks sync.WaitGroup
+	return outlast(ctx, func(ctx context.Context) error { return w.c.claimFolder(ctx, &w.group) })
+}
+
+// work joins the group, and handles journals until one of the worker's loops ends.
+func (w *worker) work(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	background := w.c.unobserved(ctx)
+	defer w.leave(background)
+	if err := outlast(background, w.announce); err != nil {
+		return err
+	}
 	loops := []func(context.Context) error{w.stayMember, w.watchGroup, w.watchJournals, w.scanWhenDue}
+	if w.group.MaxLag != 0 {
+		w.reportStart(background)
+		loops = append(loops, w.reportForGroup)
+	}
+	var tasks sync.WaitGroup
 	ended := make(chan error, len(loops))
 	for _, loop := range loops {
 		tasks.Go(func() { ended <- outlast(background, loop) })
 	}
-	for range w.group.Concurrency {
+	for range w.queue.concurrency + w.queue.spare {
 		tasks.Go(func() { w.takeTurns(ctx) })
 	}
 	err := <-ended
 	cancel()
 	w.queue.close()
 	tasks.Wait()
-	if caller.Err() != nil || w.c.lifetime.Err() != nil {
-		return &Error{Op: opConsume, Key: w.group.Journals, Err: w.c.whyStopped(caller)}
-	}
 	return err
 }
 
-// outlast runs loop again after each error that may pass. It returns the first other error, or the last one once ctx has ended.
+// outlast runs loop again after each error that may pass. It returns the first other result, or the last one once ctx has ended.
 func outlast(ctx context.Context, loop func(context.Context) error) error {
 	for {
 		err := loop(ctx)
@@ -147,85 +194,6 @@ func mayPass(err error) bool {
 	}
 	return isTransient(err) || errors.Is(err, ErrUnknownOutcome) || errors.Is(err, ErrConflict) || errors.Is(err, ErrDiskFull) ||
 		errors.Is(err, ErrCursorTooOld) || errors.Is(err, ErrCorrupt)
-}
-
-// watchJournals wakes the journals that change. It requests a scan for the changes before its watch began.
-func (w *worker) watchJournals(ctx context.Context) error {
-	watch, err := w.c.Watch(ctx, w.group.Journals)
-	if err != nil {
-		return err
-	}
-	defer watch.Close()
-	w.seesJournals.Store(true)
-	defer w.seesJournals.Store(false)
-	w.requestScan()
-	var lastName string
-	var lastVersion api.Version
-	for {
-		change, err := watch.Next(ctx)
-		if err != nil {
-			return err
-		}
-		name, _, below := strings.Cut(strings.TrimPrefix(change.Key, w.group.Journals), "/")
-		switch {
-		case below && change.Kind != EventPut: // a trim matters only to a journal that is due anyway
-		case name == "" || !w.members.owns(name):
-		case below && entryNumber(w.group.Journals+name, change.Key) == 0:
-			w.reportOnce(*invalidJournal(name+"/", w.group.notAJournal(name+"/")))
-		case name == lastName && change.Version == lastVersion && change.Kind == EventPut: // another key of the same commit
-		default:
-			lastName, lastVersion = name, change.Version
-			w.wake(name)
-		}
-	}
-}
-
-// wake makes a journal due. If the queue is full, it leaves the journal to a scan.
-func (w *worker) wake(name string) {
-	if !w.queue.add(name) {
-		w.requestScan()
-	}
-}
-
-func (w *worker) requestScan() { routine.Signal(w.scanDue) }
-
-// scanWhenDue scans on request, and after each scanInterval.
-func (w *worker) scanWhenDue(ctx context.Context) error {
-	for {
-		select {
-		case <-w.scanDue:
-		case <-time.After(scanInterval):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if w.members.others.Load() == nil { // no journal is this worker's yet, and watchGroup requests the scan again
-			continue
-		}
-		if err := w.scan(ctx); err != nil {
-			return err
-		}
-	}
-}
-
-// scan makes each journal of this worker due whose position is not at its last entry. After an error that may pass it continues
-// where it was: under a token's limit, a scan that began anew might never reach the last journals.
-func (w *worker) scan(ctx context.Context) error {
-	w.reporting.Lock()
-	clear(w.reported)
-	w.reporting.Unlock()
-	s := &groupScan{c: w.c, group: w.group}
-	s.yield = func(journal JournalStatus, _ error) bool {
-		switch problem := journal.Problem; {
-		case problem == nil && journal.settled():
-		case !w.members.owns(strings.TrimSuffix(journal.Name, "/")):
-		case problem != nil && problem.Kind != ProblemFailing:
-			w.reportOnce(*problem)
-		default:
-			w.queue.addWhenRoom(journal.Name)
-		}
-		return true
-	}
-	return outlast(ctx, s.run)
 }
 
 func (w *worker) report(p JournalProblem) {

@@ -3,6 +3,7 @@ package client
 import (
 	"encoding/hex"
 	"encoding/json"
+	"maps"
 	"os"
 	"testing"
 )
@@ -32,7 +33,7 @@ func TestRendezvousVector(t *testing.T) {
 				t.Errorf("worker %s has the score %x for %s, want %s", worker, score, journal.Name, want)
 			}
 			members := groupMembers{self: worker}
-			members.set(workers)
+			members.set(maps.Keys(workers))
 			if owns := members.owns(journal.Name); owns != (worker == journal.Owner) {
 				t.Errorf("worker %s owns %s: %t, but the owner is %s", worker, journal.Name, owns, journal.Owner)
 			}

@@ -4,13 +4,15 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"iter"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
-
-	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // groupMembers divides the journals among the workers of a group by rendezvous hashing. A worker always counts itself, even if its key has
@@ -20,7 +22,7 @@ type groupMembers struct {
 	others atomic.Pointer[[]string] // nil until the first state of the watch
 }
 
-// owns reports whether the journal is this worker's. Before the other workers are known, none is.
+// owns reports whether the journal, or its folder, is this worker's. Before the other workers are known, none is.
 func (m *groupMembers) owns(name string) bool {
 	others := m.others.Load()
 	if others == nil {
@@ -29,6 +31,7 @@ func (m *groupMembers) owns(name string) bool {
 	if len(*others) == 0 {
 		return true
 	}
+	name = strings.TrimSuffix(name, "/")
 	own := rendezvousScore(m.self, name)
 	return !slices.ContainsFunc(*others, func(other string) bool {
 		score := rendezvousScore(other, name)
@@ -41,9 +44,15 @@ func rendezvousScore(worker, name string) [sha256.Size]byte {
 	return sha256.Sum256([]byte(worker + "/" + name))
 }
 
-func (m *groupMembers) set(workers map[string]bool) {
-	others := slices.DeleteFunc(slices.Collect(maps.Keys(workers)), func(id string) bool { return id == m.self })
+// set takes the IDs of the workers, with or without its own. It returns a short name of the members, on which workers agree if they
+// divide the journals alike.
+func (m *groupMembers) set(workers iter.Seq[string]) (view string) {
+	others := slices.DeleteFunc(slices.Collect(workers), func(id string) bool { return id == m.self })
 	m.others.Store(&others)
+	all := append([]string{m.self}, others...)
+	slices.Sort(all)
+	sum := sha256.Sum256([]byte(strings.Join(all, "/")))
+	return hex.EncodeToString(sum[:8])
 }
 
 // memberTTL leaves a third of Takeover for the expiry of a worker's key, and for the scans of the others.
@@ -53,21 +62,39 @@ func (w *worker) memberTTL() time.Duration {
 
 func (w *worker) memberKey() string { return w.group.Positions + workersFolder + w.members.self }
 
+// watches reports whether the worker notices appends and other workers.
+func (w *worker) watches() bool {
+	group, journals := w.groupWatch.Load(), w.journalsWatch.Load()
+	return group != nil && group.connected.Load() && journals != nil && journals.connected.Load()
+}
+
 // announce writes this worker's key. Nobody else writes it, so it needs no condition.
 func (w *worker) announce(ctx context.Context) error {
-	_, err := w.c.Put(ctx, w.memberKey(), []byte(w.c.cfg.Name), TTL(w.memberTTL()))
+	value, err := json.Marshal(w.figures())
+	if err == nil {
+		_, err = w.c.Put(ctx, w.memberKey(), value, TTL(w.memberTTL()))
+	}
 	return err
 }
 
-// stayMember renews this worker's key until that fails. It lets the key expire while a watch cannot begin, as when a partition is
+// stayMember renews this worker's key until that fails. It lets the key expire while a watch has no stream, as when a partition is
 // unavailable. Otherwise the other workers would leave journals to one that notices no append.
 func (w *worker) stayMember(ctx context.Context) error {
-	for routine.Sleep(ctx, w.memberTTL()/3) {
-		if !w.seesGroup.Load() || !w.seesJournals.Load() {
+	pace := w.newPacer()
+	watched, warned := time.Now(), false
+	for pace.tick(ctx) {
+		if !w.watches() {
+			if !warned && time.Since(watched) >= w.memberTTL() {
+				warned = true
+				slog.Warn("ringkv: a worker cannot watch, and leaves its journals to the others", "group", w.group.Positions)
+			}
 			continue
 		}
-		if err := w.announce(ctx); err != nil {
-			return err
+		watched, warned = time.Now(), false
+		if view, phase := w.phase(); pace.due(view + string(phase)) {
+			if err := w.announce(ctx); err != nil {
+				return err
+			}
 		}
 	}
 	return ctx.Err()
@@ -87,8 +114,9 @@ func (w *worker) watchGroup(ctx context.Context) error {
 		return err
 	}
 	defer watch.Close()
-	defer w.seesGroup.Store(false)
-	workers := make(map[string]bool)
+	w.groupWatch.Store(watch)
+	defer w.groupWatch.Store(nil)
+	workers := make(map[string]workerFigures)
 	for {
 		change, err := watch.Next(ctx)
 		if err != nil {
@@ -100,20 +128,32 @@ func (w *worker) watchGroup(ctx context.Context) error {
 		case change.Kind == EventReset:
 			clear(workers)
 		case isWorker && change.Kind == EventPut:
-			workers[id] = true
+			workers[id] = decodeFigures(change.Value)
 		case isWorker:
 			delete(workers, id)
 		case isResumed && change.Kind == EventPut:
-			w.queue.endPause(name)
-			w.wake(name)
+			w.queue.resume(name)
+			w.wake(name, 0)
 		}
-		w.seesGroup.Store(change.Cursor != CursorInitial)
-		if change.Cursor == CursorInitial {
-			continue
+		if change.Cursor != CursorInitial {
+			w.setMembers(workers, change.Kind == EventReady, isWorker && change.Kind != EventPut)
 		}
-		w.members.set(workers)
-		if change.Kind == EventReady || isWorker && change.Kind != EventPut { // this worker may have gained journals
-			w.requestScan()
-		}
+	}
+}
+
+// setMembers takes the workers of the group. If they are a new state, or if one has left, this one may have gained journals.
+func (w *worker) setMembers(workers map[string]workerFigures, anew, left bool) {
+	w.mu.Lock()
+	before := w.view
+	view := w.members.set(maps.Keys(workers))
+	w.view, w.others = view, maps.Clone(workers)
+	delete(w.others, w.members.self)
+	w.succeeds = w.succeeds || left
+	if anew || left {
+		w.requestScanLocked(true)
+	}
+	w.mu.Unlock()
+	if view != before {
+		w.queue.retain(w.members.owns)
 	}
 }

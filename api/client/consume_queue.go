@@ -4,6 +4,9 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 const (
@@ -20,6 +23,7 @@ type turnResult int
 
 const (
 	turnDone       turnResult = iota // nothing is left to do until the journal changes
+	turnStopped                      // the same, but it needs an operator
 	turnMore                         // it goes to the end of the queue
 	turnFailed                       // it pauses
 	turnFailedAnew                   // it pauses as after a first failure, because it has advanced
@@ -30,8 +34,11 @@ const (
 //
 // A failure may take as long as a timeout. So retries get at most half of the turns that run at a time, and other journals pass them.
 type journalQueue struct {
-	mu       sync.Mutex // guards all fields, and those of the journals
-	nonEmpty sync.Cond
+	concurrency int // turns that may run at a time
+	spare       int // further ones, while so many turns are slow
+
+	mu       sync.Mutex // guards all that follows, and the fields of the journals
+	mayRun   sync.Cond
 	hasRoom  sync.Cond
 	journals map[string]*dueJournal
 	waiting  []*dueJournal // without failures
@@ -39,51 +46,69 @@ type journalQueue struct {
 	enqueued uint64        // the number of calls of enqueue
 	closed   bool
 
+	running    int // turns, including the slow ones
+	slow       int // turns with a call that has run for stallTime
 	retrySlots int // how many more retries may run
+
+	stopped map[string]bool        // the journals and folders that need an operator
+	inPhase map[api.GroupPhase]int // counts the journals by their phase, unless that is api.GroupCurrent
 }
 
 type dueJournal struct {
 	name     string
-	order    uint64      // journalQueue.enqueued when it began to wait
-	woken    bool        // it has become due again since its turn began
-	failures int         // in a row
-	pause    *time.Timer // nil unless it is paused
+	order    uint64        // journalQueue.enqueued when it began to wait
+	woken    bool          // it has become due again since the reads for its turn began
+	failures int           // in a row
+	pause    *time.Timer   // nil unless it is paused
+	read     *sharedRead   // for its next turn; nil if there is none
+	retrying bool          // its turn holds one of the retrySlots
+	resumed  chan struct{} // gets a signal when an operator resumes it; nil unless its turn is slow
+	lag      journalLag
+
+	// Only its turn uses these, without the mutex.
+	pace       journalPace
+	unreadable time.Time // since when its reads fail; zero if the last one has succeeded
 }
 
-func newJournalQueue(concurrency int) *journalQueue {
-	q := &journalQueue{journals: make(map[string]*dueJournal), retrySlots: max(concurrency/2, 1)}
-	q.nonEmpty.L = &q.mu
+func newJournalQueue(concurrency, spare int) *journalQueue {
+	q := &journalQueue{
+		concurrency: concurrency, spare: spare, retrySlots: max(concurrency/2, 1),
+		journals: make(map[string]*dueJournal), stopped: make(map[string]bool), inPhase: make(map[api.GroupPhase]int),
+	}
+	q.mayRun.L = &q.mu
 	q.hasRoom.L = &q.mu
 	return q
 }
 
-// add makes a journal due. It ends no pause. It reports false if the queue is full.
-func (q *journalQueue) add(name string) bool {
+// add makes a journal due that has entries up to a number. It ends no pause. It reports false if the queue is full.
+func (q *journalQueue) add(name string, number int64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.tryAdd(name)
+	return q.tryAdd(name, number, scanRequest{})
 }
 
-// addWhenRoom is add, but waits while the queue is full and open.
-func (q *journalQueue) addWhenRoom(name string) {
+// addWhenRoom is add for a scan. It waits while the queue is full and open.
+func (q *journalQueue) addWhenRoom(name string, number int64, scan scanRequest) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for !q.tryAdd(name) && !q.closed {
+	for !q.tryAdd(name, number, scan) && !q.closed {
 		q.hasRoom.Wait()
 	}
 }
 
-func (q *journalQueue) tryAdd(name string) bool {
-	if j := q.journals[name]; j != nil {
+func (q *journalQueue) tryAdd(name string, number int64, scan scanRequest) bool {
+	j := q.journals[name]
+	switch {
+	case j != nil:
 		j.woken = true
-		return true
-	}
-	if len(q.waiting) >= maxDueJournals {
+	case len(q.waiting) >= maxDueJournals:
 		return false
+	default:
+		j = &dueJournal{name: name, pace: newJournalPace(scan.suspect)}
+		q.journals[name] = j
+		q.enqueue(j)
 	}
-	j := &dueJournal{name: name}
-	q.journals[name] = j
-	q.enqueue(j)
+	q.saw(j, number, scan)
 	return true
 }
 
@@ -95,12 +120,21 @@ func (q *journalQueue) enqueue(j *dueJournal) {
 	} else {
 		q.waiting = append(q.waiting, j)
 	}
-	q.nonEmpty.Signal()
+	q.offer()
+}
+
+// offer wakes a caller of take if a journal may run.
+func (q *journalQueue) offer() {
+	if q.nextList() != nil {
+		q.mayRun.Signal()
+	}
 }
 
 // nextList returns the list whose first journal is next; nil if no journal may run.
 func (q *journalQueue) nextList() *[]*dueJournal {
 	switch {
+	case q.running-min(q.slow, q.spare) >= q.concurrency:
+		return nil
 	case len(q.retries) > 0 && q.retrySlots > 0 && (len(q.waiting) == 0 || q.retries[0].order < q.waiting[0].order):
 		return &q.retries
 	case len(q.waiting) > 0:
@@ -109,26 +143,34 @@ func (q *journalQueue) nextList() *[]*dueJournal {
 	return nil
 }
 
-// take waits for the next journal, and returns nil once the queue is closed. Call finish after its turn.
-func (q *journalQueue) take() *dueJournal {
+// take waits for the next journal, and returns nil once the queue is closed. Call finish after its turn. read is nil if the turn must read
+// alone.
+func (q *journalQueue) take() (_ *dueJournal, read *sharedRead) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for q.nextList() == nil && !q.closed {
-		q.nonEmpty.Wait()
+		q.mayRun.Wait()
 	}
 	if q.closed {
-		return nil
+		return nil, nil
 	}
 	list := q.nextList()
 	j := (*list)[0]
+	if j.read == nil && list == &q.waiting && len(q.waiting) >= leastSharing {
+		shareRead(q.waiting[:min(len(q.waiting), mostSharing)])
+	}
+	read, j.read = j.read, nil
+	j.woken = j.woken && read != nil
 	(*list)[0] = nil
 	*list = (*list)[1:]
-	if j.failures > 0 {
+	q.running++
+	j.retrying = j.failures > 0
+	if j.retrying {
 		q.retrySlots--
 	}
 	q.hasRoom.Signal()
-	j.woken = false
-	return j
+	q.offer()
+	return j, read
 }
 
 // othersWait reports whether a journal waits for its turn.
@@ -138,21 +180,64 @@ func (q *journalQueue) othersWait() bool {
 	return len(q.waiting)+len(q.retries) > 0
 }
 
+// markSlow notes that a call of a running turn has run for stallTime. It returns j.resumed, and whether slow turns keep all others from
+// running.
+func (q *journalQueue) markSlow(j *dueJournal) (resumed <-chan struct{}, full bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if j.resumed == nil {
+		j.resumed = make(chan struct{}, 1)
+		q.slow++
+	}
+	if q.slow <= q.spare {
+		q.endRetry(j)
+	}
+	q.lookedAt(j)
+	q.offer()
+	return j.resumed, q.slow >= q.concurrency+q.spare
+}
+
+func (q *journalQueue) endRetry(j *dueJournal) {
+	if j.retrying {
+		j.retrying = false
+		q.retrySlots++
+	}
+}
+
+// abandon lets a journal have further turns, although a slow one that cannot commit still runs. They handle their first entries singly.
+func (q *journalQueue) abandon(j *dueJournal) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	next := &dueJournal{name: j.name, lag: j.lag, pace: newJournalPace(false)}
+	next.pace.goSingly()
+	next.lag.failing = false
+	j.lag = journalLag{}
+	q.journals[j.name] = next
+	q.enqueue(next)
+}
+
 func (q *journalQueue) finish(j *dueJournal, result turnResult) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if j.failures > 0 {
-		q.retrySlots++
+	defer q.offer()
+	q.running--
+	q.endRetry(j)
+	if j.resumed != nil {
+		j.resumed = nil
+		q.slow--
 	}
+	if q.closed || q.journals[j.name] != j {
+		return
+	}
+	q.turnEnded(j, result)
 	if result != turnFailed {
 		j.failures = 0
 	}
 	switch {
-	case q.closed:
 	case result == turnFailed || result == turnFailedAnew:
 		longest := min(firstJournalPause<<min(j.failures, 16), maxJournalPause)
 		j.failures++
-		j.pause = time.AfterFunc(longest/2+rand.N(longest/2), func() { q.endPause(j.name) })
+		j.pause = time.AfterFunc(longest/2+rand.N(longest/2), func() { q.resume(j.name) })
 	case result == turnMore || j.woken:
 		q.enqueue(j)
 	default:
@@ -160,11 +245,18 @@ func (q *journalQueue) finish(j *dueJournal, result turnResult) {
 	}
 }
 
-// endPause lets a journal take its turn, if it is paused.
-func (q *journalQueue) endPause(name string) {
+// resume ends the pause of a journal, or tells its slow turn that the position may have moved.
+func (q *journalQueue) resume(name string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if j := q.journals[name]; j != nil && j.pause != nil {
+	if j := q.journals[name]; j != nil {
+		q.endPause(j)
+		routine.Signal(j.resumed)
+	}
+}
+
+func (q *journalQueue) endPause(j *dueJournal) {
+	if j.pause != nil {
 		j.pause.Stop()
 		j.pause = nil
 		q.enqueue(j)
@@ -181,6 +273,6 @@ func (q *journalQueue) close() {
 			j.pause.Stop()
 		}
 	}
-	q.nonEmpty.Broadcast()
+	q.mayRun.Broadcast()
 	q.hasRoom.Broadcast()
 }

@@ -1,42 +1,30 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
-	"strings"
 	"time"
 )
 
 const (
 	// turnTime is how long a worker stays with one journal while others wait. A turn also ends with its page of entries.
 	turnTime = 250 * time.Millisecond
-
-	// A transaction takes no further entry once it has so many entries, or so many reads and writes, or has run for so long.
-	sharedEntries = 100
-	sharedItems   = 100
-	sharedTime    = 100 * time.Millisecond
-
-	// maxReasonBytes bounds the stored reason of a problem.
-	maxReasonBytes = 1024
-)
-
-var (
-	// errMoved is returned when another worker or an operator has changed the position since a turn read it.
-	errMoved = errors.New("another worker has moved the position")
-	// errNotShared is returned when the writes for one entry have hidden a key from the next one.
-	errNotShared = errors.New("the entries cannot share a transaction")
+	// turnEntries is the size of a page, unless the last turn has handled fewer.
+	turnEntries = 500
 )
 
 // takeTurns handles one due journal after the other, until the queue is closed.
 func (w *worker) takeTurns(ctx context.Context) {
-	for j := w.queue.take(); j != nil; j = w.queue.take() {
+	for j, read := w.queue.take(); j != nil; j, read = w.queue.take() {
+		t := turn{worker: w, due: j, reader: journalReader{c: w.c, op: opConsume, key: w.group.Journals + j.name, pageSize: j.pace.page}}
 		result := turnDone
-		if w.members.owns(j.name) { // otherwise the scan of its new owner finds it
-			t := turn{worker: w, name: j.name, reader: journalReader{c: w.c, op: opConsume, key: w.group.Journals + j.name}}
-			result = t.run(ctx)
+		switch {
+		case !w.members.owns(j.name): // the scan of its new owner finds it
+		case isFolder(j.name):
+			result = t.examineFolder(w.c.unobserved(ctx))
+		default:
+			result = t.run(ctx, read.startOf(w.c.unobserved(ctx), w, j.name))
 		}
 		w.queue.finish(j, result)
 	}
@@ -45,74 +33,117 @@ func (w *worker) takeTurns(ctx context.Context) {
 // turn handles at most one page of a journal. It begins with what the cluster has stored, so a worker remembers no position.
 type turn struct {
 	*worker
-	name   string
-	stored groupState
+	due    *dueJournal
+	stored groupState    // as the turn has read or written it
 	reader journalReader // at the position
+
+	// Without a position, nothing else would show that the journal was deleted meanwhile. So each write then requires that this key, an
+	// entry or the counter, still has its version.
+	witness Item
+
+	cancel context.CancelFunc // ends the calls of the function
+	slow   bool               // a call has run for stallTime
 }
 
-func (t *turn) run(ctx context.Context) turnResult {
-	background := t.c.unobserved(ctx)
-	status, err := t.c.readStatus(background, &t.group, t.name)
-	if err != nil {
-		return t.readFailed(ctx, err)
-	}
-	t.stored, t.reader.counter = status.stored, status.Last
-	position, problem := status.Position, status.Problem
+func (t *turn) examineFolder(ctx context.Context) turnResult {
+	status, err := t.c.folderStatus(ctx, &t.group, t.due.name)
 	switch {
-	case problem != nil && problem.Kind != ProblemFailing: // a stop holds even if a journal that has started again reaches the position
-		t.reportOnce(*problem)
+	case err != nil:
+		return t.readFailed(ctx, JournalStatus{}, err)
+	case status.Problem != nil:
+		return t.rest(status)
+	}
+	return turnDone
+}
+
+// run takes what a shared read has found, which may be nil.
+func (t *turn) run(ctx context.Context, start *turnStart) turnResult {
+	background := t.c.unobserved(ctx)
+	if start == nil {
+		status, err := t.c.readStatus(background, &t.group, t.due.name)
+		if err != nil {
+			return t.readFailed(background, status, err)
+		}
+		start = &turnStart{status: status}
+	}
+	status := start.status
+	t.stored, t.witness, t.reader.counter = status.stored, Item{Key: t.reader.key, Version: status.version}, status.Last
+	switch {
+	case status.absent(): // entries without a counter are no journal, as in the middle of a delete by prefix
 		return turnDone
-	case position != nil:
-		t.reader.at = *position
-	case !t.group.FromFirstLeft:
+	case status.unstored:
+		return t.fail(background, *status.Problem)
+	case status.Problem != nil && status.Problem.Kind != ProblemFailing: // a stop holds even if the counter reaches the position again
+		return t.rest(status)
+	case status.Position != nil:
+		t.reader.at = *status.Position
+	case !t.group.FromFirstLeft || start.view != nil:
 		t.reader.at = JournalStart()
 	}
-	view, err := t.reader.next(background)
-	switch {
-	case errors.Is(err, ErrTrimmed):
-		return t.fail(background, ProblemTrimmed, err)
-	case errors.Is(err, ErrJournalChanged):
-		return t.fail(background, ProblemChanged, err)
-	case err != nil:
-		return t.readFailed(ctx, err)
+	t.queue.advanced(t.due, t.reader.at.Number, status.Last)
+	view := start.view
+	if view == nil {
+		listed, err := t.reader.next(background)
+		if err != nil {
+			return t.listingFailed(background, status, err)
+		}
+		view = &listed
 	}
-	before := t.reader.at
-	result := t.handle(ctx, view)
-	if result == turnFailed && t.reader.at != before {
-		return turnFailedAnew
+	t.due.unreadable = time.Time{}
+	if len(view.entries) == 0 && t.reader.at.Number > status.handled() { // the reader has begun at what is left
+		return t.beginAtTheEnd(background, status)
 	}
-	return result
+	return t.handle(ctx, view)
 }
 
-// readFailed stores no problem, because a journal without new entries has no commit that would clear it.
-func (t *turn) readFailed(ctx context.Context, err error) turnResult {
-	if !mayPass(err) && ctx.Err() == nil {
-		t.report(JournalProblem{Name: t.name, Kind: ProblemFailing, Reason: reasonOf(err), Err: err})
+// rest reports a journal or folder in which there is nothing to do for a worker.
+func (t *turn) rest(status JournalStatus) turnResult {
+	t.reportOnce(*status.Problem)
+	if status.NeedsOperator() {
+		return turnStopped
 	}
-	return turnFailed
+	if !isFolder(status.Name) { // the key is no counter, but it may have been one
+		t.wake(status.Name+"/", 0)
+	}
+	return turnDone
 }
 
-// handle commits the entries of a view. After a failure it takes them one by one, so that the position stops just before the cause.
-func (t *turn) handle(ctx context.Context, view journalView) turnResult {
-	began := time.Now()
-	most := sharedEntries
-	if t.stored.problem != nil {
-		most = 1
+// beginAtTheEnd stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed. The
+// counter has the version that the last entry had. So the journal stops if a restore, which writes the counter first, brings entries.
+func (t *turn) beginAtTheEnd(ctx context.Context, status JournalStatus) turnResult {
+	end := JournalPosition{Number: status.Last, Version: status.version}
+	write := NewTxn().IfVersion(t.reader.key, status.version).IfVersion(t.positionKey(), t.stored.position.Version)
+	_, err := t.c.Transact(ctx, write.Put(t.positionKey(), []byte(end.String())))
+	if err != nil && !errors.Is(err, ErrConditionFailed) {
+		return t.readFailed(ctx, JournalStatus{}, err)
 	}
-	for entries := view.entries; len(entries) > 0; {
-		tried, err := t.commit(ctx, entries[:min(most, len(entries))])
+	return turnMore
+}
+
+// handle commits the entries of a view.
+func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
+	ctx, t.cancel = context.WithCancel(ctx)
+	defer t.cancel()
+	began, pace, handled := time.Now(), &t.due.pace, 0
+	defer func() { pace.turnEnded(handled, len(view.entries)) }()
+	if t.stored.problem.Version != 0 {
+		pace.goSingly()
+	}
+	for handled < len(view.entries) {
+		entries := view.entries[handled:]
+		tried, err := t.commit(ctx, entries[:min(pace.most(), len(entries))])
 		switch {
-		case err == nil:
-			entries = entries[tried:]
 		case errors.Is(err, errMoved):
 			return turnMore
-		case tried > 1 && ctx.Err() == nil:
-			most = 1
+		case err != nil && tried > 1 && ctx.Err() == nil:
+			pace.goSingly()
 			continue // the turn must not end here, or each turn could end before a single entry is tried
-		default:
-			return t.fail(t.c.unobserved(ctx), ProblemFailing, fmt.Errorf("entry %d: %w", entries[0].Position.Number, err))
+		case err != nil:
+			return t.entryFailed(t.c.unobserved(ctx), entries[0], err, handled > 0)
 		}
-		if len(entries) > 0 && (!t.members.owns(t.name) || time.Since(began) >= turnTime && t.queue.othersWait()) {
+		handled += tried
+		t.queue.advanced(t.due, t.reader.at.Number, view.counter)
+		if tried < len(entries) && (t.slow || !t.members.owns(t.due.name) || time.Since(began) >= turnTime && t.queue.othersWait()) {
 			return turnMore
 		}
 	}
@@ -122,113 +153,53 @@ func (t *turn) handle(ctx context.Context, view journalView) turnResult {
 	return turnDone
 }
 
-// commit runs the function for the first entries, in one transaction with the new position. It returns for how many it has run.
-func (t *turn) commit(ctx context.Context, entries []Entry) (tried int, err error) {
-	key := t.group.Positions + t.name
-	err = t.c.Txn(ctx, func(tx *Tx) error {
-		tried = 0
-		if tx.firstRun && (t.stored.position == nil || t.stored.version != 0) { // the turn has just read it
-			tx.recordRead(key, readEntry{t.stored.position, t.stored.version})
-			tx.readRequests++
-		}
-		position, err := tx.Get(t.c.unobserved(ctx), key)
-		if err != nil {
-			return err
-		}
-		if !bytes.Equal(position, t.stored.position) {
-			return errMoved
-		}
-		tried, err = t.callFirst(ctx, tx, entries)
-		if err != nil {
-			return err
-		}
-		if _, written := tx.writeSet[key]; written {
-			return fmt.Errorf("the function writes %s, which is the group's position: give the positions a folder of their own", shorten(key))
-		}
-		tx.Put(key, []byte(entries[tried-1].Position.String()))
-		if t.stored.problem != nil {
-			tx.Delete(t.group.Positions + problemsFolder + t.name)
-		}
-		return nil
-	})
-	if err == nil {
-		t.reader.at = entries[tried-1].Position
-		t.stored = groupState{position: []byte(t.reader.at.String())}
+func (t *turn) entryFailed(ctx context.Context, e Entry, err error, advanced bool) turnResult {
+	result := t.fail(ctx, t.problem(ProblemFailing, fmt.Errorf("entry %d: %w", e.Position.Number, err)))
+	if result == turnFailed && advanced {
+		return turnFailedAnew
 	}
-	return tried, err
+	return result
 }
 
-// callFirst runs the function for as many of the first entries as one transaction takes. It returns for how many it has run.
-func (t *turn) callFirst(ctx context.Context, tx *Tx, entries []Entry) (tried int, _ error) {
-	began := time.Now()
-	for _, e := range entries {
-		tried++
-		if err := t.call(ctx, tx, e); err != nil {
-			return tried, err
-		}
-		if tried > 1 && tx.refusedRead.Load() { // even if the function has ignored that error
-			return tried, errNotShared
-		}
-		if len(tx.ops)+len(tx.readSet) >= sharedItems || time.Since(began) >= sharedTime || ctx.Err() != nil {
-			break
-		}
-	}
-	return tried, nil //nolint:nilerr // the commit reports the end of ctx
+// journalPace sizes the pages and the transactions of a due journal.
+type journalPace struct {
+	page    int // items of its next listing, with the entry at the position
+	share   int // the most entries of its next transaction
+	singles int // entries that must first be handled one by one
 }
 
-// call runs the function for one entry. A panic is a failure of that entry alone.
-func (t *turn) call(ctx context.Context, tx *Tx, e Entry) (err error) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			err = fmt.Errorf("panic: %v\n%s", reason, debug.Stack())
-		}
-	}()
-	e.Value = bytes.Clone(e.Value) // the function owns it, and may run again
-	return t.fn(ctx, tx, GroupEntry{Entry: e, Journal: t.reader.key, Name: t.name})
+// newJournalPace begins with a single entry if one of the entries may have killed an earlier worker. Each new start then brings the
+// position nearer to that entry.
+func newJournalPace(suspect bool) journalPace {
+	if suspect {
+		return journalPace{page: turnEntries, share: 1}
+	}
+	return journalPace{page: turnEntries, share: sharedEntries}
 }
 
-// fail stores and reports why the journal does not advance. Nothing is wrong if the position has moved meanwhile: an entry may be trimmed
-// as soon as another worker has handled it.
-func (t *turn) fail(ctx context.Context, kind ProblemKind, cause error) turnResult {
-	if ctx.Err() != nil {
-		return turnFailed
+func (p *journalPace) most() int {
+	if p.singles > 0 {
+		return 1
 	}
-	problem := JournalProblem{Name: t.name, Kind: kind, Reason: reasonOf(cause), Err: cause}
-	err := t.store(ctx, problem)
-	if errors.Is(err, ErrConditionFailed) {
-		return turnMore
-	}
-	if ctx.Err() == nil {
-		t.report(problem)
-	}
-	if err == nil && problem.Stopped() {
-		return turnDone
-	}
-	return turnFailed
+	return p.share
 }
 
-// store writes a problem together with its position, on the condition that the position has not moved.
-func (t *turn) store(ctx context.Context, p JournalProblem) error {
-	key := t.group.Positions + t.name
-	write := t.stored.ifUnmoved(NewTxn(), key)
-	position := t.stored.position
-	if position == nil || string(position) == (JournalPosition{}).String() { // from now on, the failed entry must not be trimmed in silence
-		position = []byte(t.reader.at.String())
-		write.Put(key, position)
+// goSingly follows a failure. It covers all entries of the transaction that has failed, so the position stops just before the cause.
+func (p *journalPace) goSingly() { p.singles = sharedEntries }
+
+// committed notes a transaction of so many entries. lost says that a longer one has lost a conflict.
+func (p *journalPace) committed(entries int, lost bool) {
+	p.singles = max(p.singles-1, 0)
+	p.share = min(2*p.share, sharedEntries)
+	if lost {
+		p.share = entries
 	}
-	write.PutJSON(t.group.Positions+problemsFolder+t.name, storedProblem{Kind: p.Kind, Position: string(position), Reason: p.Reason})
-	_, err := t.c.Transact(ctx, write)
-	return err
 }
 
-// reasonOf returns the first line of an error, for operators.
-func reasonOf(err error) string {
-	if trimmed, ok := errors.AsType[*TrimmedError](err); ok {
-		err = trimmed
+// turnEnded sizes the next page by this one, so that a slow function does not read the same entries again and again.
+func (p *journalPace) turnEnded(handled, read int) {
+	p.page = min(2*p.page, turnEntries)
+	if handled < read {
+		p.page = min(handled+2, turnEntries)
 	}
-	if changed, ok := errors.AsType[*JournalChangedError](err); ok {
-		return changed.cause()
-	}
-	reason, _, _ := strings.Cut(err.Error(), "\n")
-	return strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "?")
 }

@@ -93,7 +93,12 @@ var steps = map[string]step{
 		_, err := c.Trim(ctx, "log/{1}", client.TrimOptions{Keep: 1, NoConsumers: true})
 		return expect(err, api.ErrNotFound)
 	}},
-	"Touch": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Touch(ctx, "k", time.Hour); return err }},
+	"DeleteJournal": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.DeleteJournal(ctx, "log/{1}", client.DeleteJournalOptions{NoConsumers: true})
+		return err
+	}},
+	"Workers": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Workers(ctx, pointsGroup); return err }},
+	"Touch":   {call: func(ctx context.Context, c *client.Client) error { _, err := c.Touch(ctx, "k", time.Hour); return err }},
 	"Update": {call: func(ctx context.Context, c *client.Client) error {
 		return c.Update(ctx, "k", func([]byte) ([]byte, error) { return []byte("w"), nil })
 	}},

@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -21,21 +20,27 @@ type Group struct {
 
 	// FromFirstLeft lets a journal without a position begin at the first entry that is left. By default it requires entry 1.
 	FromFirstLeft bool
-	// Concurrency is the number of journals that one worker handles at a time. The default is 16.
+	// Concurrency is the number of journals that one worker handles at a time. It is never exceeded. The default is 16, and up to 64
+	// further ones in which the function has run for 30s.
 	Concurrency int
 	// Takeover is the time within which other workers take the journals of one that has died. The default is 15s, the minimum 1s.
 	Takeover time.Duration
-	// OnProblem is called after each failure of the function. A stopped journal, and a key that is no journal, are reported when the worker
-	// finds them, and again at each scan. Calls do not overlap. The default writes a warning to the default logger of log/slog.
+	// MaxLag makes the group report to the cluster. Health then warns if an entry has waited longer, if no worker has reported for so
+	// long, or if a journal needs an operator. The minimum is Takeover. By default the group does not report.
+	MaxLag time.Duration
+	// OnProblem is called after each failure of the function, for each 30s that a call runs, and when reads have failed for 30s. A stopped
+	// journal, and a key that is no journal, are reported when the worker finds them, and again at each scan. Calls do not overlap. The
+	// default writes a warning to the default logger of log/slog.
 	OnProblem func(JournalProblem)
 }
 
-// The folders below Group.Positions.
+// The folders and keys below Group.Positions.
 const (
 	problemsFolder = "problems/"
 	liveFolder     = "live/" // workers watch it
 	workersFolder  = liveFolder + "workers/"
 	resumedFolder  = liveFolder + "resumed/"
+	journalsKey    = "group/journals" // has the path from Positions to Journals
 )
 
 // check rejects folders that cannot form a group. Error: *InvalidError.
@@ -78,7 +83,7 @@ type ProblemKind string
 
 // The kinds of problems.
 const (
-	ProblemFailing ProblemKind = "failing" // the next entry has failed, and is retried
+	ProblemFailing ProblemKind = "failing" // the next entry has failed and is retried, or takes long
 	ProblemTrimmed ProblemKind = "trimmed" // the next entry is gone; the journal has stopped
 	ProblemChanged ProblemKind = "changed" // the journal no longer has the position; it has stopped
 	ProblemInvalid ProblemKind = "invalid" // the key or folder is no journal, or its position cannot be parsed
@@ -86,79 +91,24 @@ const (
 
 // JournalProblem is the reason why a group does not advance in a journal.
 type JournalProblem struct {
-	Name   string // as in GroupEntry
+	Name   string // as in GroupEntry; "" if the scan for journals keeps failing
 	Kind   ProblemKind
 	Reason string
-	Err    error // the cause, if this worker has just met it; otherwise nil
+	Err    error // the cause, if it is known; a stored problem has none
+
+	// Entry is the number of an entry that takes long, if earlier entries share its transaction. Otherwise it is 0.
+	Entry int64
+	// Restarted says that the counter has been seen below the position. The entries up to the position may then be new ones.
+	Restarted bool
 }
 
 // Stopped reports whether the journal waits for Resume.
 func (p JournalProblem) Stopped() bool { return p.Kind == ProblemTrimmed || p.Kind == ProblemChanged }
 
-// storedProblem is the value of a key in problemsFolder. It counts only while the stored position is still Position.
-type storedProblem struct {
-	Kind     ProblemKind `json:"kind"`
-	Position string      `json:"position"`
-	Reason   string      `json:"reason"`
-}
-
-// groupState is what a group has stored about one journal.
-type groupState struct {
-	position []byte      // the text form; nil if there is none
-	version  api.Version // of the position; 0 if there is none, or if it is unknown
-	problem  []byte      // a storedProblem, perhaps of an earlier position; nil if there is none
-}
-
-// newGroupState takes the two items of a journal. One that is absent is zero.
-func newGroupState(position, problem Item) groupState {
-	state := groupState{version: position.Version, problem: problem.Value}
-	if position.Version != 0 {
-		state.position = append([]byte{}, position.Value...)
-	}
-	return state
-}
-
-// readStatus reads a journal's counter, and what the group has stored about it, in no particular order. Errors: *Error.
-func (c *Client) readStatus(ctx context.Context, g *Group, name string) (JournalStatus, error) {
-	results, err := c.GetMany(ctx, []string{g.Journals + name, g.Positions + name, g.Positions + problemsFolder + name})
-	if err != nil {
-		return JournalStatus{}, err
-	}
-	return c.journalStatus(g, name, results[0].Item, newGroupState(results[1].Item, results[2].Item)), nil
-}
-
-// decode returns the position, nil if there is none, and the problem at that position, nil if there is none.
-func (s groupState) decode(name string) (*JournalPosition, *JournalProblem) {
-	if s.position == nil {
-		return nil, nil
-	}
-	position, err := ParseJournalPosition(string(s.position))
-	if err != nil {
-		return nil, invalidJournal(name, fmt.Errorf("the stored %w", err))
-	}
-	var stored storedProblem
-	if json.Unmarshal(s.problem, &stored) != nil || stored.Position != string(s.position) {
-		return &position, nil
-	}
-	return &position, &JournalProblem{Name: name, Kind: stored.Kind, Reason: stored.Reason}
-}
-
-// ifUnmoved adds to t the condition that the position under key is still that of s.
-func (s groupState) ifUnmoved(t *Txn, key string) *Txn {
-	if s.position == nil {
-		return t.IfAbsent(key)
-	}
-	return t.IfValue(key, s.position)
-}
-
-func invalidJournal(name string, cause error) *JournalProblem {
-	return &JournalProblem{Name: name, Kind: ProblemInvalid, Reason: cause.Error(), Err: cause}
-}
-
 // Resume sets a group's position in a journal, and clears its problem. Running workers continue after that position. journal comes from
 // Journals or JournalStatus. Entries between the two positions are skipped, or handled again, so this is a decision for an operator.
 //
-// Errors: *Error; ErrConditionFailed if the position has moved since the status was read.
+// Errors: *Error; ErrConditionFailed if the position has moved since the status was read, or the journal has stopped for another reason.
 func (c *Client) Resume(ctx context.Context, g Group, journal JournalStatus, after JournalPosition) (err error) {
 	const op = "resume"
 	key := g.Journals + journal.Name
@@ -168,12 +118,32 @@ func (c *Client) Resume(ctx context.Context, g Group, journal JournalStatus, aft
 	if err := cmp.Or(g.check(), checkJournalName(journal.Name), r.check()); err != nil {
 		return &Error{Op: op, Key: key, Outcome: api.Aborted, Err: err}
 	}
-	t := journal.stored.ifUnmoved(NewTxn(ExactlyOnce()), g.Positions+journal.Name).
-		Put(g.Positions+journal.Name, []byte(after.String())).
+	if _, err := c.checkJournalsKey(ctx, &g); err != nil {
+		return r.failed(err)
+	}
+	t := NewTxn(ExactlyOnce()).IfVersion(g.Positions+journal.Name, journal.stored.position.Version)
+	if journal.version != 0 { // a position would outlive a deleted journal, and stop the next one with its name
+		t.IfExists(key)
+	}
+	if journal.Problem != nil && journal.Problem.Stopped() && !journal.unstored {
+		t.IfValue(g.Positions+problemsFolder+journal.Name, journal.stored.problem.Value)
+	}
+	t.Put(g.Positions+journal.Name, []byte(after.String())).
 		Delete(g.Positions+problemsFolder+journal.Name).
 		Put(g.Positions+resumedFolder+journal.Name, nil, TTL(time.Minute)) // only its event matters
 	_, err = c.transact(ctx, op, t)
 	return err
+}
+
+// Workers returns the number of a group's workers. One that has died counts for up to two thirds of its Takeover. Errors: *Error.
+func (c *Client) Workers(ctx context.Context, g Group) (_ int, err error) {
+	const op = "workers"
+	ctx, o := c.observe(ctx, op, g.Positions)
+	defer o.end(&err)
+	if err := checkFolder("the prefix of the positions", g.Positions); err != nil {
+		return 0, &Error{Op: op, Key: g.Positions, Err: err}
+	}
+	return c.Count(ctx, g.Positions+workersFolder)
 }
 
 func checkJournalName(name string) error {

@@ -23,7 +23,8 @@ type TrimmedError struct {
 	// JournalPosition{Number: First - 1}.
 	First int64
 
-	due int64 // the first entry that is missing
+	due  int64           // the first entry that is missing
+	left JournalPosition // of an entry after the gap; zero if there is none
 }
 
 func (e *TrimmedError) Error() string {

@@ -21,6 +21,7 @@ type journalReader struct {
 	at  JournalPosition // of the last entry that was yielded; zero only until the first read
 
 	counter     int64 // if not 0, the caller has read the counter for the next view
+	pageSize    int   // of its listings; 0 for the default
 	interrupted error // an *Error if ctx ended between two entries; nil if it did not
 }
 
@@ -94,7 +95,11 @@ func (r *journalReader) lookUntilCertain(ctx context.Context) (journalView, erro
 		case !view.hasGapAfter(r.at.Number):
 			return view, nil
 		case seen > 0:
-			return journalView{}, &TrimmedError{First: first, due: r.at.Number + 1}
+			trimmed := &TrimmedError{First: first, due: r.at.Number + 1}
+			if len(view.entries) > 0 {
+				trimmed.left = view.entries[0].Position
+			}
+			return journalView{}, trimmed
 		}
 		seen = view.highest()
 		view, err = r.look(ctx)
@@ -181,7 +186,7 @@ func counterOf(item Item) (int64, error) {
 // journal may have been replaced while the caller paused. more says that there is another page.
 func (r *journalReader) list(ctx context.Context) (entries []Entry, more bool, err error) {
 	keys := entryRange(r.c.space.full(r.key), r.at.Number)
-	opts := ListOptions{Prefix: keys.Prefix, Start: keys.Start, End: keys.End}
+	opts := ListOptions{Prefix: keys.Prefix, Start: keys.Start, End: keys.End, PageSize: r.pageSize}
 	for cursor := ""; ; {
 		page, err := fetch[api.ListPage](ctx, r.c, getCall("list", opts.target(0, cursor)))
 		if err != nil {
@@ -212,11 +217,14 @@ func (r *journalReader) entriesOf(items []api.Item) (entries []Entry, _ error) {
 }
 
 // failed returns err as the *Error of the reader's method.
-func (r *journalReader) failed(err error) error {
+func (r *journalReader) failed(err error) error { return failedAs(r.op, r.key, err) }
+
+// failedAs returns err, which may be that of a request, as the *Error of a method.
+func failedAs(op, key string, err error) error {
 	failed := Error{Err: err}
 	if request, ok := errors.AsType[*Error](err); ok {
 		failed = *request
 	}
-	failed.Op, failed.Key = r.op, r.key
+	failed.Op, failed.Key = op, key
 	return &failed
 }

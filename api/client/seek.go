@@ -4,18 +4,21 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/timetext"
 )
 
 // Seek returns the position before the first entry whose stamp is at or after t, for Entries or Follow. If no entry is that late, it
-// returns the end of the journal. stamp names the member with the time, as in the option Stamp of an append.
+// returns the end of the journal. stamp names the member with the time, as in the option Stamp of an append. It may be spelled as
+// RFC 3339, or as databases and other languages write a time with its zone. A date stands for 00:00 UTC.
 //
 // It bisects the entries that are left, so the entry at the returned position may have been trimmed. Stamps come from the clocks of nodes.
 // Entries whose stamps are out of order, usually by less than a request's timeout, may fall on either side.
 //
-// Errors: *Error; ErrInvalid if an entry lacks the stamp.
+// Errors: *Error; ErrInvalid if an entry that it reads has no readable stamp.
 func (c *Client) Seek(ctx context.Context, key, stamp string, t time.Time) (_ JournalPosition, err error) {
 	r := journalReader{c: c, op: "seek", key: key}
 	ctx, o := c.observe(ctx, r.op, key)
@@ -55,7 +58,7 @@ func (r *journalReader) countEarlier(ctx context.Context, stamp string, t time.T
 			high = middle
 			continue
 		}
-		stamped, err := e.stamp(stamp)
+		stamped, _, err := e.stamp(stamp)
 		switch {
 		case err != nil:
 			return 0, err
@@ -82,17 +85,24 @@ func (r *journalReader) firstAfter(ctx context.Context, number int64) (Entry, er
 	return Entry{}, nil
 }
 
-// stamp returns the time in a member of the entry. Error: *InvalidError.
-func (e Entry) stamp(name string) (time.Time, error) {
+// stamp returns the time in a member of the entry. A date stands for 00:00 UTC, and has dateOnly. Error: *InvalidError.
+func (e Entry) stamp(name string) (_ time.Time, dateOnly bool, _ error) {
+	where := fmt.Sprintf("entry %d", e.Position.Number)
 	var members map[string]json.RawMessage
-	var text string
-	if json.Unmarshal(e.Value, &members) == nil && json.Unmarshal(members[name], &text) == nil {
-		if t, err := time.Parse(time.RFC3339, text); err == nil {
-			return t, nil
+	if json.Unmarshal(e.Value, &members) != nil || members[name] == nil {
+		return time.Time{}, false, &api.InvalidError{
+			Where:  where,
+			Detail: fmt.Sprintf("has no member %s with a time: name the stamp that the appends use. The entry is %s", shorten(name), shorten(string(e.Value))),
 		}
 	}
-	return time.Time{}, &api.InvalidError{
-		Where:  fmt.Sprintf("entry %d", e.Position.Number),
-		Detail: fmt.Sprintf("has no member %s with a time: name the stamp that the appends use. The entry is %s", shorten(name), shorten(string(e.Value))),
+	var text string
+	_ = json.Unmarshal(members[name], &text) // any other JSON is no time, as the empty text is none
+	if day, err := time.Parse(time.DateOnly, strings.TrimSpace(text)); err == nil {
+		return day, true, nil
 	}
+	t, err := timetext.Parse(text, "a date")
+	if err != nil {
+		return t, false, &api.InvalidError{Where: where, Detail: fmt.Sprintf("has the unreadable stamp %.80s: %v", members[name], err)}
+	}
+	return t, false, nil
 }

@@ -93,7 +93,6 @@ func TestTrimKeepsRecentEntriesBeforeBackdatedOnes(t *testing.T) {
 		const key = "ledger/{1}"
 		m := newMarket(t)
 		m.stampedJournal(key, 9, func(int64) bool { return true })
-		m.commit(client.NewTxn().Put(client.EntryKey(key, 1), []byte("no stamp")))
 		for range 12 {
 			m.commit(client.NewTxn().AppendJSON(key, map[string]any{"at": minute(0)}))
 		}

@@ -127,6 +127,7 @@ type Tx struct {
 	journals     []string              // the keys of the appends in ops
 	cleared      []Range               // the ranges of the deletes in ops
 	err          error                 // the first argument that a method has rejected
+	result       *TxnResult            // of its commit
 }
 
 // readEntry is a key as it was read.
@@ -291,9 +292,10 @@ func (tx *Tx) commit(ctx context.Context) error {
 	}
 	t.req.Then = tx.ops
 	t.err = tx.err
-	_, err := tx.client.transact(ctx, opTxn, t)
+	result, err := tx.client.transact(ctx, opTxn, t)
 	switch {
 	case err == nil:
+		tx.result = result
 		tx.retrier.committed()
 	case errors.Is(err, ErrUnknownOutcome): // a check could meet the writes of this commit, and fn would then commit twice
 	case tx.unconfirmed && isRefusal(err):

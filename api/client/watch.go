@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -33,6 +34,8 @@ type Watcher struct {
 	stream   *eventStream
 	unread   *message  // the first one of stream
 	node     *endpoint // the source of stream
+
+	connected atomic.Bool // stream is open; for other goroutines
 
 	lifetime context.Context // ended by Close, or by the client's
 	cancel   context.CancelCauseFunc
@@ -253,6 +256,7 @@ func (w *Watcher) open(ctx context.Context, e *endpoint, initial bool) (retry bo
 	}
 	s.watchLiveness(w.c, missedHeartbeats*w.c.cfg.ReadTimeout)
 	w.cursor, w.stream, w.unread, w.node = m.id, s, &m, e
+	w.connected.Store(true)
 	return false, nil
 }
 
@@ -304,6 +308,7 @@ func (w *Watcher) closeStream() {
 	if w.stream != nil {
 		w.stream.close()
 		w.stream = nil
+		w.connected.Store(false)
 	}
 }
 

@@ -40,6 +40,7 @@ var asked = []struct {
 	{command: "tail", args: "tail none/{0}", code: cli.ExitNotFound},
 	{command: "journal list", args: "journal list none/ --positions at/"},
 	{command: "journal trim", args: "journal trim --prefix none/ --keep 1 --no-consumers"},
+	{command: "journal delete", args: "journal delete --prefix none/ --no-consumers --yes"},
 	{command: "journal resume", args: "journal resume none/ --positions at/"},
 	{command: "txn", args: "txn --put k=w", unsafe: true},
 	{command: "txn", args: "txn --exactly-once --put k=w"},

@@ -60,7 +60,8 @@ func scriptConsume(ts *testscript.TestScript, _ bool, args []string) {
 		busy := ""
 		for j, err := range c.Journals(ctx, g) {
 			ts.Check(err)
-			if j.Problem == nil && (j.Position == nil || j.Position.Number != j.Last) {
+			unstored := j.Problem != nil && j.Problem.Stopped() && j.Problem.Err != nil
+			if unstored || j.Problem == nil && (j.Position == nil || j.Position.Number != j.Last) {
 				busy = j.Name
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"regexp"
 	"strings"
 
@@ -14,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
-// journalsAtOnce is the number of journals that trim and resume work on at a time.
+// journalsAtOnce is the number of journals that trim, delete and resume work on at a time.
 const journalsAtOnce = 16
 
 const positionsUsage = "the folder of the group's positions, such as points/at/"
@@ -22,8 +21,9 @@ const positionsUsage = "the folder of the group's positions, such as points/at/"
 func (a *app) journalCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "journal",
-		Short: "List, trim and resume journals and their consumer groups",
-		Long: `List and trim journals, and resume those at which a consumer group has stopped.
+		Short: "List, trim, delete and resume journals and their consumer groups",
+		Long: `List, trim and delete journals, and resume those at which a consumer group has
+stopped.
 
 PREFIX is a folder of journals, such as ledger/ for ledger/{7} and ledger/{8}.
 --positions names a consumer group by the folder of its positions, as in the
@@ -33,7 +33,7 @@ call of Consume in Go or Python. "ringkv tail" prints the entries of a journal.`
 		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalResumeCommand())
+	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalDeleteCommand(), a.journalResumeCommand())
 	return cmd
 }
 
@@ -44,30 +44,6 @@ func refuseJournalKey(prefix string) error {
 		return nil
 	}
 	return fmt.Errorf("%q looks like the key of one journal: give its folder %q", prefix, folder)
-}
-
-// journalsOf is Client.Journals, but reports a counter below its position as changed even if no worker has stored that problem. Otherwise
-// the journal would seem to have no backlog.
-func journalsOf(ctx context.Context, c *client.Client, g client.Group) iter.Seq2[client.JournalStatus, error] {
-	return func(yield func(client.JournalStatus, error) bool) {
-		for j, err := range c.Journals(ctx, g) {
-			if err == nil && j.Problem == nil && isBelowPosition(j) { // the listing may have read the counter before the position
-				j, err = statusOf(ctx, c, g, j.Name)
-			}
-			if !yield(j, err) || err != nil {
-				return
-			}
-		}
-	}
-}
-
-// statusOf is journalsOf for one journal.
-func statusOf(ctx context.Context, c *client.Client, g client.Group, name string) (client.JournalStatus, error) {
-	j, err := c.JournalStatus(ctx, g, name)
-	if j.Problem == nil && isBelowPosition(j) {
-		j.Problem = &client.JournalProblem{Name: name, Kind: client.ProblemChanged, Reason: belowPosition(j)}
-	}
-	return j, err
 }
 
 func isBelowPosition(j client.JournalStatus) bool {
@@ -114,7 +90,12 @@ func entryAt(ctx context.Context, c *client.Client, key string, number int64) (c
 
 // resumeLine returns the command that resumes a group's journals, with further arguments.
 func resumeLine(g client.Group, more ...string) string {
-	words := append([]string{"ringkv", "journal", "resume", g.Journals, "--positions", g.Positions}, more...)
+	return journalLine(append([]string{"resume", g.Journals, "--positions", g.Positions}, more...)...)
+}
+
+// journalLine returns "ringkv journal" with these arguments, for a shell.
+func journalLine(args ...string) string {
+	words := append([]string{"ringkv", "journal"}, args...)
 	for i, word := range words {
 		if !shellWord.MatchString(word) {
 			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"

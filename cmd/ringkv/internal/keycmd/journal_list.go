@@ -19,9 +19,10 @@ const journalListLong = `List the journals directly below PREFIX, each with the 
 The last line has the totals.
 
 With --positions, also show the position of that consumer group, the number of
-entries after it, and why a journal waits:
+entries after it, and why a journal waits. The totals then end with the number
+of workers.
 
-  failing  the next entry has failed; the workers retry it
+  failing  the next entry has failed and is retried, or has run for 30 s
   trimmed  the next entry is gone; the journal has stopped
   changed  entries were replaced, as by a restore; the journal has stopped
   invalid  the key or folder is no journal, or the position cannot be parsed
@@ -29,7 +30,9 @@ entries after it, and why a journal waits:
 Workers store these reasons, so a group that does not run shows only a backlog.
 The list is no snapshot.
 
-Exit code 4 if a journal has stopped, or has a position that cannot be parsed.`
+Exit code 4 if the group needs an operator: a journal has stopped, its counter or
+position is damaged, or a folder that is no journal has entries. --problems
+prints only these rows, those of failing journals, and the totals.`
 
 const (
 	// rowsPerTable bounds the memory of the list: columns are aligned within so many rows.
@@ -40,6 +43,7 @@ const (
 
 func (a *app) journalListCommand() *cobra.Command {
 	var g client.Group
+	var onlyProblems bool
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "list PREFIX",
 		Aliases: []string{"ls"},
@@ -52,24 +56,31 @@ func (a *app) journalListCommand() *cobra.Command {
 			if err := refuseJournalKey(g.Journals); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error { return a.listJournals(ctx, c, g) })
+			return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error { return a.listJournals(ctx, c, g, onlyProblems) })
 		},
 	})
 	cmd.Flags().Lookup("timeout").Usage = cli.ListingTimeout
 	cmd.Flags().Var(singleFlag(&g.Positions, "FOLDER"), "positions", positionsUsage)
+	cmd.Flags().BoolVar(&onlyProblems, "problems", false, "print only the journals that fail or need an operator")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines")
 	a.AcceptPrefix(cmd, true)
 	return cmd
 }
 
-func (a *app) listJournals(ctx context.Context, c *client.Client, g client.Group) error {
+func (a *app) listJournals(ctx context.Context, c *client.Client, g client.Group, onlyProblems bool) (err error) {
 	out := bufio.NewWriter(a.Stdout)
 	totals := journalTotals{End: true}
 	if g.Positions != "" {
 		totals.groupTotals = &groupTotals{}
 	}
-	if err := cmp.Or(a.writeJournals(ctx, c, g, out, &totals), out.Flush()); err != nil {
+	if err := cmp.Or(a.writeJournals(ctx, c, g, onlyProblems, out, &totals), out.Flush()); err != nil {
 		return err
+	}
+	if g.Positions != "" {
+		totals.Workers, err = c.Workers(ctx, g)
+		if err != nil {
+			return err
+		}
 	}
 	if err := a.PrintResult(&totals, "%v\n", &totals); err != nil || g.Positions == "" {
 		return err
@@ -91,14 +102,18 @@ func (a *app) listJournals(ctx context.Context, c *client.Client, g client.Group
 }
 
 // writeJournals writes a row for each journal, and adds it to totals.
-func (a *app) writeJournals(ctx context.Context, c *client.Client, g client.Group, out io.Writer, totals *journalTotals) error {
+func (a *app) writeJournals(ctx context.Context, c *client.Client, g client.Group, onlyProblems bool, out io.Writer, totals *journalTotals) error {
 	table := output.Table(out)
 	rows := 0
-	for j, err := range journalsOf(ctx, c, g) {
+	for j, err := range c.Journals(ctx, g) {
 		if err != nil {
 			return cmp.Or(table.Flush(), err)
 		}
 		totals.add(j)
+		harmless := g.Positions != "" && hasProblem(j, client.ProblemInvalid) && !j.NeedsOperator()
+		if onlyProblems && (j.Problem == nil || harmless) {
+			continue
+		}
 		if a.AsJSON {
 			err = cli.WriteJSON(out, journalJSON(g, j))
 		} else {
@@ -145,7 +160,7 @@ func journalJSON(g client.Group, j client.JournalStatus) any {
 		Problem  client.ProblemKind      `json:"problem,omitempty"`
 		Reason   string                  `json:"reason,omitempty"`
 		Stopped  bool                    `json:"stopped,omitempty"`
-	}{KeyField: cli.KeyOf(g.Journals + j.Name), Name: j.Name, Last: j.Last, Position: j.Position, Stopped: needsOperator(j)}
+	}{KeyField: cli.KeyOf(g.Journals + j.Name), Name: j.Name, Last: j.Last, Position: j.Position, Stopped: j.NeedsOperator()}
 	if g.Positions != "" {
 		row.Backlog = new(j.Backlog())
 	}
@@ -153,11 +168,6 @@ func journalJSON(g client.Group, j client.JournalStatus) any {
 		row.Problem, row.Reason = j.Problem.Kind, j.Problem.Reason
 	}
 	return row
-}
-
-// needsOperator reports whether a journal has stopped, or has a position that cannot be parsed.
-func needsOperator(j client.JournalStatus) bool {
-	return j.Problem != nil && j.Problem.Stopped() || hasProblem(j, client.ProblemInvalid) && j.Last > 0
 }
 
 // journalTotals is the last line of the list.
@@ -172,19 +182,20 @@ type journalTotals struct {
 type groupTotals struct {
 	Backlog int64 `json:"backlog"`
 	Failing int   `json:"failing"`
-	Stopped int   `json:"stopped"`
+	Stopped int   `json:"stopped"` // journals and folders that need an operator
+	Workers int   `json:"workers"`
 
 	stoppedNames []string // the first ones
 	hasPosition  bool
 }
 
 func (t *journalTotals) add(j client.JournalStatus) {
-	if hasProblem(j, client.ProblemInvalid) && j.Last == 0 {
+	if hasProblem(j, client.ProblemInvalid) && j.Last == 0 && j.Position == nil {
 		t.Others++
-		return
+	} else {
+		t.Journals++
+		t.Appended += j.Last
 	}
-	t.Journals++
-	t.Appended += j.Last
 	if t.groupTotals == nil {
 		return
 	}
@@ -193,7 +204,7 @@ func (t *journalTotals) add(j client.JournalStatus) {
 	switch {
 	case hasProblem(j, client.ProblemFailing):
 		t.Failing++
-	case needsOperator(j):
+	case j.NeedsOperator():
 		t.Stopped++
 		if len(t.stoppedNames) < stoppedInError {
 			t.stoppedNames = append(t.stoppedNames, plain(j.Name))
@@ -211,6 +222,9 @@ func (t *journalTotals) String() string {
 	}
 	if t.Others > 0 {
 		text += fmt.Sprintf("; %s", cli.Counted(t.Others, "other name"))
+	}
+	if t.groupTotals != nil {
+		text += fmt.Sprintf("; %s", cli.Counted(t.Workers, "worker"))
 	}
 	return text
 }

@@ -22,11 +22,12 @@ Running workers notice it. If a restore runs, wait for its end first.
            those that are gone.
   changed  The group accepts the new version of the entry at its position. The
            command shows that entry: check that the group has handled it. If
-           not, the journal has started again, and requires --after.
+           not, the journal has started again, and requires --after. It always
+           does once a worker has seen its counter below the position.
 
 --name selects one journal. With --skip, the group passes over the one entry at
-which that journal fails. With --after N, it continues with entry N+1, whatever
-it has handled before.
+which that journal fails or hangs. With --after N, it continues with entry N+1,
+whatever it has handled before.
 
 The command prints what it will do, and asks. Without a terminal it changes
 nothing, unless --yes is given.
@@ -122,7 +123,7 @@ func (r *resumeRun) run(ctx context.Context) error {
 func (r *resumeRun) selectJournals(ctx context.Context) (plans []*resumption, _ error) {
 	g := r.group
 	if r.name != "" {
-		j, err := statusOf(ctx, r.c, g, strings.TrimPrefix(r.name, g.Journals))
+		j, err := r.c.JournalStatus(ctx, g, strings.TrimPrefix(r.name, g.Journals))
 		if errors.Is(err, client.ErrNotFound) {
 			return nil, fmt.Errorf(`journal %q in %q: %w; "ringkv journal list" shows the names`, r.name, g.Journals, client.ErrNotFound)
 		}
@@ -135,12 +136,12 @@ func (r *resumeRun) selectJournals(ctx context.Context) (plans []*resumption, _ 
 		return []*resumption{newResumption(g, j)}, err
 	}
 	totals := journalTotals{groupTotals: &groupTotals{}}
-	for j, err := range journalsOf(ctx, r.c, g) {
+	for j, err := range r.c.Journals(ctx, g) {
 		if err != nil {
 			return nil, err
 		}
 		totals.add(j)
-		if needsOperator(j) {
+		if j.NeedsOperator() {
 			plans = append(plans, newResumption(g, j))
 		}
 	}
@@ -165,7 +166,7 @@ func (r *resumeRun) apply(ctx context.Context, plans []*resumption) (int, error)
 	err := eachPlan(ctx, plans, func(ctx context.Context, p *resumption) error {
 		err := r.c.Resume(ctx, r.group, p.journal, p.after)
 		if errors.Is(err, client.ErrConditionFailed) {
-			p.refusal = "the position has moved meanwhile, and stays as it is"
+			p.refusal = "the position has moved meanwhile, or the journal has changed again: it stays as it is"
 			return nil
 		}
 		if err == nil {

@@ -50,6 +50,10 @@ func (p *resumption) notef(format string, args ...any) {
 func (r *resumeRun) plan(ctx context.Context, p *resumption) error {
 	var err error
 	switch j := p.journal; {
+	case strings.HasSuffix(j.Name, "/"):
+		p.refusal = "no worker of this group handles its entries: move or delete them, or restore their counter"
+	case hasProblem(j, client.ProblemInvalid) && j.Position != nil:
+		p.refusal = "its counter was overwritten: stop the writers, and set it to the number of the highest entry"
 	case hasProblem(j, client.ProblemInvalid): // the key may be the user's own data, so it is not overwritten
 		p.refusal = fmt.Sprintf("check PREFIX and --positions. If %q is a damaged position, delete it, and set a new one with --after", r.group.Positions+j.Name)
 	case r.after >= 0:
@@ -78,8 +82,12 @@ func (r *resumeRun) planStopped(ctx context.Context, p *resumption) error {
 	}
 	changed, exists := hasProblem(j, client.ProblemChanged), entry.Position.Number > 0
 	switch {
-	case isBelowPosition(j):
-		p.refusal = belowPosition(j) + ". If it was deleted, restore it. If it has started again, " + r.afterAdvice(p)
+	case isBelowPosition(j) && j.Last == 0:
+		p.refusal = fmt.Sprintf("%s. If it was deleted by mistake, restore it. If it has ended, remove its position: %s",
+			belowPosition(j), journalLine("delete", p.key, "--positions", r.group.Positions))
+		return nil
+	case isBelowPosition(j) || changed && j.Problem.Restarted:
+		p.refusal = fmt.Sprintf("its counter has been below position %v, so entries up to that number may be new. To go on, %s", j.Position, r.afterAdvice(p))
 		return nil
 	case changed && !exists:
 		p.refusal = fmt.Sprintf("entry %d is gone, so it is unknown whether the journal has started again. To go on, %s", p.after.Number, r.afterAdvice(p))
@@ -118,6 +126,11 @@ func (r *resumeRun) planGap(ctx context.Context, p *resumption) error {
 func (r *resumeRun) planSkip(ctx context.Context, p *resumption) error {
 	if !hasProblem(p.journal, client.ProblemFailing) {
 		p.refusal = "no entry fails there, so leave out --skip"
+		return nil
+	}
+	if slow := p.journal.Problem.Entry; slow != 0 {
+		p.refusal = fmt.Sprintf("entry %d shares its transaction with earlier ones, which must not be skipped. Let the workers handle them "+
+			"one by one, and skip it when it fails again: %s", slow, resumeLine(r.group, "--name", p.journal.Name, "--after", fmt.Sprint(p.after.Number)))
 		return nil
 	}
 	entry, err := entryAfter(ctx, r.c, p.key, p.after)

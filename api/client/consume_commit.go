@@ -1,0 +1,126 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+// A transaction takes no further entry once it has so many entries, or so many reads and writes, or has run for so long.
+const (
+	sharedEntries = 100
+	sharedItems   = 100
+	sharedTime    = 100 * time.Millisecond
+)
+
+var (
+	// errMoved is returned when another worker or an operator has changed the position, or deleted the journal, since a turn read it.
+	errMoved = errors.New("another worker has moved the position")
+	// errNotShared is returned when the writes for one entry have hidden a key from the next one.
+	errNotShared = errors.New("the entries cannot share a transaction")
+)
+
+func (t *turn) positionKey() string { return t.group.Positions + t.due.name }
+func (t *turn) problemKey() string  { return t.group.Positions + problemsFolder + t.due.name }
+
+// ifUnmoved adds the conditions of every write of a turn. They compare versions, because the text of a position can recur after a delete or
+// a restore.
+func (t *turn) ifUnmoved(write *Txn) *Txn {
+	if t.stored.position.Version == 0 {
+		write.IfVersion(t.witness.Key, t.witness.Version)
+	}
+	return write.IfVersion(t.positionKey(), t.stored.position.Version)
+}
+
+// hasMoved reports whether a write has failed on the conditions of ifUnmoved. They follow so many others.
+func hasMoved(err error, others int) bool {
+	failed, ok := errors.AsType[*TxnFailedError](err)
+	return ok && slices.ContainsFunc(failed.Failed, func(f api.TxnFailure) bool { return f.In == api.SectionIf && f.Index >= others })
+}
+
+// commit runs the function for the first entries, in one transaction with the new position. It returns for how many it has run.
+func (t *turn) commit(ctx context.Context, entries []Entry) (tried int, err error) {
+	t.witness = Item{Key: EntryKey(t.reader.key, entries[0].Position.Number), Version: entries[0].Position.Version}
+	began := time.Now()
+	var last *Tx
+	var own int // conditions of the function
+	err = t.c.Txn(ctx, func(tx *Tx) (err error) {
+		if !tx.firstRun {
+			if tried == 1 && time.Since(began) >= stallTime {
+				return fmt.Errorf("%w: other writers keep changing what the function reads", ErrConflict)
+			}
+			entries = entries[:max(tried/2, 1)] // a shorter run meets fewer writes
+		}
+		tried, err = t.callFirst(ctx, tx, entries)
+		if err != nil {
+			return err
+		}
+		last, own = tx, len(tx.conditions)
+		return t.addPosition(tx, entries[tried-1].Position)
+	})
+	switch {
+	case err == nil:
+	case last != nil && !last.stale && hasMoved(err, own):
+		return tried, errMoved
+	default:
+		return tried, err
+	}
+	t.queue.setFailing(t.due, false)
+	t.due.pace.committed(tried, !last.firstRun)
+	t.reader.at = entries[tried-1].Position
+	if last.result.Lost { // the next commit would lack the version of the position
+		return tried, errMoved
+	}
+	t.stored = groupState{position: Item{Value: []byte(t.reader.at.String()), Version: last.result.Results[len(last.ops)-1].Version}}
+	return tried, nil
+}
+
+// addPosition makes the put of the position the last operation of tx.
+func (t *turn) addPosition(tx *Tx, position JournalPosition) error {
+	key := t.positionKey()
+	if _, written := tx.writeSet[key]; written {
+		return fmt.Errorf("the function writes %s, which is the group's position: give the positions a folder of their own", shorten(key))
+	}
+	tx.conditions = append(tx.conditions, t.ifUnmoved(NewTxn()).req.If...)
+	if t.stored.problem.Version != 0 {
+		tx.Delete(t.problemKey())
+	}
+	tx.Put(key, []byte(position.String()))
+	return nil
+}
+
+// callFirst runs the function for as many of the first entries as one transaction takes. It returns for how many it has run.
+func (t *turn) callFirst(ctx context.Context, tx *Tx, entries []Entry) (tried int, _ error) {
+	began := time.Now()
+	for _, e := range entries {
+		tried++
+		if err := t.call(ctx, tx, e); err != nil {
+			return tried, err
+		}
+		if tried > 1 && tx.refusedRead.Load() { // even if the function has ignored that error
+			return tried, errNotShared
+		}
+		if len(tx.ops)+len(tx.readSet) >= sharedItems || time.Since(began) >= sharedTime || ctx.Err() != nil {
+			break
+		}
+	}
+	return tried, nil //nolint:nilerr // the commit reports the end of ctx
+}
+
+// call runs the function for one entry. A panic is a failure of that entry alone.
+func (t *turn) call(ctx context.Context, tx *Tx, e Entry) (err error) {
+	defer t.timeCall(t.c.unobserved(ctx), e.Position.Number)()
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("panic: %v\n%s", reason, debug.Stack())
+		}
+	}()
+	e.Value = bytes.Clone(e.Value) // the function owns it, and may run again
+	return t.fn(ctx, tx, GroupEntry{Entry: e, Journal: t.reader.key, Name: t.due.name})
+}

@@ -1,0 +1,145 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/routine"
+)
+
+// A worker finds the journals with new entries by a watch, and by scans for what the watch has not shown.
+
+const (
+	// scanInterval is the longest time for which a worker relies on its watch, unless a scan takes longer than its scanShare of that.
+	scanInterval = 10 * time.Minute
+	scanShare    = 50
+)
+
+// scanRequest says why a worker scans. The zero value is no request.
+type scanRequest struct {
+	since    time.Time // what the scan finds has waited at least since then
+	takeover bool      // it may have waited much longer: the worker has gained journals, or its watch has missed events
+	suspect  bool      // it may have killed an earlier worker
+}
+
+// watchJournals wakes the journals that change. It requests a scan for the changes before its watch began.
+func (w *worker) watchJournals(ctx context.Context) error {
+	watch, err := w.c.Watch(ctx, w.group.Journals)
+	if err != nil {
+		return err
+	}
+	defer watch.Close()
+	w.requestScan(true)
+	w.journalsWatch.Store(watch)
+	defer w.journalsWatch.Store(nil)
+	var last Event // of a counter
+	for {
+		change, err := watch.Next(ctx)
+		if err != nil {
+			return err
+		}
+		name, _, below := strings.Cut(strings.TrimPrefix(change.Key, w.group.Journals), "/")
+		number := entryNumber(w.group.Journals+name, change.Key)
+		switch {
+		case name == "" && !below || !w.members.owns(name):
+		case !below:
+			last = change
+			number, _ = strconv.ParseInt(string(change.Value), 10, 64) // the turn reports a value that is no number
+			w.wake(name, number)
+		case change.Kind != EventPut: // a trim matters only to a journal that is due anyway
+			if w.queue.hasStopped(name + "/") {
+				w.wake(name+"/", 0)
+			}
+		case number == 0 || name == "" || w.c.checkJournalKey(w.group.Journals+name) != nil:
+			w.reportOnce(*invalidJournal(name+"/", w.group.notAJournal(name+"/")))
+			if w.c.isEntryKey(change.Key) {
+				w.wake(name+"/", 0)
+			}
+		case change.Version != last.Version || w.group.Journals+name != last.Key: // otherwise the counter has woken the journal
+			w.wake(name, number)
+		}
+	}
+}
+
+// wake makes a journal due that has entries up to a number. If the queue is full, it leaves the journal to a scan.
+func (w *worker) wake(name string, number int64) {
+	if !w.queue.add(name, number) {
+		w.requestScan(false)
+	}
+}
+
+func (w *worker) requestScan(takeover bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.requestScanLocked(takeover)
+}
+
+func (w *worker) requestScanLocked(takeover bool) {
+	takeover = takeover || w.requested.takeover
+	w.requested = scanRequest{since: cmp.Or(w.requested.since, time.Now()), takeover: takeover, suspect: takeover && w.succeeds}
+	routine.Signal(w.scanDue)
+}
+
+// scanWhenDue scans on request, and periodically.
+func (w *worker) scanWhenDue(ctx context.Context) error {
+	for interval := scanInterval; ; {
+		select {
+		case <-w.scanDue:
+		case <-time.After(interval):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if w.members.others.Load() == nil { // no journal is this worker's yet, and watchGroup requests the scan again
+			continue
+		}
+		began := time.Now()
+		if err := w.scan(ctx, w.switchScan()); err != nil {
+			return err
+		}
+		interval = max(scanInterval, scanShare*time.Since(began))
+		w.mu.Lock()
+		w.during = scanRequest{}
+		w.mu.Unlock()
+	}
+}
+
+// switchScan returns the request for the scan that begins.
+func (w *worker) switchScan() scanRequest {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.during, w.requested = w.requested, scanRequest{}
+	return w.during
+}
+
+// scan makes each journal of this worker due whose position is not at its last entry. After an error that may pass it continues
+// where it was: under a token's limit, a scan that began anew might never reach the last journals.
+func (w *worker) scan(ctx context.Context, request scanRequest) error {
+	w.reporting.Lock()
+	clear(w.reported)
+	w.reporting.Unlock()
+	for _, name := range w.queue.stoppedNames() { // the listings lack those that were deleted
+		w.queue.addWhenRoom(name, 0, request)
+	}
+	advanced := time.Now()
+	s := &groupScan{c: w.c, group: w.group}
+	s.visit = func(journal JournalStatus) error {
+		if (isFolder(journal.Name) || !journal.settled()) && w.members.owns(journal.Name) {
+			w.queue.addWhenRoom(journal.Name, journal.Last, request)
+		}
+		advanced = time.Now()
+		return nil
+	}
+	return outlast(ctx, func(ctx context.Context) error {
+		err := s.run(ctx)
+		if mayPass(err) && ctx.Err() == nil && time.Since(advanced) >= stallTime {
+			advanced = time.Now()
+			cause := fmt.Errorf("the scan for journals keeps failing: %w", err)
+			w.report(JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause})
+		}
+		return err
+	})
+}

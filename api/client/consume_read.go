@@ -1,0 +1,130 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// While at least leastSharing journals wait, up to mostSharing of them share their reads.
+	leastSharing = 4
+	mostSharing  = 64
+	// shortBacklog is the most entries of a journal that a shared read gets. A longer backlog is worth a listing of its own.
+	shortBacklog = 3
+	// sharedReadTime limits each step of a shared read, so that an unavailable partition delays the other journals little. What it has read
+	// is used for as long, so that the function is seldom called for an entry that another worker or an operator has passed.
+	sharedReadTime = time.Second
+)
+
+// sharedRead reads what the next turns of several journals begin with, by two GetMany. The first of these turns runs it, and the others
+// wait for it. It covers only the usual cases. For anything else, and after any error, a turn reads alone.
+type sharedRead struct {
+	names []string
+	begun atomic.Bool
+
+	done  chan struct{} // closed when what follows is set
+	found map[string]*turnStart
+	ended time.Time
+}
+
+// turnStart is what a shared read has found of one journal.
+type turnStart struct {
+	status JournalStatus
+	view   *journalView // nil if the turn must list the entries
+}
+
+// shareRead gives waiting journals one read. The mutex of their queue is held.
+func shareRead(journals []*dueJournal) {
+	read := &sharedRead{done: make(chan struct{})}
+	for _, j := range journals {
+		if j.read == nil && !isFolder(j.name) {
+			j.read, j.woken = read, false
+			read.names = append(read.names, j.name)
+		}
+	}
+}
+
+// startOf returns what the read has found of a journal, nil if nothing. The read may be nil.
+func (r *sharedRead) startOf(ctx context.Context, w *worker, name string) *turnStart {
+	if r == nil {
+		return nil
+	}
+	if !r.begun.Swap(true) {
+		w.readEntries(ctx, r.readStatuses(ctx, w))
+		r.ended = time.Now()
+		close(r.done)
+	}
+	<-r.done
+	if time.Since(r.ended) > sharedReadTime {
+		return nil
+	}
+	return r.found[name]
+}
+
+// readStatuses fills r.found, and returns its elements whose entries are few.
+func (r *sharedRead) readStatuses(ctx context.Context, w *worker) (short []*turnStart) {
+	var keys []string
+	for _, name := range r.names {
+		keys = append(keys, w.group.statusKeys(name)...)
+	}
+	results := w.getBriefly(ctx, keys)
+	r.found = make(map[string]*turnStart, len(r.names))
+	for i, name := range r.names {
+		counter, position, problem := results[3*i], results[3*i+1], results[3*i+2]
+		status := w.c.journalStatus(&w.group, name, counter.Item, groupState{position.Item, problem.Item})
+		if !counter.known() || !position.known() || !problem.known() || status.unstored {
+			continue
+		}
+		r.found[name] = &turnStart{status: status}
+		if status.Problem == nil && status.Last > 0 && status.Backlog() <= shortBacklog {
+			short = append(short, r.found[name])
+		}
+	}
+	return short
+}
+
+// readEntries gets the entries from the position to the counter, and gives a view to each journal that has them all.
+func (w *worker) readEntries(ctx context.Context, short []*turnStart) {
+	var keys []string
+	ends := make([]int, len(short)+1)
+	for i, s := range short {
+		first := max(s.status.handled(), 1)
+		for n := range s.status.Last - first + 1 {
+			keys = append(keys, EntryKey(w.group.Journals+s.status.Name, first+n))
+		}
+		ends[i+1] = len(keys)
+	}
+	results := w.getBriefly(ctx, keys)
+	for i, s := range short {
+		s.view = viewOf(s.status, results[ends[i]:ends[i+1]])
+	}
+}
+
+// viewOf takes the entries of a journal from its position to its counter. It returns nil if one is missing or was replaced.
+func viewOf(status JournalStatus, results []GetManyResult) *journalView {
+	view := &journalView{counter: status.Last}
+	for i, r := range results {
+		p := JournalPosition{Number: status.Last - int64(len(results)-1-i), Version: r.Version}
+		atPosition := p.Number == status.handled()
+		switch {
+		case atPosition && r.known() && (p.Version == 0 || status.Position.Version == 0 || p == *status.Position):
+		case atPosition || r.Err != nil:
+			return nil
+		default:
+			view.entries = append(view.entries, Entry{Position: p, Value: r.Value})
+		}
+	}
+	return view
+}
+
+func (w *worker) getBriefly(ctx context.Context, keys []string) []GetManyResult {
+	ctx, cancel := context.WithTimeout(ctx, sharedReadTime)
+	defer cancel()
+	results, _ := w.c.GetMany(ctx, keys) // each result has its error
+	return results
+}
+
+// known reports whether the key was read, or found absent.
+func (r GetManyResult) known() bool { return r.Err == nil || errors.Is(r.Err, ErrNotFound) }
