@@ -107,7 +107,6 @@ func (q *journalQueue) retain(owns func(name string) bool) {
 	for name, j := range q.journals {
 		if !owns(name) {
 			q.forget(j)
-			q.endPause(j)
 		}
 	}
 }

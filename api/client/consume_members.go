@@ -136,12 +136,12 @@ func (w *worker) watchGroup(ctx context.Context) error {
 			w.wake(name, 0)
 		}
 		if change.Cursor != CursorInitial {
-			w.setMembers(workers, change.Kind == EventReady, isWorker && change.Kind != EventPut)
+			w.setMembers(workers, change.Kind == EventReady, isWorker && change.Kind != EventPut && id != w.members.self)
 		}
 	}
 }
 
-// setMembers takes the workers of the group. If they are a new state, or if one has left, this one may have gained journals.
+// setMembers takes the workers of the group. If they are a new state, or if another one has left, this one may have gained journals.
 func (w *worker) setMembers(workers map[string]workerFigures, anew, left bool) {
 	w.mu.Lock()
 	before := w.view

@@ -249,13 +249,11 @@ func (q *journalQueue) finish(j *dueJournal, result turnResult) {
 func (q *journalQueue) resume(name string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if j := q.journals[name]; j != nil {
-		q.endPause(j)
-		routine.Signal(j.resumed)
+	j := q.journals[name]
+	if j == nil {
+		return
 	}
-}
-
-func (q *journalQueue) endPause(j *dueJournal) {
+	routine.Signal(j.resumed)
 	if j.pause != nil {
 		j.pause.Stop()
 		j.pause = nil

@@ -22,6 +22,7 @@ acquired them. An inherited watch connects anew. All calls block: in asyncio, ru
 from __future__ import annotations
 
 import base64
+import collections
 import contextlib
 import contextvars
 import copy
@@ -49,13 +50,13 @@ import uuid
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import (
-    Any, Callable, ClassVar, ContextManager, Dict, Iterable, Iterator, List, Literal, Mapping, Optional, Sequence, Set, Tuple, Type,
-    TypeVar, Union, cast,
+    Any, Callable, ClassVar, ContextManager, Counter, Deque, Dict, Iterable, Iterator, List, Literal, Mapping, Optional, Sequence, Set,
+    Tuple, Type, TypeVar, Union, cast,
 )
 
 __all__ = [
-    "AccessDeniedError", "Call", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "Entry", "Ephemeral",
-    "Error", "Event", "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem",
+    "AccessDeniedError", "Call", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry",
+    "Ephemeral", "Error", "Event", "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem",
     "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError", "OutcomeUnknownError", "Position",
     "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]
@@ -95,6 +96,13 @@ _SCAN = 600.0  # the longest time for which a worker of a consumer group relies 
 _MAX_DUE = 100_000  # journals in a worker's queue; further ones wait for a scan, which waits for room
 _JOURNAL_TURN = 0.25  # how long a worker stays with one journal while others wait
 _SHARED, _SHARED_TIME = 100, 0.1  # a transaction takes no further entry after so many entries, reads and writes, or seconds
+_LEAST_SHARING, _MOST_SHARING = 4, 64  # while at least so many journals wait, up to so many share their reads
+_SHORT_BACKLOG = 3  # the most entries of a journal that a shared read gets; a longer backlog is worth a listing
+_SHARED_READ = 2.0  # limits each step of a shared read, so that an unavailable partition delays others little, and the use of its result
+_STALL = 30.0  # how long a call of handle may run, or reads may fail, until a worker reports that
+_SPARE = 64  # turns with such a call that do not count towards the default concurrency
+_REPORT = 3.0  # the longest time between two reports of a monitored group
+_FOLDER = "group/journals"  # the key below the positions of a group that has the path to its journals
 _PROBLEMS, _LIVE = "problems/", "live/"  # folders below the positions of a group, as in the Go SDK
 _WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
 
@@ -168,6 +176,7 @@ class TrimmedError(Error):
     """The next entry of a journal was deleted or has expired. To accept the loss, follow after Position(first - 1, 0)."""
 
     first = 0  # the first number that is left; if no entry is left, the number that the next one will get
+    _left: Optional[Position] = None  # of an entry after the gap
 
 
 class JournalChangedError(Error):
@@ -178,6 +187,7 @@ class JournalChangedError(Error):
     """
 
     position: Position  # of the follower
+    _restarted = False  # the counter exists, and is below the position
 
 
 class InvalidRequestError(Error, ValueError):
@@ -385,8 +395,8 @@ class GroupEntry(Entry):
 class JournalProblem:
     """Why a consumer group does not advance in a journal."""
 
-    name: str  # as in GroupEntry; it ends with "/" for a folder that belongs to no journal
-    kind: str  # "failing" if the next entry is retried; "trimmed" or "changed" if stopped; "invalid" for no journal, or a bad position
+    name: str  # as in GroupEntry; it ends with "/" for a folder that belongs to no journal, and is "" if the scan keeps failing
+    kind: str  # "failing" if the next entry is retried or slow; "trimmed" or "changed" if stopped; "invalid" for no journal, or a bad position
     reason: str
     error: Optional[Exception] = None  # the cause, if this worker has just met it
 
@@ -403,6 +413,19 @@ class TrimResult:
     deleted: int  # the number of entries; with dry_run, those that would be deleted
     before: int  # the entries from this number on were kept
     held_by: Optional[str]  # the element of positions that has lowered before, if one has
+    future_stamp: Optional[datetime] = None  # that of entry before, if it lies in the future: only a trim with before passes that entry
+
+
+@dataclass(frozen=True)
+class DeleteJournalResult:
+    """The result of Client.delete_journal. If the journal was gone already, deleted is False without a reason."""
+
+    deleted: bool  # the counter, the entries and the positions are gone; with dry_run, they would be
+    entries: int  # how many were deleted
+    held_by: Optional[str] = None  # the element of positions that has not handled the last entry
+    active: bool = False  # an entry is not old enough, or the journal or a position has changed meanwhile
+    future_entry: int = 0  # with active: an entry whose stamp lies in the future, or 0
+    future_stamp: Optional[datetime] = None  # its stamp
 
 
 def _bytes(data: Data, what: str) -> bytes:
@@ -803,6 +826,10 @@ class Client:
             raise TypeError("keys is a single key: pass a list")
         names = [_bytes(key, "key") for key in keys]
         _batched("get many", len(names))
+        return _all(self._get_each(names, timeout))
+
+    def _get_each(self, keys: Sequence[Data], timeout: Optional[Seconds]) -> List[Union[Optional[Item], Error]]:
+        names = [_bytes(key, "key") for key in keys]
 
         def item(i: int, result: Mapping[str, Any]) -> Optional[Item]:
             if "code" in result:
@@ -812,7 +839,7 @@ class Client:
             return Item(_text(names[i]), value, result["version"], ttl / 1000 if ttl else None, content_type, coding)
 
         ops = [_Op("get", name, None, {}) for name in names]
-        return _all(self._many("get_many", ops, item, lambda kv, i, left: kv.get(names[i], timeout=left), timeout))
+        return self._many("get_many", ops, item, lambda kv, i, left: kv.get(names[i], timeout=left), timeout)
 
     @_hooked("put many")
     def put_many(
@@ -1241,7 +1268,8 @@ class Client:
         """Deletes old entries of a journal. Exactly one argument says which are old.
 
         before: those below this number. keep: all but this many last ones. older_than, a datetime with a time zone or an age: those
-        before the first entry whose member stamp is at or after that time.
+        before the first entry whose member stamp is at or after that time. An entry without a readable stamp is never old: trim deletes
+        the old ones before it, and then raises an InvalidRequestError.
 
         positions names the groups that consume the journal, as in consume. Without any, pass no_consumers. It keeps the last entry,
         and every entry from a group's position on; all entries if a group has no position. It raises a JournalChangedError if the
@@ -1249,51 +1277,72 @@ class Client:
 
         It deletes in steps, the oldest first; timeout is for each request. After an error, call it again. dry_run only counts.
         """
-        journal, numbers = _Journal(self, "trim", key, timeout), _integers(before=before, keep=keep)
-        groups = [_folder("positions", group) for group in ([positions] if isinstance(positions, (str, bytes)) else positions)]
+        journal = _Retention(self, "trim", key, older_than, stamp, positions, no_consumers, dry_run, timeout)
+        numbers = _integers(before=before, keep=keep)
         if len(numbers) + (older_than is not None) != 1 or any(number < 1 for number in numbers.values()):
             raise InvalidRequestError(f"{journal.op}: pass exactly one of before, keep and older_than; a number must be at least 1")
-        if (older_than is None) == bool(stamp):
-            raise InvalidRequestError(f"{journal.op}: older_than and stamp need each other: stamp names the member with an entry's time")
-        if bool(no_consumers) == bool(groups):
-            raise InvalidRequestError(f"{journal.op}: pass either the positions of all groups that consume it, or no_consumers=True")
-        since = None if older_than is None else _point_in_time(older_than)
+        return journal.trim(before, keep)
 
-        def first_kept(last: int) -> int:
-            if since:
-                return journal.first_recent(stamp, since, journal.count_earlier(stamp, since, last) + 1)
-            return numbers["before"] if keep is None else last - keep + 1
+    @_hooked("delete journal", "key")
+    def delete_journal(
+        self, key: Data, *, older_than: Union[datetime, timedelta, None] = None, stamp: str = "", positions: Union[str, Iterable[str]] = (),
+        no_consumers: bool = False, dry_run: bool = False, timeout: Optional[Seconds] = None,
+    ) -> DeleteJournalResult:
+        """Ends a journal, such as that of a delivered parcel. A later append begins at entry 1, and groups handle it.
 
-        return journal.trim(first_kept, groups, dry_run)
+        The arguments are those of trim. It keeps the journal if a group has not handled its last entry, or if an entry is not older than
+        older_than. Otherwise it trims it. Then one transaction deletes the rest, with the groups' positions and problems, on the
+        condition that nothing was appended. After an error, call it again. The token needs read and write for the positions too.
+
+        If the journal was deleted in another way, and there is no older_than, it deletes the positions that are left. It refuses a
+        number without entries unless a group has a position there, because that may be a balance.
+
+        Upgrade all workers first: a slow one of release 0.7.0 could repeat the first entry of a deleted journal.
+        """
+        return _Retention(self, "delete journal", key, older_than, stamp, positions, no_consumers, dry_run, timeout).delete()
 
     def consume(
         self, *, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object], stop: Optional[threading.Event] = None,
-        on_problem: Optional[Callable[[JournalProblem], object]] = None, from_first_left: bool = False, concurrency: int = 8,
-        takeover: Seconds = 15.0, timeout: Optional[Seconds] = None,
+        on_problem: Optional[Callable[[JournalProblem], object]] = None, from_first_left: bool = False, concurrency: Optional[int] = None,
+        takeover: Seconds = 15.0, timeout: Optional[Seconds] = None, max_lag: Optional[Seconds] = None,
     ) -> None:
         """Works in a consumer group: it calls handle(tx, entry) for each entry of its share of the journals, old and new ones.
 
         The journals are the keys directly below the folder journals, such as "ledger/". The folder positions, such as "points/at/",
-        identifies the group, and has its keys. The token needs read for the first, and read and write for the second. Run up to
-        about 16 workers, in Python or Go. When one dies, the others take its journals within takeover.
+        identifies the group, and has its keys. A group consumes one folder, and refuses another. The token needs read for the first, and
+        read and write for the second. Run up to about 16 workers, in Python or Go. When one dies, the others take its journals within
+        takeover.
 
         The writes of handle commit together with the group's position, on the condition of the old one. So each entry takes effect
         exactly once, in the order of its journal. handle may run more than once for an entry, as in run_transaction: give outside
-        receivers entry.id. Consecutive entries may share one tx. concurrency threads handle different journals. timeout is for each
-        transaction, and the hook gets a call for each.
+        receivers entry.id. Consecutive entries may share one tx, and the hook gets a call for each transaction.
 
         If handle raises an Exception, its journal waits, and retries with pauses that grow to a minute. If entries were trimmed or
         replaced, the journal stops until "ringkv journal resume". All other journals go on. on_problem gets the reason, one call at a
         time; the default is a warning to the logger "ringkv". A journal without a position requires entry 1, unless from_first_left.
 
-        Once it has joined the group, it outlasts outages. It returns when stop is set or the client is closed. It raises on
+        A call of handle that has run for 30 s is reported as failing too. It goes on, and may still commit, unless it has exceeded a
+        timeout that is given here. That also limits each request of a transaction. Threads handle concurrency journals at a time. The
+        default is 8, and up to 64 further ones with such a call.
+
+        With max_lag, which is at least takeover, the group reports to the cluster. Health then warns if an entry has waited longer, if
+        no worker has reported for so long, or if a journal needs an operator.
+
+        Once it has reached the cluster, it outlasts outages. It returns when stop is set or the client is closed. It raises on
         KeyboardInterrupt, on an exception of on_problem, and on an Error that no retry can fix. In all cases it first waits for its
-        running transactions, and leaves the group.
+        running transactions, and leaves the group. It gives up a call of handle that has run for 30 s, or for a longer timeout.
         """
         worker = _Worker(self, journals, positions, handle, on_problem, from_first_left, timeout)
-        if _integers(concurrency=concurrency)["concurrency"] < 1 or not 1 <= _seconds(takeover) <= 86400:
+        if _integers(concurrency=concurrency).get("concurrency", 1) < 1 or not 1 <= _seconds(takeover) <= 86400:
             raise InvalidRequestError(f"{worker.op}: concurrency must be at least 1, and takeover from 1 s to a day")
-        worker.run(concurrency, _seconds(takeover) * 2 / 3, stop or worker.ended)  # a third is left for the expiry and the scans
+        if max_lag is not None and not _seconds(takeover) <= _seconds(max_lag) <= 87600 * 3600:
+            raise InvalidRequestError(f"{worker.op}: max_lag must be from takeover, which is {_seconds(takeover):g} s, to ten years")
+        due = _DueJournals(8, _SPARE) if concurrency is None else _DueJournals(concurrency, 0)
+        ttl = _seconds(takeover) * 2 / 3  # a third is left for the expiry and the scans
+        _background(worker.run)(due, ttl, _seconds(max_lag or 0), stop or worker.ended)
+
+    def _group_target(self, positions: str) -> str:
+        return "/v1/consumer-groups?" + urllib.parse.urlencode({"positions": _full(self._prefix, positions)})
 
     # Requests
 
@@ -2661,6 +2710,25 @@ def _point_in_time(when: Union[datetime, timedelta]) -> datetime:
     raise InvalidRequestError(f"the time {when!r:.80}: pass a datetime with a time zone, or an age as a positive timedelta")
 
 
+def _parse_time(text: str) -> Tuple[datetime, bool]:
+    """Reads a time as the flags of ringkv do, and returns whether it is only a date. It guesses no zone. Raises a ValueError."""
+    text = text.strip().upper()
+    if re.fullmatch(r"\d{4}-\d\d-\d\d", text, re.ASCII):
+        return datetime.fromisoformat(text).replace(tzinfo=timezone.utc), True
+    found = re.fullmatch(
+        r"(\d{4})-?(\d\d)-?(\d\d)[T ]+(\d\d):?(\d\d):?(?:(\d\d)(?:[.,](\d+))?)? *(?:([+-])(\d\d)(?::?([0-5]\d))?)? *([A-Z]*)", text, re.ASCII,
+    )
+    if not found:
+        raise ValueError("it is no time")
+    year, month, day, hour, minute, second = (int(part or 0) for part in found.groups()[:6])
+    fraction, sign, hours, minutes, zone = found.groups("")[6:]
+    if zone in ("AM", "PM") or not sign and zone not in ("Z", "UTC", "GMT"):  # names such as CST and IST stand for several zones
+        raise ValueError("its zone or its hour is ambiguous")
+    offset = timedelta(hours=int(hours or 0), minutes=int(minutes or 0))
+    microsecond = int(fraction[:6].ljust(6, "0"))
+    return datetime(year, month, day, hour, minute, second, microsecond, timezone(-offset if sign == "-" else offset)), False
+
+
 class _Journal:
     """The key of a journal, during one call that reads or trims it. timeout is for each request."""
 
@@ -2686,23 +2754,11 @@ class _Journal:
             entry = self._first(middle + 1, high)
             if entry is None:
                 high = middle
-            elif self._stamp(entry, stamp) < since:
+            elif self._stamp(entry, stamp)[0] < since:
                 low = entry.number
             else:
                 high, result = middle, entry.number - 1
         return result
-
-    def first_recent(self, stamp: str, since: datetime, end: int) -> int:
-        """The number of the first entry below end whose stamp is at or after since; end if there is none.
-
-        count_earlier trusts the order of stamps. But whoever may append can write an old time into new entries.
-        """
-        for item in self._client.list(self.key + b"/", end=_entry_key(self.key, end), timeout=self._timeout):
-            number = _entry_number(self.key, _bytes(item.key, "key"))
-            with contextlib.suppress(InvalidRequestError):  # it has no stamp
-                if number and self._stamp(Entry(Position(number, item.version), item.value), stamp) >= since:
-                    return number
-        return end
 
     def _first(self, low: int, high: int) -> Optional[Entry]:
         """The first entry whose number lies within these inclusive bounds."""
@@ -2714,72 +2770,176 @@ class _Journal:
             start = key + b"\0"
         return None
 
-    def _stamp(self, entry: Entry, name: str) -> datetime:
-        try:  # before Python 3.11, fromisoformat takes only some forms of RFC 3339
-            [(whole, fraction, zone)] = re.findall(r"^(.{19})(\.[0-9]+)?(Z|[+-][0-9:]{5})$", entry.json()[name])
-            return datetime.fromisoformat(whole + zone.replace("Z", "+00:00")) + timedelta(seconds=float(fraction or 0))
+    def _stamp(self, entry: Entry, name: str) -> Tuple[datetime, bool]:
+        """The time in a member of an entry, and whether that is only a date, which stands for 00:00 UTC."""
+        try:
+            text = entry.json()[name]
         except (ValueError, LookupError, TypeError):
             raise InvalidRequestError(
                 f"{self.op}: entry {entry.number} has no member {name!r} with a time: name the stamp that the appends use. "
                 f"The entry is {entry.value!r:.80}"
             ) from None
+        try:
+            return _parse_time(text if isinstance(text, str) else "")
+        except ValueError as e:
+            raise InvalidRequestError(
+                f"{self.op}: entry {entry.number} has the unreadable stamp {text!r:.80}: {e}. Want a date, or a time with its zone as Z or "
+                "as an offset, such as 2030-01-31T14:05:00Z or 2030-01-31T15:05:00+01:00"
+            ) from None
 
-    def trim(self, first_kept: Callable[[int], int], groups: List[str], dry_run: bool) -> TrimResult:
-        """Implements Client.trim. first_kept takes the counter, and returns the first number that the arguments keep."""
-        deleted = 0
+
+class _Retention(_Journal):
+    """One call of Client.trim or Client.delete_journal."""
+
+    def __init__(
+        self, client: Client, op: str, key: Data, older_than: Union[datetime, timedelta, None], stamp: str,
+        positions: Union[str, Iterable[str]], no_consumers: bool, dry_run: bool, timeout: Optional[Seconds],
+    ) -> None:
+        super().__init__(client, op, key, timeout)
+        folder, slash, self._name = _text(self.key).rpartition("/")
+        named = [positions] if isinstance(positions, (str, bytes)) else positions
+        self._groups = [_Group(client, folder + slash, _folder("positions", group), timeout) for group in named]
+        if (older_than is None) == bool(stamp):
+            raise InvalidRequestError(f"{self.op}: older_than and stamp need each other: stamp names the member with an entry's time")
+        if bool(no_consumers) == bool(self._groups):
+            raise InvalidRequestError(f"{self.op}: pass either the positions of all groups that consume it, or no_consumers=True")
+        self._since, self._member, self._dry_run = None if older_than is None else _point_in_time(older_than), stamp, dry_run
+        self._unchanged = Txn(client)  # has the conditions of each step: the journal is still the one that was seen
+        self._deleted = 0  # entries
+        self._unreadable: Optional[Error] = None  # about the stamp of the first entry that is not old
+        self._future: Optional[datetime] = None  # that stamp, if it lies in the future
+
+    def trim(self, before: Optional[int], keep: Optional[int]) -> TrimResult:
+        """Positions need no condition, because workers only advance them."""
+        for group in self._groups:
+            group.check_folder()
         while True:
-            # A step commits only while the journal is the one that was seen here. Positions need no condition: workers only advance them.
-            unchanged = Txn(self._client)
-            positions = {group: self._position(group, unchanged) for group in groups}  # before the counter, so a lower one is no race
             counter = self._client.get(self.key, timeout=self._timeout)
             last = self.count(counter)
             if counter is None or counter.text != str(last):  # nodes take "007" for no number, so no step could commit
                 raise InvalidRequestError(f"{self.op}: the journal does not exist: pass the key of its counter, such as ledger/{{7}}")
-            unchanged.if_number(self.key, min=last)
-            before, held_by = max(min(first_kept(last), last), 1), None
-            for group, position in positions.items():
-                if position.number > last:
-                    raise self._changed(group, position, f"the counter is at {last}")
-                if max(position.number, 1) < before:
-                    before, held_by = max(position.number, 1), group
+            self._unchanged = Txn(self._client).if_number(self.key, min=last)
+            needed, held_by = max(last, 1), None  # the first entry that a group needs
+            for group in self._groups:
+                if (first := max(self._status(group).handled, 1)) < needed:
+                    needed, held_by = first, group.positions
+            wanted = last - keep + 1 if keep else min(before or self._first_recent(needed) or last, last)
+            first = max(min(wanted, needed), 1)
             with contextlib.suppress(ConditionFailedError):  # another trim may have deleted the entry at an earlier position
-                for count in self._delete(before, unchanged, dry_run):
-                    deleted += count
-                return TrimResult(deleted, before, held_by)
+                self._delete_below(first)
+                if self._unreadable:
+                    raise self._unreadable
+                return TrimResult(self._deleted, first, held_by if needed < wanted else None, self._future)
 
-    def _position(self, group: str, unchanged: Txn) -> Position:
-        """Returns a group's position. It checks the entry there, and adds a condition on its version to unchanged."""
-        state = _GroupState(self._client, group, _text(self.key).rpartition("/")[2], self._timeout)
-        position = state.position or Position.START
-        if state.problem and state.problem.kind == "changed":
-            raise self._changed(group, position, state.problem.reason)
-        if position.number:
+    def delete(self) -> DeleteJournalResult:
+        """Its steps require the versions of the counter and of the positions, so it never plans again."""
+        for group in self._groups:
+            group.check_folder()
+        counter = self._client.get(self.key, timeout=self._timeout)
+        self._unchanged.if_version(self.key, _version(counter))
+        try:
+            return self._delete_if_ended(counter, self.count(counter))
+        except (ConditionFailedError, InvalidRequestError, JournalChangedError) as e:
+            now = self._client.get(self.key, timeout=self._timeout)  # an append or another delete explains any refusal
+            if _version(now) == _version(counter) and not isinstance(e, ConditionFailedError):
+                raise
+            return DeleteJournalResult(False, self._deleted, active=now is not None)
+
+    def _delete_if_ended(self, counter: Optional[Item], last: int) -> DeleteJournalResult:
+        others: List[Data] = [self.key] if counter else []
+        for group in self._groups:
+            status = self._status(group) if counter else self._valid_status(group)
+            if counter and (not status.position or status.handled < last):
+                return DeleteJournalResult(False, 0, held_by=group.positions)
+            if status.position and (counter or not self._since):  # retention must not take positions that wait for a restore
+                self._unchanged.if_version(group.positions + self._name, _version(status.stored_position))
+                others += group.keys(self._name)[1:]
+        keys = self._client.list(self.key + b"/", end=self.key + b"/:", keys_only=True, reverse=True, timeout=self._timeout)
+        highest = next(filter(None, (_entry_number(self.key, _bytes(item.key, "key")) for item in keys)), 0)
+        if highest > last:
+            raise InvalidRequestError(f"{self.op}: the counter is absent or behind entry {highest}: set it to that number first")
+        if counter and not highest and not self._groups:
+            raise InvalidRequestError(f"{self.op}: the key has no entries, so it may be a balance: if it is a counter, delete it as an ordinary key")
+        if counter and self._since and not 0 < highest == last:
+            raise InvalidRequestError(f"{self.op}: the last entry is gone, so the age of the journal is unknown: delete it without older_than")
+        if counter and (recent := self._first_recent(last)):
+            if self._unreadable:
+                raise self._unreadable
+            return DeleteJournalResult(False, 0, active=True, future_entry=recent if self._future else 0, future_stamp=self._future)
+        if others:
+            self._delete_below(last)
+            self._delete_step([_entry_key(self.key, last)] if 0 < highest == last else [], others)
+        return DeleteJournalResult(bool(others), self._deleted)
+
+    def _valid_status(self, group: _Group) -> _Status:
+        status = group.status(self._name)
+        if status.problem and status.problem.kind == "invalid" and status.problem.error:
+            raise status.problem.error
+        return status
+
+    def _status(self, group: _Group) -> _Status:
+        """Returns the journal's status in a group. It checks the entry at the position, and requires its version from now on."""
+        status = self._valid_status(group)
+        position, how = status.position or Position.START, ""
+        if status.problem and status.problem.kind == "changed":
+            how = status.problem.reason
+        elif position.number:
             key = _entry_key(self.key, position.number)
             entry = self._client.get(key, timeout=self._timeout)
-            if entry and position.version not in (0, entry.version):
-                raise self._changed(group, position, f"the entry has the version {entry.version}")
-            unchanged.if_version(key, entry.version if entry else 0)
-        return position
+            how = f"the entry has the version {entry.version}" if entry and position.version not in (0, entry.version) else ""
+            self._unchanged.if_version(key, _version(entry))
+        if how:
+            error = JournalChangedError(
+                f"{self.op}: the journal no longer has the position {position} of group {group.positions!r}: {how}. "
+                'First run "ringkv journal resume"'
+            )
+            error.position = position
+            raise error
+        return status
 
-    def _changed(self, group: str, position: Position, how: str) -> JournalChangedError:
-        error = JournalChangedError(
-            f'{self.op}: the journal no longer has the position {position} of group {group!r}: {how}. First run "ringkv journal resume"'
-        )
-        error.position = position
-        return error
+    def _first_recent(self, end: int) -> int:
+        """The number of the first entry up to end that is not known to be old; 0 if there is none, or without older_than.
 
-    def _delete(self, before: int, unchanged: Txn, dry_run: bool) -> Iterator[int]:
-        """Deletes the entries below a number, and yields the size of each step. It names each key, since a range may contain others."""
+        It reads all entries before it, because whoever may append can write an old time into new entries.
+        """
+        self._unreadable, self._future = None, None
+        if self._since is None:
+            return 0
+        for item in self._client.list(self.key + b"/", end=_entry_key(self.key, end) + b"\0", timeout=self._timeout):
+            number = _entry_number(self.key, _bytes(item.key, "key"))
+            old = not number or self._is_old(Entry(Position(number, item.version), item.value), self._since)
+            if not old or number == end:
+                self._unchanged.if_version(item.key, item.version)
+                return 0 if old else number
+        return 0
+
+    def _is_old(self, entry: Entry, since: datetime) -> bool:
+        """Notes why an entry is not, unless it is merely recent."""
+        try:
+            stamp, date_only = self._stamp(entry, self._member)
+        except InvalidRequestError as e:
+            self._unreadable = e
+            return False
+        day = timedelta(hours=36 if date_only else 0)  # until the date has ended in all zones
+        if stamp > max(since, datetime.now(timezone.utc)) + day + timedelta(minutes=1):  # clocks may differ by less
+            self._future = stamp
+        return stamp < since - day
+
+    def _delete_below(self, before: int) -> None:
+        """Deletes the entries below a number. It names each key, since a range may contain others."""
         old = self._client.list(self.key + b"/", end=_entry_key(self.key, before), keys_only=True, timeout=self._timeout)
         keys = (item.key for item in old if _entry_number(self.key, _bytes(item.key, "key")))
         while step := list(itertools.islice(keys, _TRIM_STEP)):
-            txn = Txn(self._client)
-            txn._if = unchanged._if
-            for key in step:
-                txn.delete(key)
-            if not dry_run:
-                txn._run(self.op, None, self._timeout)
-            yield len(step)
+            self._delete_step(step, [])
+
+    def _delete_step(self, entries: Sequence[Data], others: Sequence[Data]) -> None:
+        txn = Txn(self._client)
+        txn._if = self._unchanged._if
+        for key in (*entries, *others):
+            txn.delete(key)
+        if not self._dry_run:
+            txn._run(self.op, None, self._timeout)
+        self._deleted += len(entries)
 
 
 class Follower:
@@ -2800,8 +2960,9 @@ class Follower:
 
     position: Optional[Position]  # of the last entry that was returned; before the first, the one that was given
 
-    def __init__(self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds]) -> None:
+    def __init__(self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0) -> None:
         self._journal = _Journal(client, "follow", key, None)
+        self._page_size = page or _ROUND_ENTRIES  # at least 2, because a listing begins with the entry at position
         self._client, self._key, self._op = client, self._journal.key, self._journal.op
         start = None if after is None else Position.parse(str(after) if isinstance(after, Position) else after)
         self.position = None if start == Position(0, 0) else start
@@ -2891,7 +3052,8 @@ class Follower:
         at = self._at()
         if at and count < at.number:
             how = f"the counter is at {count}, below the position {at}: a restore or a writer has reset it"
-            self._error = self._changed(at, f"{how}. If there are entries above the counter, first set it to the number of the highest one")
+            self._error = error = self._changed(at, f"{how}. If there are entries above the counter, first set it to the number of the highest one")
+            error._restarted = counter is not None
         elif at and found and found[0].number == at.number and at.version not in (0, found[0].position.version):
             version = found[0].position.version
             self._error = self._changed(at, f"the entry at position {at} has the version {version}: a restore or a writer has replaced it")
@@ -2914,14 +3076,18 @@ class Follower:
         found: List[Entry] = []
         at = self._at() or Position.START
         size, start = 0, _entry_key(self._key, max(at.number, 1))
-        for item in self._client.list(self._key + b"/", start=start, end=self._key + b"/:", timeout=timeout):
-            number = _entry_number(self._key, _bytes(item.key, "key"))
-            if number:
-                found.append(Entry(Position(number, item.version), item.value))
-                size += len(item.value)
-            if len(found) >= _ROUND_ENTRIES or size >= _ROUND_BYTES and len(found) > 1:
-                return found, True
-        return found, False
+        while True:
+            listed = 0
+            for item in self._client.list(self._key + b"/", start=start, end=self._key + b"/:", limit=self._page_size, timeout=timeout):
+                key = _bytes(item.key, "key")
+                listed, start = listed + 1, key + b"\0"
+                if number := _entry_number(self._key, key):
+                    found.append(Entry(Position(number, item.version), item.value))
+                    size += len(item.value)
+                if len(found) >= self._page_size or size >= _ROUND_BYTES and len(found) > 1:
+                    return found, True
+            if listed < self._page_size:
+                return found, False
 
     def _take(self, found: List[Entry], counter: int, more: bool) -> None:
         """Queues the entries that follow position without a gap.
@@ -2945,7 +3111,7 @@ class Follower:
         if gap and wanted == lacked and at:
             how = f"entry {wanted} was deleted or has expired, and the journal continues with entry {first}"
             self._error = error = TrimmedError(f"{self._op}: {how}. To accept the loss, follow after {first - 1}.0")
-            error.first, error._reason = first, how
+            error.first, error._reason, error._left = first, how, found[-1].position if found else None
 
     def _wait(self, until: float) -> bool:
         """Waits until the journal may have changed. Returns False if the time is over first, or the follower is closed."""
@@ -2974,9 +3140,11 @@ class Follower:
 
 # A later request may succeed after these errors.
 _PASSING = (UnavailableError, OutcomeUnknownError, ConflictError, CursorTooOldError)
-# What becomes of a journal after its turn: it rests until it changes, goes to the end of the queue, or pauses. If it has advanced
-# before its failure, it has failed anew, and gets the shortest pause.
-_TurnResult = Literal["done", "more", "failed", "failed anew"]
+# What becomes of a journal after its turn: it rests until it changes, rests until an operator comes, goes to the end of the queue, or
+# pauses. If it has advanced before its failure, it has failed anew, and gets the shortest pause.
+_TurnResult = Literal["done", "stopped", "more", "failed", "failed anew"]
+# The phases of a report, ordered by how much is unknown in them. api/group.go explains them.
+_PHASES = _CURRENT, _CATCHING_UP, _SCANNING = "", "catching_up", "scanning"
 
 
 def _folder(what: str, prefix: Data) -> str:
@@ -2991,103 +3159,323 @@ def _score(worker: str, name: str) -> bytes:
     return hashlib.sha256(_bytes(f"{worker}/{name}", "name")).digest()
 
 
-class _GroupState:
-    """What a consumer group has stored about one journal. The Go SDK shares these keys; its DESIGN.md lists them."""
+def _version(item: Optional[Item]) -> int:
+    return item.version if item else 0
 
-    def __init__(self, client: Client, positions: str, name: str, timeout: Optional[Seconds] = None) -> None:
-        self.key, self.problem_key = positions + name, positions + _PROBLEMS + name
-        position, problem = client.get_many([self.key, self.problem_key], timeout=timeout)
-        self.text = position.value if position else None  # of the position, as it is stored
+
+def _path_between(origin: bytes, target: bytes) -> bytes:
+    """The path from one folder to another, such as "../../ledger/" from "points/at/" to "ledger/"."""
+    shared = os.path.commonprefix([origin, target]).rfind(b"/") + 1
+    return b"../" * origin[shared:].count(b"/") + target[shared:]
+
+
+class _Group:
+    """The keys of a consumer group. The Go SDK shares them; its DESIGN.md lists them. timeout is for each request."""
+
+    def __init__(self, client: Client, journals: str, positions: str, timeout: Optional[Seconds] = None) -> None:
+        self.client, self.journals, self.positions, self._timeout = client, journals, positions, timeout
+
+    def keys(self, name: str) -> List[str]:
+        """The keys of a journal's counter, position and problem."""
+        return [self.journals + name, self.positions + name, self.positions + _PROBLEMS + name]
+
+    def status(self, name: str) -> _Status:
+        status = _Status(self, name, *self.client.get_many(self.keys(name), timeout=self._timeout))
+        if status.unstored:  # separate reads may show that after an append, or after a delete of the journal
+            status = _Status(self, name, *self.client._snapshot(self.keys(name), self._timeout))
+        return status
+
+    def check_folder(self) -> bool:
+        """Returns whether the group has stored its folder of journals, and raises if that is another one.
+
+        The stored path may follow any prefix of both folders, since that of a client need not end with "/".
+        """
+        stored = self.client.get(self.positions + _FOLDER, timeout=self._timeout)
+        origin, target = (self.client._prefix + _bytes(folder, "folder") for folder in (self.positions, self.journals))
+        prefixes = range(len(os.path.commonprefix([origin, target])) + 1)
+        if stored is None or any(_path_between(origin[n:], target[n:]) == stored.value for n in prefixes):
+            return stored is not None
+        folder, path = self.positions, _text(stored.value)
+        while path.startswith("../") and folder:
+            folder, path = folder[: folder.rfind("/", 0, -1) + 1], path[3:]
+        raise InvalidRequestError(
+            f"the group {self.positions!r} consumes the journals in {folder + path!r}, not those in {self.journals!r}: correct the folder, "
+            f"or give it positions of its own. If the journals have moved, stop the workers and delete the key {self.positions + _FOLDER!r}"
+        )
+
+    def claim_folder(self) -> None:
+        """Stores the folder. It first checks that the journals do not lie deeper, so that this mistake leaves nothing to delete."""
+        stray = None
+        for item in self.client.list(self.journals, start=self.journals + "\0", delimiter="/"):
+            name = item.key[len(self.journals) :]
+            if item.folded:
+                stray = stray or self.examine_folder(name)[0]
+            elif _has_tag(_full(self.client._prefix, item.key)):
+                break
+        else:
+            if stray and stray.error:
+                raise stray.error
         try:
-            self.position = None if self.text is None else Position.parse(self.text)
-        except InvalidRequestError as e:
-            raise InvalidRequestError(f"{_quoted('the key', self.key)} has an invalid {e}") from None
-        self.has_problem = problem is not None  # perhaps that of an earlier position, which no longer counts
-        self.problem: Optional[JournalProblem] = None
-        with contextlib.suppress(ValueError, LookupError, TypeError):
-            if problem and self.text and problem.json()["position"] == _text(self.text):
-                self.problem = JournalProblem(name, problem.json()["kind"], problem.json()["reason"])
+            path = _path_between(_bytes(self.positions, "positions"), _bytes(self.journals, "journals"))
+            self.client.txn().if_absent(self.positions + _FOLDER).put(self.positions + _FOLDER, path).commit()
+        except ConditionFailedError:
+            self.check_folder()
 
-    def if_unmoved(self, txn: Ops) -> Ops:
-        """Adds the condition that the position is still this one."""
-        return txn.if_absent(self.key) if self.text is None else txn.if_value(self.key, self.text)
+    def examine_folder(self, folder: str) -> Tuple[Optional[JournalProblem], bool]:
+        """Returns the problem of a folder directly below the journals, and whether it contains entries.
+
+        It has none if it is that of a journal, or is gone: a listing may have missed the counter of a first append, or precede a delete.
+        """
+        counter = self.client.get(self.journals + folder[:-1]) if folder != "/" else None
+        if counter and _Status(self, folder[:-1], counter, None, None).is_journal():
+            return None, False
+        problem = None
+        for item in self.client.list(self.journals + folder, keys_only=True):
+            problem = problem or self.no_journal(folder)
+            if self.is_entry(item.key):
+                return problem, True
+        return problem, False
+
+    def is_entry(self, key: str) -> bool:
+        """Whether a key has the form of an entry of any journal."""
+        raw = _full(self.client._prefix, key)
+        journal = raw.rpartition(b"/")[0]
+        return _entry_number(journal, raw) > 0 and _has_tag(journal)
+
+    def no_journal(self, folder: str) -> JournalProblem:
+        error = InvalidRequestError(
+            f"{_quoted('the folder', self.journals + folder)} contains keys that belong to no journal directly below "
+            f"{self.journals!r:.80}. If journals lie one folder deeper, name that folder as their prefix. "
+            "If a counter was deleted, restore it"
+        )
+        return JournalProblem(folder, "invalid", str(error), error)
+
+
+class _Status:
+    """A journal's counter, and what a group has stored about it, as they were read or written."""
+
+    def __init__(self, group: _Group, name: str, counter: Optional[Item], position: Optional[Item], problem: Optional[Item]) -> None:
+        self.counter, self.stored_position, self.stored_problem = counter, position, problem  # the problem may be of an earlier position
+        self.last = self.handled = 0  # the numbers of the counter and of the position
+        self.position: Optional[Position] = None
+        self.problem: Optional[JournalProblem] = None
+        self.restarted = False  # the counter has been seen below the position
+        self.unstored = False  # problem is such a counter, or an absent one, and no worker has stored that yet
+        try:
+            self.last = _Journal(group.client, "consume", group.journals + name, None).count(counter)
+            if position:
+                self._decode(name, group.positions + name, position)
+        except InvalidRequestError as e:
+            self.problem = JournalProblem(name, "invalid", str(e), e)
+            return
+        if self.last < self.handled and (not self.problem or not self.problem.stopped or counter and not self.restarted):
+            how = f"the counter is at {self.last}, below the position {self.position}: a restore or a writer has reset it"
+            error = JournalChangedError(how)
+            error.position = self.position or Position.START
+            self.problem, self.restarted, self.unstored = JournalProblem(name, "changed", how, error), counter is not None, True
+
+    def _decode(self, name: str, key: str, position: Item) -> None:
+        try:
+            self.position = Position.parse(position.value)
+        except InvalidRequestError as e:
+            raise InvalidRequestError(f"{_quoted('the key', key)} has an invalid {e}") from None
+        self.handled = self.position.number
+        with contextlib.suppress(ValueError, LookupError, TypeError):
+            if self.stored_problem and (stored := self.stored_problem.json())["position"] == position.text:
+                self.problem, self.restarted = JournalProblem(name, stored["kind"], stored["reason"]), bool(stored.get("restarted"))
+
+    def is_journal(self) -> bool:
+        """Whether the name is that of a journal, or was one when the group stored its position."""
+        return not self.problem or self.problem.kind != "invalid" or self.stored_position is not None
+
+
+@dataclass
+class _ScanRequest:
+    since: float = math.inf  # what the scan finds has waited at least since then; infinite if there is no request
+    takeover: bool = False  # it may have waited much longer: the worker has gained journals, or its watch has missed events
+    suspect: bool = False  # it may have killed an earlier worker
+
+
+class _Due:
+    """A journal that is waiting, running or paused. The mutex of its queue guards it, except for what only its turn uses."""
+
+    def __init__(self, name: str, suspect: bool) -> None:
+        self.name = name
+        self.at: Optional[float] = None  # when its next turn is due; None while one runs
+        self.pause = 0.0  # the bound of its last pause; 0 unless its last turn has failed
+        self.woken = False  # it has become due again since the reads for its turn began
+        self.read: Optional[_SharedRead] = None  # for its next turn
+        self.retrying = False  # its turn holds one of the slots for retries
+        self.resumed: Optional[threading.Event] = None  # is set when an operator resumes it; None unless its turn is slow
+
+        # Only health depends on these. After a takeover it is scanning until a turn has looked at it, and then catching up.
+        self.seen: List[Tuple[int, float]] = []  # ascending: the entries up to each number have waited since its time
+        self.failing = False  # a problem was reported since it last advanced
+        self.phase, self.inherited = _CURRENT, 0  # inherited is the last entry from before the takeover
+
+        # Only its turn uses these. If an entry may have killed a worker, each new start must bring the position nearer to it.
+        self.page = _ROUND_ENTRIES  # items of its next listing
+        self.share = 1 if suspect else _SHARED  # the most entries of its next transaction
+        self.singles = 0  # entries that must first be handled one by one, so that the position stops just before a failure
+        self.unreadable = math.inf  # since when its reads fail
+
+    def saw(self, number: int, since: float) -> None:
+        """Notes the entries up to a number. The notes are at least a second apart, and further in a long backlog, so that they stay few."""
+        if self.seen and number <= self.seen[-1][0]:
+            return
+        if self.seen and since - self.seen[-1][1] < max(1.0, (since - self.seen[0][1]) / 16):
+            since = self.seen.pop()[1]
+        self.seen.append((number, since))
 
 
 class _DueJournals:
     """The journals that a worker must look at. It hands them out in the order in which they became due, and none twice at a time.
 
     A failure may take as long as a timeout. So retries get at most half of the turns that run at a time, and other journals pass them.
+    Up to spare turns with a slow call do not count towards concurrency.
     """
 
-    def __init__(self, concurrency: int) -> None:
-        mutex = threading.RLock()  # guards all attributes
+    def __init__(self, concurrency: int, spare: int) -> None:
+        self.concurrency, self.spare = concurrency, spare
+        mutex = threading.RLock()  # guards all that follows
         self._changed, self._room = threading.Condition(mutex), threading.Condition(mutex)
-        self._due: Dict[str, float] = {}  # when each waiting or paused journal is due
-        self._waiting: List[Tuple[float, str]] = []  # a heap of the items of _due that are no retries
-        self._retries: List[Tuple[float, str]] = []  # a heap of the others, and of outdated ones
+        self._journals: Dict[str, _Due] = {}
+        self._waiting: Deque[_Due] = collections.deque()  # without failures
+        self._retries: List[Tuple[float, str]] = []  # a heap of the others that do not run, and of outdated items
         self._retry_slots = max(concurrency // 2, 1)  # how many more retries may run
-        self._running: Dict[str, bool] = {}  # whether each has become due again since its turn began
-        self._pauses: Dict[str, float] = {}  # the bound of the last pause of each journal whose last turn has failed
+        self._running = self.slow = 0  # turns, and those of them with a call that has run for _STALL
+        self._in_phase: Counter[str] = collections.Counter()  # counts the journals, except those that are current
+        self.stopped: Set[str] = set()  # the journals and folders that need an operator
         self._closed = False
 
-    def add(self, name: str, wait: bool = False, end_pause: bool = False) -> bool:
-        """Makes a journal due. If there is no room, it waits or returns False. Failing journals take no room, so they delay no other."""
+    def add(self, name: str, number: int, scan: Optional[_ScanRequest] = None) -> bool:
+        """Makes a journal due that has entries up to a number. If there is no room, a scan waits, and others get False."""
         with self._changed:
-            while name not in self._due and len(self._due) - len(self._pauses) >= _MAX_DUE and not self._closed:
-                if not wait:
+            while name not in self._journals and len(self._waiting) >= _MAX_DUE and not self._closed:
+                if not scan:
                     return False
                 self._room.wait()
-            if name in self._running:
-                self._running[name] = True
-            elif name not in self._due or end_pause:
+            if journal := self._journals.get(name):
+                journal.woken = True
+            else:
+                journal = self._journals[name] = _Due(name, bool(scan and scan.suspect))
                 self._push(name, 0.0)
+            if scan and scan.takeover:
+                journal.inherited = number
+                self._set_phase(journal, _SCANNING)
+            journal.saw(number, min(scan.since if scan else math.inf, time.monotonic()))
             return True
 
     def _push(self, name: str, pause: float) -> None:
-        self._due[name] = time.monotonic() + pause
-        heapq.heappush(self._retries if name in self._pauses else self._waiting, (self._due[name], name))
-        self._changed.notify()
+        journal = self._journals[name]
+        journal.at = time.monotonic() + pause
+        if journal.pause:
+            heapq.heappush(self._retries, (journal.at, name))
+        else:
+            self._waiting.append(journal)
+        self._offer()
 
-    def _next_heap(self) -> List[Tuple[float, str]]:
-        """The heap whose first journal is next; an empty one if there is none, or if no further retry may run."""
-        if self._retries and self._retry_slots and (not self._waiting or self._retries[0] < self._waiting[0]):
-            return self._retries
-        return self._waiting
+    def _next(self) -> Optional[_Due]:
+        """The journal whose turn is next, even if its pause has not ended."""
+        while self._retries and getattr(self._journals.get(self._retries[0][1]), "at", None) != self._retries[0][0]:
+            heapq.heappop(self._retries)
+        first = self._waiting[0] if self._waiting else None
+        if self._retries and self._retry_slots and (not first or self._retries[0][0] < (first.at or 0.0)):
+            return self._journals[self._retries[0][1]]
+        return first
+
+    def _has_slot(self) -> bool:
+        return self._running - min(self.slow, self.spare) < self.concurrency
+
+    def _offer(self) -> None:
+        if self._has_slot() and (self._waiting or self._retries):
+            self._changed.notify()
 
     def any_due(self) -> bool:
         with self._changed:
-            heap = self._next_heap()
-            return bool(heap) and heap[0][0] <= time.monotonic()
+            journal = self._next()
+            return journal is not None and (journal.at or 0.0) <= time.monotonic()
 
-    def take(self) -> Optional[str]:
-        """Waits for the next journal; None once the queue is closed. Call finish after its turn."""
+    def take(self) -> Optional[Tuple[_Due, Optional[_SharedRead]]]:
+        """Waits for the next journal; None once the queue is closed. Call finish after its turn, which reads alone if it gets no read."""
         with self._changed:
             while not self._closed:
-                heap = self._next_heap()
-                if not self.any_due():
-                    self._changed.wait(heap[0][0] - time.monotonic() if heap else None)
-                    continue
-                due, name = heapq.heappop(heap)
-                if self._due.get(name) == due:
-                    del self._due[name]
-                    self._running[name] = False
-                    if name in self._pauses:
-                        self._retry_slots -= 1
-                    self._room.notify()
-                    if self._next_heap():
-                        self._changed.notify()  # another thread must now wait for the end of the next pause
-                    return name
+                journal = self._next() if self._has_slot() else None
+                left = (journal.at or 0.0) - time.monotonic() if journal else None
+                if journal and left is not None and left <= 0:
+                    return journal, self._begin(journal)
+                self._changed.wait(left)
             return None
 
-    def finish(self, name: str, result: _TurnResult) -> None:
+    def _begin(self, journal: _Due) -> Optional[_SharedRead]:
+        if journal.pause:
+            heapq.heappop(self._retries)
+            journal.retrying = True
+            self._retry_slots -= 1
+        else:
+            if not journal.read and len(self._waiting) >= _LEAST_SHARING:
+                _SharedRead(itertools.islice(self._waiting, _MOST_SHARING))
+            self._waiting.popleft()
+            self._room.notify()
+        read, journal.read, journal.at = journal.read, None, None
+        journal.woken = journal.woken and read is not None
+        self._running += 1
+        self._offer()  # another thread must now take the next one, or wait for the end of its pause
+        return read
+
+    def mark_slow(self, journal: _Due) -> threading.Event:
+        """Notes that a call of a running turn has run for _STALL. Returns journal.resumed."""
         with self._changed:
-            if name in self._pauses:
-                self._retry_slots += 1
-            woken, longest = self._running.pop(name), self._pauses.pop(name, 0.1)
-            if result in ("failed", "failed anew"):
-                self._pauses[name] = min(2 * longest, 60.0) if result == "failed" else 0.2
-                self._push(name, random.uniform(0.5, 1) * self._pauses[name])
-            elif result == "more" or woken:
+            if not journal.resumed:
+                journal.resumed = threading.Event()
+                self.slow += 1
+            if self.slow <= self.spare:
+                self._end_retry(journal)
+            self._looked_at(journal)
+            self._offer()
+            return journal.resumed
+
+    def _end_retry(self, journal: _Due) -> None:
+        self._retry_slots += journal.retrying
+        journal.retrying = False
+
+    def abandon(self, journal: _Due) -> None:
+        """Lets a journal have further turns, although a slow one that cannot commit still runs."""
+        with self._changed:
+            successor = self._journals[journal.name] = _Due(journal.name, False)
+            successor.singles, successor.seen, successor.inherited = _SHARED, journal.seen, journal.inherited
+            self._set_phase(successor, journal.phase)
+            self._forget(journal)
+            self._push(journal.name, 0.0)
+
+    def finish(self, journal: _Due, result: _TurnResult) -> None:
+        with self._changed:
+            self._running -= 1
+            self.slow -= journal.resumed is not None
+            journal.resumed = None
+            self._end_retry(journal)
+            if self._journals.get(journal.name) is journal:
+                self._note(journal, result)
+                self._schedule(journal, result)
+            self._offer()
+
+    def _schedule(self, journal: _Due, result: _TurnResult) -> None:
+        last_pause, journal.pause = journal.pause, 0.0
+        if result in ("failed", "failed anew"):
+            journal.pause = min(2 * last_pause, 60.0) if result == "failed" and last_pause else 0.2
+            self._push(journal.name, random.uniform(0.5, 1) * journal.pause)
+        elif result == "more" or journal.woken:
+            self._push(journal.name, 0.0)
+        else:
+            del self._journals[journal.name]
+
+    def resume(self, name: str) -> None:
+        """Ends the pause of a journal, or tells its slow turn that the position may have moved."""
+        with self._changed:
+            journal = self._journals.get(name)
+            if journal and journal.resumed:
+                journal.resumed.set()
+            elif journal and journal.pause and journal.at is not None:
                 self._push(name, 0.0)
 
     def close(self) -> None:
@@ -3095,6 +3483,123 @@ class _DueJournals:
             self._closed = True
             self._changed.notify_all()
             self._room.notify_all()
+
+    # The figures for health
+
+    def advanced(self, journal: _Due, position: int, counter: int) -> None:
+        """Notes that the entries of a running journal are handled up to a position, and that those up to its counter exist."""
+        with self._changed:
+            journal.saw(counter, time.monotonic())
+            journal.seen = [seen for seen in journal.seen if seen[0] > position]
+            if journal.phase == _CATCHING_UP and position >= journal.inherited:
+                self._set_phase(journal, _CURRENT)
+
+    def _note(self, journal: _Due, result: _TurnResult) -> None:
+        self._looked_at(journal)
+        if result == "stopped":
+            self.stopped.add(journal.name)
+        elif result in ("done", "more") or journal.failing:  # otherwise its reads have failed, and it may still be stopped
+            self.stopped.discard(journal.name)
+        journal.failing = journal.failing and result != "done"
+        if result == "stopped" or result == "done" and not journal.woken:  # otherwise the next turn finds out what is left
+            self._forget(journal)
+
+    def _looked_at(self, journal: _Due) -> None:
+        if journal.phase == _SCANNING:
+            self._set_phase(journal, _CATCHING_UP)
+
+    def _forget(self, journal: _Due) -> None:
+        journal.seen, journal.failing = [], False
+        self._set_phase(journal, _CURRENT)
+
+    def _set_phase(self, journal: _Due, phase: str) -> None:
+        self._in_phase[journal.phase] -= 1
+        self._in_phase[phase] += 1
+        journal.phase = phase
+
+    def retain(self, owns: Callable[[str], bool]) -> None:
+        """Takes the journals that other workers have gained out of the figures."""
+        with self._changed:
+            self.stopped = set(filter(owns, self.stopped))
+            for name, journal in self._journals.items():
+                if not owns(name):
+                    self._forget(journal)
+
+    def phase(self) -> str:
+        with self._changed:
+            return next((phase for phase in (_SCANNING, _CATCHING_UP) if self._in_phase[phase]), _CURRENT)
+
+    def figures(self) -> Tuple[float, int, int]:
+        """Since when the oldest entry waits, and how many journals fail and have stopped."""
+        with self._changed:
+            oldest = min((journal.seen[0][1] for journal in self._journals.values() if journal.seen), default=math.inf)
+            return oldest, sum(journal.failing for journal in self._journals.values()), len(self.stopped)
+
+
+class _SharedRead:
+    """Reads what the next turns of several journals begin with, by two requests. The first of these turns runs it, and the others wait.
+
+    It covers only the usual cases. For anything else, and after any error, a turn reads alone.
+    """
+
+    def __init__(self, waiting: Iterable[_Due]) -> None:
+        """Gives itself to journals. The mutex of their queue is held."""
+        self._names: List[str] = []
+        self._lock = threading.Lock()  # is held while it reads
+        self._statuses: Dict[str, _Status] = {}
+        self._entries: Dict[str, List[Entry]] = {}  # of the journals that need no listing
+        self._ended: Optional[float] = None
+        for journal in waiting:
+            if not journal.read and not journal.name.endswith("/"):
+                journal.read, journal.woken = self, False
+                self._names.append(journal.name)
+
+    def start_of(self, group: _Group, name: str) -> Tuple[Optional[_Status], Optional[List[Entry]]]:
+        """What it has found of a journal. It soon counts as unknown, so that handle seldom gets an entry that somebody has passed."""
+        with self._lock:
+            if self._ended is None:
+                self._read_statuses(group)
+                self._read_entries(group)
+                self._ended = time.monotonic()
+        if time.monotonic() > self._ended + _SHARED_READ:
+            return None, None
+        return self._statuses.pop(name, None), self._entries.pop(name, None)
+
+    def _read_statuses(self, group: _Group) -> None:
+        results = group.client._get_each([key for name in self._names for key in group.keys(name)], _SHARED_READ)
+        for i, name in enumerate(self._names):
+            with contextlib.suppress(Error):
+                status = _Status(group, name, *_all(results[3 * i : 3 * i + 3]))
+                if not status.unstored:
+                    self._statuses[name] = status
+
+    def _read_entries(self, group: _Group) -> None:
+        """Gets the entries from the position to the counter, if they are few. If one is missing or was replaced, a listing must decide."""
+        numbers = {
+            name: range(max(status.handled, 1), status.last + 1) for name, status in self._statuses.items()
+            if not status.problem and status.last and status.last - status.handled <= _SHORT_BACKLOG
+        }
+        keys = [_entry_key(_bytes(group.journals + name, "key"), number) for name in numbers for number in numbers[name]]
+        results = iter(group.client._get_each(keys, _SHARED_READ))
+        for name in numbers:
+            found, at = {number: next(results) for number in numbers[name]}, self._statuses[name].position or Position.START
+            handled = found.pop(at.number, None)
+            entries = [Entry(Position(number, item.version), item.value) for number, item in found.items() if isinstance(item, Item)]
+            if len(entries) == len(found) and not isinstance(handled, Error) and (not handled or at.version in (0, handled.version)):
+                self._entries[name] = entries
+
+
+class _Pacer:
+    """Times a write that is due at an interval, and soon after what it says has changed. So a deploy raises no warning."""
+
+    def __init__(self, interval: float) -> None:
+        self._interval, self._last, self._said = interval, -math.inf, ""
+
+    def due(self, says: str) -> bool:
+        if says == self._said and time.monotonic() < self._last + self._interval - _GLANCE:
+            return False
+        self._last, self._said = time.monotonic(), says
+        return True
 
 
 class _Worker:
@@ -3119,216 +3624,385 @@ class _Worker:
         self._on_problem = on_problem or self._log
         if not callable(handle) or not callable(self._on_problem):
             raise TypeError(f"{self.op}: handle and on_problem must be functions")
-        self.client, self.handle, self.from_first_left, self.timeout = client, handle, from_first_left, client._limit(timeout)
+        self.client, self.handle, self.from_first_left = client, handle, from_first_left
+        self.timeout = None if timeout is None else _seconds(timeout)
+        self.group = _Group(client, self.journals, self.positions)
         self.ended = threading.Event()
         self._id = uuid.uuid4().hex
-        self._others: Optional[Set[str]] = None  # None until they are known; it is replaced, never changed
+        self._max_lag = 0.0
+        self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
-        self._watches: Dict[str, Watch] = {}  # by prefix
-        self._seen: Set[str] = set()  # the prefixes whose watches have begun, and have not ended
+        self._watches: Dict[str, Watch] = {}  # by prefix, those that run
+        self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
         self._errors: List[BaseException] = []  # that have ended threads
         self._reporting = threading.Lock()  # guards _reported, and orders the calls of _on_problem
         self._reported: Set[Tuple[str, str]] = set()  # names and kinds, since the last scan began
 
-    def run(self, concurrency: int, ttl: float, stop: threading.Event) -> None:
-        """Starts the threads, and renews this worker's key until it must stop.
+        # A change of the members and its request for a scan are one step, so no figures claim to cover journals that were not scanned.
+        self._state = threading.RLock()  # guards what follows
+        self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
+        self._view = ""  # names the members; workers agree on it if they divide the journals alike
+        self._succeeds = False  # the group has had an earlier worker, or one has left
+        self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
 
-        It lets the key expire while a watch cannot begin. Otherwise the other workers would leave journals to one that notices no append.
-        """
-        self.due = _DueJournals(concurrency)
+    def run(self, due: _DueJournals, ttl: float, max_lag: float, stop: threading.Event) -> None:
+        """Joins the group, starts the threads, and stays a member until it must stop."""
+        self.due, self._max_lag = due, max_lag
+        interval = min(ttl / 3, _REPORT) if max_lag else ttl / 3
         key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
-        announce = _Request(self.op, "PUT", f"{key}?ttl={_ttl(ttl)}", self.client._name.encode(), write=True)  # a second copy is harmless
-        turns: List[threading.Thread] = []
+
+        def announce(timeout: Optional[float] = None) -> None:
+            figures = json.dumps({"name": self.client._name, **self._figures()}).encode()
+            self.client._send(_Request(self.op, "PUT", f"{key}?ttl={_ttl(ttl)}", figures, write=True), timeout)  # a second copy is harmless
+
         self.client._workers.add(self)
+        joined = False
         try:
-            self.client._send(announce, None)  # its errors are not retried, so that a wrong address is reported
-            for loop in (self._watch_group, self._watch_journals, self._scan_when_due):
-                self._start(loop)
-            turns.extend(self._start(self._take_turn) for _ in range(concurrency))
-            renewed = time.monotonic()
-            while not stop.wait(_GLANCE) and not self.ended.is_set():
-                if time.monotonic() >= renewed + ttl / 3 - _GLANCE and self._seen == {self.journals, self.positions + _LIVE}:
-                    renewed = time.monotonic()
-                    with contextlib.suppress(*_PASSING):
-                        self.client._send(announce, max(ttl, _SILENCE))
+            joined = self._check_folder(stop)
+            if joined and self._outlast(announce, stop):
+                self._start_threads(interval)
+                self._stay_member(lambda: announce(max(ttl, _SILENCE)), _Pacer(interval), stop)
         finally:
-            self._end(turns)
+            self._end()
             with contextlib.suppress(Error):  # then the key expires
-                self.client._send(_Request(self.op, "DELETE", key, write=True), _PARTING)
+                if joined:
+                    self.client._send(_Request(self.op, "DELETE", key, write=True), _PARTING)
         if self._errors:
             raise self._errors[0]
 
-    def _end(self, turns: List[threading.Thread]) -> None:
-        """Stops all threads. It waits only for those that run handle: the others change nothing, and may be waiting for a node."""
+    def _check_folder(self, stop: threading.Event) -> bool:
+        """Raises if the group consumes another folder. Its first request outlasts only a limit, so that a wrong address is reported."""
+        while True:
+            try:
+                self._succeeds = self.group.check_folder()
+                return self._succeeds or self._outlast(self.group.claim_folder, stop)
+            except UnavailableError as e:
+                if e.code != "too_many_requests":
+                    raise
+                if self._pause_after(e, stop):
+                    return False
+
+    def _outlast(self, step: Callable[[], None], stop: threading.Event) -> bool:
+        """Runs step again after each error that may pass. Returns False if the worker must stop first."""
+        while True:
+            try:
+                step()
+                return True
+            except _PASSING as e:
+                if self._pause_after(e, stop):
+                    return False
+
+    def _pause_after(self, error: Exception, stop: threading.Event) -> bool:
+        """Returns whether the worker must stop."""
+        if stop.wait(1.0) or self.ended.is_set():
+            return True
+        logging.getLogger("ringkv").warning("%s: it tries again after this error: %s", self.op, error)
+        return False
+
+    def _start_threads(self, interval: float) -> None:
+        if self._max_lag:
+            self._send_report(self._figures())  # the first entry may kill the program. This report lowers no figure
+            self._repeat(functools.partial(self._report_for_group, _Pacer(interval)))
+        for loop in (self._watch_group, self._watch_journals, self._scan_when_due, self._time_calls):
+            self._repeat(loop)
+        self.add_turn_threads()
+
+    def add_turn_threads(self) -> None:
+        """Starts a thread for each turn that may run now."""
+        with self._state:
+            while len(self._turns) < self.due.concurrency + min(self.due.slow, self.due.spare) and not self.ended.is_set():
+                self._turns.setdefault(self._repeat(self._take_turn))
+
+    def _repeat(self, loop: Callable[[], None]) -> threading.Thread:
+        """Runs loop in a thread, again and again."""
+
+        def repeat() -> None:
+            while not self.ended.is_set():
+                self._outlast(loop, self.ended)
+
+        return self.spawn(repeat)
+
+    def spawn(self, task: Callable[[], None]) -> threading.Thread:
+        """Runs task in a thread. Its exception ends the worker."""
+
+        def guarded() -> None:
+            try:
+                task()
+            except BaseException as e:
+                self._errors.append(e)
+                self.ended.set()
+
+        thread = threading.Thread(target=_background(guarded), name="ringkv consume", daemon=True)
+        thread.start()
+        return thread
+
+    def _end(self) -> None:
+        """Stops all threads. It waits only for those that run handle, unless that hangs: the others change nothing."""
         self.ended.set()
         self.client._workers.discard(self)
         self.due.close()
         self._scan_due.set()
         for watch in list(self._watches.values()):
             watch.close()
-        for thread in turns:
-            thread.join()
+        with self._state:
+            threads = list(self._turns)
+        for thread in threads:
+            while thread.is_alive() and not ((turn := self._turns[thread]) and turn.give_up(max(_STALL, self.timeout or 0.0))):
+                thread.join(_GLANCE)
 
-    def _start(self, loop: Callable[[], None]) -> threading.Thread:
-        """Runs loop in a thread, and again after each error that may pass. Any other one ends the worker."""
+    # Members
 
-        def outlast() -> None:
-            while not self.ended.is_set():
-                try:
-                    loop()
-                except _PASSING as e:
-                    self._pause_after(e)
-                except BaseException as e:
-                    self._errors.append(e)
-                    self.ended.set()
+    def _stay_member(self, announce: Callable[[], None], pacer: _Pacer, stop: threading.Event) -> None:
+        """Renews this worker's key, unless a watch has no stream. The others would leave journals to one that notices no append."""
+        while not stop.wait(_GLANCE) and not self.ended.is_set():
+            if self._is_watching() and pacer.due("".join(self._phase())):
+                with contextlib.suppress(*_PASSING):
+                    announce()
 
-        thread = threading.Thread(target=_background(outlast), name="ringkv consume", daemon=True)
-        thread.start()
-        return thread
-
-    def _pause_after(self, error: Exception) -> None:
-        if not self.ended.wait(1.0):
-            logging.getLogger("ringkv").warning("%s: it tries again after this error: %s", self.op, error)
+    def _is_watching(self) -> bool:
+        return sum(watch._stream is not None for watch in list(self._watches.values())) == 2
 
     @contextlib.contextmanager
-    def _watch(self, prefix: str, initial: bool) -> Iterator[Watch]:
-        watch = self._watches[prefix] = self.client.watch(prefix, initial=initial)
-        if self.ended.is_set():  # _end may have missed it
-            watch.close()
+    def _watch(self, prefix: str, initial: bool) -> Iterator[Iterator[Event]]:
+        """Yields the events of a watch, which ends with the worker. It logs that the watch has no stream."""
+        watch = self.client.watch(prefix, initial=initial)
+        if not initial:
+            self._request_scan(True)  # for the changes before the watch began
+        self._watches[prefix] = watch
+
+        def events() -> Iterator[Event]:
+            while not self.ended.is_set():
+                if event := watch.poll(_STALL):
+                    yield event
+                elif watch._stream is None and not self.ended.is_set():
+                    logging.getLogger("ringkv").warning("%s: it cannot watch %r, and leaves its journals to the others", self.op, prefix)
+
         try:
-            yield watch
+            yield events()
         finally:
-            self._seen.discard(prefix)
+            del self._watches[prefix]
             watch._disconnect()  # close would keep the socket for as long as a traceback refers to the watch
 
     def owns(self, name: str) -> bool:
-        """Whether the journal is this worker's. Before the other workers are known, none is."""
-        others = self._others
+        """Whether the journal, or its folder, is this worker's. Before the other workers are known, none is."""
+        others, name = self._others, name.removesuffix("/")
         return others is not None and all(_score(other, name) < _score(self._id, name) for other in others)
 
     def _watch_group(self) -> None:
         """Follows the workers of the group, and wakes the journals that an operator resumes."""
-        workers: Set[str] = set()
+        workers: Dict[str, Dict[str, Any]] = {}
         with self._watch(self.positions + _LIVE, True) as events:
             for event in events:
                 folder, _, name = event.key[len(self.positions) :].rpartition("/")
                 left = folder + "/" == _WORKERS and event.kind != "put"
                 if event.kind == "reset":
                     workers.clear()
-                    self._seen.discard(self.positions + _LIVE)
                 elif left:
-                    workers.discard(name)
+                    workers.pop(name, None)
                 elif folder + "/" == _WORKERS:
-                    workers.add(name)
+                    workers[name] = self._decode_figures(event.value)
                 elif folder + "/" == _RESUMED and event.kind == "put":
-                    self._wake(name, end_pause=True)
+                    self.due.resume(name)
+                    self.wake(name, 0)
                 if event.cursor != _INITIAL:
-                    self._others = workers - {self._id}
-                    self._seen.add(self.positions + _LIVE)
-                    if left or event.kind == "ready":  # this worker may have gained journals
-                        self._scan_due.set()
+                    self._set_members(workers, event.kind == "ready", left and name != self._id)
+
+    def _set_members(self, workers: Dict[str, Dict[str, Any]], anew: bool, left: bool) -> None:
+        """If the workers are a new state, or if another one has left, this one may have gained journals."""
+        view = hashlib.sha256(b"/".join(sorted(_bytes(name, "name") for name in {self._id, *workers}))).hexdigest()[:16]
+        with self._state:
+            changed, self._view, self._succeeds = view != self._view, view, self._succeeds or left
+            self._others = {name: figures for name, figures in workers.items() if name != self._id}
+            if anew or left:
+                self._request_scan(True)
+        if changed:
+            self.due.retain(self.owns)
+
+    # Health
+
+    @staticmethod
+    def _decode_figures(value: Optional[bytes]) -> Dict[str, Any]:
+        """The figures in the key of a worker; none for one of release 0.7.0."""
+        try:
+            figures = json.loads(value or b"")
+            counts = {name: int(figures[name]) for name in ("lag_ms", "max_lag_ms", "failing", "stopped")}
+            return {**counts, "view": figures["view"], "phase": _PHASES[_PHASES.index(figures.get("phase", _CURRENT))]}
+        except (ValueError, LookupError, TypeError):
+            return {}
+
+    def _phase(self) -> Tuple[str, str]:
+        """The view and the phase of _figures, for less work."""
+        with self._state:
+            scanning = not self._view or self.journals not in self._watches or self._requested.takeover or self._during.takeover
+            return self._view, _SCANNING if scanning else self.due.phase()
+
+    def _figures(self) -> Dict[str, Any]:
+        """The report for this worker's own journals."""
+        with self._state:
+            view, phase = self._phase()
+            oldest, failing, stopped = self.due.figures()
+            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since), 0.0)
+        counts = {"lag_ms": int(1000 * lag), "max_lag_ms": int(1000 * self._max_lag), "workers": 1, "failing": failing, "stopped": stopped}
+        return {**counts, "view": view, "phase": phase}
+
+    def _group_phase(self, view: str, phase: str) -> str:
+        """A worker with another view may have journals that its figures leave out, or may have died."""
+        others = [other["phase"] if other["view"] == view else _SCANNING for other in (self._others or {}).values() if other]
+        return max([phase, *others], key=_PHASES.index)
+
+    def _report_for_group(self, pacer: _Pacer) -> None:
+        """Reports if that is due, and if this worker has the lowest id among those with a max_lag."""
+        self.ended.wait(_GLANCE)
+        view, phase = self._phase()
+        reports = not any(other.get("max_lag_ms") and name < self._id for name, other in (self._others or {}).items())
+        if not reports or not self._is_watching() or not pacer.due(view + self._group_phase(view, phase)):
+            return
+        with self._state:
+            report = self._figures()
+            report["phase"] = self._group_phase(report["view"], report["phase"])
+            for other in (self._others or {}).values():
+                report["lag_ms"] = max(report["lag_ms"], other.get("lag_ms", 0))
+                report["workers"] += 1
+                report["failing"] += other.get("failing", 0)
+                report["stopped"] += other.get("stopped", 0)
+        self._send_report(report)
+
+    def _send_report(self, figures: Dict[str, Any]) -> None:
+        """Ends no worker: older nodes know no reports, and health notices that they are missing."""
+        body = json.dumps({name: value for name, value in figures.items() if name != "view" and value != _CURRENT}).encode()
+        try:
+            self.client._send(_Request(self.op, "PUT", self.client._group_target(self.positions), body, write=True), _REPORT)
+        except Error as e:
+            if not isinstance(e, _PASSING) and not self._refused:
+                self._refused = True
+                logging.getLogger("ringkv").warning("the cluster takes no report of group %r, so health does not monitor it: %s", self.positions, e)
+
+    # Finding journals
 
     def _watch_journals(self) -> None:
-        """Wakes the journals that change. It requests a scan for the changes before its watch began."""
-        last = None
+        """Wakes the journals that change."""
+        woken = "", 0  # the name and the version of the last counter that has changed
         with self._watch(self.journals, False) as events:
-            self._seen.add(self.journals)
-            self._scan_due.set()
             for event in events:
                 name, below, _ = event.key[len(self.journals) :].partition("/")
-                if not name or below and event.kind != "put" or not self.owns(name):  # a trim matters only to a journal that is due
-                    continue
-                if below and not _entry_number(_bytes(self.journals + name, "key"), _bytes(event.key, "key")):
-                    self._report_folder(name + "/")
-                elif (name, event.kind, event.version) != last:  # otherwise it is another key of the same commit
-                    last = name, event.kind, event.version
-                    self._wake(name)
+                if not name and not below or below and (name, event.version) == woken and self.group.is_entry(event.key):
+                    continue  # its counter has woken the journal
+                if not below:
+                    woken = name, event.version
+                if self.owns(name):
+                    self._wake_for(name, bool(below), event)
 
-    def _wake(self, name: str, end_pause: bool = False) -> None:
-        if not self.due.add(name, end_pause=end_pause):
+    def _wake_for(self, name: str, below: bool, event: Event) -> None:
+        journal = _bytes(self.journals + name, "key")
+        if not below:  # the turn reports a value that is no number
+            self.wake(name, int(event.value) if event.value and re.fullmatch(rb"[0-9]{1,19}", event.value) else 0)
+        elif event.kind != "put":  # a trim matters only to a journal that is due anyway
+            if name + "/" in self.due.stopped:
+                self.wake(name + "/", 0)
+        elif name and (number := _entry_number(journal, _bytes(event.key, "key"))) and _has_tag(self.client._prefix + journal):
+            self.wake(name, number)
+        else:
+            self.report(self.group.no_journal(name + "/"), once=True)
+            if self.group.is_entry(event.key):
+                self.wake(name + "/", 0)
+
+    def wake(self, name: str, number: int) -> None:
+        if not self.due.add(name, number):
+            self._request_scan(False)
+
+    def _request_scan(self, takeover: bool) -> None:
+        with self._state:
+            takeover = takeover or self._requested.takeover
+            self._requested = _ScanRequest(min(self._requested.since, time.monotonic()), takeover, takeover and self._succeeds)
             self._scan_due.set()
 
     def _scan_when_due(self) -> None:
-        self._scan_due.wait(_SCAN)
-        self._scan_due.clear()
-        if self.ended.is_set() or self._others is None:  # the first state of the group requests another scan
-            return
-        with self._reporting:
-            self._reported.clear()
-        try:
-            self._scan()
-        except Error:
-            self._scan_due.set()
-            raise
+        """Scans on request, and periodically. A periodic scan takes at most a fiftieth of the time."""
+        interval = _SCAN
+        while not self.ended.is_set():
+            self._scan_due.wait(interval)
+            with self._state:
+                self._scan_due.clear()
+                if self.ended.is_set() or self._others is None:  # the first state of the group requests another scan
+                    continue
+                self._during, self._requested = self._requested, _ScanRequest()
+            began = time.monotonic()
+            self._outlast(self._scan, self.ended)
+            interval = max(_SCAN, 50 * (time.monotonic() - began))
+            with self._state:
+                self._during = _ScanRequest()
 
     def _scan(self) -> None:
-        """Makes each journal of this worker due whose position is not at its last entry. It reports folders without a journal."""
-        prefixes: List[str] = []  # the earlier names whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        has_journal, stray = False, ""
+        """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
+        with self._reporting:
+            self._reported.clear()
+        self.group.check_folder()
+        for name in list(self.due.stopped):  # the listings lack those that were deleted
+            self.due.add(name, 0, self._during)
+        journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
         for name, counter, position in self._counters_and_positions():
             if self.ended.is_set():
                 return
-            prefixes = [earlier for earlier in prefixes if name.startswith(earlier)]
-            journal = name.removesuffix("/")
-            tagged = _has_tag(_full(self.client._prefix, self.journals + journal))
-            if journal == name and (counter or tagged):  # otherwise it is a folder, or another key of the group
-                prefixes.append(name)
-                has_journal = has_journal or tagged
-                # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
-                ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
-                if not (position and position.value in ends) and self.owns(name):
-                    self.due.add(name, wait=True)
-            elif counter and journal not in prefixes:
-                if tagged and self.client.exists(self.journals + journal):  # the listing has missed the counter of a first append
-                    has_journal = True
-                    continue
-                stray = stray or name
-                if self.owns(journal):
-                    self._report_folder(name)
-        if stray and not has_journal:
-            raise self._no_journal(stray)
+            journals = [earlier for earlier in journals if name.startswith(earlier)]
+            if name.endswith("/"):
+                due = counter is not None and name[:-1] not in journals
+            elif counter or _has_tag(_full(self.client._prefix, self.journals + name)):
+                journals.append(name)
+                due = not (counter and position and self._is_settled(counter, position))
+            else:  # another key of the group
+                continue
+            if due and self.owns(name):
+                self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
+
+    @staticmethod
+    def _is_settled(counter: Item, position: Item) -> bool:
+        """An append gives the counter and its entry one version, so a position with another may be that of a replaced entry."""
+        if position.value == counter.value + b".0":  # it accepts any version, so it must be younger than the counter
+            return counter.version <= position.version
+        return position.value == b"%s.%d" % (counter.value, counter.version)
 
     def _counters_and_positions(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item]]]:
         """Yields the names directly below the journals and the positions in their order, each with its item in both."""
 
         def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
-            last = ""
+            last, advanced = "", time.monotonic()
             while True:
                 try:
                     for item in self.client.list(folder, start=last or folder + "\0", delimiter="/"):
                         if item.key != last:
-                            last = item.key
                             yield _bytes(item.key[len(folder) :], "key"), folder, item
+                            last, advanced = item.key, time.monotonic()
                     return
                 except _PASSING as e:  # under a token's limit, a scan that began anew might never reach the last journals
-                    self._pause_after(e)
-                    if self.ended.is_set():
+                    if time.monotonic() >= advanced + _STALL:
+                        advanced = time.monotonic()
+                        self.report(JournalProblem("", "failing", f"the scan for journals keeps failing: {e}", e))
+                    if self._pause_after(e, self.ended):
                         raise
 
         for name, found in itertools.groupby(heapq.merge(names(self.journals), names(self.positions)), lambda row: row[0]):
             items = {folder: item for _, folder, item in found}
             yield _text(name), items.get(self.journals), items.get(self.positions)
 
-    def _no_journal(self, folder: str) -> Error:
-        return InvalidRequestError(
-            f"{_quoted('the folder', self.journals + folder)} contains keys that belong to no journal directly below "
-            f"{self.journals!r:.80}. If journals lie one folder deeper, name that folder as their prefix. "
-            "If a counter was deleted, restore it"
-        )
-
-    def _report_folder(self, folder: str) -> None:
-        error = self._no_journal(folder)
-        self.report(JournalProblem(folder, "invalid", str(error), error), once=True)
+    # Turns
 
     def _take_turn(self) -> None:
-        name = self.due.take()
-        if name is None:
+        taken = self.due.take()
+        if taken is None:
             return
+        journal, read = taken
         result: _TurnResult = "failed"
+        turn = self._turns[threading.current_thread()] = _JournalTurn(self, journal)
         try:
-            result = _JournalTurn(self, name).run() if self.owns(name) else "done"  # a new owner finds it by a scan
+            result = turn.run(read) if self.owns(journal.name) else "done"  # a new owner finds it by a scan
         finally:
-            self.due.finish(name, result)
+            self.due.finish(journal, result)
+
+    def _time_calls(self) -> None:
+        self.ended.wait(_STALL / 30)
+        for turn in list(self._turns.values()):
+            if turn:
+                turn.notice_slow_call()
 
     def report(self, problem: JournalProblem, once: bool = False) -> None:
         """Calls on_problem. once is for a problem that every append to its journal would otherwise repeat."""
@@ -3348,94 +4022,257 @@ class _Worker:
 class _JournalTurn:
     """Handles at most one page of a journal. It begins with what the cluster has stored, so a worker remembers no position."""
 
-    _state: _GroupState
-    _follower: Follower
+    _status: _Status
+    _at: Position  # what the next entry follows; 0.0 until the first entry that is left is known
+    # Without a position, nothing else would show that the journal was deleted meanwhile. So each write then requires that this key, an
+    # entry or the counter, still has this version.
+    _witness: Tuple[str, int]
 
-    def __init__(self, worker: _Worker, name: str) -> None:
-        self._worker, self._name, self._key = worker, name, worker.journals + name
-        self._tried = 0  # for how many entries the last transaction has called handle
+    def __init__(self, worker: _Worker, due: _Due) -> None:
+        self._worker, self._due, self._name = worker, due, due.name
+        self._key, self._position_key, self._problem_key = worker.group.keys(due.name)
+        self._tried = 0  # for how many entries the last run of a transaction has called handle
+        self._abandoned = False  # it must commit nothing more
 
-    def run(self) -> _TurnResult:
-        worker, entries = self._worker, []
+        self._lock = threading.Lock()  # guards _call and _reporter
+        self._call: Optional[Tuple[int, float]] = None  # the entry's number and the start, while handle runs
+        self._reporter: Optional[threading.Thread] = None  # of a slow call. Until that returns, the other attributes are this thread's
+
+    def run(self, read: Optional[_SharedRead]) -> _TurnResult:
+        group, backlog = self._worker.group, False
         try:
-            self._state = state = _GroupState(worker.client, worker.positions, self._name)
-            before, problem = state.position, state.problem
-            if not problem or problem.kind == "failing":  # a stop holds even if a journal that has started again reaches the position
-                after = state.position or (None if worker.from_first_left else Position.START)
-                self._follower = Follower(worker.client, self._key, after, None)
-                problem, entries = None, self._follower._page()
+            if self._name.endswith("/"):
+                return self._rest(*group.examine_folder(self._name))
+            status, entries = read.start_of(group, self._name) if read else (None, None)
+            self._status = status = status or group.status(self._name)
+            self._at = status.position or (Position(0, 0) if self._worker.from_first_left and entries is None else Position.START)
+            self._witness = self._key, _version(status.counter)
+            if not status.counter and not status.stored_position:  # its entries are no journal, as in the middle of a delete by prefix
+                return "done"
+            if status.problem and status.unstored:
+                return self._fail(status.problem, restarted=status.restarted)
+            if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
+                return self._rest(status.problem, status.is_journal())
+            self._worker.due.advanced(self._due, status.handled, status.last)
+            backlog, more = status.last > status.handled, False
+            if entries is None:
+                entries, more = self._list()
+            if not entries and self._at.number > status.handled:
+                return self._begin_at_the_end()
         except (TrimmedError, JournalChangedError) as e:
-            return self._fail("trimmed" if isinstance(e, TrimmedError) else "changed", e._reason, e)
+            return self._stop(e)
         except InvalidRequestError as e:
-            problem = JournalProblem(self._name, "invalid", str(e), e)
+            return self._rest(JournalProblem(self._name, "invalid", str(e), e), backlog)
+        except _PASSING as e:
+            self._due.unreadable = min(self._due.unreadable, time.monotonic())
+            if time.monotonic() < self._due.unreadable + _STALL:
+                raise
+            problem = self._problem("failing", str(e), e)
+            return self._fail(problem) if backlog else self._report_failing(problem)  # only a commit deletes a stored problem
+        self._due.unreadable = math.inf
+        return self._handle(entries, more)
+
+    def _list(self) -> Tuple[List[Entry], bool]:
+        """Returns a page of entries, and whether more may follow."""
+        follower = Follower(self._worker.client, self._key, self._at, None, self._due.page)
+        self._at = follower._at() or self._at
+        return follower._page(), follower._behind
+
+    def _rest(self, problem: Optional[JournalProblem], needs_operator: bool) -> _TurnResult:
+        """Reports a journal or folder in which there is nothing to do for a worker."""
         if problem:
-            worker.report(problem, once=True)
-            return "done"
-        result = self._handle(entries)
-        return "failed anew" if result == "failed" and state.position != before else result
+            self._worker.report(problem, once=True)
+        if problem and not needs_operator and not self._name.endswith("/"):  # the key is no counter, but it may have been one
+            self._worker.wake(self._name + "/", 0)
+        return "stopped" if needs_operator else "done"
 
-    def _handle(self, entries: List[Entry]) -> _TurnResult:
-        """Commits entries. After a failure it takes them one by one, so that the position stops just before the cause."""
-        worker, state, began = self._worker, self._state, time.monotonic()
-        most = 1 if state.has_problem else _SHARED
-        while entries and not worker.ended.is_set():
-            self._tried = 0
-            try:
-                _within(None, worker.client.run_transaction, functools.partial(self._transaction, entries[:most]), timeout=worker.timeout)
-            except Exception as e:
-                if isinstance(e, ConditionFailedError) and any(f.section == "if" and f.key == state.key for f in e.failed):
-                    return "more"  # another worker or an operator has moved the position
-                if self._tried <= 1:
-                    return self._fail("failing", f"entry {entries[0].number}: {type(e).__name__}: {e}", e)
-                most = 1
-                continue  # the turn must not end here, or each turn could end before a single entry is tried
-            state.position = entries[self._tried - 1].position
-            state.text, state.has_problem, entries = str(state.position).encode(), False, entries[self._tried :]
-            if entries and (not worker.owns(self._name) or time.monotonic() >= began + _JOURNAL_TURN and worker.due.any_due()):
-                return "more"
-        return "more" if self._follower._behind else "done"
+    def _begin_at_the_end(self) -> _TurnResult:
+        """Stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed.
 
-    def _transaction(self, entries: List[Entry], tx: Tx) -> None:
-        """Calls handle for the first entries, and moves the position."""
-        state, until = self._state, time.monotonic() + _SHARED_TIME
-        for tried, entry in enumerate(entries, 1):
-            self._tried = tried
-            result = self._worker.handle(tx, GroupEntry(entry.position, entry.value, self._key, self._name))
+        The counter has the version that the last entry had. So the journal stops if a restore, which writes it first, brings entries.
+        """
+        status, txn = self._status, self._worker.client.txn()
+        txn.if_version(self._key, _version(status.counter)).if_version(self._position_key, _version(status.stored_position))
+        with contextlib.suppress(ConditionFailedError):
+            txn.put(self._position_key, str(Position(status.last, _version(status.counter)))).commit()
+        return "more"
+
+    def _handle(self, entries: List[Entry], more: bool) -> _TurnResult:
+        """Commits entries. It sizes the next page by this one, so that a slow handle does not read the same entries again and again."""
+        worker, due, began, handled = self._worker, self._due, time.monotonic(), 0
+        if self._status.stored_problem:
+            due.singles = _SHARED
+        try:
+            while handled < len(entries) and not worker.ended.is_set():
+                try:
+                    self._commit(entries[handled : handled + (1 if due.singles else due.share)])
+                except Exception as e:
+                    if self._abandoned or self._has_moved(e):
+                        return "more"
+                    if self._tried <= 1:
+                        result = self._fail(self._problem("failing", f"entry {entries[handled].number}: {type(e).__name__}: {e}", e))
+                        return "failed anew" if result == "failed" and handled else result
+                    due.singles = _SHARED
+                    continue  # the turn must not end here, or each turn could end before a single entry is tried
+                handled += self._tried
+                worker.due.advanced(due, self._at.number, self._status.last)
+                must_yield = due.resumed or time.monotonic() >= began + _JOURNAL_TURN and worker.due.any_due()
+                if handled < len(entries) and (must_yield or not worker.owns(self._name)):
+                    return "more"
+            return "more" if more else "done"
+        finally:
+            due.page = min(handled + 2 if handled < len(entries) else 2 * due.page, _ROUND_ENTRIES)
+
+    def _commit(self, entries: List[Entry]) -> None:
+        """Calls handle for the first entries, in one transaction with the new position."""
+        self._witness = _text(_entry_key(_bytes(self._key, "key"), entries[0].number)), entries[0].position.version
+        due, self._tried, runs = self._due, 0, 0
+
+        def transaction(tx: Tx) -> Tx:
+            nonlocal runs
+            runs += 1
+            tx._deadline = math.inf  # each request has its own time limit, however long handle takes
+            self._call_first(tx, entries[: max(self._tried // 2, 1)] if runs > 1 else entries)  # a shorter run meets fewer writes
+            if any(op.key == _bytes(self._position_key, "key") for op in tx._then):
+                raise ValueError(f"handle writes {self._position_key!r:.80}, which is the group's position: give the positions a folder of their own")
+            if self._status.stored_problem:
+                tx.delete(self._problem_key)
+            return self._if_unmoved(tx).put(self._position_key, str(entries[self._tried - 1].position))
+
+        result = _within(None, self._worker.client.run_transaction, transaction, timeout=self._worker.timeout)._result
+        self._at = entries[self._tried - 1].position
+        self._status.stored_position, self._status.stored_problem = result and result.get(-1), None
+        due.failing, due.singles, due.share = False, max(due.singles - 1, 0), self._tried if runs > 1 else min(2 * due.share, _SHARED)
+
+    def _call_first(self, tx: Tx, entries: List[Entry]) -> None:
+        """Calls handle for as many of the first entries as one transaction takes."""
+        until = time.monotonic() + _SHARED_TIME
+        for self._tried, entry in enumerate(entries, 1):
+            result = self._call_handle(tx, entry)
             if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):  # its body has not run
                 raise TypeError("handle is asynchronous or a generator: pass a plain function")
             # Nodes evaluate conditions before all writes, so those of this entry would not see the writes of the earlier ones.
-            if tried > 1 and (tx._if or tx._refused_read):
+            if self._tried > 1 and (tx._if or tx._refused_read):
                 raise ValueError("the entries cannot share a transaction")
             if tx._if or len(tx._then) + len(tx._read) >= _SHARED or time.monotonic() >= until or self._worker.ended.is_set():
                 break
-        if any(op.key == _bytes(state.key, "key") for op in tx._then):
-            raise ValueError(f"handle writes {state.key!r:.80}, which is the group's position: give the positions a folder of their own")
-        state.if_unmoved(tx).put(state.key, str(entry.position))
-        if state.has_problem:
-            tx.delete(state.problem_key)
 
-    def _fail(self, kind: str, reason: str, error: Exception) -> _TurnResult:
+    def _call_handle(self, tx: Tx, entry: Entry) -> object:
+        began, limit = time.monotonic(), self._worker.timeout
+        self._call = entry.number, began
+        try:
+            result = self._worker.handle(tx, GroupEntry(entry.position, entry.value, self._key, self._name))
+        finally:
+            with self._lock:
+                reporter, self._reporter, self._call = self._reporter, None, None
+            if reporter:
+                self._worker.due.mark_slow(self._due).set()
+                reporter.join()
+        if self._abandoned:
+            raise TimeoutError("the worker has given up this call")
+        if limit is not None and (took := time.monotonic() - began) > limit:
+            raise TimeoutError(f"handle has run for {took:.1f} s, but consume has timeout={limit:g}")
+        return result
+
+    def _conditions(self) -> List[Tuple[str, int]]:
+        """The keys and versions that every write requires. The text of a position would not do: it can recur after a delete or a restore."""
+        position = self._status.stored_position
+        return [(self._position_key, position.version)] if position else [(self._position_key, 0), self._witness]
+
+    def _if_unmoved(self, txn: Ops) -> Ops:
+        for key, version in self._conditions():
+            txn.if_version(key, version)
+        return txn
+
+    def _has_moved(self, error: Exception) -> bool:
+        """Whether a write has failed because another worker or an operator has moved the position, or has deleted the journal."""
+        failed = error.failed if isinstance(error, ConditionFailedError) else ()
+        return any(f.section == "if" and f.key == key and f.version != version for f in failed for key, version in self._conditions())
+
+    # Problems
+
+    def _problem(self, kind: str, reason: str, error: Optional[Exception]) -> JournalProblem:
+        return JournalProblem(self._name, kind, reason.partition("\n")[0][:1024], error)
+
+    def _stop(self, error: Union[TrimmedError, JournalChangedError]) -> _TurnResult:
+        if isinstance(error, JournalChangedError):
+            return self._fail(self._problem("changed", error._reason, error), restarted=error._restarted)
+        if error._left:  # appends would change the counter faster than a problem can be stored
+            self._witness = _text(_entry_key(_bytes(self._key, "key"), error._left.number)), error._left.version
+        return self._fail(self._problem("trimmed", error._reason, error))
+
+    def _fail(self, problem: JournalProblem, **details: int) -> _TurnResult:
         """Stores and reports why the journal does not advance.
 
         Nothing is wrong if the position has moved meanwhile: an entry may be trimmed as soon as another worker has handled it.
         """
         if self._worker.ended.is_set():
             return "failed"
-        state, problem = self._state, JournalProblem(self._name, kind, reason.partition("\n")[0][:1024], error)
-        txn, text = state.if_unmoved(self._worker.client.txn()), _text(state.text or b"")
-        if state.position in (None, Position(0, 0)):  # from now on, the failed entry must not be trimmed in silence
-            text = str(self._follower._at())
-            txn.put(state.key, text)
-        txn.put(state.problem_key, json.dumps({"kind": kind, "position": text, "reason": problem.reason}), content_type="application/json")
-        result: _TurnResult = "done" if problem.stopped else "failed"
         try:
-            txn.commit()
+            self._store(problem, details)
         except ConditionFailedError:
             return "more"
         except Error:  # the next turn stores it
-            result = "failed"
+            return self._report_failing(problem)
+        if not problem.stopped:
+            return self._report_failing(problem)
         self._worker.report(problem)
-        return result
+        return "stopped"
+
+    def _report_failing(self, problem: JournalProblem) -> _TurnResult:
+        self._due.failing = True
+        self._worker.report(problem)
+        return "failed"
+
+    def _store(self, problem: JournalProblem, details: Mapping[str, int]) -> None:
+        """Writes a problem together with its position. It replaces no problem that this turn has not seen."""
+        status = self._status
+        txn = self._if_unmoved(self._worker.client.txn()).if_version(self._problem_key, _version(status.stored_problem))
+        position = status.stored_position
+        if position and position.value == b"0.0":
+            position = None
+        if not position:  # from now on, the failed entry must not be trimmed in silence
+            txn.put(self._position_key, str(self._at))
+        fields = {"kind": problem.kind, "position": position.text if position else str(self._at), "reason": problem.reason}
+        text = json.dumps({**fields, **{name: value for name, value in details.items() if value}})
+        result = txn.put(self._problem_key, text, content_type="application/json").commit()
+        status.stored_position, status.stored_problem = position or result.get(0), result.get(-1)
+
+    def notice_slow_call(self) -> None:
+        with self._lock:
+            if self._call and not self._reporter and time.monotonic() >= self._call[1] + _STALL:
+                self._reporter = self._worker.spawn(functools.partial(self._report_slow_call, *self._call))
+
+    def _report_slow_call(self, number: int, began: float) -> None:
+        """Stores and reports a problem after each _STALL, until the call has returned.
+
+        If the position has moved, the call cannot commit any more, and its journal goes on without it.
+        """
+        worker, queue = self._worker, self._worker.due
+        woken = queue.mark_slow(self._due)
+        worker.add_turn_threads()
+        woken.clear()
+        while self._call and not worker.ended.is_set():
+            reason = f"entry {number}: handle has run for {time.monotonic() - began:.0f} s"
+            if queue.slow >= queue.concurrency + queue.spare:
+                reason += ". The worker is at its concurrency with such calls, so all its other journals wait"
+            problem = self._problem("failing", reason, None)
+            try:
+                self._store(problem, {"entry": number if number > self._at.number + 1 else 0})
+            except Error as e:
+                if self._has_moved(e):
+                    self._abandoned = True
+                    return queue.abandon(self._due)
+            self._report_failing(problem)
+            woken.wait(_STALL)
+            woken.clear()
+            queue.mark_slow(self._due)
+
+    def give_up(self, patience: float) -> bool:
+        """Keeps a call from committing if it has run for so long, and returns whether it has."""
+        with self._lock:
+            self._abandoned = self._abandoned or bool(self._call and time.monotonic() >= self._call[1] + patience)
+            return self._abandoned
 
 
 # ------------------------------------------------------------------------------------------------------------- transport

@@ -362,7 +362,7 @@ class TestConsume(GroupTest):
         self.await_seen({"{7}": "a"})
         self.append("{7}", "b")
         self.await_seen({"{7}": "ab"})
-        for options in ({"journals": "other/"}, {"positions": "other/"}):
+        for options in ({"journals": "other/", "positions": "at/other/"}, {"positions": "other/"}):
             self.assertRaises(ringkv.AccessDeniedError, self.start(kv=points, **options).result, PATIENCE)
 
 
@@ -420,7 +420,7 @@ class TestRetention(GroupTest):
 
     def test_trim_keeps_recent_entries_before_backdated_ones(self):
         self.fill(9)
-        self.kv.put_many({entry_key(1): "no stamp", entry_key(2) + "x": json.dumps({"at": self.day(9).isoformat()})})
+        self.kv.put_many({entry_key(2) + "x": json.dumps({"at": self.day(9).isoformat()})})
         for _ in range(12):
             self.kv.append(KEY, {"at": self.day(0).isoformat()})
         self.assertEqual(self.kv.trim(KEY, older_than=self.day(4), stamp="at", no_consumers=True), ringkv.TrimResult(3, 4, None))

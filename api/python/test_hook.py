@@ -47,6 +47,7 @@ CALLS = {
     "Client.append": lambda kv: kv.append("{j}", "x"),
     "Client.follow": lambda kv: kv.follow("{j}").close(),
     "Client.seek": lambda kv: kv.seek("{j}", "at", timedelta(days=1)),
+    "Client.delete_journal": lambda kv: kv.delete_journal("{none}", no_consumers=True),
     "Client.trim": lambda kv: kv.trim("{j}", keep=1, no_consumers=True),
     "Client.put_ephemeral": lambda kv: kv.put_ephemeral("e", ""),
     "Client.list": lambda kv: list(kv.list()),
