@@ -40,6 +40,16 @@ func parse(text string) (items []Item) {
 	return items
 }
 
+func withoutErrors(items []Item) iter.Seq2[Item, error] {
+	return func(yield func(Item, error) bool) {
+		for _, it := range items {
+			if !yield(it, nil) {
+				return
+			}
+		}
+	}
+}
+
 func newFakeCluster(text string) *fakeCluster {
 	c := &fakeCluster{items: map[string]Item{}}
 	c.set(parse(text)...)
@@ -157,13 +167,7 @@ func (c *fakeCluster) restore(t *testing.T, cfg Config, overwrite bool, source [
 	if overwrite {
 		cfg.Overwrite = c
 	}
-	res, err := Run(t.Context(), cfg, func(yield func(Item, error) bool) {
-		for _, it := range source {
-			if !yield(it, nil) {
-				return
-			}
-		}
-	})
+	res, err := Run(t.Context(), cfg, withoutErrors(source))
 	if res.Restarted != uint64(len(names)) {
 		t.Errorf("the result counts %d journals, but %q were named", res.Restarted, names)
 	}

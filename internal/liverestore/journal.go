@@ -26,10 +26,13 @@ func (j *journal) run(ctx context.Context) error {
 			return err
 		}
 		var done bool
-		if c.isJournal {
-			done, err = j.restoreJournal(ctx, &c)
-		} else {
+		switch {
+		case !c.isJournal:
 			done, err = j.restoreOrdinary(ctx, &c, attempt)
+		case j.postponed != nil:
+			return j.restoreAllButJournal(ctx, &c)
+		default:
+			done, err = j.restoreJournal(ctx, &c)
 		}
 		if done || err != nil {
 			return err
@@ -57,6 +60,14 @@ func (j *journal) restoreOrdinary(ctx context.Context, c *comparison, attempt in
 		}
 	}
 	return true, j.routeAbove(ctx, 0)
+}
+
+// restoreAllButJournal postpones a journal, and passes on the other keys of its group.
+func (j *journal) restoreAllButJournal(ctx context.Context, c *comparison) error {
+	if err := j.postpone(j.group, c.limit); err != nil {
+		return err
+	}
+	return j.routeAbove(ctx, c.limit)
 }
 
 // routeAbove passes on the keys with higher numbers, which are no entries.

@@ -1,5 +1,6 @@
 // Package liverestore writes the keys of a backup into a cluster that is in use. It owns the rules for journals, which DESIGN.md
-// explains: a restore never lowers a counter, reports each journal that has two histories, and leaves equal entries as they are.
+// explains: a restore never lowers a counter, reports each journal that has two histories, leaves equal entries as they are, and writes
+// the journals after all other keys.
 //
 // A node and the command line both use it, each with a Cluster of its own. It reads no backup and verifies none. Its memory does not
 // grow with the number of keys.
@@ -10,8 +11,6 @@ import (
 	"iter"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // Item is a key of the source or of the cluster.
@@ -37,7 +36,8 @@ type Cluster interface {
 	// List returns the first keys in [start, end) with their values, and the start of the next page, "" after the last one. All keys of
 	// the range begin with prefix, which has a tag.
 	List(ctx context.Context, prefix, start, end string) (page []Item, next string, err error)
-	// Create writes the items whose keys are absent. It returns its counts even after an error.
+	// Create writes the items whose keys are absent. It may delay any write until the items end, and succeeds only when the cluster has
+	// acknowledged all. It returns its counts even after an error.
 	Create(ctx context.Context, items iter.Seq2[Item, error]) (Counts, error)
 	// Swap writes an item if its key has this version, or for 0 is absent. It may return false although it has written.
 	Swap(ctx context.Context, it Item, version uint64) (bool, error)
@@ -89,7 +89,8 @@ type Result struct {
 // restore is one call of Run.
 type restore struct {
 	Config
-	ordinary chan Item // to the goroutine that writes ordinary keys
+	// postponed collects the journals until all other keys are restored. From then on it is nil. It changes only between rounds.
+	postponed *sorter
 
 	mu     sync.Mutex // guards result
 	result Result
@@ -98,40 +99,29 @@ type restore struct {
 // Run restores the source, whose items have their new keys and may come in any order. It keeps their values. The Result is valid after an
 // error too, and the same restore may then run again.
 func Run(ctx context.Context, cfg Config, source iter.Seq2[Item, error]) (Result, error) {
-	r := &restore{Config: cfg, ordinary: make(chan Item)}
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return r.writeOrdinary(ctx) })
-	g.Go(func() error {
-		defer close(r.ordinary)
-		return r.restoreAll(ctx, source)
-	})
-	err := g.Wait()
+	r := &restore{Config: cfg}
+	journals, err := r.restoreOthers(ctx, source)
+	if err == nil {
+		err = r.restoreSorted(ctx, journals)
+	}
 	return r.result, err
 }
 
-func (r *restore) writeOrdinary(ctx context.Context) error {
-	write := r.Cluster.Create
-	if r.Overwrite != nil {
-		write = r.Overwrite.Replace
+// restoreOthers restores all keys that belong to no journal. It returns the sorted records of the journals, nil if there are none.
+func (r *restore) restoreOthers(ctx context.Context, source iter.Seq2[Item, error]) (*spill, error) {
+	r.postponed = newSorter(&r.Config)
+	defer func() {
+		r.postponed.close()
+		r.postponed = nil
+	}()
+	sorted, err := r.runRound(ctx, func(ctx context.Context, rd *round) error { return rd.readSource(ctx, source) })
+	if err != nil {
+		return nil, err
 	}
-	done, err := write(ctx, func(yield func(Item, error) bool) {
-		for it := range r.ordinary {
-			if !yield(it, nil) {
-				return
-			}
-		}
-	})
-	r.count(done)
-	return err
-}
-
-func (r *restore) sendOrdinary(ctx context.Context, it Item) error {
-	select {
-	case r.ordinary <- it:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := r.restoreSorted(ctx, sorted); err != nil {
+		return nil, err
 	}
+	return r.postponed.finish(ctx)
 }
 
 func (r *restore) count(done Counts) {

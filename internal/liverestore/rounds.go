@@ -22,6 +22,7 @@ type group struct {
 	key     string
 	counter *Item             // the key itself, nil if the source lacks it
 	entries *io.SectionReader // the records of the keys that have the form of its entries, nil if there are none
+	last    int64             // the highest number of those keys
 }
 
 // eachEntry yields the entries in ascending order.
@@ -49,19 +50,28 @@ func (g *group) size() (bytes int64) {
 	return bytes
 }
 
+// isWholeJournal reports whether the source alone shows that all keys of the group belong to a journal.
+func (g *group) isWholeJournal() bool {
+	if g.counter == nil || g.entries == nil {
+		return false
+	}
+	counter, _ := parseNumber(g.counter.Value)
+	return g.last <= counter
+}
+
 // round restores groups concurrently, and collects the records that must wait for the next round.
 type round struct {
 	*restore
-	workers *errgroup.Group
-	room    *semaphore.Weighted
-	later   *sorter
-	batches map[int]batch // by partition; only the goroutine that reads the round's input uses it
+	workers  *errgroup.Group
+	room     *semaphore.Weighted
+	ordinary chan Item // to the goroutine that writes ordinary keys
+	later    *sorter
+	batches  map[int]batch // by partition; only the goroutine that reads the round's input uses it
 }
 
-// restoreAll runs a round that reads the source, and then one for each depth of journals. A key with the form of an entry can be a
+// restoreSorted runs a round for each depth of journals, and closes sorted, which may be nil. A key with the form of an entry can be a
 // counter only if it is no entry, which the round of its parent decides.
-func (r *restore) restoreAll(ctx context.Context, source iter.Seq2[Item, error]) error {
-	sorted, err := r.runRound(ctx, func(ctx context.Context, rd *round) error { return rd.readSource(ctx, source) })
+func (r *restore) restoreSorted(ctx context.Context, sorted *spill) (err error) {
 	for d := 0; err == nil && sorted != nil; d++ {
 		input := sorted
 		sorted, err = r.runRound(ctx, func(ctx context.Context, rd *round) error { return rd.readSorted(ctx, input, d) })
@@ -70,10 +80,14 @@ func (r *restore) restoreAll(ctx context.Context, source iter.Seq2[Item, error])
 	return err
 }
 
-// runRound returns the sorted records for the next round, nil if there are none.
+// runRound returns the sorted records for the next round, nil if there are none. The cluster has acknowledged all its writes by then.
 func (r *restore) runRound(ctx context.Context, read func(context.Context, *round) error) (*spill, error) {
-	workers, working := errgroup.WithContext(ctx)
-	rd := &round{restore: r, workers: workers, room: semaphore.NewWeighted(workBytes), later: newSorter(&r.Config), batches: map[int]batch{}}
+	all, writing := errgroup.WithContext(ctx)
+	workers, working := errgroup.WithContext(writing)
+	rd := &round{
+		restore: r, workers: workers, room: semaphore.NewWeighted(workBytes), ordinary: make(chan Item), later: newSorter(&r.Config),
+		batches: map[int]batch{},
+	}
 	defer rd.later.close()
 	workers.Go(func() error {
 		if err := read(working, rd); err != nil {
@@ -81,18 +95,67 @@ func (r *restore) runRound(ctx context.Context, read func(context.Context, *roun
 		}
 		return rd.startBatches(working)
 	})
-	if err := workers.Wait(); err != nil {
+	all.Go(func() error { return rd.writeOrdinary(writing) })
+	all.Go(func() error {
+		defer close(rd.ordinary)
+		return workers.Wait()
+	})
+	if err := all.Wait(); err != nil {
 		return nil, err
 	}
 	return rd.later.finish(ctx)
 }
 
-// start restores a group in the background.
+func (r *round) writeOrdinary(ctx context.Context) error {
+	write := r.Cluster.Create
+	if r.Overwrite != nil {
+		write = r.Overwrite.Replace
+	}
+	done, err := write(ctx, func(yield func(Item, error) bool) {
+		for it := range r.ordinary {
+			if !yield(it, nil) {
+				return
+			}
+		}
+	})
+	r.count(done)
+	return err
+}
+
+func (r *round) sendOrdinary(ctx context.Context, it Item) error {
+	select {
+	case r.ordinary <- it:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// start restores a group in the background, or postpones it.
 func (r *round) start(ctx context.Context, g *group) error {
+	if r.postponed != nil && g.isWholeJournal() {
+		return r.postpone(g, g.last) // saves the requests of a comparison
+	}
 	if g.entries == nil && r.Batcher != nil {
 		return r.addToBatch(ctx, *g.counter)
 	}
 	return r.startWorker(ctx, g.size(), func() error { return (&journal{round: r, group: g}).run(ctx) })
+}
+
+// postpone keeps a journal until all other keys are restored. Keys with numbers above limit are not its entries.
+func (r *round) postpone(g *group, limit int64) error {
+	for e, err := range g.eachEntry() {
+		if err == nil && e.number <= limit {
+			err = r.postponed.add(e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if g.counter == nil {
+		return nil
+	}
+	return r.postponed.add(record{Item: *g.counter})
 }
 
 // startWorker calls work on a goroutine of its own, as soon as there is room for so many bytes.
@@ -191,6 +254,7 @@ func (r *round) readSorted(ctx context.Context, sorted *spill, maxDepth int) err
 			g.counter, begin = &rec.Item, in.offset
 		} else {
 			g.entries = io.NewSectionReader(sorted, begin, in.offset-begin)
+			g.last = rec.number
 		}
 	}
 	if g == nil {
