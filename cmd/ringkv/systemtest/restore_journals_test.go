@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
@@ -115,14 +117,19 @@ func (s *statements) restoreDeletedStatements() {
 	s.run("restore FILE --prefix shop/ --overwrite", 0, "restored 0 keys", "except 14 counters and equal entries")
 }
 
+// awaitJournalRestores waits until the command leaves the restore of a prefix to a node.
+func awaitJournalRestores(f *fleet.Fleet, c *client.Client) {
+	f.Eventually("the newest level", func() bool {
+		cluster, err := c.Cluster(f.T.Context())
+		return err == nil && cluster.Upgrade != nil && cluster.Upgrade.Level >= uint32(feature.JournalRestores)
+	})
+}
+
 func TestRestoreNamesJournalsThatStartedAgain(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	f, c := fleet.StartCluster(t, 1, "--partitions", "4")
-	f.Eventually("the newest level", func() bool {
-		cluster, err := c.Cluster(t.Context())
-		return err == nil && cluster.Upgrade != nil && cluster.Upgrade.Level >= uint32(feature.JournalRestores)
-	})
+	awaitJournalRestores(f, c)
 	s := newStatements(t, f, c)
 	s.restoreDeletedStatements()
 
@@ -156,14 +163,66 @@ func TestRestoreKeepsJournalsOnOlderNodes(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
 	f := fleet.New(t, 1)
-	f.Extra = []string{"--partitions", "2"}
+	f.Extra = []string{"--partitions", "1"}
 	f.Use(fleet.BuildOf(t, release.V060), 0)
 	c := f.StartAll()
 	f.Eventually("journals", func() bool {
 		_, err := c.Transact(t.Context(), client.NewTxn().IfNumber("{j}", client.AtMost(0)).Get("{j}"))
 		return err == nil
 	})
-	newStatements(t, f, c).restoreDeletedStatements()
+	s := newStatements(t, f, c)
+	s.restoreJournalsLast()
+	s.must(c.DeletePrefix(t.Context(), "shop/"))
+	s.restoreDeletedStatements()
+}
+
+// restoreJournalsLast checks the order of the writes in each way. The cluster must have one partition, so that versions show that order.
+func (s *statements) restoreJournalsLast() {
+	const accounts = 20
+	for i := range accounts {
+		tag := fmt.Sprintf("{%d}", i)
+		txn := client.NewTxn().Append("shop/ledger/"+tag, nil)
+		txn.Put("shop/points/"+tag, []byte("5"))
+		txn.Put("shop/points/at/"+tag, []byte("1.311"))
+		txn.Put(client.EntryKey("shop/points/of/"+tag, 1), []byte("5")) // no entry, because it has no counter
+		s.must(s.c.Transact(s.Context(), txn))
+	}
+	s.run("backup FILE", 0)
+	dir := s.TempDir()
+	a := s.f.NewArchiver(dir, dir, "--interval", "1h")
+	a.Start()
+	s.f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
+	a.End(syscall.SIGTERM)
+	for _, source := range []string{"FILE", dir + " --at latest"} {
+		for _, flags := range []string{"--prefix shop/", "--prefix shop/ --into shop/old/", "--database 0", "--all-keys", "--all-keys --overwrite"} {
+			s.must(s.c.DeletePrefix(s.Context(), "shop/"))
+			out := s.run("restore "+source+" "+flags, 0, fmt.Sprintf("restored %d keys", 5*accounts))
+			if strings.HasPrefix(out, "ringkv: warning: stop the workers") != strings.HasSuffix(flags, "--overwrite") {
+				s.Errorf("%s %s: only --overwrite must begin with a warning:\n%s", source, flags, out)
+			}
+			var journals, others []api.Version
+			for it, err := range s.c.List(s.Context(), client.ListOptions{Prefix: "shop/"}) {
+				s.must(nil, err)
+				if strings.Contains(it.Key, "/ledger/") {
+					journals = append(journals, it.Version)
+				} else {
+					others = append(others, it.Version)
+				}
+			}
+			if first, last := slices.Min(journals), slices.Max(others); first <= last {
+				s.Errorf("%s %s: a journal has the version %d, and another key %d", source, flags, first, last)
+			}
+		}
+	}
+}
+
+// A worker of a consumer group repeats effects if it finds a journal before its position, or before the effects.
+func TestRestoreWritesJournalsLast(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	f, c := fleet.StartCluster(t, 1, "--partitions", "1")
+	awaitJournalRestores(f, c)
+	newStatements(t, f, c).restoreJournalsLast()
 }
 
 // A consumer has handled entry 6, and trimmed those before it. New entries must get numbers above its position.

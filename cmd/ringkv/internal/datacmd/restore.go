@@ -42,6 +42,10 @@ It never lowers the counter of a journal, and leaves equal entries as they are.
 If a journal has started again since the backup, the command names it, and exits
 with 4. It restores nothing of that journal, unless you add --overwrite.
 
+It restores journals after all other keys, so consumer groups repeat no effect.
+Before --overwrite, stop the workers of consumer groups: a position and its
+effect are rolled back at different times.
+
 --database N does the same for the keys of one Redis database, for example to
 undo a FLUSHDB. Database 0 contains all keys that are in no other database.
 --prefix and --into then name prefixes within that database. --all-keys selects
@@ -90,6 +94,9 @@ func (a *app) restoreCommand() *cobra.Command {
 			if move.overwrite && !move.isPartial() {
 				return cli.UsageError(cmd, errors.New("--overwrite needs --prefix, --into, --database or --all-keys: without them, a restore needs an empty cluster"))
 			}
+			if move.overwrite {
+				a.Warn(stopWorkersWarning) // before the source is verified, which leaves time for Ctrl-C
+			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				switch {
 				case undo:
@@ -103,7 +110,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	})
 	cmd.Flags().StringVar(&move.prefix, "prefix", "", "add only the keys with this prefix to the existing data")
 	cmd.Flags().StringVar(&move.into, "into", "", "prefix that replaces --prefix (default: the same)")
-	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into, --database or --all-keys, also replace keys that exist")
+	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into, --database or --all-keys, also replace keys that exist; stop consumer groups first")
 	cmd.Flags().IntVar(&database, "database", 0, "add only the keys of this Redis database, 0 to 15, to the existing data")
 	cmd.Flags().BoolVar(&move.allKeys, "all-keys", false, "add the keys of all Redis databases to the existing data")
 	cmd.Flags().BoolVar(&move.keepTTL, "keep-ttl", false, "use the TTLs of the restore point, even for keys that have expired since")

@@ -16,6 +16,9 @@ import (
 const maxJournalsInError = 20
 
 const (
+	stopWorkersWarning = "stop the workers of consumer groups whose keys --overwrite replaces: " +
+		"it rolls back a position and its effect at different times, so a running worker can repeat or lose effects"
+
 	newVersionsNote = "the restored keys include %d entries of journals, which have new versions: " +
 		"a consumer group whose position is such an entry N stops until \"ringkv journal resume\". Other consumers must continue after N.0"
 	counterOmittedNote = "the prefix omits the counter of a journal, so its entries were restored as ordinary keys: " +
