@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
@@ -330,6 +331,35 @@ func runFeedCases(t *testing.T, s3 *s3test.Server, cases map[string]func(*testAr
 }
 
 func TestFeedInADirectory(t *testing.T) { runFeedCases(t, nil, feedCases) }
+
+// An idle cluster gets a restore point only every 30 s.
+func TestRecentDuration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestArchive(t, nil, "shop")
+		time.Sleep(time.Until(a.Time) + 14*time.Second)
+		const warning = "no restore point at 2030-01-31T00:00:15.000Z, so it selects 2030-01-31T00:00:06.000Z (number 6)"
+		a.hasPoints(a.start("changes", "--since", "5s").exits(cli.ExitOK, "--since", warning), "")
+		a.hasPoints(a.start("changes", "--since", "17s", "--until", "5s").exits(cli.ExitOK, "--until", warning), "5 6")
+		a.hasPoints(a.start("history", "a", "--since", "5s", "--initial", "--json").exits(cli.ExitOK, warning), "6")
+		a.start("history", "a", "--since", "5s").exits(cli.ExitNotFound, warning)
+		a.start("extract", "-", "--at", "5s").exits(cli.ExitOK, "--at", warning)
+		a.start("changes", "--since", "2030-01-31T00:00:15Z").exits(cli.ExitError, "outside")
+
+		follower := a.start("changes", "--since", "5s", "--follow")
+		follower.await(&follower.stderr, warning)
+		a.Put("a", "4")
+		a.Changes()
+		follower.await(&follower.stdout, `"number":7`)
+		follower.interrupt()
+		a.hasPoints(follower.exits(cli.ExitOK), "7")
+
+		lost := a.Remove(a.names[3])
+		a.start("changes", "--since", "2", "--until", "5s").exits(cli.ExitError, "outside")
+		a.Store(a.names[3], lost)
+		a.Store("ended.json", []byte(`{"last_number":7}`))
+		a.start("changes", "--since", "2", "--until", "5s").exits(cli.ExitError, "outside")
+	})
+}
 
 func TestFeedInABucket(t *testing.T) {
 	tier.Search(t)

@@ -103,9 +103,9 @@ func (f *feed) findSince(last int) (int, error) {
 	return i, err
 }
 
-// find selects a restore point as a restore does.
+// find selects a restore point as a restore does, after Resolve.
 func (f *feed) find(flag string, w When) (int, error) {
-	i, err := f.archive.find(w, flag)
+	i, err := f.archive.find(f.archive.Resolve(w, flag, f.warn), flag)
 	if err != nil {
 		return none, fmt.Errorf("%s: %w", flag, err)
 	}

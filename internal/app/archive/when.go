@@ -13,10 +13,14 @@ import (
 type When struct {
 	number *uint64
 	time   *time.Time
+	isAge  bool // time was counted back from now
 }
 
 // At selects the last moment up to a time.
 func At(t time.Time) When { return When{time: &t} }
+
+// Ago selects the last moment up to a time that is counted back from now. See also Catalog.Resolve.
+func Ago(age time.Duration) When { return When{time: new(time.Now().Add(-age)), isAge: true} }
 
 // Number selects the last file with a number.
 func Number(n uint64) When { return When{number: &n} }
@@ -35,6 +39,21 @@ func ParseWhen(text string) (When, error) {
 		return When{}, err
 	}
 	return At(t), nil
+}
+
+// Resolve turns an age that ends after the last file into the latest moment, and warns. An idle cluster gets a restore point only every
+// 30 s, so a short age would otherwise fail on a healthy archive. Any other w stays as it is, and so does every w if the archive has ended
+// or its last file cannot be restored.
+func (c *Catalog) Resolve(w When, flag string, warn func(error)) When {
+	last := len(c.files) - 1
+	if !w.isAge || last == none || c.Ended || !c.restorable(last) {
+		return w
+	}
+	if !w.time.After(c.files[last].Time) || len(c.fitting(*w.time)) > 0 { // an earlier file can fit if a clock went back
+		return w
+	}
+	warn(fmt.Errorf("%s: there is no restore point at %s, so it selects %s, the last one", flag, FormatTime(*w.time), describe(c.files[last])))
+	return When{}
 }
 
 // find returns the file of a moment. Its errors advise a value for flag. Errors: ErrNoMoment.

@@ -17,7 +17,8 @@ import (
 
 const restorePointHelp = `T is a time with its zone, the number of a file, or latest. It selects the same
 restore point as "ringkv restore --at". T may also be a duration back from now,
-such as 24h or 7d. The output begins after --since.`
+such as 24h or 7d. If that ends after the last restore point, it selects that
+one, with a warning. The output begins after --since.`
 
 func (a *app) archiveChangesCommand() *cobra.Command {
 	f := feedFlags{archiveFlags: archiveFlags{times: durations}}

@@ -179,6 +179,7 @@ func (a *app) openMoment(cmd *cobra.Command, name string, f *archiveFlags, out i
 		_, _ = io.WriteString(a.Stderr, endedNote)
 	}
 	a.warnOfDamagedEnd(opened.Catalog)
+	when = opened.Resolve(when, "--at", func(err error) { a.Warn(err.Error()) })
 	m, err := opened.Moment(when)
 	if err != nil {
 		return nil, err

@@ -44,7 +44,7 @@ func (forms timeForms) parseShort(text string, inexact error) (archive.When, err
 	case err == nil && age < 0:
 		return archive.When{}, errors.New("a duration counts back from now: write it without a sign")
 	case err == nil:
-		return archive.At(time.Now().Add(-age)), nil
+		return archive.Ago(age), nil
 	case forms >= dates:
 		return archive.When{}, fmt.Errorf("%w. A duration such as 24h and a date such as 2030-01-31 work too", inexact)
 	}

@@ -17,8 +17,8 @@ func TestTimeForms(t *testing.T) {
 			want  archive.When
 		}{
 			{"24", exactTimes, archive.Number(24)},
-			{"24h", durations, archive.At(time.Now().Add(-24 * time.Hour))},
-			{" 1d12h ", durations, archive.At(time.Now().Add(-36 * time.Hour))},
+			{"24h", durations, archive.Ago(24 * time.Hour)},
+			{" 1d12h ", durations, archive.Ago(36 * time.Hour)},
 			{"2030-01-31", dates, archive.At(time.Date(2030, 1, 31, 0, 0, 0, 0, time.UTC))},
 		} {
 			for forms := range dates + 1 {
