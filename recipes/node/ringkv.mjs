@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const ATTEMPT_MS = 5000; // after this, a node counts as frozen and the next one is asked
 const POLL_MS = 250; // between two listings at the end of a journal
+const OPTIONAL = /^\/(else|protocol|timeout|(then|else)\/\d+\/(ttl|content_type))$/; // JSON Pointers into a transaction
 
 // The position before entry 1. A follower that begins there throws "trimmed" if that entry is gone.
 export const START = "start";
@@ -53,8 +54,10 @@ export class Client {
     let left = Number(limit);
     if (left === 0) return;
     const query = Object.fromEntries(Object.entries(range).filter(([, value]) => value !== undefined));
-    for await (const page of this.#pages({ ...query, ...(left < Infinity && { limit: Math.min(left, 1000) }) })) {
-      if (query.consistency === "snapshot" && page.next_cursor && page.items.length < left) {
+    const snapshot = query.consistency === "snapshot";
+    if (snapshot || left < Infinity) query.limit = Math.min(left, 1000); // the largest page
+    for await (const page of this.#pages(query)) {
+      if (snapshot && page.next_cursor && page.items.length < left) {
         throw invalid("the range is larger than a page, and each page is a snapshot of its own: list a smaller range");
       }
       for (const item of withFolded(page, String(query.reverse) === "true")) {
@@ -176,13 +179,12 @@ function withFolded({ items, prefixes = [], prefixes_b64 = [] }, reverse) {
 }
 
 // Is JSON.stringify, but refuses what that would drop or change. NaN would become null, for example, and so remove a member in a patch.
-// Only a member of the request itself, such as ttl, may be undefined.
+// Only the members in OPTIONAL may be undefined. Dropping another one, such as min or end, could remove a condition or widen a range.
 function encode(request) {
   const pointers = new Map(); // of the objects and arrays so far
   return JSON.stringify(request, function (name, value) {
     const pointer = pointers.has(this) ? `${pointers.get(this)}/${name}` : "";
-    const optional = !Array.isArray(this) && /^(\/\w+|\/\w+\/\d+\/(?!json$)\w+)$/.test(pointer);
-    const loss = value === undefined && optional ? "" : lossOf(this[name], value);
+    const loss = value === undefined && OPTIONAL.test(pointer) ? "" : lossOf(this[name], value);
     if (loss) throw invalid(`${pointer || "the request"} is ${loss}, which JSON cannot represent: convert it, or leave it out`);
     if (typeof value === "object") pointers.set(value, pointer);
     return value;
@@ -199,7 +201,7 @@ function lossOf(given, converted) {
   return ["Null", "Boolean", "Number", "String", "Array", "Object"].includes(kind) ? "" : `of type ${kind}`;
 }
 
-// Sends a request once. Returns its result, or a problem document and the time that the node asks to wait.
+// Sends a request once. Returns its result, or a problem document and the time that the node or a proxy asks to wait.
 async function attempt(url, headers, body, deadline) {
   const limitMs = Math.max(1, Math.floor(Math.min(ATTEMPT_MS, deadline - performance.now())));
   headers.set("Ringkv-Timeout-Ms", Math.floor(0.8 * limitMs)); // the rest is for the answer
@@ -207,11 +209,19 @@ async function attempt(url, headers, body, deadline) {
     const signal = AbortSignal.timeout(limitMs);
     const response = await fetch(url, { method: body ? "POST" : "GET", headers, body, signal, redirect: "error" });
     const text = await response.text();
-    if (!response.headers.has("Ringkv-Cluster")) throw new Error(`status ${response.status} is not from a member of a cluster`);
-    if (response.ok) return { result: JSON.parse(text) };
-    return { problem: JSON.parse(text), waitMs: 1000 * (Number(response.headers.get("Retry-After")) || 0) };
+    const waitMs = retryAfterMs(response.headers.get("Retry-After") ?? "");
+    if (response.headers.has("Ringkv-Cluster")) return response.ok ? { result: JSON.parse(text) } : { problem: JSON.parse(text), waitMs };
+    if (response.status !== 429) throw new Error(`status ${response.status} is not from a member of a cluster`);
+    const detail = `${url.host}: a proxy has refused the request with status 429`; // so it has not passed it on
+    return { problem: { status: 429, code: "too_many_requests", retryable: true, outcome: "aborted", detail }, waitMs };
   } catch (error) {
     const outcome = error.cause?.code === "ECONNREFUSED" ? "aborted" : "unknown"; // a refused connection has carried nothing
     return { problem: { code: "unavailable", retryable: true, outcome, detail: `${url.host}: ${error.cause?.message || error.message}` } };
   }
+}
+
+// Retry-After is a number of seconds or a date. The oldest form of an HTTP date does not name its zone.
+function retryAfterMs(value) {
+  if (/^\d*$/.test(value)) return 1000 * Number(value);
+  return Date.parse(value.replace(/( GMT)?$/, " GMT")) - Date.now() || 0;
 }

@@ -46,6 +46,24 @@ test("a refusal after a lost answer leaves the outcome unknown", async (t) => {
   await assert.rejects((await scripted(t, [cut], 300)).kv.get("k"), { code: "unavailable" });
 });
 
+const limited = (retryAfter) => (response) => response.writeHead(429, retryAfter && { "Retry-After": retryAfter }).end("<h1>Slow down</h1>");
+
+test("a 429 of a proxy is retried, and has had no effect", async (t) => {
+  assert.deepEqual(await (await scripted(t, [limited(), limited("soon"), committed])).kv.txn({}), { committed: true });
+  assert.equal(await (await scripted(t, [limited("0"), say(200, { results: [{ exists: false }] })])).kv.get("k"), null);
+  await assert.rejects((await scripted(t, [limited("60")])).kv.txn({}), { code: "too_many_requests", outcome: "aborted" });
+  await assert.rejects((await scripted(t, [cut, limited("60")])).kv.txn({}), { code: "unknown_outcome" });
+});
+
+test("Retry-After is a number of seconds or a date", async (t) => {
+  const due = 1000 * Math.ceil(Date.now() / 1000 + 0.5);
+  const waits = async (retryAfter, until) => {
+    await (await scripted(t, [limited(retryAfter), committed])).kv.txn({});
+    assert.ok(Date.now() >= until - 5, `${retryAfter} was not awaited`); // timers round
+  };
+  await Promise.all([waits("1", Date.now() + 1000), waits(new Date(due).toUTCString(), due), waits(new Date(0).toUTCString(), 0)]);
+});
+
 // Follows a journal until an error. Each read is a counter, and the numbers that the listing after it shows.
 async function followToError(t, after, ...reads) {
   const answers = reads.flatMap(([counter, numbers]) => [
@@ -127,7 +145,20 @@ test("txn refuses what JSON would change", async (t) => {
   await assert.rejects(kv.txn({ then: [{ op: "add", key: "k", by: -1, min: NaN }] }), { message: /^\/then\/0\/min is NaN/ });
   assert.equal(keys.length, 0);
   await patch({ removed: null, at: new Date(0), list: [1.5, "a", true], instance: new (class Order {})() });
-  await kv.txn({ if: undefined, then: [{ op: "put", key: "k", value: "v", ttl: undefined }] });
+});
+
+test("txn drops an undefined member only if it guards nothing", async (t) => {
+  const { kv, keys } = await scripted(t, [committed]);
+  for (const name of ["min", "max", "by", "field", "prefix", "start", "end", "end_b64", "limit", "version", "value", "token"]) {
+    for (const section of ["if", "then", "else"]) {
+      await assert.rejects(kv.txn({ [section]: [{ [name]: undefined }] }), { message: new RegExp(`^/${section}/0/${name} is undefined`) });
+    }
+  }
+  await assert.rejects(kv.txn({ if: undefined, then: [] }), { message: /^\/if is undefined/ });
+  await assert.rejects(kv.txn({ then: [{ op: "put", key: "k", json: { ttl: undefined } }] }), { code: "invalid_request" });
+  assert.equal(keys.length, 0);
+  const put = { op: "put", key: "k", value: "v", ttl: undefined, content_type: undefined };
+  await kv.txn({ then: [put], else: undefined, protocol: undefined, timeout: undefined });
 });
 
 test("list takes all its options", async (t) => {
@@ -143,6 +174,7 @@ test("list takes all its options", async (t) => {
   assert.equal(await list({ delimiter: "/" }, { items: [{ key: "a" }, { key: "c" }], prefixes: ["b/"] }), "/v1/kv?delimiter=%2F a b/ c");
   assert.match(await list({ delimiter: "/", reverse: true }, { items: [{ key: "a" }], prefixes: ["b/"] }), / b\/ a$/);
   assert.match(await list({ consistency: "snapshot", limit: 2 }), / a c$/);
+  assert.equal(await list({ consistency: "snapshot" }, { items: [] }), "/v1/kv?consistency=snapshot&limit=1000");
   await assert.rejects(list({ consistency: "snapshot" }), { code: "invalid_request" });
   await assert.rejects(list({ limit: -1 }), { code: "invalid_request" });
 });

@@ -35,6 +35,9 @@ func testNodeRecipe(t *testing.T) {
 	const deposits, accounts = 150, 250 // each more than a page
 	f, c := fleet.StartCluster(t, 3, "--partitions", "8")
 	f.Eventually("the cluster has journals", func() bool { return f.Command(t.Context(), f.Nodes, "upgrade", "finish").Run() == nil })
+	if out, err := nodeCommand(f, "--test", checkout+"/recipes/node/arguments.test.mjs").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
 	follower := startLedger(f, "follow", "7")
 	depositor := startLedger(f, append([]string{"deposit", "7"}, slices.Repeat([]string{"2"}, deposits)...)...)
 	var position string
@@ -77,13 +80,13 @@ func testNodeRecipe(t *testing.T) {
 	}
 }
 
-// startLedger runs ledger.mjs until the test ends. The result returns the next line of its output or its errors, and "" at their end.
-func startLedger(f *fleet.Fleet, args ...string) (nextLine func() string) {
+// nodeCommand returns a run of Node that can reach the cluster, and ends with the test.
+func nodeCommand(f *fleet.Fleet, args ...string) *exec.Cmd {
 	t := f.T
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	cmd := exec.CommandContext(ctx, "node", append([]string{"--no-warnings", checkout + "/recipes/node/ledger.mjs"}, args...)...)
+	cmd := exec.CommandContext(ctx, "node", args...)
 	cmd.Env = append(os.Environ(), "RINGKV_NODES="+strings.Join(f.Addrs(), ","))
 	if f.Nodes[0].Secured {
 		ca := filepath.Join(t.TempDir(), "ca.pem")
@@ -93,6 +96,14 @@ func startLedger(f *fleet.Fleet, args ...string) (nextLine func() string) {
 		_, token := fleet.Credentials()
 		cmd.Env = append(cmd.Env, "NODE_EXTRA_CA_CERTS="+ca, "RINGKV_TOKEN="+token)
 	}
+	return cmd
+}
+
+// startLedger runs ledger.mjs until the test ends. The result returns the next line of its output or its errors, and "" at their end.
+func startLedger(f *fleet.Fleet, args ...string) (nextLine func() string) {
+	t := f.T
+	t.Helper()
+	cmd := nodeCommand(f, append([]string{"--no-warnings", checkout + "/recipes/node/ledger.mjs"}, args...)...)
 	out, err := cmd.StdoutPipe()
 	cmd.Stderr = cmd.Stdout
 	if err := cmp.Or(err, cmd.Start()); err != nil {
