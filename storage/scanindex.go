@@ -23,6 +23,10 @@ const defaultMaxEntries = 16 << 10
 // costs more than so many steps. A folder of journals has very many small folders.
 const maxFolderSteps = 64
 
+// probeEvery limits the steps that are wasted on large folders. After two of them in a row a scan seeks at once, and steps only into each
+// 16th folder, to notice when they are small again. A single large folder says little about the next one.
+const probeEvery = 16
+
 // IndexScanOptions are the options of ScanIndex.
 type IndexScanOptions struct {
 	ScanOptions
@@ -71,6 +75,7 @@ type indexScan struct {
 
 	passing []byte // the folder whose remaining entries are skipped; empty if there is none
 	steps   int    // over those entries
+	large   int    // folders in a row that were large, or were taken for large
 }
 
 // step is visitEntry, but does not seek behind a small folder.
@@ -87,6 +92,13 @@ func (s *indexScan) step(k, value []byte) (bool, error) {
 	more, err := s.visitEntry(k, value)
 	if s.seek == nil || err != nil {
 		return more, err
+	}
+	s.large++
+	if s.steps < maxFolderSteps {
+		s.large = 0
+	}
+	if s.large >= 2 && s.large%probeEvery != 0 {
+		return false, nil
 	}
 	s.passing = append(s.passing[:0], s.o.Folders.Of(key)...)
 	s.seek, s.steps = nil, 0

@@ -67,3 +67,27 @@ func TestIndexScanSeeksOnlyBehindLargeFolders(t *testing.T) {
 		t.Errorf("%d items from %d scans and %d records, next %q, %v", len(items), v.scans, v.records, next, err)
 	}
 }
+
+func TestIndexScanSeeksAtOnceWhileFoldersAreLarge(t *testing.T) {
+	const large, small = 40, 200
+	e := memdb.New()
+	check(t, storage.CreateIndex(e))
+	b := withKeys(t, e, 0)
+	for folder := range large {
+		for i := range 70 {
+			b.apply(0, putOf(fmt.Sprintf("{a%d}/%d", folder, i), 1))
+		}
+	}
+	for folder := range small {
+		b.apply(0, putOf(fmt.Sprintf("{b%d}/0", folder), 1))
+	}
+	b.commit()
+	v := &scanCountingView{countingView: countingView{View: e.View()}}
+	defer v.Close()
+	items, next, err := storage.ScanIndex(v, storage.IndexScanOptions{
+		ScanOptions: storage.ScanOptions{Folders: storage.Folders{Delimiter: "/"}}, Partitions: func(ring.PartitionID) bool { return true },
+	})
+	if err != nil || next != nil || len(items) != large+small || v.scans > large+16 || v.records > 800 {
+		t.Errorf("%d items from %d scans and %d records, next %q, %v", len(items), v.scans, v.records, next, err)
+	}
+}

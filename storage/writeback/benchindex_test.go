@@ -137,3 +137,36 @@ func BenchmarkQueue(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkFolders lists 1,000 journals with a delimiter. Their numbers of entries take turns.
+func BenchmarkFolders(b *testing.B) {
+	const journals = 1000
+	for _, sizes := range [][]int{{1}, {10}, {50}, {100}, {300}, {1, 100}, {100, 1, 1, 1, 1, 1, 1, 1, 1, 1}} {
+		b.Run(fmt.Sprint(sizes), func(b *testing.B) {
+			r := openReplicas(b, true)
+			for j := range journals {
+				key := fmt.Appendf(nil, "ledger/{%04d}", j)
+				r.write(command.KindPut, key, 3)
+				for n := range sizes[j%len(sizes)] {
+					r.write(command.KindPut, command.EntryKey(key, int64(n+1)), 100)
+				}
+			}
+			r.finishBatch()
+			o := storage.IndexScanOptions{
+				ScanOptions: storage.ScanOptions{
+					Start: []byte("ledger/"), End: []byte("ledger0"), Folders: storage.Folders{PrefixBytes: len("ledger/"), Delimiter: "/"},
+				},
+				Partitions: func(ring.PartitionID) bool { return true },
+			}
+			measure(b, func(int) {
+				v := r.engine.View()
+				items, _, err := storage.ScanIndex(v, o)
+				v.Close()
+				r.must(err)
+				if len(items) != 2*journals {
+					b.Fatalf("%d counters and folders", len(items))
+				}
+			})
+		})
+	}
+}
