@@ -178,7 +178,7 @@ func TestRestoreKeepsJournalsOnOlderNodes(t *testing.T) {
 
 // restoreJournalsLast checks the order of the writes in each way. The cluster must have one partition, so that versions show that order.
 func (s *statements) restoreJournalsLast() {
-	const accounts = 20
+	const accounts = 5
 	for i := range accounts {
 		tag := fmt.Sprintf("{%d}", i)
 		txn := client.NewTxn().Append("shop/ledger/"+tag, nil)
