@@ -6,7 +6,7 @@ package feature
 type Level uint32
 
 // Newest is the highest level that this build understands. A release raises it by at most one.
-const Newest Level = 15
+const Newest Level = 16
 
 // The levels from which on nodes understand a feature. CHANGELOG.md lists the levels for users.
 const (
@@ -77,6 +77,8 @@ const (
 	Suspension      Level = 15 // partitions log that the cluster is suspended, and then refuse clients
 	ManyAppends     Level = 15 // appends have a limit of their own; older builds count them among the 16 ranges of a transaction
 	AppendTokens    Level = 15 // tokens may have the permission to append; older nodes would refuse their appends
+
+	GroupReports Level = 16 // consumer groups report their lag for health
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

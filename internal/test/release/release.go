@@ -8,7 +8,8 @@ const (
 	First  = "8608a3a"  // has no TLS, and is at feature level 0
 	V040   = "9239a88a" // 0.4.0, the last one without sorted sets, numbered databases and batches of transactions
 	V060   = "ad9cd391" // 0.6.0, the last one that restores journals as ordinary keys
-	Latest = "ad9cd391"
+	V070   = "737f11c0" // 0.7.0, the last one without reports of consumer groups
+	Latest = "737f11c0"
 )
 
 // Feature levels of releases.
@@ -17,5 +18,5 @@ const (
 
 	// LatestLevel is that of Latest, from which most users upgrade. TestUpgrade checks that no release has a higher one. It equals
 	// feature.Newest until the next release changes a format, so a test that needs a lower level must not rely on it.
-	LatestLevel feature.Level = 14
+	LatestLevel feature.Level = 15
 )
