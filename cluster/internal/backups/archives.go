@@ -2,17 +2,14 @@ package backups
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/reports"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -36,12 +33,9 @@ type Archive struct {
 	Missing     bool          // see expectedArchive; Report ignores it
 }
 
-// storedArchive is the last report of an archiver. Its lag grows by the wall clock, which every node can read alone, also while the
-// metadata group has no leader.
+// storedArchive is the last report of an archiver.
 type storedArchive struct {
-	ReportedAt int64 `json:"reported_at_ms"` // since 1970
-	Lag        int64 `json:"lag_ms"`
-	MaxLag     int64 `json:"max_lag_ms"`
+	reports.Stamp
 
 	Problem    string `json:"problem,omitempty"` // since feature.ArchiveProblems
 	ProblemFor int64  `json:"problem_for_ms,omitempty"`
@@ -51,14 +45,19 @@ type storedArchive struct {
 
 // missingArchive returns the report for expectedArchive.
 func missingArchive() storedArchive {
-	return storedArchive{ReportedAt: time.Now().UnixMilli(), Missing: true}
+	return storedArchive{Stamp: reports.NewStamp(0, 0), Missing: true}
 }
 
 // Archives keeps what archivers report in the metadata group. Nothing but health and a metric depends on it.
-type Archives struct{ cfg Config }
+type Archives struct {
+	cfg   Config
+	table reports.Table[storedArchive]
+}
 
 // NewArchives returns the Archives of a node.
-func NewArchives(cfg Config) *Archives { return &Archives{cfg} }
+func NewArchives(cfg Config) *Archives {
+	return &Archives{cfg, reports.Table[storedArchive]{Prefix: archivePrefix, Store: cfg.Store, Member: cfg.Member, View: cfg.View}}
+}
 
 // Report stores a report. It may be repeated. Errors: ErrNotMember, ErrUpgradePending, ErrOverloaded, and those of a write.
 //
@@ -71,7 +70,7 @@ func (a *Archives) Report(ctx context.Context, r Archive) error {
 	case a.cfg.Level() < feature.Archives, r.Problem != "" && a.cfg.Level() < feature.ArchiveProblems:
 		return keys.ErrUpgradePending
 	}
-	s := storedArchive{ReportedAt: time.Now().UnixMilli(), Lag: r.Lag.Milliseconds(), MaxLag: r.MaxLag.Milliseconds(), Problem: r.Problem}
+	s := storedArchive{Stamp: reports.NewStamp(r.Lag, r.MaxLag), Problem: r.Problem}
 	others := 0
 	for _, known := range a.List() {
 		if known.Missing && known.Name != r.Name {
@@ -90,41 +89,19 @@ func (a *Archives) Report(ctx context.Context, r Archive) error {
 	if others >= maxArchives {
 		return fmt.Errorf(`%w: the cluster knows %d archives already; end one with "ringkv archive forget"`, router.ErrOverloaded, maxArchives)
 	}
-	value, err := json.Marshal(s)
-	if err == nil {
-		_, err = a.cfg.Store.WriteMeta(ctx, keys.Write{Key: []byte(archivePrefix + r.Name), Value: value})
-	}
+	_, err := a.table.Put(ctx, r.Name, s, command.Condition{})
 	return err
 }
 
 // Forget deletes the report of an archive. Errors: engine.ErrNotFound, and those of a write.
-func (a *Archives) Forget(ctx context.Context, name string) error {
-	res, err := a.cfg.Store.WriteMeta(ctx, keys.Write{Delete: true, Key: []byte(archivePrefix + name)})
-	if err == nil && res.Status == command.StatusAbsent {
-		return engine.ErrNotFound
-	}
-	return err
-}
+func (a *Archives) Forget(ctx context.Context, name string) error { return a.table.Forget(ctx, name) }
 
 // List returns the archives in this node's replica, by name. It returns none if that is unreadable, which health reports by itself.
 func (a *Archives) List() (list []Archive) {
-	if !a.cfg.Member() {
-		return nil
-	}
-	v := a.cfg.View()
-	defer v.Close()
-	prefix := []byte(archivePrefix)
-	items, _, _ := storage.Scan(v, ring.MetaPartition, storage.ScanOptions{Start: prefix, End: storage.PastFolder(prefix, false)})
-	for i := range items {
-		var s storedArchive
-		if json.Unmarshal(items[i].Value, &s) != nil {
-			continue
-		}
-		age := max(time.Since(time.UnixMilli(s.ReportedAt)), 0)
-		known := Archive{
-			Name: strings.TrimPrefix(string(items[i].Key), archivePrefix),
-			Lag:  time.Duration(s.Lag)*time.Millisecond + age, MaxLag: time.Duration(s.MaxLag) * time.Millisecond, Missing: s.Missing,
-		}
+	for name, s := range a.table.All() {
+		age := max(s.Age(), 0)
+		known := Archive{Name: name, Missing: s.Missing}
+		known.Lag, known.MaxLag = s.Lags(age)
 		if s.Problem != "" {
 			known.Problem, known.ProblemFor = s.Problem, time.Duration(s.ProblemFor)*time.Millisecond+age
 		}

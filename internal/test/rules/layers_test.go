@@ -29,7 +29,7 @@ var layers = []string{
 	"cluster/router", "cluster/internal/keyread", "cluster/executor", "cluster/offline", "cluster/internal/rangeread",
 	"cluster/internal/rangecut",
 	"cluster/internal/fanout", "cluster/internal/pinned", "cluster/internal/keys", "cluster/internal/listing", "cluster/internal/tokens",
-	"cluster/internal/backups", "cluster/history", "cluster/internal/control", "cluster/selfcheck",
+	"cluster/internal/reports", "cluster/internal/backups", "cluster/history", "cluster/internal/control", "cluster/selfcheck",
 	"cluster/health", "cluster/internal/replicacount", "cluster/monitor", "cluster/internal/balancer", "cluster/internal/local",
 	"cluster/internal/membership", "cluster/internal/lostkeys", "cluster/internal/upkeep", "cluster", "txn/service",
 
