@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -50,22 +51,10 @@ func (w *Worker) loadState() error {
 	if err != nil {
 		return fmt.Errorf("read cluster state: %w", err)
 	}
-	s, err := meta.Decode(item.Value)
-	if err != nil {
-		return err
-	}
-	if w.placement.state != nil && w.placement.state.Replicas != s.Replicas {
-		// The metadata group goes first: operators see only the partitions move, and rely on the new number once these have arrived.
-		w.replicas.groups[ring.MetaPartition].rep.SkipReconfigureDelay()
-	}
-	if anyMoved(w.placement.state, s) { // after a crash, the stored addresses may be this node's only way to the others
-		if err := w.Sync(); err != nil {
+	if w.placement.state == nil || w.placement.version != item.Version { // most writes of the metadata group are reports
+		if err := w.adoptState(&item); err != nil {
 			return err
 		}
-	}
-	w.placement.setState(s)
-	if w.cfg.OnState != nil {
-		w.cfg.OnState(s)
 	}
 	item, err = storage.Get(v, ring.MetaPartition, []byte(meta.UpgradeKey))
 	if errors.Is(err, engine.ErrNotFound) {
@@ -81,10 +70,34 @@ func (w *Worker) loadState() error {
 	return w.Raise(u.Level)
 }
 
+// adoptState decodes members and placement, and reports them.
+func (w *Worker) adoptState(item *storage.Item) error {
+	s, err := meta.Decode(item.Value)
+	if err != nil {
+		return err
+	}
+	if w.placement.state != nil && w.placement.state.Replicas != s.Replicas {
+		// The metadata group goes first: operators see only the partitions move, and rely on the new number once these have arrived.
+		w.replicas.groups[ring.MetaPartition].rep.SkipReconfigureDelay()
+	}
+	if anyMoved(w.placement.state, s) { // after a crash, the stored addresses may be this node's only way to the others
+		if err := w.Sync(); err != nil {
+			return err
+		}
+	}
+	w.placement.setState(s)
+	w.placement.version = item.Version
+	if w.cfg.OnState != nil {
+		w.cfg.OnState(s)
+	}
+	return nil
+}
+
 // placement is where the replicas of each group belong, and which of them should lead.
 type placement struct {
-	state   *meta.State   // nil before the first
-	lowDisk []ring.NodeID // nodes whose disks are nearly full
+	state   *meta.State     // nil before the first
+	version command.Version // of the key that has state
+	lowDisk []ring.NodeID   // nodes whose disks are nearly full
 	advice  leaders.Advice
 	weights leaders.Weights
 }

@@ -87,3 +87,22 @@ func TestLevelIsAdoptedFromTheMetadataPartition(t *testing.T) {
 		t.Fatalf("got %v, want a NewerClusterError", err)
 	}
 }
+
+// Each report of a consumer group is such a write. A new state costs its decoding, and a message to every node.
+func TestOtherMetadataLeavesTheStateAlone(t *testing.T) {
+	m := newTestNode(t)
+	m.bootstrap()
+	m.open()
+	m.settle()
+	before := m.worker.State()
+	a := m.ask(put(ring.MetaPartition, "report", "{}"))
+	m.settle()
+	a.want(t, nil)
+	if m.worker.State() != before {
+		t.Error("the state was decoded again")
+	}
+	m.addNode()
+	if got := len(m.worker.State().Nodes); got != len(before.Nodes)+1 {
+		t.Errorf("%d nodes after one was added to %d", got, len(before.Nodes))
+	}
+}
