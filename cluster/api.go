@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
+	"github.com/ringkv/ringkv/cluster/internal/reports"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/budget"
@@ -89,6 +90,9 @@ func (n *Node) GiveUpRestore(ctx context.Context) error { return n.restores.Give
 
 // Standby loads and promotes a standby, for the server of this module.
 func (n *Node) Standby() *backups.Standby { return n.standby }
+
+// ConsumerGroups keeps the reports of consumer groups, for the server of this module.
+func (n *Node) ConsumerGroups() *reports.Groups { return n.consumers }
 
 // Restoring reports whether this node knows that a backup is being restored.
 func (n *Node) Restoring() bool { return n.executor.ClientsWait() }

@@ -30,6 +30,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/internal/reports"
 	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
 	"github.com/ringkv/ringkv/cluster/monitor"
@@ -111,6 +112,7 @@ type Node struct {
 	backupViews *backups.Views
 	backups     *backups.Taker
 	archives    *backups.Archives
+	consumers   *reports.Groups
 	restores    *backups.Restorer
 	standby     *backups.Standby
 	hub         *watch.Hub

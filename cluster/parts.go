@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/internal/reports"
 	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
 	"github.com/ringkv/ringkv/cluster/monitor"
@@ -54,6 +55,7 @@ func (n *Node) buildParts() (err error) {
 	n.ports = keys.NewPorts(data)
 	n.reserved = keys.NewReservations(data)
 	n.tokens = tokens.New(data, n.store, n.lister, n.txns)
+	n.consumers = reports.NewGroups(data, n.store, n.lister, n.proc.IsMember, n.disk.Full)
 	n.buildMonitor()
 	n.buildMembership()
 	n.batches = keys.NewBatches(n.store)
@@ -116,6 +118,7 @@ func (n *Node) buildMonitor() {
 		Lacks:          n.snapshots.Lacks,
 		MetadataBehind: n.tokens.Behind,
 		Archives:       n.archiveLags,
+		ConsumerGroups: n.consumers.List,
 		Standby:        n.standbyHealth,
 		WrongAddresses: n.addressCheck.Wrong,
 		CPUThrottled:   n.cfg.CPUThrottled,

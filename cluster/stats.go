@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/scrub"
 	"github.com/ringkv/ringkv/cluster/selfcheck"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/consumers"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -144,6 +145,7 @@ func (n *Node) Metrics(ctx context.Context) []metric.Sample {
 	defer v.Close()
 	index, err := layout.ReadIndexState(v)
 	all := append(st.Metrics(), n.traffic.Gate.Metrics()...)
+	all = append(all, consumers.Metrics(n.consumers.List())...)
 	return append(all, metric.Flag("ringkv_key_index_complete", err == nil && index.Phase == layout.IndexComplete,
 		"1 if the node's index of keys is complete. Otherwise listings read each partition."),
 		metric.Counter("ringkv_peer_frames_sent_total", n.peers.Stats().FramesSent,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/admission"
+	"github.com/ringkv/ringkv/internal/consumers"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/traffic"
 )
@@ -22,6 +23,8 @@ type Facts struct {
 	Metadata   Partition // the group that stores members and placement
 	Archives   []Archive
 	Standby    Standby // counts only if the Figures of some node say that the cluster is one
+	// ConsumerGroups are the monitored ones, by their positions.
+	ConsumerGroups []consumers.Group
 	// UnequalReplicas are the partitions whose replicas differ; nil if they were not compared.
 	UnequalReplicas *int
 	// SecondsLeft is the time until all moves have ended, 0 if it is not known.

@@ -103,6 +103,9 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 	f.UnequalReplicas = unequal(f.Nodes)
 	f.Standby = m.standby()
 	f.Standby.Keys = ledKeys(answers)
+	if m.cfg.ConsumerGroups != nil {
+		f.ConsumerGroups = m.cfg.ConsumerGroups()
+	}
 	return f
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/consumers"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -65,6 +66,7 @@ type Config struct {
 	Lacks func() map[ring.PartitionID]int64
 
 	Archives          func() []health.Archive
+	ConsumerGroups    func() []consumers.Group
 	Standby           func() health.Standby // without Keys
 	CertificateExpiry func() time.Time      // of HTTPS; nil: the node has no certificate that expires
 	MetadataBehind    func() time.Duration  // see health.Figures

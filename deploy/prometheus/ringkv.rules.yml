@@ -245,6 +245,23 @@ groups:
           summary: The archive {{ $labels.archive }} keeps failing. "ringkv status" says why.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
 
+      # As for archives, the lowest lag counts, and most nodes decide.
+      - alert: RingkvGroupBehind
+        expr: min by (job, group) (ringkv_consumer_group_lag_seconds) > max by (job, group) (ringkv_consumer_group_max_lag_seconds)
+        labels:
+          severity: warning
+        annotations:
+          summary: The consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-is-behind
+
+      - alert: RingkvGroupStopped
+        expr: avg by (job, group) (ringkv_consumer_group_stopped_journals > bool 0) >= 0.5
+        labels:
+          severity: warning
+        annotations:
+          summary: The consumer group {{ $labels.group }} has stopped journals.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-has-stopped-journals
+
       # The lag is infinite until the first restore point is loaded.
       - alert: RingkvStandbyBehind
         expr: min by (job) (ringkv_standby_lag_seconds and ringkv_standby == 1) > max by (job) (ringkv_standby_max_lag_seconds)

@@ -180,6 +180,42 @@ tests:
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
       - {alertname: RingkvArchiveFailing, eval_time: 12m, exp_alerts: []}
 
+  - name: the workers of a consumer group stop after five minutes
+    interval: 15s
+    input_series:
+      - {series: 'ringkv_consumer_group_lag_seconds{job="ringkv", instance="a", group="points/at/"}', values: 2x20 15+15x20}
+      - {series: 'ringkv_consumer_group_lag_seconds{job="ringkv", instance="b", group="points/at/"}', values: 2+15x40} # it is cut off
+      - {series: 'ringkv_consumer_group_lag_seconds{job="ringkv", instance="a", group="mail/at/"}', values: 2+15x40}
+      - {series: 'ringkv_consumer_group_max_lag_seconds{job="ringkv", instance="a", group="points/at/"}', values: 60x40}
+      - {series: 'ringkv_consumer_group_max_lag_seconds{job="ringkv", instance="b", group="points/at/"}', values: 60x40}
+      - {series: 'ringkv_consumer_group_max_lag_seconds{job="ringkv", instance="a", group="mail/at/"}', values: 7200x40}
+    alert_rule_test:
+      - {alertname: RingkvGroupBehind, eval_time: 6m, exp_alerts: []}
+      - alertname: RingkvGroupBehind
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: ringkv, group: points/at/, severity: warning}
+            exp_annotations:
+              summary: The consumer group points/at/ is 2m 0s behind.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-is-behind
+
+  - name: three journals stop for five minutes, and two nodes are cut off in turn
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_consumer_group_stopped_journals{job="ringkv", instance="a", group="points/at/"}', values: 0x4 3x4 0x5}
+      - {series: 'ringkv_consumer_group_stopped_journals{job="ringkv", instance="b", group="points/at/"}', values: 0x4 3x10}
+      - {series: 'ringkv_consumer_group_stopped_journals{job="ringkv", instance="c", group="points/at/"}', values: 0x15}
+    alert_rule_test:
+      - {alertname: RingkvGroupStopped, eval_time: 4m, exp_alerts: []}
+      - alertname: RingkvGroupStopped
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: ringkv, group: points/at/, severity: warning}
+            exp_annotations:
+              summary: The consumer group points/at/ has stopped journals.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-has-stopped-journals
+      - {alertname: RingkvGroupStopped, eval_time: 12m, exp_alerts: []}
+
   - name: a standby loads, follows, and falls behind
     interval: 1m
     input_series:
