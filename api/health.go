@@ -19,6 +19,8 @@ type Health struct {
 	Effect   string          `json:"effect,omitempty"` // on clients
 	Problems []HealthProblem `json:"problems"`         // the worst first
 	Checks   []HealthCheck   `json:"checks"`
+
+	ConsumerGroups []MonitoredGroup `json:"consumer_groups,omitempty"` // by their positions
 }
 
 // HealthProblem is something that somebody should do something about.
@@ -44,4 +46,15 @@ type HealthCheck struct {
 	Code    string      `json:"code"`
 	State   HealthState `json:"state"`
 	Summary string      `json:"summary"`
+}
+
+// MonitoredGroup is the last GroupReport of a consumer group.
+type MonitoredGroup struct {
+	Positions    string `json:"positions,omitempty"`
+	PositionsB64 string `json:"positions_b64,omitempty"` // in place of Positions if that is no UTF-8
+	LagMs        int64  `json:"lag_ms"`                  // includes the time since the report
+	MaxLagMs     int64  `json:"max_lag_ms"`
+	Workers      int    `json:"workers"` // 0 if reports have ceased
+	Failing      int    `json:"failing"`
+	Stopped      int    `json:"stopped"`
 }

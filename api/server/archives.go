@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -84,13 +85,7 @@ func (h *backupHandler) reportArchive(ctx context.Context, c echo.Context) error
 		return err
 	}
 	r, err := decodeBody(c.Request(), maxReportBody, decodeObject[api.ArchiveReport])
-	switch most := api.MaxTTL.Milliseconds(); {
-	case err != nil:
-		return err
-	case r.LagMs < 0 || r.LagMs > most:
-		return &api.InvalidError{Where: "lag_ms", Detail: fmt.Sprintf("must be from 0 to %d", most)}
-	}
-	if err := checkReport(r.MaxLagMs, r.Problem); err != nil {
+	if err := cmp.Or(err, checkFigure("lag_ms", r.LagMs, api.MaxTTL.Milliseconds()), checkReport(r.MaxLagMs, r.Problem)); err != nil {
 		return err
 	}
 	lag, maxLag := time.Duration(r.LagMs)*time.Millisecond, time.Duration(r.MaxLagMs)*time.Millisecond
@@ -103,7 +98,7 @@ func (h *backupHandler) reportArchive(ctx context.Context, c echo.Context) error
 	return reply(c, nil, h.problems.ReportArchiveProblem(ctx, name, lag, maxLag, r.Problem))
 }
 
-// checkReport checks the members that the reports of archives and of a standby share.
+// checkReport checks the members that the reports of archives, consumer groups and a standby share.
 func checkReport(maxLagMs int64, problem string) error {
 	switch most := api.MaxTTL.Milliseconds(); {
 	case maxLagMs < 1 || maxLagMs > most:

@@ -31,6 +31,7 @@ type capabilities struct {
 	replicas     replicaSetter
 	regrouper    regrouper
 	peers        portPeers
+	groups       groupStore
 	storeMetrics metricSource
 
 	// Of the Transactor.
@@ -61,6 +62,7 @@ func (s *Server) findCapabilities() capabilities {
 	c.replicas, _ = s.store.(replicaSetter)
 	c.regrouper, _ = s.store.(regrouper)
 	c.peers, _ = s.store.(portPeers)
+	c.groups, _ = s.store.(groupStore)
 	c.storeMetrics, _ = s.store.(metricSource)
 	c.reader, _ = s.txns.(itemReader)
 	c.reserver, _ = s.txns.(itemReserver)
@@ -84,6 +86,7 @@ var (
 	_ replicaSetter       = node{}
 	_ regrouper           = node{}
 	_ portPeers           = node{}
+	_ groupStore          = node{}
 	_ metricSource        = node{}
 	_ itemReader          = (*service.Service)(nil)
 	_ itemReserver        = (*service.Service)(nil)

@@ -117,6 +117,7 @@ func TestMetricsOfNode(t *testing.T) {
 		hooks := new(service.Hooks)
 		n := startNode(t, cluster.Config{Partitions: 1})
 		eventually(t, "an archive", func() bool { return n.ReportArchive(t.Context(), "default", 0, time.Minute) == nil })
+		do(t, newServer(t, server.Config{}, server.ForNode(n)), call{method: "PUT", target: groupTarget("a/"), body: groupReport})
 		txns := service.ForNode(n, hooks, slog.New(slog.DiscardHandler))
 		defer txns.Close()
 		none := func() uint64 { return 0 }

@@ -22,6 +22,7 @@ func (n node) Health(ctx context.Context) (api.Health, error) {
 		Checks: convert(r.Checks, func(c *health.Check) api.HealthCheck {
 			return api.HealthCheck{Code: c.Code, State: api.HealthState(c.State), Summary: c.Summary}
 		}),
+		ConsumerGroups: convert(n.ConsumerGroups().List(), nodeGroup),
 	}, nodeError(err)
 }
 

@@ -1231,6 +1231,104 @@ paths:
         "500": {description: Internal error.}
         "503": {description: No quorum.}
 
+  /v1/consumer-groups:
+    parameters:
+      - name: positions
+        in: query
+        required: true
+        description: The folder of the group's positions, of any bytes. It ends with `/`. The token needs `write` for it.
+        schema: {type: string, minLength: 1, maxLength: 1024}
+    put:
+      operationId: reportGroup
+      tags: [cluster]
+      summary: Report how far a consumer group is behind
+      description: |
+        One worker reports for its group, every few seconds. The lag grows by the wall clock until the next report. Health warns
+        `group_behind` beyond `max_lag_ms`, and `group_stopped` while `stopped` is above 0. A cluster monitors up to 256 groups, and
+        answers 413 to another one. A suspended cluster and a standby answer 503. Unknown members are ignored.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [max_lag_ms]
+              properties:
+                lag_ms: {type: integer, minimum: 0, description: The longest time for which an entry has waited since a worker saw it.}
+                max_lag_ms: {type: integer, minimum: 1}
+                workers: {type: integer, minimum: 0}
+                failing: {type: integer, minimum: 0, description: "Journals whose next entry is retried, or takes long."}
+                stopped: {type: integer, minimum: 0, description: Journals that need an operator.}
+                phase:
+                  type: string
+                  description: >-
+                    Without it, the report replaces the last one. With `catching_up`, it does not lower the lag. With `scanning` or
+                    another value, it lowers neither the lag nor a count.
+            example: {lag_ms: 1200, max_lag_ms: 60000, workers: 2, failing: 0, stopped: 0}
+      responses:
+        "204": {description: The report is stored.}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: "`upgrade_pending`: the cluster is below feature level 16."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: "a monitored consumer group is not possible until the upgrade of the cluster is finished"
+                code: upgrade_pending
+                retryable: false
+                outcome: aborted
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+    delete:
+      operationId: forgetGroup
+      tags: [cluster]
+      summary: End the warnings and the metrics of a consumer group
+      description: No key is deleted. A worker that still runs reports the group again.
+      responses:
+        "204": {description: The cluster has forgotten the group.}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "404":
+          description: "`not_found`: the cluster monitors no such group."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#not_found
+                title: Key not found
+                status: 404
+                detail: "the cluster monitors no consumer group old/at/; it monitors points/at/"
+                code: not_found
+                retryable: false
+                outcome: aborted
+        "409":
+          description: "`upgrade_pending`: the cluster is below feature level 16."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: "a monitored consumer group is not possible until the upgrade of the cluster is finished"
+                code: upgrade_pending
+                retryable: false
+                outcome: aborted
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+
   /v1/admin/plan:
     post:
       operationId: planChange
@@ -3293,7 +3391,8 @@ components:
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
                   damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions, job_failing,
                   cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address, redis_hangups,
-                  busy_client, suspended, standby_behind and standby_failing. Later versions may have more.
+                  busy_client, suspended, standby_behind and standby_failing; from 0.8.0 on also group_behind and group_stopped.
+                  Later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}
@@ -3316,10 +3415,24 @@ components:
               code:
                 type: string
                 description: >-
-                  leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes and archives
-                  while there are any. One that can't be made is missing.
+                  leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes, archives
+                  and consumer_groups while there are any. One that can't be made is missing.
               state: {type: string, enum: [ok, warning, outage]}
               summary: {type: string, description: "A few words, as `64 of 64 partitions`."}
+        consumer_groups:
+          type: array
+          description: The last report of each monitored group, by positions. Absent if there is none.
+          items:
+            type: object
+            required: [lag_ms, max_lag_ms, workers, failing, stopped]
+            properties:
+              positions: {type: string}
+              positions_b64: {type: string, description: In place of `positions` if that is no UTF-8.}
+              lag_ms: {type: integer, description: Includes the time since the report.}
+              max_lag_ms: {type: integer}
+              workers: {type: integer, description: "0 if the report is older than 15 s, or than `max_lag_ms`."}
+              failing: {type: integer}
+              stopped: {type: integer}
     Stats:
       type: object
       required: [step_ms, end, nodes, all]

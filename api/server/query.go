@@ -38,6 +38,7 @@ var (
 	standbyParams = paramNames{api.QueryBrief}
 	promoteParams = paramNames{api.QueryAt}
 	lockParams    = paramNames{api.QueryToken}
+	groupParams   = paramNames{api.QueryPositions}
 )
 
 // query has the parameters of a request: values[i] belongs to names[i], and is "" if absent or empty.

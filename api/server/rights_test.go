@@ -146,7 +146,9 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 			rows = append(rows, rightsRow{may: may, operation: operation})
 		}
 	}
-	return rows
+	return append(rows,
+		rightsRow{may: writers, operation: "PUT " + api.PathGroups, query: "?positions=a/", body: groupReport},
+		rightsRow{may: writers, operation: "DELETE " + api.PathGroups, query: "?positions=a/"})
 }
 
 // TestEveryRouteNeedsItsRight sends every operation of openapi.yaml with a token of each kind. A new operation needs a row.

@@ -1,0 +1,157 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/consumers"
+)
+
+// groupStore keeps the reports of consumer groups. A Store may have these methods too.
+type groupStore interface {
+	ReportGroup(ctx context.Context, positions string, r api.GroupReport) error
+	// ForgetGroup returns api.ErrNotFound for an unknown group.
+	ForgetGroup(ctx context.Context, positions string) error
+	// GroupPositions returns the positions of all known groups, sorted.
+	GroupPositions() []string
+}
+
+const (
+	needsGroupReports = "a monitored consumer group" // feature.GroupReports
+	maxGroupsInError  = 10
+)
+
+// groupHandler takes the reports of consumer groups.
+type groupHandler struct {
+	cfg   *Config
+	store groupStore // may be nil
+}
+
+// positions returns the group that r names, if the sender may write its positions.
+func (h *groupHandler) positions(r *http.Request) (string, error) {
+	q := parseQuery(r.URL.RawQuery, groupParams)
+	positions := q.key(api.QueryPositions)
+	if !strings.HasSuffix(positions, "/") {
+		q.invalid(api.QueryPositions, `must be the folder of the group's positions, and end with "/"`)
+	}
+	if err := cmp.Or(q.err, mayWrite(r, []byte(positions))); err != nil {
+		return "", err
+	}
+	if h.store == nil {
+		return "", fmt.Errorf("%w: this node's store monitors no consumer groups", api.ErrNoRoute)
+	}
+	return positions, nil
+}
+
+// report answers PUT /v1/consumer-groups.
+func (h *groupHandler) report(c echo.Context) error {
+	positions, err := h.positions(c.Request())
+	if err != nil {
+		return err
+	}
+	report, err := decodeBody(c.Request(), maxReportBody, decodeGroupReport)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := h.cfg.withTimeout(c.Request())
+	defer cancel()
+	return reply(c, nil, h.store.ReportGroup(ctx, positions, report))
+}
+
+// decodeGroupReport ignores unknown members. If it refused them, a group with newer workers would seem to have none.
+func decodeGroupReport(body []byte) (r api.GroupReport, _ error) {
+	if err := json.Unmarshal(body, &r); err != nil {
+		return r, &api.InvalidError{Where: "body", Detail: fmt.Sprintf("is not the JSON object of this request: %v", err)}
+	}
+	return r, cmp.Or(
+		checkFigure("lag_ms", r.LagMs, api.MaxTTL.Milliseconds()), checkReport(r.MaxLagMs, ""), checkFigure("workers", int64(r.Workers), math.MaxInt32),
+		checkFigure("failing", int64(r.Failing), math.MaxInt32), checkFigure("stopped", int64(r.Stopped), math.MaxInt32))
+}
+
+func checkFigure(member string, value, most int64) error {
+	if value < 0 || value > most {
+		return &api.InvalidError{Where: member, Detail: fmt.Sprintf("must be from 0 to %d", most)}
+	}
+	return nil
+}
+
+// forget answers DELETE /v1/consumer-groups.
+func (h *groupHandler) forget(c echo.Context) error {
+	positions, err := h.positions(c.Request())
+	if err != nil {
+		return err
+	}
+	ctx, cancel := h.cfg.withTimeout(c.Request())
+	defer cancel()
+	if err = h.store.ForgetGroup(ctx, positions); errors.Is(err, api.ErrNotFound) {
+		return h.unknownGroup(senderOf(c.Request()), positions)
+	}
+	return reply(c, nil, err)
+}
+
+// unknownGroup returns an api.ErrNotFound that names some of the groups that the sender may see.
+func (h *groupHandler) unknownGroup(sender *api.Token, positions string) error {
+	var names []string
+	for _, known := range h.store.GroupPositions() {
+		if may(sender, "write", known) == nil || may(sender, "read", known) == nil || sender.Monitor {
+			names = append(names, consumers.Name(known))
+		}
+	}
+	if more := len(names) - maxGroupsInError; more > 0 {
+		names = append(names[:maxGroupsInError], fmt.Sprintf("and %d more", more))
+	}
+	detail := "the cluster monitors no consumer group " + consumers.Name(positions)
+	if len(names) > 0 {
+		detail += "; it monitors " + strings.Join(names, ", ")
+	}
+	return detailed{api.ErrNotFound, detail}
+}
+
+// errTooManyGroups is no api.QuotaError, which clients would retry.
+var errTooManyGroups = detailed{
+	&api.LimitError{What: "the number of monitored consumer groups", Limit: consumers.MaxGroups, Unit: "groups"},
+	fmt.Sprintf(`the cluster monitors %d consumer groups already; end one with "ringkv journal forget --positions P"`, consumers.MaxGroups),
+}
+
+func (n node) ReportGroup(ctx context.Context, positions string, r api.GroupReport) error {
+	precision := consumers.NothingExact // also for the phase of a newer worker: that hides no warning
+	switch r.Phase {
+	case api.GroupCurrent:
+		precision = consumers.AllExact
+	case api.GroupCatchingUp:
+		precision = consumers.CountsExact
+	case api.GroupScanning:
+	}
+	err := n.ConsumerGroups().Report(ctx, positions, consumers.Figures{
+		Lag: time.Duration(r.LagMs) * time.Millisecond, MaxLag: time.Duration(r.MaxLagMs) * time.Millisecond,
+		Workers: r.Workers, Failing: r.Failing, Stopped: r.Stopped,
+	}, precision)
+	if errors.Is(err, consumers.ErrTooMany) {
+		return errTooManyGroups
+	}
+	return nodeErrorOf(needsGroupReports, err)
+}
+
+func (n node) ForgetGroup(ctx context.Context, positions string) error {
+	return nodeErrorOf(needsGroupReports, n.ConsumerGroups().Forget(ctx, positions))
+}
+
+func (n node) GroupPositions() []string {
+	return convert(n.ConsumerGroups().List(), func(g *consumers.Group) string { return g.Positions })
+}
+
+func nodeGroup(g *consumers.Group) api.MonitoredGroup {
+	out := api.MonitoredGroup{LagMs: g.Lag.Milliseconds(), MaxLagMs: g.MaxLag.Milliseconds(), Workers: g.Workers, Failing: g.Failing, Stopped: g.Stopped}
+	out.Positions, out.PositionsB64 = textOrBase64([]byte(g.Positions))
+	return out
+}
