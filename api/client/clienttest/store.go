@@ -37,6 +37,8 @@ type store struct {
 	lastTxn  uint64
 	statuses map[string]txn.Status // by id; without read-only transactions
 
+	groups map[string]bool // the positions of monitored consumer groups
+
 	lastWaiter uint64
 	waiters    []*waiter // in order of arrival
 
@@ -47,6 +49,7 @@ type store struct {
 
 func newStore(t *topology) *store {
 	s := &store{topology: t, closing: make(chan struct{}), engine: memdb.New(), statuses: make(map[string]txn.Status)}
+	s.groups = make(map[string]bool)
 	v := s.engine.View()
 	defer v.Close()
 	s.partition = must(storage.OpenPartition(v, only))
