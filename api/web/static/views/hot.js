@@ -2,6 +2,7 @@
 import { keyOf, showKey } from '../bytes.js';
 import { h, memo } from '../dom.js';
 import { feeds } from '../feeds.js';
+import { halves, long } from '../long.js';
 import { nodesOf } from '../nodes.js';
 import { panel } from '../panel.js';
 import { link } from '../route.js';
@@ -58,13 +59,6 @@ const STALE = 'If these are reads that tolerate slightly old values, consistency
 
 const keyText = k => showKey(keyOf(k.name == null && k.name_b64 == null ? k : { key: k.name, key_b64: k.name_b64 }));
 const waitText = t => t.waits_for || t.waits_for_b64 ? keyText({ key: t.waits_for, key_b64: t.waits_for_b64 }) : '';
-const long = (text, title = text) => h('span', { class: 'mono long', title }, halves(text));
-
-// halves splits a text, so that its last characters stay visible in a narrow column.
-function halves(text) {
-  const chars = [...text], at = Math.max(0, chars.length - 8);
-  return [h('span', { class: 'front' }, chars.slice(0, at).join('')), h('span', {}, chars.slice(at).join(''))];
-}
 
 const table = (heads, rows, none) => rows.length ? h('div', { class: 'sideways' }, h('table', { class: 'tight' }, h('thead', {}, h('tr', {}, heads.map((t, i) => h('th', { scope: 'col', class: i && t !== 'Holder' && t !== 'Waits for' ? 'num' : null }, t)))), h('tbody', {}, rows))) : h('p', { class: 'muted' }, none);
 
