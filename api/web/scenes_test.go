@@ -17,7 +17,7 @@ type object = map[string]any
 func scenes() map[string]func() scene {
 	return map[string]func() scene{
 		"ok": func() scene { return newScene(6, 3, 64) }, "three": func() scene { return newScene(3, 0, 64) },
-		"trouble": trouble, "outage": outage, "big": big, "joining": joining, "old": oldBuild, "guest": guest,
+		"trouble": trouble, "outage": outage, "big": big, "joining": joining, "old": oldBuild, "guest": guest, "groups": groups,
 	}
 }
 

@@ -35,6 +35,7 @@ func TestUse(t *testing.T) {
 		{"keys fold at both delimiters", "ok", "now", folding},
 		{"advice for keys that only add changes", "ok", "now", hotAdvice},
 		{"totals", "ok", "now", totals},
+		{"consumer groups", "groups", "now", consumerGroups},
 		{"long keys keep their ends", "ok", "now", longKeys},
 		{"markup stays text", "ok", "keys", markupStaysText},
 		{"names in hot spots stay text", "ok", "now", hotNamesStayText},

@@ -40,7 +40,7 @@ type visit struct {
 var visits = []visit{
 	{"now-ok", "ok", "now", "All is well.", nil, ""}, {"now-three", "three", "now", "All is well.", nil, ""}, {"now-trouble", "trouble", "now", "n3 is down.", nil, ""},
 	{"now-outage", "outage", "now", "unavailable", nil, ""}, {"now-hundred", "big", "now", "n47 is slow", nil, ""}, {"now-old", "old", "now", "all up", nil, ""},
-	{"now-guest", "guest", "now", "lacks the permission", nil, ""},
+	{"now-guest", "guest", "now", "lacks the permission", nil, ""}, {"now-groups", "groups", "now", "Max. lag", nil, ""},
 	{"ring", "trouble", "ring?key=stock/sku-8841", "moving to n6", nil, ""}, {"ring-ok", "three", "ring?node=n2", "nothing moves", nil, ""}, {"ring-hundred", "big", "ring?node=n47", "nothing moves", nil, ""},
 	{"ring-joining", "joining", "ring", "moving to n7", nil, ""},
 	{"plan", "ok", `ring?plan=[{"do":"add","name":"n7","zone":"b"}]`, "Adding n7", nil, ""}, {"remove", "ok", `ring?plan=[{"do":"remove","name":"n3"}]`, "Removing n3", []string{"Remove n3…"}, ""},
@@ -170,7 +170,7 @@ const faults = `(() => {
 
 var (
 	serveFlag = flag.String("serve", "", "address on which TestServe serves the dashboard")
-	sceneFlag = flag.String("scene", "ok", "state of the invented cluster that TestServe shows: ok, three, trouble, outage, big, joining, old or guest")
+	sceneFlag = flag.String("scene", "ok", "state of the invented cluster that TestServe shows: ok, three, trouble, outage, big, joining, old, guest or groups")
 )
 
 // TestServe serves the dashboard with an invented cluster until it is interrupted, for work on the page.

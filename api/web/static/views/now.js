@@ -2,6 +2,7 @@
 import { h, memo } from '../dom.js';
 import { feeds } from '../feeds.js';
 import { figures } from '../figures.js';
+import { groupsPanel } from '../groups.js';
 import { icon } from '../marks.js';
 import { progress } from '../moves.js';
 import { bullet, down, nodesOf, zoneText } from '../nodes.js';
@@ -29,7 +30,7 @@ function draw() {
     h('div', { class: 'now' },
       ringFigure(feeds.ring.data, nodes, feeds.moves.data, nodes.has(selected) ? selected : null),
       h('section', { 'aria-label': 'Figures' }, totals(feeds.hot.data, feeds.ring.data), figures({ nodes, stats: feeds.stats.data, problems, selected }),
-        missing(), nodes.size > MANY && tiles(nodes, problems, selected), checks(health?.checks || []))),
+        missing(), nodes.size > MANY && tiles(nodes, problems, selected), checks(health?.checks || []), groupsPanel(health?.consumer_groups))),
   ];
 }
 
