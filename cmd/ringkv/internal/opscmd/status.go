@@ -24,9 +24,10 @@ func (a *app) statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the nodes of the cluster",
 		Long: `Show the nodes of the cluster, as one node sees them. Below them follows the
-cluster's health: its archives, its problems, their effect on clients, and what
-to do. Health is omitted if the token lacks the permission "monitor". With
---json, health is the member "health", and nodes that have left are included.
+cluster's health: its archives, its monitored consumer groups, its problems,
+their effect on clients, and what to do. Health is omitted if the token lacks
+the permission "monitor". With --json, health is the member "health", and nodes
+that have left are included.
 
 The exit code is 0 if a node answers, even in an outage. With --check, it is 1
 in an outage or if the health is unknown. Warnings do not change the exit code.
@@ -70,7 +71,7 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 	text := clusterText(&cluster)
 	health, healthErr := c.Health(ctx)
 	if healthErr == nil {
-		all.Health, text = &health, text+archivesText(&health)+"\n"+healthText(&health)
+		all.Health, text = &health, text+archivesText(&health)+groupsText(&health)+"\n"+healthText(&health)
 	}
 	if err := a.PrintResult(all, "%s", text); err != nil {
 		return err
@@ -97,6 +98,15 @@ func archivesText(h *api.Health) string {
 	}
 	var b bytes.Buffer
 	writeFolded(&b, head, summary)
+	return b.String()
+}
+
+// groupsText counts the monitored consumer groups, if there are any.
+func groupsText(h *api.Health) string {
+	var b bytes.Buffer
+	if i := slices.IndexFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == "consumer_groups" }); i >= 0 {
+		writeFolded(&b, "consumer groups: ", h.Checks[i].Summary)
+	}
 	return b.String()
 }
 

@@ -12,3 +12,14 @@ func TestStatusNamesVersions(t *testing.T) {
 		t.Errorf("%q, %q", same, mixed)
 	}
 }
+
+func TestStatusCountsConsumerGroups(t *testing.T) {
+	h := api.Health{Checks: []api.HealthCheck{{Code: "nodes", Summary: "3 of 3 answer"}}}
+	if got := groupsText(&h); got != "" {
+		t.Errorf("without groups: %q", got)
+	}
+	h.Checks = append(h.Checks, api.HealthCheck{Code: "consumer_groups", Summary: "256 monitored, 256 behind, 256 with stopped journals"})
+	if got := groupsText(&h); got != "consumer groups: 256 monitored, 256 behind, 256 with stopped journals\n" {
+		t.Errorf("with groups: %q", got)
+	}
+}
