@@ -83,6 +83,7 @@ func TestAlerts(t *testing.T) {
 	w.wantsSame("RingkvMixedVersions")
 	w.wants("RingkvUnequalReplicas")
 	w.delayArchive(c)
+	w.delayGroup()
 	w.slowDown(c, f.Nodes[2])
 	w.panelsHaveData()
 	w.wants("RingkvJobFailing")
@@ -200,6 +201,30 @@ func (w *alertWatch) delayArchive(c *client.Client) {
 	w.wants("RingkvArchiveBehind")
 	w.wants("RingkvArchiveFailing")
 	report(0, "")
+}
+
+// delayGroup reports a consumer group that is behind and has a stopped journal until the alerts fire, and then one that has caught up.
+func (w *alertWatch) delayGroup() {
+	t, n1 := w.f.T, w.f.Nodes[0]
+	t.Helper()
+	report := func(body string) {
+		w.f.Within(fleet.Patience, "the report of a consumer group", func() bool {
+			r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, n1.URL("/v1/consumer-groups?positions=at/"), strings.NewReader(body))
+			if err != nil {
+				t.Fatal(err)
+			}
+			resp, err := n1.HTTPClient(time.Minute).Do(r)
+			if err != nil {
+				return false
+			}
+			_ = resp.Body.Close()
+			return resp.StatusCode == http.StatusNoContent
+		})
+	}
+	report(`{"lag_ms":7200000,"max_lag_ms":3600000,"workers":1,"stopped":1}`)
+	w.wants("RingkvGroupBehind")
+	w.wants("RingkvGroupStopped")
+	report(`{"max_lag_ms":3600000,"workers":1}`)
 }
 
 // failJob puts a directory among the damaged tables of n1, which the node cannot remove. The alert fires a minute later.
