@@ -67,6 +67,7 @@ var emptyFlags = map[string]struct {
 		args:    "j/{1} --keep=1 --positions=p/",
 		refused: "prefix before keep older-than stamp positions no-consumers dry-run json node" + credentialFlags,
 	},
+	"journal forget":  {args: "--positions=p/", refused: "positions" + clientFlags + credentialFlags},
 	"journal resume":  {args: "j/ --positions=p/", refused: "positions name skip after yes node" + credentialFlags},
 	"suspend":         {refused: "undo yes node" + credentialFlags},
 	"archive":         {},

@@ -123,6 +123,7 @@ func TestScripts(t *testing.T) {
 			"poison":  scriptPoison,
 			"consume": scriptConsume,
 			"appends": scriptAppends,
+			"reports": scriptReports,
 		},
 	})
 }

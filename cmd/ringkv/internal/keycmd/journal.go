@@ -34,6 +34,7 @@ call of Consume in Go or Python. "ringkv tail" prints the entries of a journal.`
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalResumeCommand())
+	cmd.AddCommand(a.journalForgetCommand())
 	return cmd
 }
 
