@@ -33,7 +33,7 @@ call of Consume in Go or Python. "ringkv tail" prints the entries of a journal.`
 		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalDeleteCommand(), a.journalResumeCommand())
+	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalDeleteCommand(), a.journalResumeCommand(), a.journalForgetCommand())
 	return cmd
 }
 
