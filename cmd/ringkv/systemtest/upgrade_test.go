@@ -51,8 +51,8 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// upgradeSuccesses is how often each kind of request of the bank succeeds between two restarts, in the upgrades from 0.4.0, from the
-// latest release and from -released. That makes over a hundred transfers beside an older node, enough to find a bug in every tenth.
+// upgradeSuccesses is how often each kind of request of the bank succeeds between two restarts, in the upgrades from 0.4.0 and 0.6.0,
+// from the latest release and from -released. That makes over 100 transfers beside an older node, enough to find a bug in every tenth.
 const upgradeSuccesses = 6
 
 func upgradeFrom(t *testing.T, commit string) {
@@ -66,7 +66,7 @@ func upgradeFrom(t *testing.T, commit string) {
 		t.Errorf("%s is at level %d: update package release", commit, level)
 	}
 	pause, successes := calmPause, 0
-	if commit == release.V040 || commit == cmp.Or(fleet.ReleasedFlag(), release.Latest) {
+	if commit == release.V040 || commit == release.V060 || commit == cmp.Or(fleet.ReleasedFlag(), release.Latest) {
 		pause, successes = briskPause, upgradeSuccesses
 	}
 	l := startLoad(f, workload.Config{Strict: true, Pause: pause, LargestValue: 70 << 10, ArchiveDir: t.TempDir()})

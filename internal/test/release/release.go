@@ -15,6 +15,7 @@ const (
 // Feature levels of releases.
 const (
 	V040Level feature.Level = 9
+	V060Level feature.Level = 14
 
 	// LatestLevel is that of Latest, from which most users upgrade. TestUpgrade checks that no release has a higher one. It equals
 	// feature.Newest until the next release changes a format, so a test that needs a lower level must not rely on it.

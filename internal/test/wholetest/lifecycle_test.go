@@ -44,7 +44,7 @@ func TestLifecycle(t *testing.T) {
 	}
 	runScript(t, s, func(w *world) {
 		w.enlarge(d)
-		if w.foundingLevel = olderLevel(); !w.formInTime() {
+		if w.foundingLevel = olderLevel; !w.formInTime() {
 			return
 		}
 		w.load = w.startWorkload(workload.All &^ workload.Archiver)
@@ -58,13 +58,9 @@ func TestLifecycle(t *testing.T) {
 	})
 }
 
-// olderLevel returns the feature level of a release from which today's build rises: the latest one if possible.
-func olderLevel() feature.Level {
-	if release.LatestLevel < feature.Newest {
-		return release.LatestLevel
-	}
-	return release.V040Level
-}
+// olderLevel is the feature level at which the cluster forms. Its rise must change what the clients and the nodes send: from level 15 on
+// the workload has markets, and sessions with the arbiter have numbers. Level 16 changes nothing for this workload.
+const olderLevel = release.V060Level
 
 // transfers requires that the bank commits a transfer and passes an audit. It reports whether it has.
 func (w *world) transfers() bool {
@@ -100,7 +96,7 @@ func (w *world) upgrade() {
 		return
 	}
 	w.inTime("the feature level rises", actionLimit, func(within time.Duration) error {
-		if err := atLevel(olderLevel()); err != nil {
+		if err := atLevel(olderLevel); err != nil {
 			return err
 		}
 		if err := w.nodes[0].admin.FinishUpgrade(w.within(within)); err != nil {
