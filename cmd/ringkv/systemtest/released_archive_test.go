@@ -34,6 +34,9 @@ func TestReleasedArchives(t *testing.T) {
 	for _, file := range packed {
 		release, name := filepath.Dir(filepath.Dir(file)), strings.TrimSuffix(filepath.Base(file), ".tar.gz")
 		t.Run(filepath.Base(release)+"/"+name, func(t *testing.T) {
+			if name == "plain" {
+				tier.Search(t) // the encrypted archive has the same keys, and TestChangesOfReleasedArchives reads both
+			}
 			f := fleet.New(t, 1)
 			a := releasedArchiver(f, name)
 			unpack(t, file, a.Dir)

@@ -36,6 +36,8 @@ type record struct {
 	ArchiveProblem string `json:"archive_problem,omitempty"`
 	// Journals has the entries of each journal, from release 0.6.0 on.
 	Journals map[string][]journalEntry `json:"journals,omitempty"`
+	// Group has the status of each journal of a consumer group, from release 0.7.0 on.
+	Group map[string]groupJournal `json:"group,omitempty"`
 }
 
 // TestReleasedData shows that today's build can open the data directories that released builds wrote, and returns the
@@ -69,15 +71,20 @@ func testReleasedData(t *testing.T) {
 
 func readRecord(t *testing.T, name string) *record {
 	t.Helper()
+	var r record
+	readJSON(t, name, &r)
+	return &r
+}
+
+func readJSON(t *testing.T, name string, v any) {
+	t.Helper()
 	b, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var r record
-	if err := json.Unmarshal(b, &r); err != nil {
+	if err := json.Unmarshal(b, v); err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
-	return &r
 }
 
 func checkRecord(t *testing.T, f *fleet.Fleet, r *record) {
@@ -98,6 +105,7 @@ func checkRecord(t *testing.T, f *fleet.Fleet, r *record) {
 	}
 	checkTransfers(t, c, r.Transfers)
 	checkLedgers(t, f, r)
+	checkGroup(t, f, r)
 	for key, before := range r.Versions {
 		now, err := c.Put(t.Context(), key, []byte("new"))
 		if err != nil || int64(now.Version) <= before {

@@ -28,7 +28,7 @@ const (
 
 func transferCount(worker int) string { return fmt.Sprintf("transfers/%d", worker) }
 
-// TestWriteReleasedData writes the data of TestReleasedData, TestReleasedArchives and TestReleasedChangedNames with a release from 0.6.0 on.
+// TestWriteReleasedData writes the data directories and archives in releasedDir with a release from 0.7.0 on. It needs python3.
 // It is not a test; scripts/snapshot-release.sh runs it.
 func TestWriteReleasedData(t *testing.T) {
 	if !*writeReleased || fleet.ReleasedFlag() == "" {
@@ -51,19 +51,24 @@ func TestWriteReleasedData(t *testing.T) {
 			w.locks()
 			w.transactions()
 			w.ledgers()
+			w.orders()
 			w.redisValues(redis)
 			w.archiveProblem()
 		}
 		if killed {
-			rest()
+			rest() // without the worker, which is slow to start: the engine syncs after a second
 		} else {
-			w.archives(filepath.Join(dir, "archives"), rest)
+			w.archives(filepath.Join(dir, "archives"), func() {
+				rest()
+				w.consumerGroup()
+			})
 		}
 		w.transfers(killed)
 		w.save(w.f.Nodes[0].Dir, name)
 	}
 	writeDamaged(t, filepath.Join(dir, "damaged"))
 	writeChangedNames(t, filepath.Join(dir, "changes"))
+	writeSites(t, filepath.Join(dir, "sites"))
 }
 
 // writer fills a data directory and records what is in it.
@@ -91,14 +96,19 @@ func (w *writer) stop() {
 // save packs dir into name.tar.gz, and writes the record to name.json.
 func (w *writer) save(dir, name string) {
 	w.t.Helper()
-	b, err := json.MarshalIndent(&w.record, "", "\t")
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	if err := os.WriteFile(name+".json", append(b, '\n'), 0o644); err != nil {
-		w.t.Fatal(err)
-	}
+	writeJSON(w.t, name+".json", &w.record)
 	pack(w.t, dir, name+".tar.gz")
+}
+
+func writeJSON(t *testing.T, name string, v any) {
+	t.Helper()
+	b, err := json.MarshalIndent(v, "", "\t")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(name, append(b, '\n'), 0o644); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // do sends a request, and checks the status of the response.
