@@ -72,13 +72,14 @@ const (
 	TokenLimits      Level = 15 // tokens may have a limit of work; nodes report busy clients, and the bytes that a vote has examined
 	AddressReports   Level = 15 // a node reports the members whose peer addresses lead to other nodes
 
-	JournalRestores Level = 15 // the import of a backup keeps the rules of journals; for older nodes the command line does that
+	JournalRestores Level = 15 // the import of a backup keeps the rules of journals
 	Standbys        Level = 15 // a restore that takes steps until it is promoted
 	Suspension      Level = 15 // partitions log that the cluster is suspended, and then refuse clients
 	ManyAppends     Level = 15 // appends have a limit of their own; older builds count them among the 16 ranges of a transaction
 	AppendTokens    Level = 15 // tokens may have the permission to append; older nodes would refuse their appends
 
 	GroupReports Level = 16 // consumer groups report their lag for health
+	JournalsLast Level = 16 // the import of a backup writes journals after all other keys; for older nodes the command line does that
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

@@ -200,7 +200,7 @@ func (m *move) checkNodes(ctx context.Context, c *client.Client) error {
 	}
 	cluster, err := c.Cluster(ctx)
 	upgrade := cli.UpgradeOf(&cluster)
-	m.olderNodes = max(upgrade.Level, upgrade.Next) < uint32(feature.JournalRestores)
+	m.olderNodes = max(upgrade.Level, upgrade.Next) < uint32(feature.JournalsLast)
 	return err
 }
 
