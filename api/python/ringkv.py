@@ -3165,7 +3165,7 @@ def _version(item: Optional[Item]) -> int:
 
 def _path_between(origin: bytes, target: bytes) -> bytes:
     """The path from one folder to another, such as "../../ledger/" from "points/at/" to "ledger/"."""
-    shared = os.path.commonprefix([origin, target]).rfind(b"/") + 1
+    shared = origin.rfind(b"/", 0, len(os.path.commonprefix([origin, target]))) + 1
     return b"../" * origin[shared:].count(b"/") + target[shared:]
 
 
@@ -3847,7 +3847,7 @@ class _Worker:
 
     def _group_phase(self, view: str, phase: str) -> str:
         """A worker with another view may have journals that its figures leave out, or may have died."""
-        others = [other["phase"] if other["view"] == view else _SCANNING for other in (self._others or {}).values() if other]
+        others: List[str] = [other["phase"] if other["view"] == view else _SCANNING for other in (self._others or {}).values() if other]
         return max([phase, *others], key=_PHASES.index)
 
     def _report_for_group(self, pacer: _Pacer) -> None:
@@ -4139,9 +4139,9 @@ class _JournalTurn:
                 tx.delete(self._problem_key)
             return self._if_unmoved(tx).put(self._position_key, str(entries[self._tried - 1].position))
 
-        result = _within(None, self._worker.client.run_transaction, transaction, timeout=self._worker.timeout)._result
+        result = _within(None, lambda: self._worker.client.run_transaction(transaction, timeout=self._worker.timeout))._result
         self._at = entries[self._tried - 1].position
-        self._status.stored_position, self._status.stored_problem = result and result.get(-1), None
+        self._status.stored_position, self._status.stored_problem = result.get(-1) if result else None, None
         due.failing, due.singles, due.share = False, max(due.singles - 1, 0), self._tried if runs > 1 else min(2 * due.share, _SHARED)
 
     def _call_first(self, tx: Tx, entries: List[Entry]) -> None:
@@ -4477,7 +4477,7 @@ class _Call:
 
     def error(self, answer: _Answer, problem: Dict[str, Any]) -> Error:
         """The error that an answer with this problem stands for."""
-        code = problem.get("code") or _TRY_AGAIN.get(answer.status, "")
+        code = problem.get("code", _TRY_AGAIN.get(answer.status, ""))
         failed = problem.get("failed", [])
         kind = LockLostError if any("lock" in f or "lock_b64" in f for f in failed) else _ERRORS.get(code)
         if any(f.get("code") == "not_json" for f in failed):

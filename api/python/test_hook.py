@@ -25,7 +25,7 @@ TRACEPARENT = "00-5c1e0a7d93b24f68a1d7c0e4b8f2936a-7d3f19c2e5a8b604-01"
 # The public methods that send no request, or only wait for events, or only call methods that reach the hook.
 WITHOUT_HOOK = {
     "Client": {"close", "with_prefix", "txn", "lock", "consume"},  # test_consume shows that its transactions reach the hook
-    "Txn": {"get", "list", "delete_range", "otherwise"},
+    "Txn": {"get", "list", "otherwise"},
     "Lock": {"check"},
     "Ephemeral": {"check"},
     "Watch": {"close", "poll"},
@@ -58,7 +58,7 @@ CALLS = {
     "Txn.commit": lambda kv: kv.txn().put("k", "2").commit(),
     "Tx.get": lambda tx: tx.get("k"),
     "Tx.get_many": lambda tx: tx.get_many(["k", "l"]),
-    "Tx.check": lambda tx: tx.check(),
+    "Tx.check": lambda tx: tx.check(),  # after a listing, which needs a check
     "Tx.list": lambda tx: tx.list("{a}"),
     "Lock.acquire": lambda lock: lock.acquire(),
     "Lock.release": lambda lock: lock.release(),
@@ -116,7 +116,7 @@ class TestHook(HookTest):
                 kv = self.hooked.with_prefix(name + "/")
                 kv.put_many({"k": "1", "doc": "{}", "{j}": "0"})
                 if name.startswith("Tx."):
-                    kv.run_transaction(check)
+                    kv.run_transaction(lambda tx: (tx.list("{b}"), check(tx)))
                 elif name.startswith("Lock."):
                     lock = stack.enter_context(contextlib.closing(kv.lock("l")))
                     if name != "Lock.acquire":

@@ -100,7 +100,7 @@ class TestOtherPrograms(unittest.TestCase):
 
     def test_retry_after_may_be_a_date(self) -> None:
         for text, want in (("Thu, 01 Jan 1970 00:16:47 GMT", 7), ("Thu, 01 Jan 1970 00:00:00 GMT", 0), ("3", 3), ("soon", 0), ("99", 10)):
-            with mock.patch.object(ringkv.time, "time", lambda: 1000.0):
+            with mock.patch("time.time", lambda: 1000.0):
                 self.assertEqual(ringkv._Answer(429, mock.Mock(get=lambda *_, text=text: text), b"").retry_after(), want, text)
 
     def test_weakened_etag_is_sent_in_its_strong_form(self) -> None:
