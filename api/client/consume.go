@@ -157,7 +157,7 @@ func (w *worker) work(ctx context.Context) error {
 	if err := outlast(background, w.announce); err != nil {
 		return err
 	}
-	loops := []func(context.Context) error{w.stayMember, w.watchGroup, w.watchJournals, w.scanWhenDue}
+	loops := []func(context.Context) error{w.stayMember, w.watchGroup, w.watchJournals, w.scanWhenDue, w.recheckStopped}
 	if w.group.MaxLag != 0 {
 		w.reportStart(background)
 		loops = append(loops, w.reportForGroup)

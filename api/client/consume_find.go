@@ -17,6 +17,8 @@ const (
 	// scanInterval is the longest time for which a worker relies on its watch, unless a scan takes longer than its scanShare of that.
 	scanInterval = 10 * time.Minute
 	scanShare    = 50
+	// recheckInterval is the time between two looks at some of the journals that have stopped.
+	recheckInterval = 5 * time.Second
 )
 
 // scanRequest says why a worker scans. The zero value is no request.
@@ -51,9 +53,6 @@ func (w *worker) watchJournals(ctx context.Context) error {
 			number, _ = strconv.ParseInt(string(change.Value), 10, 64) // the turn reports a value that is no number
 			w.wake(name, number)
 		case change.Kind != EventPut: // a trim matters only to a journal that is due anyway
-			if w.queue.hasStopped(name + "/") {
-				w.wake(name+"/", 0)
-			}
 		case number == 0 || name == "" || w.c.checkJournalKey(w.group.Journals+name) != nil:
 			w.reportOnce(*invalidJournal(name+"/", w.group.notAJournal(name+"/")))
 			if w.c.isEntryKey(change.Key) {
@@ -70,6 +69,16 @@ func (w *worker) wake(name string, number int64) {
 	if !w.queue.add(name, number) {
 		w.requestScan(false)
 	}
+}
+
+// recheckStopped notices repairs that no watch shows, such as the delete of a position.
+func (w *worker) recheckStopped(ctx context.Context) error {
+	for routine.Sleep(ctx, recheckInterval) {
+		for _, name := range w.queue.someStopped(mostSharing) {
+			w.queue.add(name, 0)
+		}
+	}
+	return ctx.Err()
 }
 
 func (w *worker) requestScan(takeover bool) {
@@ -121,9 +130,6 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 	w.reporting.Lock()
 	clear(w.reported)
 	w.reporting.Unlock()
-	for _, name := range w.queue.stoppedNames() { // the listings lack those that were deleted
-		w.queue.addWhenRoom(name, 0, request)
-	}
 	advanced := time.Now()
 	s := &groupScan{c: w.c, group: w.group}
 	s.visit = func(journal JournalStatus) error {

@@ -111,16 +111,17 @@ func (q *journalQueue) retain(owns func(name string) bool) {
 	}
 }
 
-func (q *journalQueue) hasStopped(name string) bool {
+// someStopped returns up to n journals and folders that need an operator. The order of a map makes the choice random.
+func (q *journalQueue) someStopped(n int) (names []string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.stopped[name]
-}
-
-func (q *journalQueue) stoppedNames() []string {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return slices.Collect(maps.Keys(q.stopped))
+	for name := range q.stopped {
+		if len(names) == n {
+			break
+		}
+		names = append(names, name)
+	}
+	return names
 }
 
 func (q *journalQueue) phase() api.GroupPhase {

@@ -3703,7 +3703,7 @@ class _Worker:
         if self._max_lag:
             self._send_report(self._figures())  # the first entry may kill the program. This report lowers no figure
             self._repeat(functools.partial(self._report_for_group, _Pacer(interval)))
-        for loop in (self._watch_group, self._watch_journals, self._scan_when_due, self._time_calls):
+        for loop in (self._watch_group, self._watch_journals, self._scan_when_due, self._recheck_stopped, self._time_calls):
             self._repeat(loop)
         self.add_turn_threads()
 
@@ -3897,8 +3897,7 @@ class _Worker:
         if not below:  # the turn reports a value that is no number
             self.wake(name, int(event.value) if event.value and re.fullmatch(rb"[0-9]{1,19}", event.value) else 0)
         elif event.kind != "put":  # a trim matters only to a journal that is due anyway
-            if name + "/" in self.due.stopped:
-                self.wake(name + "/", 0)
+            return
         elif name and (number := _entry_number(journal, _bytes(event.key, "key"))) and _has_tag(self.client._prefix + journal):
             self.wake(name, number)
         else:
@@ -3909,6 +3908,13 @@ class _Worker:
     def wake(self, name: str, number: int) -> None:
         if not self.due.add(name, number):
             self._request_scan(False)
+
+    def _recheck_stopped(self) -> None:
+        """Notices repairs that no watch shows, such as the delete of a position."""
+        self.ended.wait(_POLL)
+        stopped = list(self.due.stopped)
+        for name in random.sample(stopped, min(len(stopped), _MOST_SHARING)):
+            self.due.add(name, 0)
 
     def _request_scan(self, takeover: bool) -> None:
         with self._state:
@@ -3937,8 +3943,6 @@ class _Worker:
         with self._reporting:
             self._reported.clear()
         self.group.check_folder()
-        for name in list(self.due.stopped):  # the listings lack those that were deleted
-            self.due.add(name, 0, self._during)
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
         for name, counter, position in self._counters_and_positions():
             if self.ended.is_set():
