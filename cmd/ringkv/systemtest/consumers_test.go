@@ -18,7 +18,9 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/testlog"
 	"github.com/ringkv/ringkv/internal/tier"
@@ -33,21 +35,10 @@ const (
 // extends a hash chain for each journal, so an entry that is lost, repeated or out of order changes the chain's end.
 func TestGroupOfGoAndPythonWorkers(t *testing.T) {
 	tier.Search(t)
-	if _, err := exec.LookPath("python3"); err != nil && os.Getenv("CI") == "" {
-		t.Skipf("%v: the Python client is not tested", err)
-	}
-	program := filepath.Join(t.TempDir(), "groupworker")
-	if out, err := exec.Command("go", "build", "-o", program, "./testdata/groupworker").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	f, c := fleet.StartCluster(t, 3)
-	g := &mixedGroup{Fleet: f, c: c, rng: seed.Rand(t)}
-	f.Eventually("the cluster takes appends", func() bool {
-		_, err := c.Transact(t.Context(), client.NewTxn().Append("probe/{1}", nil))
-		return err == nil
-	})
-	g.addWorker("go", program)
-	g.addWorker("python", "python3", "-B", "testdata/groupworker/worker.py")
+	workers := workerCommands(t, "../../..")
+	g := newMixedGroup(t, 3)
+	g.addWorker("go", workers["go"]...)
+	g.addWorker("python", workers["python"]...)
 
 	g.growUnderFaults()
 	g.check()
@@ -55,7 +46,56 @@ func TestGroupOfGoAndPythonWorkers(t *testing.T) {
 	g.check()
 }
 
-// mixedGroup is a cluster with a consumer group of two processes.
+// TestWorkersOfTheReleaseShareAGroup is a deploy from 0.7.0, whose workers are built from its source. They begin, and a new one joins.
+func TestWorkersOfTheReleaseShareAGroup(t *testing.T) {
+	tier.Search(t)
+	old, current := workerCommands(t, fleet.SourceOf(t, release.V070)), workerCommands(t, "../../..")
+	for _, languages := range [][2]string{{"go", "python"}, {"python", "go"}} {
+		t.Run(languages[0]+" of the release", func(t *testing.T) {
+			g := newMixedGroup(t, 1)
+			g.addWorker(languages[0], old[languages[0]]...)
+			g.grow(2 * appendsPerFault)()
+			g.addWorker(languages[1], append(current[languages[1]], "15")...)
+			g.grow(groupJournals)()
+			for _, w := range g.workers {
+				grown := g.grow(appendsPerFault)
+				g.disturbWorker(w, syscall.SIGSTOP, 6*time.Second)
+				grown()
+			}
+			g.check()
+			g.Eventually("health counts both workers, and has no warning", func() bool {
+				h, err := g.c.Health(t.Context())
+				return err == nil && len(h.ConsumerGroups) == 1 && h.ConsumerGroups[0].Workers == 2 && !g.warns()
+			})
+		})
+	}
+}
+
+// workerCommands returns the commands of the workers in a source tree, by their language. Today's take a MaxLag in seconds as a further
+// argument.
+func workerCommands(t *testing.T, root string) map[string][]string {
+	if _, err := exec.LookPath("python3"); err != nil && os.Getenv("CI") == "" {
+		t.Skipf("%v: the Python client is not tested", err)
+	}
+	dir, program := filepath.Join(root, "cmd/ringkv/systemtest/testdata/groupworker"), filepath.Join(t.TempDir(), "groupworker")
+	if out, err := exec.Command("go", "build", "-C", dir, "-buildvcs=false", "-o", program).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return map[string][]string{
+		"go": {program}, "python": {"env", "PYTHONPATH=" + filepath.Join(root, "api/python"), "python3", "-B", filepath.Join(dir, "worker.py")},
+	}
+}
+
+func newMixedGroup(t *testing.T, nodes int) *mixedGroup {
+	f, c := fleet.StartCluster(t, nodes)
+	f.Eventually("the cluster has all features", func() bool {
+		cluster, err := c.Cluster(t.Context())
+		return err == nil && cluster.Upgrade != nil && cluster.Upgrade.Level == uint32(feature.Newest)
+	})
+	return &mixedGroup{Fleet: f, c: c, rng: seed.Rand(t)}
+}
+
+// mixedGroup is a cluster with a consumer group of several processes.
 type mixedGroup struct {
 	*fleet.Fleet
 	c        *client.Client
@@ -66,7 +106,7 @@ type mixedGroup struct {
 
 // groupWorker is a worker of the group, through its restarts.
 type groupWorker struct {
-	language string // also the value of its key in the group
+	language string // also the name of its client, which its key in the group contains
 	args     []string
 	log      testlog.Log
 	cmd      *exec.Cmd // nil while it is killed
@@ -88,15 +128,15 @@ func (g *mixedGroup) addWorker(language string, args ...string) {
 func (g *mixedGroup) start(w *groupWorker) {
 	earlier := g.values("at/live/workers/")
 	cmd := exec.Command(w.args[0], w.args[1:]...)
-	cmd.Env = append(os.Environ(), "RINGKV_NODES="+strings.Join(g.Addrs(), ","), "PYTHONPATH=../../../api/python")
+	cmd.Env = append(os.Environ(), "RINGKV_NODES="+strings.Join(g.Addrs(), ","))
 	cmd.Stdout, cmd.Stderr = &w.log, &w.log
 	if err := cmd.Start(); err != nil {
 		g.T.Fatal(err)
 	}
 	w.cmd = cmd
 	g.Eventually("the "+w.language+" worker joins", func() bool {
-		for id, language := range g.values("at/live/workers/") {
-			if language == w.language && earlier[id] == "" {
+		for id, value := range g.values("at/live/workers/") {
+			if (value == w.language || strings.Contains(value, strconv.Quote(w.language))) && earlier[id] == "" {
 				return true
 			}
 		}

@@ -60,9 +60,7 @@ func Released(t *testing.T) string {
 // BuildOf returns the path of the build of a commit.
 func BuildOf(t *testing.T, commit string) string {
 	t.Helper()
-	if _, err := git("cat-file", "-e", commit); err != nil && os.Getenv("CI") == "" {
-		t.Skipf("NOT TESTED: the build of commit %s, which needs the history of the repository: %v", commit, err)
-	}
+	requireCommit(t, commit)
 	path, err := buildOnce("ringkv-"+url.PathEscape(commit), func(path string) error { return buildCommit(commit, path) })
 	if err != nil {
 		t.Fatalf("build commit %s: %v\nThe test needs the history of the repository: git fetch --unshallow gets it.", commit, err)
@@ -77,6 +75,32 @@ func buildCommit(commit, path string) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(src) }()
+	if err := unpackCommit(commit, src); err != nil {
+		return err
+	}
+	// With -trimpath the build cache knows the commit's packages again, whatever directory they are in.
+	return Build(src, path, "-trimpath")
+}
+
+// SourceOf returns a directory with the source of a commit.
+func SourceOf(t *testing.T, commit string) string {
+	t.Helper()
+	requireCommit(t, commit)
+	src := t.TempDir()
+	if err := unpackCommit(commit, src); err != nil {
+		t.Fatal(err)
+	}
+	return src
+}
+
+func requireCommit(t *testing.T, commit string) {
+	t.Helper()
+	if _, err := git("cat-file", "-e", commit); err != nil && os.Getenv("CI") == "" {
+		t.Skipf("NOT TESTED: the build of commit %s, which needs the history of the repository: %v", commit, err)
+	}
+}
+
+func unpackCommit(commit, src string) error {
 	root, err := git("rev-parse", "--show-toplevel")
 	if err != nil {
 		return err
@@ -88,8 +112,7 @@ func buildCommit(commit, path string) error {
 	if out, err := exec.Command("tar", "-x", "-C", src, "-f", archive).CombinedOutput(); err != nil {
 		return fmt.Errorf("unpack: %w: %s", err, out)
 	}
-	// With -trimpath the build cache knows the commit's packages again, whatever directory they are in.
-	return Build(src, path, "-trimpath")
+	return nil
 }
 
 // withRaceDetector reports whether a node of a test runs with the race detector, which makes it five to ten times as slow. A data race

@@ -1,0 +1,254 @@
+package client_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/testnet"
+)
+
+func (m *market) keys() (keys []string) {
+	m.t.Helper()
+	for item, err := range m.c.List(m.t.Context(), client.ListOptions{KeysOnly: true}) {
+		if err != nil {
+			m.t.Fatal(err)
+		}
+		keys = append(keys, item.Key)
+	}
+	return keys
+}
+
+func TestDeleteJournal(t *testing.T) {
+	const key = "ledger/{1}"
+	type (
+		options = client.DeleteJournalOptions
+		result  = client.DeleteJournalResult
+	)
+	groups, deleted := []string{"a/", "b/"}, result{Deleted: true, Entries: 600}
+	old := options{OlderThan: minute(601), Stamp: "at", Positions: groups}
+	put := func(key, value string) *client.Txn { return client.NewTxn().Put(key, []byte(value)) }
+	for name, test := range map[string]struct {
+		first *client.Txn
+		opts  options
+		want  result
+		err   error
+	}{
+		"handled":          {opts: options{Positions: groups}, want: deleted},
+		"old":              {opts: old, want: deleted},
+		"dry run":          {opts: options{Positions: groups, DryRun: true}, want: deleted},
+		"recent":           {opts: options{OlderThan: minute(600), Stamp: "at", Positions: groups}, want: result{Active: true}},
+		"backdated":        {first: put(client.EntryKey(key, 9), `{"at":"`+minute(601).Format(time.RFC3339)+`"}`), opts: old, want: result{Active: true}},
+		"unreadable":       {first: put(client.EntryKey(key, 9), `{"at":7}`), opts: old, err: client.ErrInvalid},
+		"unknown age":      {first: client.NewTxn().Delete(client.EntryKey(key, 600)), opts: old, err: client.ErrInvalid},
+		"not handled":      {first: put("b/{1}", "599.0"), opts: options{Positions: groups}, want: result{HeldBy: "b/"}},
+		"no position":      {opts: options{Positions: []string{"a/", "c/"}}, want: result{HeldBy: "c/"}},
+		"changed":          {first: put("b/{1}", "600.99999"), opts: options{Positions: groups}, err: client.ErrJournalChanged},
+		"counter behind":   {first: put(client.EntryKey(key, 700), ""), opts: options{Positions: groups}, err: client.ErrInvalid},
+		"no counter":       {first: client.NewTxn().Delete(key), opts: options{Positions: groups}, err: client.ErrInvalid},
+		"another folder":   {first: put("b/group/journals", "../orders/"), opts: options{Positions: groups}, err: client.ErrInvalid},
+		"groups forgotten": {err: client.ErrInvalid},
+	} {
+		testnet.Run(t, name, func(t *testing.T) {
+			m := newMarket(t)
+			m.c = m.c.WithPrefix("team/")
+			m.stampedJournal(key, 600, func(int64) bool { return true })
+			m.commit(put("a/{1}", "600.0").Put("a/problems/{1}", nil).Put("b/{1}", []byte("600.0")))
+			if test.first != nil {
+				m.commit(test.first)
+			}
+			left := m.keys()
+			if test.want.Deleted && !test.opts.DryRun {
+				left = []string{client.EntryKey(key, 2) + "/note"}
+			}
+			got, err := m.c.DeleteJournal(t.Context(), key, test.opts)
+			if !errors.Is(err, test.err) || got != test.want || !slices.Equal(m.keys(), left) {
+				t.Errorf("got %+v, %v, and %d keys; want %+v, %v, and %d", got, err, len(m.keys()), test.want, test.err, len(left))
+			}
+		})
+	}
+}
+
+func TestAppendDuringADeleteKeepsTheJournal(t *testing.T) {
+	for before := range int64(2) { // the trim, or the last transaction
+		testnet.Virtual(t, func(t *testing.T) {
+			m := newMarket(t)
+			m.append("{1}", 3)
+			var txns atomic.Int64
+			m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+				if r.URL.Path == api.PathTxn && txns.Add(1) == before+1 {
+					m.append("{1}", 1)
+				}
+				return false
+			})
+			got, err := m.c.DeleteJournal(t.Context(), "ledger/{1}", client.DeleteJournalOptions{NoConsumers: true})
+			if want := (client.DeleteJournalResult{Active: true, Entries: 2 * before}); got != want || err != nil || m.number("ledger/{1}") != 4 {
+				t.Errorf("got %+v, %v; want %+v", got, err, want)
+			}
+		})
+	}
+}
+
+// A slow worker has read entry 1 without a position. Another one handles it, and the journal is deleted.
+func TestSlowWorkerLeavesNoTraceOfADeletedJournal(t *testing.T) {
+	for name, failure := range map[string]error{"commit": nil, "problem": errors.New("no such parcel")} {
+		testnet.Run(t, name, func(t *testing.T) {
+			m := newMarket(t)
+			m.append("{1}", 1)
+			var runs atomic.Int64
+			m.start(m.c, pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+				if runs.Add(1) > 1 {
+					return countEntry(ctx, tx, e)
+				}
+				time.Sleep(10 * time.Second)
+				tx.Add("points/twice", 1)
+				return failure
+			})
+			time.Sleep(time.Second)
+			m.commit(client.NewTxn().Put("points/at/{1}", []byte("1.0")))
+			if r, err := m.c.DeleteJournal(t.Context(), "ledger/{1}", client.DeleteJournalOptions{Positions: []string{"points/at/"}}); !r.Deleted {
+				t.Fatal(r, err)
+			}
+			m.wantPoints(time.Minute, map[string]int64{"twice": 0})
+			m.wantListed()
+			m.append("{1}", 2)
+			m.wantPoints(time.Second, map[string]int64{"{1}": 2})
+			m.wantReported()
+		})
+	}
+}
+
+// A restore writes the counter before the entries, so the journal first looks emptied.
+func TestGroupThatBeginsAtWhatIsLeftNoticesRestoredEntries(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		g := pointsGroup
+		g.FromFirstLeft = true
+		m.start(m.c, g, countEntry)
+		m.commit(client.NewTxn().Put("ledger/{1}", []byte("1")))
+		time.Sleep(time.Second)
+		m.commit(client.NewTxn().Put(client.EntryKey("ledger/{1}", 1), nil))
+		time.Sleep(time.Second)
+		m.wantListed("{1} changed")
+	})
+}
+
+func TestCounterBelowThePositionIsNotedInAStoppedJournal(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.start(m.c, pointsGroup, countEntry)
+		m.wantPoints(time.Second, m.fill(1, 5))
+		m.commit(client.NewTxn().DeleteRange(client.Range{Prefix: "ledger/{0}"}))
+		time.Sleep(time.Second)
+		deleted := m.status("{0}")
+		m.append("{0}", 3)
+		time.Sleep(time.Second)
+		m.append("{0}", 3)
+		time.Sleep(time.Second)
+		if now := m.status("{0}"); deleted.Problem.Restarted || !now.Problem.Restarted {
+			t.Errorf("without a counter: %+v; afterwards: %+v", deleted.Problem, now.Problem)
+		}
+		if err := m.c.Resume(t.Context(), pointsGroup, deleted, client.JournalPosition{Number: 5}); !errors.Is(err, client.ErrConditionFailed) {
+			t.Errorf("Resume with the earlier status returned %v", err)
+		}
+	})
+}
+
+func TestGroupConsumesOneFolder(t *testing.T) {
+	for _, prefix := range []string{"", "team/", "eu-"} {
+		testnet.Run(t, "prefix "+prefix, func(t *testing.T) {
+			m := newMarket(t)
+			whole := m.c
+			m.c = whole.WithPrefix(prefix)
+			m.commit(client.NewTxn().Append("ledger/{7}", nil).Append("invoices/{7}", nil))
+			m.start(m.c, pointsGroup, countEntry)
+			m.wantPoints(time.Second, map[string]int64{"{7}": 1})
+			if item, err := m.c.Get(t.Context(), "points/at/group/journals"); string(item.Value) != "../../ledger/" {
+				t.Errorf("the group has stored %q: %v", item.Value, err)
+			}
+			if _, err := whole.JournalStatus(t.Context(), client.Group{Journals: prefix + "ledger/", Positions: prefix + "points/at/"}, "{7}"); err != nil {
+				t.Errorf("without the client's prefix: %v", err)
+			}
+			other := client.Group{Journals: "invoices/", Positions: pointsGroup.Positions}
+			_, trimErr := m.c.Trim(t.Context(), "invoices/{7}", client.TrimOptions{Keep: 1, Positions: []string{other.Positions}})
+			_, statusErr := m.c.JournalStatus(t.Context(), other, "{7}")
+			for _, err := range []error{
+				m.c.Consume(t.Context(), other, countEntry), m.c.Resume(t.Context(), other, m.status("{7}"), client.JournalStart()), trimErr, statusErr,
+			} {
+				if !errors.Is(err, client.ErrInvalid) || !strings.Contains(err.Error(), `in "ledger/", not those in "invoices/"`) {
+					t.Errorf("got %v", err)
+				}
+			}
+		})
+	}
+}
+
+// Both start before either has stored its folder.
+func TestOneOfTwoFoldersIsRefused(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		ended := make(chan error)
+		for _, folder := range []string{"orders/", "invoices/"} {
+			go func() { ended <- m.c.Consume(ctx, client.Group{Journals: folder, Positions: "at/"}, countEntry) }()
+		}
+		if first, second := <-ended, <-ended; !errors.Is(first, client.ErrInvalid) || !errors.Is(second, context.DeadlineExceeded) {
+			t.Errorf("the workers have returned %v and %v", first, second)
+		}
+	})
+}
+
+// The tests of the Python client read the same spellings. An empty time means that the stamp is unreadable.
+func TestSpellingsOfStamps(t *testing.T) {
+	var spellings map[string]string
+	text, err := os.ReadFile("testdata/stamps.json")
+	if err := errors.Join(err, json.Unmarshal(text, &spellings)); err != nil || len(spellings) == 0 {
+		t.Fatal(err)
+	}
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.append("{1}", 1)
+		for stamp, want := range spellings {
+			m.commit(client.NewTxn().PutJSON(client.EntryKey("ledger/{1}", 1), map[string]string{"at": stamp}))
+			at, _ := time.Parse(time.RFC3339, want)
+			before, err := m.c.Seek(t.Context(), "ledger/{1}", "at", at)
+			after, _ := m.c.Seek(t.Context(), "ledger/{1}", "at", at.Add(time.Microsecond))
+			if want == "" && !errors.Is(err, client.ErrInvalid) || want != "" && (before != client.JournalStart() || after.Number != 1) {
+				t.Errorf("%q: the positions at and after %q are %v and %v: %v", stamp, want, before, after, err)
+			}
+		}
+	})
+}
+
+func TestTrimNamesAStampThatIsNotOld(t *testing.T) {
+	const key = "ledger/{1}"
+	for stamp, want := range map[string]string{
+		`{"at":"2999-01-01T00:00:00Z"}`:         "",
+		`{"at":"04.05.2026"}`:                   `entry 3 has the unreadable stamp "04.05.2026"`,
+		`{"at":"2026-05-04 12:00:00"}`:          "has no zone",
+		`{"time":"2026-05-04T12:00:00Z"}`:       `entry 3 has no member "at"`,
+		`{"at":"2026-05-04"}`:                   "", // that day has not ended
+		`{"at":"2026-05-04 14:00:00.25+01:00"}`: "",
+	} {
+		testnet.Run(t, stamp, func(t *testing.T) {
+			m := newMarket(t)
+			m.stampedJournal(key, 100, func(int64) bool { return true })
+			m.commit(client.NewTxn().Put(client.EntryKey(key, 3), []byte(stamp)))
+			got, err := m.c.Trim(t.Context(), key, client.TrimOptions{OlderThan: minute(60), Stamp: "at", NoConsumers: true})
+			if got.Deleted != 2 || (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) ||
+				(got.FutureStamp.Year() == 2999) != strings.Contains(stamp, "2999") {
+				t.Errorf("got %+v, %v", got, err)
+			}
+		})
+	}
+}
