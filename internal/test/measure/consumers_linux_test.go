@@ -122,7 +122,8 @@ func TestDrainSpeed(t *testing.T) {
 		workers.Wait()
 		t.Logf("%+v: appended %.0f a second, drained %.0f, ratio %.2f; %d of %d attempts lost", shape, float64(shape.entries)/appended.Seconds(),
 			float64(shape.entries)/drained.Seconds(), appended.Seconds()/drained.Seconds(), lost, all)
-		t.Logf("    CPU for each entry: %v to append, %v to drain", appendCPU/time.Duration(shape.entries), drainCPU/time.Duration(shape.entries))
+		t.Logf("    CPU for each entry: %v to append, %v to drain, ratio %.2f", appendCPU/time.Duration(shape.entries),
+			drainCPU/time.Duration(shape.entries), drainCPU.Seconds()/appendCPU.Seconds())
 	}
 }
 
