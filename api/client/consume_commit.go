@@ -44,8 +44,10 @@ func hasMoved(err error, others int) bool {
 	return ok && slices.ContainsFunc(failed.Failed, func(f api.TxnFailure) bool { return f.In == api.SectionIf && f.Index >= others })
 }
 
-// commit runs the function for the first entries, in one transaction with the new position. It returns for how many it has run.
-func (t *turn) commit(ctx context.Context, entries []Entry) (tried int, err error) {
+// commit runs the function for the first of the turn's remaining entries, in one transaction with the new position. It returns for how
+// many it has run.
+func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err error) {
+	entries := remaining[:min(t.due.pace.most(), len(remaining))]
 	t.witness = Item{Key: EntryKey(t.reader.key, entries[0].Position.Number), Version: entries[0].Position.Version}
 	began := time.Now()
 	var last *Tx
@@ -62,6 +64,10 @@ func (t *turn) commit(ctx context.Context, entries []Entry) (tried int, err erro
 			return err
 		}
 		last, own = tx, len(tx.conditions)
+		if tried == len(remaining) && len(tx.readSet)+len(tx.lists) == 0 { // without reads it causes no further run
+			t.ending = true
+			t.queue.markEnding(t.due)
+		}
 		return t.addPosition(tx, entries[tried-1].Position)
 	})
 	switch {

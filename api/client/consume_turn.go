@@ -42,6 +42,7 @@ type turn struct {
 	witness Item
 
 	cancel context.CancelFunc // ends the calls of the function
+	ending bool               // it has told the queue that it calls the function no more
 	slow   bool               // a call has run for stallTime
 }
 
@@ -131,13 +132,16 @@ func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
 	}
 	for handled < len(view.entries) {
 		entries := view.entries[handled:]
-		tried, err := t.commit(ctx, entries[:min(pace.most(), len(entries))])
+		tried, err := t.commit(ctx, entries)
 		switch {
 		case errors.Is(err, errMoved):
 			return turnMore
 		case err != nil && tried > 1 && ctx.Err() == nil:
 			pace.goSingly()
-			continue // the turn must not end here, or each turn could end before a single entry is tried
+			if t.ending {
+				return turnMore
+			}
+			continue
 		case err != nil:
 			return t.entryFailed(t.c.unobserved(ctx), entries[0], err, handled > 0)
 		}

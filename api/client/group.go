@@ -21,7 +21,7 @@ type Group struct {
 	// FromFirstLeft lets a journal without a position begin at the first entry that is left. By default it requires entry 1.
 	FromFirstLeft bool
 	// Concurrency is the number of journals that one worker handles at a time. It is never exceeded. The default is 16, and up to 64
-	// further ones in which the function has run for 30s.
+	// further ones in which the function has run for 30s, or has returned and waits for its commit.
 	Concurrency int
 	// Takeover is the time within which other workers take the journals of one that has died. The default is 15s, the minimum 1s.
 	Takeover time.Duration
