@@ -35,6 +35,7 @@
 //	outcome "aborted", retryable             retry                    retry
 //	outcome "aborted", not retryable         error; retry after 5xx   error
 //	outcome "unknown"                        retry                    ErrUnknownOutcome
+//	408 or 429 of a proxy                    retry                    retry
 //	5xx without a problem document           retry                    ErrUnknownOutcome
 //	context ended                            error                    ErrUnknownOutcome if the request was sent
 //
