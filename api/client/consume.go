@@ -125,7 +125,7 @@ func (w *worker) run(caller context.Context) error {
 	ctx, cancel := context.WithCancel(caller)
 	defer cancel()
 	defer context.AfterFunc(w.c.lifetime, cancel)()
-	err := w.checkFolder(w.c.unobserved(ctx))
+	err := w.checkOrClaimFolder(w.c.unobserved(ctx))
 	if err == nil {
 		err = w.work(ctx)
 	}
@@ -135,11 +135,12 @@ func (w *worker) run(caller context.Context) error {
 	return err
 }
 
-// checkFolder fails if the group consumes another folder. Its first request outlasts only a limit, so that a wrong address is reported.
-func (w *worker) checkFolder(ctx context.Context) error {
-	stored, err := w.c.checkJournalsKey(ctx, &w.group)
+// checkOrClaimFolder fails if the group consumes another folder. Its first request is retried only after a 429, so that a wrong address
+// fails at once.
+func (w *worker) checkOrClaimFolder(ctx context.Context) error {
+	stored, err := w.c.checkStoredFolder(ctx, &w.group)
 	for errors.Is(err, ErrTooManyRequests) && routine.Sleep(ctx, maxPause) {
-		stored, err = w.c.checkJournalsKey(ctx, &w.group)
+		stored, err = w.c.checkStoredFolder(ctx, &w.group)
 	}
 	w.succeeds = stored
 	if err != nil || stored {

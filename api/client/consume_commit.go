@@ -38,10 +38,10 @@ func (t *turn) ifUnmoved(write *Txn) *Txn {
 	return write.IfVersion(t.positionKey(), t.stored.position.Version)
 }
 
-// hasMoved reports whether a write has failed on the conditions of ifUnmoved. They follow so many others.
-func hasMoved(err error, others int) bool {
+// hasMoved reports whether a condition of ifUnmoved has failed. first is the index of the first of them.
+func hasMoved(err error, first int) bool {
 	failed, ok := errors.AsType[*TxnFailedError](err)
-	return ok && slices.ContainsFunc(failed.Failed, func(f api.TxnFailure) bool { return f.In == api.SectionIf && f.Index >= others })
+	return ok && slices.ContainsFunc(failed.Failed, func(f api.TxnFailure) bool { return f.In == api.SectionIf && f.Index >= first })
 }
 
 // commit runs the function for the first of the turn's remaining entries, in one transaction with the new position. It returns for how
@@ -65,7 +65,6 @@ func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err er
 		}
 		last, own = tx, len(tx.conditions)
 		if tried == len(remaining) && len(tx.readSet)+len(tx.lists) == 0 { // without reads it causes no further run
-			t.ending = true
 			t.queue.markEnding(t.due)
 		}
 		return t.addPosition(tx, entries[tried-1].Position)

@@ -14,7 +14,7 @@ import (
 // A worker finds the journals with new entries by a watch, and by scans for what the watch has not shown.
 
 const (
-	// scanInterval is the longest time for which a worker relies on its watch, unless a scan takes longer than its scanShare of that.
+	// scanInterval is the time between periodic scans. It grows to scanShare times the duration of the last scan.
 	scanInterval = 10 * time.Minute
 	scanShare    = 50
 	// recheckInterval is the time between two looks at some of the journals that have stopped.

@@ -31,7 +31,7 @@ func decodeFigures(value []byte) (f workerFigures) {
 // phases are ordered by how much is unknown in them.
 var phases = []api.GroupPhase{api.GroupCurrent, api.GroupCatchingUp, api.GroupScanning}
 
-// phase returns the view and the phase of figures, for less work.
+// phase returns the worker's view and phase. Unlike figures, it does not walk the queue.
 func (w *worker) phase() (string, api.GroupPhase) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -112,7 +112,7 @@ func (w *worker) sendReport(ctx context.Context, report api.GroupReport) {
 	}
 }
 
-// pacer times a write that is due at an interval, and soon after what it says has changed. So the figures are exact again soon after a
+// pacer makes a write due at each interval, and when the view or the phase changes. So the figures are exact again soon after a
 // takeover, and a deploy raises no warning.
 type pacer struct {
 	interval time.Duration

@@ -9,7 +9,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// The queue knows since when the entries of its journals wait, and which journals fail or have stopped. Only health depends on that.
+// The queue knows since when the entries of its journals wait, and which journals fail or have stopped. Health and recheckStopped use that.
 
 // journalLag is what a due journal adds to the figures of its worker.
 type journalLag struct {
@@ -40,7 +40,7 @@ func (q *journalQueue) saw(j *dueJournal, number int64, scan scanRequest) {
 	case last >= 0 && since.Sub(seen[last].since) < max(time.Second, since.Sub(seen[0].since)/16):
 		seen[last].upTo = number
 	default:
-		j.lag.seen = append(seen, sighting{number, since})
+		j.lag.seen = append(j.lag.seen, sighting{number, since})
 	}
 }
 
@@ -69,22 +69,17 @@ func (q *journalQueue) lookedAt(j *dueJournal) {
 
 func (q *journalQueue) turnEnded(j *dueJournal, result turnResult) {
 	q.lookedAt(j)
-	switch result {
-	case turnStopped:
+	switch {
+	case result == turnStopped:
 		q.stopped[j.name] = true
-		q.forget(j)
-	case turnDone:
+	case result == turnDone || result == turnMore || j.lag.failing: // after failed reads it may still be stopped
 		delete(q.stopped, j.name)
+	}
+	if result == turnDone {
 		j.lag.failing = false
-		if !j.woken { // otherwise the next turn finds out what is left
-			q.forget(j)
-		}
-	case turnMore:
-		delete(q.stopped, j.name)
-	case turnFailed, turnFailedAnew:
-		if j.lag.failing { // otherwise its reads have failed, and it may still be stopped
-			delete(q.stopped, j.name)
-		}
+	}
+	if result == turnStopped || result == turnDone && !j.woken { // otherwise the next turn finds out what is left
+		q.forget(j)
 	}
 }
 

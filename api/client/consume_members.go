@@ -141,7 +141,7 @@ func (w *worker) watchGroup(ctx context.Context) error {
 	}
 }
 
-// setMembers takes the workers of the group. If they are a new state, or if another one has left, this one may have gained journals.
+// setMembers records the group's workers. After the watch's initial state, or after another worker has left, it requests a scan.
 func (w *worker) setMembers(workers map[string]workerFigures, anew, left bool) {
 	w.mu.Lock()
 	before := w.view

@@ -120,7 +120,6 @@ func (t *turn) timeCall(ctx context.Context, number int64) (ended func()) {
 // reportSlowCall stores and reports a problem after each stallTime, until the call has returned. If the position has moved, the call
 // cannot commit any more, and its journal goes on without it.
 func (t *turn) reportSlowCall(ctx context.Context, number int64, began time.Time, returned <-chan struct{}) {
-	t.slow = true
 	for ctx.Err() == nil {
 		resumed, full := t.queue.markSlow(t.due)
 		cause := fmt.Errorf("entry %d: the function has run for %v", number, time.Since(began).Round(time.Second))

@@ -64,10 +64,10 @@ type dueJournal struct {
 	read     *sharedRead   // for its next turn; nil if there is none
 	ending   bool          // its turn counts among journalQueue.ending
 	retrying bool          // its turn holds one of the retrySlots
-	resumed  chan struct{} // gets a signal when an operator resumes it; nil unless its turn is slow
+	slow     chan struct{} // nil unless its turn is slow; gets a signal when an operator resumes it
 	lag      journalLag
 
-	// Only its turn uses these, without the mutex.
+	// Only its turn uses these, without the mutex. It also reads ending and slow, which only it changes.
 	pace       journalPace
 	unreadable time.Time // since when its reads fail; zero if the last one has succeeded
 }
@@ -182,13 +182,13 @@ func (q *journalQueue) othersWait() bool {
 	return len(q.waiting)+len(q.retries) > 0
 }
 
-// markSlow notes that a call of a running turn has run for stallTime. It returns j.resumed, and whether slow turns keep all others from
+// markSlow notes that a call of a running turn has run for stallTime. It returns j.slow, and whether slow turns keep all others from
 // running.
 func (q *journalQueue) markSlow(j *dueJournal) (resumed <-chan struct{}, full bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if j.resumed == nil {
-		j.resumed = make(chan struct{}, 1)
+	if j.slow == nil {
+		j.slow = make(chan struct{}, 1)
 		q.slow++
 	}
 	if q.slow <= q.spare {
@@ -196,7 +196,7 @@ func (q *journalQueue) markSlow(j *dueJournal) (resumed <-chan struct{}, full bo
 	}
 	q.lookedAt(j)
 	q.offer()
-	return j.resumed, q.slow >= q.concurrency+q.spare
+	return j.slow, q.slow >= q.concurrency+q.spare
 }
 
 // markEnding notes that a running turn will not call the function again. Another may then begin, so more commits share their requests and
@@ -204,7 +204,7 @@ func (q *journalQueue) markSlow(j *dueJournal) (resumed <-chan struct{}, full bo
 func (q *journalQueue) markEnding(j *dueJournal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !j.ending && j.resumed == nil {
+	if !j.ending && j.slow == nil {
 		j.ending = true
 		q.ending++
 		q.offer()
@@ -240,8 +240,8 @@ func (q *journalQueue) finish(j *dueJournal, result turnResult) {
 		j.ending = false
 		q.ending--
 	}
-	if j.resumed != nil {
-		j.resumed = nil
+	if j.slow != nil {
+		j.slow = nil
 		q.slow--
 	}
 	if q.closed || q.journals[j.name] != j {
@@ -271,7 +271,7 @@ func (q *journalQueue) resume(name string) {
 	if j == nil {
 		return
 	}
-	routine.Signal(j.resumed)
+	routine.Signal(j.slow)
 	if j.pause != nil {
 		j.pause.Stop()
 		j.pause = nil

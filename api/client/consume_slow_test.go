@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/internal/test/testnet"
+	"github.com/ringkv/ringkv/internal/testlog"
 )
 
 func (m *market) status(name string) client.JournalStatus {
@@ -208,5 +210,42 @@ func TestWorkerOutlastsA429AtItsStart(t *testing.T) {
 		m.start(c, pointsGroup, countEntry)
 		time.Sleep(61 * time.Second)
 		m.wantPoints(10*time.Second, m.fill(1, 1))
+	})
+}
+
+func TestWorkerSaysOnceThatTheClusterTakesNoReports(t *testing.T) {
+	for _, refusal := range []error{api.ErrNoRoute, api.ErrUpgradePending} {
+		testnet.Run(t, refusal.Error(), func(t *testing.T) {
+			var logged testlog.Log
+			defer slog.SetDefault(slog.Default())
+			slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
+			m := newMarket(t)
+			m.cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+				if r.URL.Path == api.PathGroups {
+					clienttest.WriteProblem(w, r, refusal)
+				}
+				return r.URL.Path == api.PathGroups
+			})
+			g := pointsGroup
+			g.MaxLag = time.Minute
+			m.start(m.c, g, countEntry)
+			m.wantPoints(time.Minute, m.fill(1, 1))
+			m.cluster.Nodes[0].Intercept(nil) // the upgrade has finished
+			time.Sleep(5 * time.Second)
+			if err := m.c.ForgetGroup(t.Context(), g.Positions); err != nil || strings.Count(logged.String(), "takes no report") != 1 {
+				t.Errorf("forget: %v; the log has %s", err, logged.String())
+			}
+		})
+	}
+}
+
+func TestGroupWithoutMaxLagDoesNotReport(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.start(m.c, pointsGroup, countEntry)
+		m.wantPoints(time.Minute, m.fill(1, 1))
+		if err := m.c.ForgetGroup(t.Context(), pointsGroup.Positions); !errors.Is(err, client.ErrNotFound) {
+			t.Errorf("got %v", err)
+		}
 	})
 }

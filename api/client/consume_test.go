@@ -207,6 +207,7 @@ func TestConsumeRefusesBadInput(t *testing.T) {
 		`journals is "": it must`:   {Positions: "at/"},
 		`positions is "at": it`:     {Journals: "ledger/", Positions: "at"},
 		"one folder deeper":         {Journals: "ledger/", Positions: "at/"},
+		"MaxLag is 14s: must be":    {Journals: "a/", Positions: "at/", MaxLag: 14 * time.Second},
 		"Concurrency is -1":         {Journals: "a/", Positions: "at/", Concurrency: -1},
 		"Takeover is 15ns: must be": {Journals: "a/", Positions: "at/", Takeover: 15},
 	} {

@@ -42,8 +42,6 @@ type turn struct {
 	witness Item
 
 	cancel context.CancelFunc // ends the calls of the function
-	ending bool               // it has told the queue that it calls the function no more
-	slow   bool               // a call has run for stallTime
 }
 
 func (t *turn) examineFolder(ctx context.Context) turnResult {
@@ -68,7 +66,9 @@ func (t *turn) run(ctx context.Context, start *turnStart) turnResult {
 		start = &turnStart{status: status}
 	}
 	status := start.status
-	t.stored, t.witness, t.reader.counter = status.stored, Item{Key: t.reader.key, Version: status.version}, status.Last
+	t.stored = status.stored
+	t.witness = Item{Key: t.reader.key, Version: status.version}
+	t.reader.counter = status.Last
 	switch {
 	case status.absent(): // entries without a counter are no journal, as in the middle of a delete by prefix
 		return turnDone
@@ -125,7 +125,9 @@ func (t *turn) beginAtTheEnd(ctx context.Context, status JournalStatus) turnResu
 func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
 	ctx, t.cancel = context.WithCancel(ctx)
 	defer t.cancel()
-	began, pace, handled := time.Now(), &t.due.pace, 0
+	began := time.Now()
+	pace := &t.due.pace
+	handled := 0
 	defer func() { pace.turnEnded(handled, len(view.entries)) }()
 	if t.stored.problem.Version != 0 {
 		pace.goSingly()
@@ -138,7 +140,7 @@ func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
 			return turnMore
 		case err != nil && tried > 1 && ctx.Err() == nil:
 			pace.goSingly()
-			if t.ending {
+			if t.due.ending {
 				return turnMore
 			}
 			continue
@@ -147,7 +149,7 @@ func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
 		}
 		handled += tried
 		t.queue.advanced(t.due, t.reader.at.Number, view.counter)
-		if tried < len(entries) && (t.slow || !t.members.owns(t.due.name) || time.Since(began) >= turnTime && t.queue.othersWait()) {
+		if tried < len(entries) && (t.due.slow != nil || !t.members.owns(t.due.name) || time.Since(began) >= turnTime && t.queue.othersWait()) {
 			return turnMore
 		}
 	}

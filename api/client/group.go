@@ -20,12 +20,12 @@ type Group struct {
 
 	// FromFirstLeft lets a journal without a position begin at the first entry that is left. By default it requires entry 1.
 	FromFirstLeft bool
-	// Concurrency is the number of journals that one worker handles at a time. It is never exceeded. The default is 16, and up to 64
-	// further ones in which the function has run for 30s, or has returned and waits for its commit.
+	// Concurrency is the maximum number of journals that one worker handles at a time. If it is 0, the limit is 16, and up to 64 journals
+	// do not count: those whose call has run for 30s, and those that only wait for a commit.
 	Concurrency int
 	// Takeover is the time within which other workers take the journals of one that has died. The default is 15s, the minimum 1s.
 	Takeover time.Duration
-	// MaxLag makes the group report to the cluster. Health then warns if an entry has waited longer, if no worker has reported for so
+	// MaxLag makes the group report to the cluster. Health then warns if an entry has waited longer, if no worker has reported for that
 	// long, or if a journal needs an operator. The minimum is Takeover. By default the group does not report.
 	MaxLag time.Duration
 	// OnProblem is called after each failure of the function, for each 30s that a call runs, and when reads have failed for 30s. A stopped
@@ -118,7 +118,7 @@ func (c *Client) Resume(ctx context.Context, g Group, journal JournalStatus, aft
 	if err := cmp.Or(g.check(), checkJournalName(journal.Name), r.check()); err != nil {
 		return &Error{Op: op, Key: key, Outcome: api.Aborted, Err: err}
 	}
-	if _, err := c.checkJournalsKey(ctx, &g); err != nil {
+	if _, err := c.checkStoredFolder(ctx, &g); err != nil {
 		return r.failed(err)
 	}
 	t := NewTxn(ExactlyOnce()).IfVersion(g.Positions+journal.Name, journal.stored.position.Version)

@@ -25,13 +25,13 @@ func (c *Client) claimFolder(ctx context.Context, g *Group) error {
 	}
 	_, err := c.Put(ctx, g.Positions+journalsKey, []byte(pathBetween(g.Positions, g.Journals)), IfAbsent())
 	if errors.Is(err, ErrConditionFailed) {
-		_, err = c.checkJournalsKey(ctx, g)
+		_, err = c.checkStoredFolder(ctx, g)
 	}
 	return err
 }
 
-// checkJournalsKey reports whether the group has stored a folder. Errors: *Error; *InvalidError if that is not g.Journals.
-func (c *Client) checkJournalsKey(ctx context.Context, g *Group) (stored bool, _ error) {
+// checkStoredFolder reports whether the group has stored a folder. Errors: *Error; *InvalidError if that is not g.Journals.
+func (c *Client) checkStoredFolder(ctx context.Context, g *Group) (stored bool, _ error) {
 	item, err := c.Get(ctx, g.Positions+journalsKey)
 	if errors.Is(err, ErrNotFound) {
 		return false, nil

@@ -106,7 +106,7 @@ func (s *groupScan) checkGroup(ctx context.Context) error {
 	if err := s.group.check(); err != nil {
 		return err
 	}
-	_, err := s.c.checkJournalsKey(ctx, &s.group)
+	_, err := s.c.checkStoredFolder(ctx, &s.group)
 	return err
 }
 
@@ -115,12 +115,13 @@ func (s *groupScan) merge(name string, counter Item, stored groupState) error {
 	for len(s.open) > 0 && !strings.HasPrefix(name, s.open[len(s.open)-1]) {
 		s.open = s.open[:len(s.open)-1]
 	}
+	mayBeJournal := !stored.position.Folded && s.c.checkJournalKey(s.group.Journals+name) == nil
 	switch {
 	case counter.Folded && len(s.open) > 0 && s.open[len(s.open)-1]+"/" == name:
 		return nil
 	case counter.Folded:
 		return s.visit(JournalStatus{Name: name})
-	case counter.Key == "" && (stored.position.Folded || s.c.checkJournalKey(s.group.Journals+name) != nil):
+	case counter.Key == "" && !mayBeJournal:
 		return nil
 	}
 	status := s.c.journalStatus(&s.group, name, counter, stored)

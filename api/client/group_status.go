@@ -73,7 +73,7 @@ func (c *Client) JournalStatus(ctx context.Context, g Group, name string) (_ Jou
 	if err := cmp.Or(g.check(), checkJournalName(name)); err != nil {
 		return JournalStatus{}, &Error{Op: op, Key: key, Err: err}
 	}
-	if _, err := c.checkJournalsKey(ctx, &g); err != nil {
+	if _, err := c.checkStoredFolder(ctx, &g); err != nil {
 		return JournalStatus{}, failedAs(op, key, err)
 	}
 	status, err := c.readStatus(ctx, &g, name)

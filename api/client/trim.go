@@ -141,7 +141,7 @@ func (t *trim) checkGroups(ctx context.Context) error {
 			return err
 		}
 		g, _ := t.inGroup(positions)
-		if _, err := t.c.checkJournalsKey(ctx, g); err != nil {
+		if _, err := t.c.checkStoredFolder(ctx, g); err != nil {
 			return err
 		}
 	}
@@ -243,7 +243,7 @@ func (t *trim) firstRecent(ctx context.Context, end int64) (recent int64, _ erro
 	return recent, nil
 }
 
-// isOld notes why an entry is not, unless it is merely recent.
+// isOld reports whether e is older than OlderThan. It records an unreadable or future stamp.
 func (t *trim) isOld(e Entry) bool {
 	stamped, dateOnly, err := e.stamp(t.opts.Stamp)
 	latest := stamped

@@ -1326,7 +1326,7 @@ class Client:
         default is 8, and up to 64 further ones with such a call.
 
         With max_lag, which is at least takeover, the group reports to the cluster. Health then warns if an entry has waited longer, if
-        no worker has reported for so long, or if a journal needs an operator.
+        no worker has reported for that long, or if a journal needs an operator.
 
         Once it has reached the cluster, it outlasts outages. It returns when stop is set or the client is closed. It raises on
         KeyboardInterrupt, on an exception of on_problem, and on an Error that no retry can fix. In all cases it first waits for its
@@ -2914,7 +2914,7 @@ class _Retention(_Journal):
         return 0
 
     def _is_old(self, entry: Entry, since: datetime) -> bool:
-        """Notes why an entry is not, unless it is merely recent."""
+        """Whether an entry is older than since. It records an unreadable or future stamp."""
         try:
             stamp, date_only = self._stamp(entry, self._member)
         except InvalidRequestError as e:
@@ -3272,7 +3272,9 @@ class _Status:
             how = f"the counter is at {self.last}, below the position {self.position}: a restore or a writer has reset it"
             error = JournalChangedError(how)
             error.position = self.position or Position.START
-            self.problem, self.restarted, self.unstored = JournalProblem(name, "changed", how, error), counter is not None, True
+            self.problem = JournalProblem(name, "changed", how, error)
+            self.restarted = counter is not None
+            self.unstored = True
 
     def _decode(self, name: str, key: str, position: Item) -> None:
         try:
@@ -3417,7 +3419,8 @@ class _DueJournals:
                 _SharedRead(itertools.islice(self._waiting, _MOST_SHARING))
             self._waiting.popleft()
             self._room.notify()
-        read, journal.read, journal.at = journal.read, None, None
+        read, journal.read = journal.read, None
+        journal.at = None
         journal.woken = journal.woken and read is not None
         self._running += 1
         self._offer()  # another thread must now take the next one, or wait for the end of its pause
@@ -3443,7 +3446,8 @@ class _DueJournals:
         """Lets a journal have further turns, although a slow one that cannot commit still runs."""
         with self._changed:
             successor = self._journals[journal.name] = _Due(journal.name, False)
-            successor.singles, successor.seen, successor.inherited = _SHARED, journal.seen, journal.inherited
+            successor.singles = _SHARED
+            successor.seen, successor.inherited = journal.seen, journal.inherited
             self._set_phase(successor, journal.phase)
             self._forget(journal)
             self._push(journal.name, 0.0)
@@ -3590,7 +3594,7 @@ class _SharedRead:
 
 
 class _Pacer:
-    """Times a write that is due at an interval, and soon after what it says has changed. So a deploy raises no warning."""
+    """Makes a write due at each interval, and when the view or the phase changes. So a deploy raises no warning."""
 
     def __init__(self, interval: float) -> None:
         self._interval, self._last, self._said = interval, -math.inf, ""
@@ -3671,7 +3675,7 @@ class _Worker:
             raise self._errors[0]
 
     def _check_folder(self, stop: threading.Event) -> bool:
-        """Raises if the group consumes another folder. Its first request outlasts only a limit, so that a wrong address is reported."""
+        """Raises if the group consumes another folder. Its first request is retried only after a 429, so a wrong address fails."""
         while True:
             try:
                 self._succeeds = self.group.check_folder()
@@ -3811,7 +3815,9 @@ class _Worker:
         """If the workers are a new state, or if another one has left, this one may have gained journals."""
         view = hashlib.sha256(b"/".join(sorted(_bytes(name, "name") for name in {self._id, *workers}))).hexdigest()[:16]
         with self._state:
-            changed, self._view, self._succeeds = view != self._view, view, self._succeeds or left
+            changed = view != self._view
+            self._view = view
+            self._succeeds = self._succeeds or left
             self._others = {name: figures for name, figures in workers.items() if name != self._id}
             if anew or left:
                 self._request_scan(True)
@@ -3831,7 +3837,7 @@ class _Worker:
             return {}
 
     def _phase(self) -> Tuple[str, str]:
-        """The view and the phase of _figures, for less work."""
+        """The worker's view and phase. Unlike _figures, it does not walk the queue."""
         with self._state:
             scanning = not self._view or self.journals not in self._watches or self._requested.takeover or self._during.takeover
             return self._view, _SCANNING if scanning else self.due.phase()
@@ -4130,7 +4136,8 @@ class _JournalTurn:
     def _commit(self, entries: List[Entry]) -> None:
         """Calls handle for the first entries, in one transaction with the new position."""
         self._witness = _text(_entry_key(_bytes(self._key, "key"), entries[0].number)), entries[0].position.version
-        due, self._tried, runs = self._due, 0, 0
+        due = self._due
+        self._tried = runs = 0
 
         def transaction(tx: Tx) -> Tx:
             nonlocal runs
@@ -4145,8 +4152,11 @@ class _JournalTurn:
 
         result = _within(None, lambda: self._worker.client.run_transaction(transaction, timeout=self._worker.timeout))._result
         self._at = entries[self._tried - 1].position
-        self._status.stored_position, self._status.stored_problem = result.get(-1) if result else None, None
-        due.failing, due.singles, due.share = False, max(due.singles - 1, 0), self._tried if runs > 1 else min(2 * due.share, _SHARED)
+        self._status.stored_position = result.get(-1) if result else None
+        self._status.stored_problem = None
+        due.failing = False
+        due.singles = max(due.singles - 1, 0)
+        due.share = self._tried if runs > 1 else min(2 * due.share, _SHARED)
 
     def _call_first(self, tx: Tx, entries: List[Entry]) -> None:
         """Calls handle for as many of the first entries as one transaction takes."""
@@ -4168,7 +4178,8 @@ class _JournalTurn:
             result = self._worker.handle(tx, GroupEntry(entry.position, entry.value, self._key, self._name))
         finally:
             with self._lock:
-                reporter, self._reporter, self._call = self._reporter, None, None
+                reporter, self._reporter = self._reporter, None
+                self._call = None
             if reporter:
                 self._worker.due.mark_slow(self._due).set()
                 reporter.join()
@@ -4240,7 +4251,8 @@ class _JournalTurn:
         fields = {"kind": problem.kind, "position": position.text if position else str(self._at), "reason": problem.reason}
         text = json.dumps({**fields, **{name: value for name, value in details.items() if value}})
         result = txn.put(self._problem_key, text, content_type="application/json").commit()
-        status.stored_position, status.stored_problem = position or result.get(0), result.get(-1)
+        status.stored_position = position or result.get(0)
+        status.stored_problem = result.get(-1)
 
     def notice_slow_call(self) -> None:
         with self._lock:

@@ -312,7 +312,7 @@ class TestConsume(GroupTest):
         for text, options in (
             ("overlaps", {"positions": "j/at/"}), ("overlaps", {"journals": "at/j/"}), ("must name a folder", {"journals": "j"}),
             ("must name a folder", {"positions": ""}), ("concurrency", {"concurrency": 0}), ("takeover", {"takeover": 0.5}),
-            ("one folder deeper", {}),
+            ("max_lag must be from takeover", {"max_lag": 14}), ("one folder deeper", {}),
         ):
             with self.subTest(options), self.assertRaisesRegex(ringkv.InvalidRequestError, text):
                 self.start(**options).result(PATIENCE)

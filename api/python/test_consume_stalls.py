@@ -167,6 +167,15 @@ class TestStalls(CommandTest):
         self.append("{1}", "yzw")
         self.assertEqual(self.command("journal", "resume", self.at + "j/", "--positions", self.at + "at/", "--yes").returncode, 4)
 
+    def test_worker_says_once_that_the_cluster_takes_no_reports(self):
+        tried = []
+        self.append("{1}", "a")
+        with mock.patch.object(self.kv, "_group_target", lambda _: tried.append(1) or "/v1/unknown"), self.assertLogs("ringkv") as logs:
+            self.start(max_lag=3, takeover=3)
+            self.await_seen({"{1}": "a"})
+            eventually("it has tried again", lambda: len(tried) > 2)
+        self.assertEqual(sum("takes no report" in line for line in logs.output), 1)
+
     def test_worker_outlasts_a_limit_at_its_start(self):
         refusal = ringkv.UnavailableError("too many requests")
         refusal.code = "too_many_requests"

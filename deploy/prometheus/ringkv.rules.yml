@@ -246,7 +246,7 @@ groups:
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
 
       # As for archives, the lowest lag counts, and most nodes decide.
-      - alert: RingkvGroupBehind
+      - alert: RingkvConsumerGroupBehind
         expr: min by (job, group) (ringkv_consumer_group_lag_seconds) > max by (job, group) (ringkv_consumer_group_max_lag_seconds)
         labels:
           severity: warning
@@ -254,7 +254,7 @@ groups:
           summary: The consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-is-behind
 
-      - alert: RingkvGroupStopped
+      - alert: RingkvConsumerGroupStopped
         expr: avg by (job, group) (ringkv_consumer_group_stopped_journals > bool 0) >= 0.5
         labels:
           severity: warning

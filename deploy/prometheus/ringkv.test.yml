@@ -190,8 +190,8 @@ tests:
       - {series: 'ringkv_consumer_group_max_lag_seconds{job="ringkv", instance="b", group="points/at/"}', values: 60x40}
       - {series: 'ringkv_consumer_group_max_lag_seconds{job="ringkv", instance="a", group="mail/at/"}', values: 7200x40}
     alert_rule_test:
-      - {alertname: RingkvGroupBehind, eval_time: 6m, exp_alerts: []}
-      - alertname: RingkvGroupBehind
+      - {alertname: RingkvConsumerGroupBehind, eval_time: 6m, exp_alerts: []}
+      - alertname: RingkvConsumerGroupBehind
         eval_time: 7m
         exp_alerts:
           - exp_labels: {job: ringkv, group: points/at/, severity: warning}
@@ -206,15 +206,15 @@ tests:
       - {series: 'ringkv_consumer_group_stopped_journals{job="ringkv", instance="b", group="points/at/"}', values: 0x4 3x10}
       - {series: 'ringkv_consumer_group_stopped_journals{job="ringkv", instance="c", group="points/at/"}', values: 0x15}
     alert_rule_test:
-      - {alertname: RingkvGroupStopped, eval_time: 4m, exp_alerts: []}
-      - alertname: RingkvGroupStopped
+      - {alertname: RingkvConsumerGroupStopped, eval_time: 4m, exp_alerts: []}
+      - alertname: RingkvConsumerGroupStopped
         eval_time: 7m
         exp_alerts:
           - exp_labels: {job: ringkv, group: points/at/, severity: warning}
             exp_annotations:
               summary: The consumer group points/at/ has stopped journals.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-has-stopped-journals
-      - {alertname: RingkvGroupStopped, eval_time: 12m, exp_alerts: []}
+      - {alertname: RingkvConsumerGroupStopped, eval_time: 12m, exp_alerts: []}
 
   - name: a standby loads, follows, and falls behind
     interval: 1m

@@ -72,14 +72,14 @@ func isPlain(b byte) bool {
 // Metrics returns the metrics of groups.
 func Metrics(groups []Group) (all []metric.Sample) {
 	for _, g := range groups {
-		label := []string{"group", Name(g.Positions)}
+		name := Name(g.Positions)
 		all = append(all,
 			metric.Gauge("ringkv_consumer_group_lag_seconds", g.Lag.Seconds(),
-				"Longest wait of an entry, plus the time since the group's last report. group is its positions, quoted for a shell.", label...),
-			metric.Gauge("ringkv_consumer_group_max_lag_seconds", g.MaxLag.Seconds(), "Lag beyond which a consumer group is behind (MaxLag).", label...),
-			metric.Gauge("ringkv_consumer_group_workers", g.Workers, "Workers of a consumer group; 0 if its reports have ceased.", label...),
-			metric.Gauge("ringkv_consumer_group_failing_journals", g.Failing, "Journals whose next entry is retried, or takes long.", label...),
-			metric.Gauge("ringkv_consumer_group_stopped_journals", g.Stopped, "Journals that need an operator.", label...))
+				"Longest wait of an entry, plus the time since the last report. group is the folder of the positions, quoted for a shell.", "group", name),
+			metric.Gauge("ringkv_consumer_group_max_lag_seconds", g.MaxLag.Seconds(), "Lag beyond which a consumer group is behind (MaxLag).", "group", name),
+			metric.Gauge("ringkv_consumer_group_workers", g.Workers, "Workers of a consumer group; 0 if its reports have ceased.", "group", name),
+			metric.Gauge("ringkv_consumer_group_failing_journals", g.Failing, "Journals whose next entry is retried, or takes long.", "group", name),
+			metric.Gauge("ringkv_consumer_group_stopped_journals", g.Stopped, "Journals that need an operator.", "group", name))
 	}
 	return all
 }

@@ -222,8 +222,8 @@ func (w *alertWatch) delayGroup() {
 		})
 	}
 	report(`{"lag_ms":7200000,"max_lag_ms":3600000,"workers":1,"stopped":1}`)
-	w.wants("RingkvGroupBehind")
-	w.wants("RingkvGroupStopped")
+	w.wants("RingkvConsumerGroupBehind")
+	w.wants("RingkvConsumerGroupStopped")
 	report(`{"max_lag_ms":3600000,"workers":1}`)
 }
 

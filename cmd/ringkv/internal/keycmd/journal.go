@@ -46,14 +46,6 @@ func refuseJournalKey(prefix string) error {
 	return fmt.Errorf("%q looks like the key of one journal: give its folder %q", prefix, folder)
 }
 
-func isBelowPosition(j client.JournalStatus) bool {
-	return j.Position != nil && j.Last < j.Position.Number
-}
-
-func belowPosition(j client.JournalStatus) string {
-	return fmt.Sprintf("its counter is %d, below position %v", j.Last, j.Position)
-}
-
 func hasProblem(j client.JournalStatus, kind client.ProblemKind) bool {
 	return j.Problem != nil && j.Problem.Kind == kind
 }

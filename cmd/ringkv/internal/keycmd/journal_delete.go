@@ -109,7 +109,7 @@ func (d *deleteRun) print() error {
 	}{d.journals, d.entries, d.opts.DryRun, d.active, d.skipped, d.heldBy},
 		"%s %s with %s\n%s", d.verb(), cli.Counted(d.journals, "journal"), countedEntries(d.entries), kept)
 	if err == nil && d.prefix == "" && kept != "" {
-		return lostPosition{errors.New("the journal was kept, because it has not ended")}
+		return conditionFailed{errors.New("the journal was kept, because it has not ended")}
 	}
 	return err
 }

@@ -27,7 +27,7 @@ of workers.
   changed  entries were replaced, as by a restore; the journal has stopped
   invalid  the key or folder is no journal, or the position cannot be parsed
 
-Workers store these reasons, so a group that does not run shows only a backlog.
+Most reasons are stored by workers, so they appear only after one has run.
 The list is no snapshot.
 
 Exit code 4 if the group needs an operator: a journal has stopped, its counter or
@@ -97,7 +97,7 @@ func (a *app) listJournals(ctx context.Context, c *client.Client, g client.Group
 	if more := totals.Stopped - len(totals.stoppedNames); more > 0 {
 		totals.stoppedNames = append(totals.stoppedNames, fmt.Sprintf("and %d more", more))
 	}
-	return lostPosition{fmt.Errorf("the group has stopped at %s\nTo see how it can continue, run: %s",
+	return conditionFailed{fmt.Errorf("the group has stopped at %s\nTo see how it can continue, run: %s",
 		strings.Join(totals.stoppedNames, ", "), resumeLine(g))}
 }
 

@@ -114,7 +114,7 @@ func (r *resumeRun) run(ctx context.Context) error {
 		}
 	}
 	if resumed < total {
-		return lostPosition{fmt.Errorf("could not resume %s", cli.Counted(total-resumed, "journal"))}
+		return conditionFailed{fmt.Errorf("could not resume %s", cli.Counted(total-resumed, "journal"))}
 	}
 	return nil
 }

@@ -82,12 +82,12 @@ func (r *resumeRun) planStopped(ctx context.Context, p *resumption) error {
 	}
 	changed, exists := hasProblem(j, client.ProblemChanged), entry.Position.Number > 0
 	switch {
-	case isBelowPosition(j) && j.Last == 0:
-		p.refusal = fmt.Sprintf("%s. If it was deleted by mistake, restore it. If it has ended, remove its position: %s",
-			belowPosition(j), journalLine("delete", p.key, "--positions", r.group.Positions))
-		return nil
-	case isBelowPosition(j) || changed && j.Problem.Restarted:
+	case changed && j.Problem.Restarted:
 		p.refusal = fmt.Sprintf("its counter has been below position %v, so entries up to that number may be new. To go on, %s", j.Position, r.afterAdvice(p))
+		return nil
+	case j.Last < p.after.Number:
+		p.refusal = fmt.Sprintf("its counter is gone. If it was deleted by mistake, restore it. If it has ended, remove its position: %s",
+			journalLine("delete", p.key, "--positions", r.group.Positions))
 		return nil
 	case changed && !exists:
 		p.refusal = fmt.Sprintf("entry %d is gone, so it is unknown whether the journal has started again. To go on, %s", p.after.Number, r.afterAdvice(p))

@@ -62,9 +62,11 @@ func (t *retention) checkArguments(cmd *cobra.Command, args []string) error {
 	return checkStamp(cmd, "older-than")
 }
 
-// run calls each for the journal in args, or concurrently for all below the prefix. It then calls print, or adds the count to the error.
-func (t *retention) run(ctx context.Context, c *client.Client, args []string, each func(context.Context, string) error, print func() error) error {
-	t.c, t.progress, t.heldBy = c, t.NewKeyProgress(t.verb()), map[string]int{}
+// run calls each for the journal in args, or concurrently for all below the prefix. It then prints the totals, or adds the count to the error.
+func (t *retention) run(ctx context.Context, c *client.Client, args []string, each func(context.Context, string) error, printTotals func() error) error {
+	t.c = c
+	t.progress = t.NewKeyProgress(t.verb())
+	t.heldBy = map[string]int{}
 	var err error
 	if t.prefix != "" {
 		err = t.walk(ctx, each)
@@ -73,7 +75,7 @@ func (t *retention) run(ctx context.Context, c *client.Client, args []string, ea
 	}
 	t.progress.End()
 	if errors.Is(err, client.ErrJournalChanged) {
-		err = lostPosition{fmt.Errorf("%w\n%s", err, resumeFirst)}
+		err = conditionFailed{fmt.Errorf("%w\n%s", err, resumeFirst)}
 	}
 	if err != nil && t.entries > 0 && !t.opts.DryRun {
 		return fmt.Errorf("deleted %s, then: %w", countedEntries(t.entries), err)
@@ -81,12 +83,12 @@ func (t *retention) run(ctx context.Context, c *client.Client, args []string, ea
 	if err != nil {
 		return err
 	}
-	if err := print(); err != nil || t.skipped == 0 {
+	if err := printTotals(); err != nil || t.skipped == 0 {
 		return err
 	}
 	skipped := "skipped " + cli.Counted(t.skipped, "journal") + ", as the warnings say"
 	if t.changed {
-		return lostPosition{fmt.Errorf("%s\n%s", skipped, resumeFirst)}
+		return conditionFailed{fmt.Errorf("%s\n%s", skipped, resumeFirst)}
 	}
 	return &cli.CodedError{Code: cli.ExitUsage, Err: errors.New(skipped)}
 }
@@ -188,7 +190,7 @@ func (t *retention) warn(text string) {
 func (t *retention) warnOfFutureStamp(key string, number int64, stamp time.Time) {
 	if !stamp.IsZero() {
 		t.warn(fmt.Sprintf("entry %d of %q has the stamp %s, which lies in the future. Until then, no later entry counts as old. "+
-			"To pass it, trim with --before %d", number, key, stamp.UTC().Format(time.RFC3339), number+1))
+			"To delete it, trim with --before %d, or delete the journal without --older-than", number, key, stamp.UTC().Format(time.RFC3339), number+1))
 	}
 }
 

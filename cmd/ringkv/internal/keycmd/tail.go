@@ -169,18 +169,18 @@ func (a *app) printEntry(key string, e client.Entry) error {
 func explainJournal(err error) error {
 	const forGroups = "\nFor the position of a consumer group, use \"ringkv journal resume\""
 	if trimmed, ok := errors.AsType[*client.TrimmedError](err); ok {
-		return lostPosition{fmt.Errorf("%w\nTo accept the loss, continue with --after %d.0"+forGroups, err, trimmed.First-1)}
+		return conditionFailed{fmt.Errorf("%w\nTo accept the loss, continue with --after %d.0"+forGroups, err, trimmed.First-1)}
 	}
 	if changed, ok := errors.AsType[*client.JournalChangedError](err); ok {
 		if changed.Position.Version == 0 { // the counter is the cause, so the same --after would fail again
-			return lostPosition{fmt.Errorf("%w"+forGroups, err)}
+			return conditionFailed{fmt.Errorf("%w"+forGroups, err)}
 		}
-		return lostPosition{fmt.Errorf("%w\nTo accept the entry as it is, continue with --after %d.0"+forGroups, err, changed.Position.Number)}
+		return conditionFailed{fmt.Errorf("%w\nTo accept the entry as it is, continue with --after %d.0"+forGroups, err, changed.Position.Number)}
 	}
 	return err
 }
 
-// lostPosition is an error with the exit code and the problem document of a failed condition.
-type lostPosition struct{ error }
+// conditionFailed is an error with the exit code and the problem document of a failed condition.
+type conditionFailed struct{ error }
 
-func (e lostPosition) Unwrap() []error { return []error{e.error, client.ErrConditionFailed} }
+func (e conditionFailed) Unwrap() []error { return []error{e.error, client.ErrConditionFailed} }
