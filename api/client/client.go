@@ -150,6 +150,7 @@ type call struct {
 	merges      bool          // its next attempt may share a request with other calls
 	checked     bool          // a get whose version the caller checks later, so a batch need not confirm it
 	unconfirmed bool          // an attempt went in such a batch
+	onlyBatched bool          // a get of GetMany that fails instead of going alone if its batch has no room for the value
 	timed       bool          // its attempts tell the node how much time is left
 	reserve     time.Duration // the end of its time, kept for the answer; 0 without a deadline
 	minTimeout  time.Duration // an attempt may last at least this long

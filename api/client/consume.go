@@ -146,7 +146,7 @@ func (w *worker) checkOrClaimFolder(ctx context.Context) error {
 	if err != nil || stored {
 		return err
 	}
-	return outlast(ctx, func(ctx context.Context) error { return w.c.claimFolder(ctx, &w.group) })
+	return w.outlastScan(ctx, new(time.Now()), func(ctx context.Context) error { return w.c.claimFolder(ctx, &w.group) })
 }
 
 // work joins the group, and handles journals until one of the worker's loops ends.

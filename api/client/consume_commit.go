@@ -29,6 +29,10 @@ var (
 func (t *turn) positionKey() string { return t.group.Positions + t.due.name }
 func (t *turn) problemKey() string  { return t.group.Positions + problemsFolder + t.due.name }
 
+func (t *turn) entryItem(p JournalPosition) Item {
+	return Item{Key: EntryKey(t.reader.key, p.Number), Version: p.Version}
+}
+
 // ifUnmoved adds the conditions of every write of a turn. They compare versions, because the text of a position can recur after a delete or
 // a restore.
 func (t *turn) ifUnmoved(write *Txn) *Txn {
@@ -48,14 +52,14 @@ func hasMoved(err error, first int) bool {
 // many it has run.
 func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err error) {
 	entries := remaining[:min(t.due.pace.most(), len(remaining))]
-	t.witness = Item{Key: EntryKey(t.reader.key, entries[0].Position.Number), Version: entries[0].Position.Version}
+	t.witness = t.entryItem(remaining[len(remaining)-1].Position) // the first ones may be about to expire
 	began := time.Now()
 	var last *Tx
 	var own int // conditions of the function
 	err = t.c.Txn(ctx, func(tx *Tx) (err error) {
 		if !tx.firstRun {
-			if tried == 1 && time.Since(began) >= stallTime {
-				return fmt.Errorf("%w: other writers keep changing what the function reads", ErrConflict)
+			if t.due.ending || tried == 1 && time.Since(began) >= stallTime {
+				return fmt.Errorf("%w: other writers keep changing what the function reads or writes", ErrConflict)
 			}
 			entries = entries[:max(tried/2, 1)] // a shorter run meets fewer writes
 		}

@@ -102,11 +102,12 @@ func (w *worker) scanWhenDue(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if w.members.others.Load() == nil { // no journal is this worker's yet, and watchGroup requests the scan again
+		request, ready := w.switchScan()
+		if !ready { // no journal is this worker's yet, and watchGroup requests the scan again
 			continue
 		}
 		began := time.Now()
-		if err := w.scan(ctx, w.switchScan()); err != nil {
+		if err := w.scan(ctx, request); err != nil {
 			return err
 		}
 		interval = max(scanInterval, scanShare*time.Since(began))
@@ -116,12 +117,14 @@ func (w *worker) scanWhenDue(ctx context.Context) error {
 	}
 }
 
-// switchScan returns the request for the scan that begins.
-func (w *worker) switchScan() scanRequest {
+// switchScan returns the request for the scan that begins, unless the members are not known yet.
+func (w *worker) switchScan() (_ scanRequest, ready bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.during, w.requested = w.requested, scanRequest{}
-	return w.during
+	if w.view != "" {
+		w.during, w.requested = w.requested, scanRequest{}
+	}
+	return w.during, w.view != ""
 }
 
 // scan makes each journal of this worker due whose position is not at its last entry. After an error that may pass it continues
@@ -139,10 +142,15 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 		advanced = time.Now()
 		return nil
 	}
+	return w.outlastScan(ctx, &advanced, s.run)
+}
+
+// outlastScan is outlast. It reports the error once stallTime has passed since the scan has last advanced.
+func (w *worker) outlastScan(ctx context.Context, advanced *time.Time, scan func(context.Context) error) error {
 	return outlast(ctx, func(ctx context.Context) error {
-		err := s.run(ctx)
-		if mayPass(err) && ctx.Err() == nil && time.Since(advanced) >= stallTime {
-			advanced = time.Now()
+		err := scan(ctx)
+		if mayPass(err) && ctx.Err() == nil && time.Since(*advanced) >= stallTime {
+			*advanced = time.Now()
 			cause := fmt.Errorf("the scan for journals keeps failing: %w", err)
 			w.report(JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause})
 		}

@@ -63,6 +63,9 @@ func (w *worker) withOthers(own workerFigures) (_ api.GroupReport, reports bool)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sum := own.GroupReport
+	if own.View != w.view { // the members have just changed
+		sum.Phase = api.GroupScanning
+	}
 	for id, other := range w.others {
 		if other.MaxLagMs != 0 && id < w.members.self {
 			return sum, false

@@ -14,6 +14,8 @@ import (
 // journalLag is what a due journal adds to the figures of its worker.
 type journalLag struct {
 	seen    []sighting // of entries that wait, ascending
+	tracked time.Time  // since when the worker has owned it and noted its entries; zero if it has forgotten them
+	lost    bool       // another worker owns it now
 	failing bool       // a problem was reported since it last advanced
 
 	// A journal that a worker takes over is in api.GroupScanning until a turn has looked at it, and then in api.GroupCatchingUp until the
@@ -30,7 +32,7 @@ type sighting struct {
 
 // saw notes the entries up to a number. Sightings are at least a second apart, and further in a long backlog, so that they stay few.
 func (q *journalQueue) saw(j *dueJournal, number int64, scan scanRequest) {
-	if scan.takeover {
+	if scan.takeover && (j.lag.tracked.IsZero() || !j.lag.tracked.Before(scan.since)) {
 		j.lag.inherited = number
 		q.setPhase(j, api.GroupScanning)
 	}
@@ -68,17 +70,18 @@ func (q *journalQueue) lookedAt(j *dueJournal) {
 }
 
 func (q *journalQueue) turnEnded(j *dueJournal, result turnResult) {
+	if (result == turnFailed || result == turnFailedAnew) && !j.lag.failing { // its reads have failed, so nothing new is known
+		return
+	}
 	q.lookedAt(j)
-	switch {
-	case result == turnStopped:
+	delete(q.stopped, j.name)
+	if result == turnStopped {
 		q.stopped[j.name] = true
-	case result == turnDone || result == turnMore || j.lag.failing: // after failed reads it may still be stopped
-		delete(q.stopped, j.name)
 	}
 	if result == turnDone {
 		j.lag.failing = false
 	}
-	if result == turnStopped || result == turnDone && !j.woken { // otherwise the next turn finds out what is left
+	if result == turnStopped || result == turnIgnored || result == turnDone && !j.woken { // otherwise the next turn finds out what is left
 		q.forget(j)
 	}
 }
@@ -100,9 +103,11 @@ func (q *journalQueue) retain(owns func(name string) bool) {
 	defer q.mu.Unlock()
 	maps.DeleteFunc(q.stopped, func(name string, _ bool) bool { return !owns(name) })
 	for name, j := range q.journals {
-		if !owns(name) {
+		lost := !owns(name)
+		if lost && j.lag.phase != api.GroupCurrent {
 			q.forget(j)
 		}
+		j.lag.lost = lost
 	}
 }
 
@@ -135,6 +140,9 @@ func (q *journalQueue) figures() (oldest time.Time, failing, stopped int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, j := range q.journals {
+		if j.lag.lost {
+			continue
+		}
 		if seen := j.lag.seen; len(seen) > 0 && (oldest.IsZero() || seen[0].since.Before(oldest)) {
 			oldest = seen[0].since
 		}

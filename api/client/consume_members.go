@@ -144,14 +144,14 @@ func (w *worker) watchGroup(ctx context.Context) error {
 // setMembers records the group's workers. After the watch's initial state, or after another worker has left, it requests a scan.
 func (w *worker) setMembers(workers map[string]workerFigures, anew, left bool) {
 	w.mu.Lock()
-	before := w.view
-	view := w.members.set(maps.Keys(workers))
-	w.view, w.others = view, maps.Clone(workers)
-	delete(w.others, w.members.self)
 	w.succeeds = w.succeeds || left
 	if anew || left {
 		w.requestScanLocked(true)
 	}
+	before := w.view
+	view := w.members.set(maps.Keys(workers))
+	w.view, w.others = view, maps.Clone(workers)
+	delete(w.others, w.members.self)
 	w.mu.Unlock()
 	if view != before {
 		w.queue.retain(w.members.owns)

@@ -31,7 +31,7 @@ func reasonOf(err error) string {
 func (t *turn) listingFailed(ctx context.Context, status JournalStatus, err error) turnResult {
 	if trimmed, ok := errors.AsType[*TrimmedError](err); ok {
 		if left := trimmed.left; left.Number > 0 { // appends would change the counter faster than a problem can be stored
-			t.witness = Item{Key: EntryKey(t.reader.key, left.Number), Version: left.Version}
+			t.witness = t.entryItem(left)
 		}
 		return t.fail(ctx, t.problem(ProblemTrimmed, err))
 	}
@@ -43,14 +43,14 @@ func (t *turn) listingFailed(ctx context.Context, status JournalStatus, err erro
 	return t.readFailed(ctx, status, err)
 }
 
-// readFailed reports an error that may pass only once it has lasted. It stores it only if the journal has a backlog, whose commit
-// deletes the problem. status is zero if it is unknown.
+// readFailed reports an error that may pass only once it has lasted. It stores it only if the journal has a position, and a backlog
+// whose commit deletes the problem. status is zero if it is unknown.
 func (t *turn) readFailed(ctx context.Context, status JournalStatus, err error) turnResult {
 	t.due.unreadable = cmp.Or(t.due.unreadable, time.Now())
 	switch {
 	case ctx.Err() != nil || mayPass(err) && time.Since(t.due.unreadable) < stallTime:
 		return turnFailed
-	case status.Backlog() > 0:
+	case status.Position != nil && status.Backlog() > 0:
 		return t.fail(ctx, t.problem(ProblemFailing, err))
 	}
 	t.reportFailing(t.problem(ProblemFailing, err))
@@ -120,7 +120,7 @@ func (t *turn) timeCall(ctx context.Context, number int64) (ended func()) {
 // reportSlowCall stores and reports a problem after each stallTime, until the call has returned. If the position has moved, the call
 // cannot commit any more, and its journal goes on without it.
 func (t *turn) reportSlowCall(ctx context.Context, number int64, began time.Time, returned <-chan struct{}) {
-	for ctx.Err() == nil {
+	for abandoned := false; ; {
 		resumed, full := t.queue.markSlow(t.due)
 		cause := fmt.Errorf("entry %d: the function has run for %v", number, time.Since(began).Round(time.Second))
 		if full {
@@ -130,12 +130,17 @@ func (t *turn) reportSlowCall(ctx context.Context, number int64, began time.Time
 		if number > t.reader.at.Number+1 {
 			problem.Entry = number
 		}
-		if hasMoved(t.store(ctx, problem), 1) {
+		switch {
+		case abandoned && full: // it has ignored its context
+			t.report(problem)
+		case abandoned || ctx.Err() != nil:
+		case hasMoved(t.store(ctx, problem), 1):
+			abandoned = true
 			t.queue.abandon(t.due)
 			t.cancel()
-			return
+		default:
+			t.reportFailing(problem)
 		}
-		t.reportFailing(problem)
 		select {
 		case <-time.After(stallTime):
 		case <-resumed:

@@ -23,7 +23,8 @@ type turnResult int
 
 const (
 	turnDone       turnResult = iota // nothing is left to do until the journal changes
-	turnStopped                      // the same, but it needs an operator
+	turnIgnored                      // the same, because the key or folder is no journal
+	turnStopped                      // the same, until an operator comes
 	turnMore                         // it goes to the end of the queue
 	turnFailed                       // it pauses
 	turnFailedAnew                   // it pauses as after a first failure, because it has advanced
@@ -106,7 +107,7 @@ func (q *journalQueue) tryAdd(name string, number int64, scan scanRequest) bool 
 	case len(q.waiting) >= maxDueJournals:
 		return false
 	default:
-		j = &dueJournal{name: name, pace: newJournalPace(scan.suspect)}
+		j = &dueJournal{name: name, pace: newJournalPace(scan.suspect), lag: journalLag{tracked: time.Now()}}
 		q.journals[name] = j
 		q.enqueue(j)
 	}
@@ -191,9 +192,7 @@ func (q *journalQueue) markSlow(j *dueJournal) (resumed <-chan struct{}, full bo
 		j.slow = make(chan struct{}, 1)
 		q.slow++
 	}
-	if q.slow <= q.spare {
-		q.endRetry(j)
-	}
+	q.endRetry(j)
 	q.lookedAt(j)
 	q.offer()
 	return j.slow, q.slow >= q.concurrency+q.spare

@@ -122,9 +122,14 @@ func viewOf(status JournalStatus, results []GetManyResult) *journalView {
 func (w *worker) getBriefly(ctx context.Context, keys []string) []GetManyResult {
 	ctx, cancel := context.WithTimeout(ctx, sharedReadTime)
 	defer cancel()
-	results, _ := w.c.GetMany(ctx, keys) // each result has its error
+	results, _ := w.c.GetMany(ctx, keys, onlyBatched{}) // each result has its error
 	return results
 }
+
+// onlyBatched bounds the memory of a GetMany by the values that one batch may return from each node.
+type onlyBatched struct{}
+
+func (onlyBatched) forGet(o *getOptions) { o.onlyBatched = true }
 
 // known reports whether the key was read, or found absent.
 func (r GetManyResult) known() bool { return r.Err == nil || errors.Is(r.Err, ErrNotFound) }

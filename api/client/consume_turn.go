@@ -14,10 +14,25 @@ const (
 	turnEntries = 500
 )
 
-// takeTurns handles one due journal after the other, until the queue is closed.
+// takeTurns handles one due journal after the other, until ctx ends.
 func (w *worker) takeTurns(ctx context.Context) {
-	for j, read := w.queue.take(); j != nil; j, read = w.queue.take() {
-		t := turn{worker: w, due: j, reader: journalReader{c: w.c, op: opConsume, key: w.group.Journals + j.name, pageSize: j.pace.page}}
+	for ctx.Err() == nil {
+		w.takeTurnsUntilCanceled(ctx)
+	}
+}
+
+// takeTurnsUntilCanceled gives all its calls one context, because a function may use that after it has returned. Only a call that cannot
+// commit any more cancels it.
+func (w *worker) takeTurnsUntilCanceled(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for ctx.Err() == nil {
+		j, read := w.queue.take()
+		if j == nil {
+			return
+		}
+		t := turn{worker: w, due: j, cancel: cancel}
+		t.reader = journalReader{c: w.c, op: opConsume, key: w.group.Journals + j.name, pageSize: j.pace.page}
 		result := turnDone
 		switch {
 		case !w.members.owns(j.name): // the scan of its new owner finds it
@@ -52,7 +67,7 @@ func (t *turn) examineFolder(ctx context.Context) turnResult {
 	case status.Problem != nil:
 		return t.rest(status)
 	}
-	return turnDone
+	return turnIgnored
 }
 
 // run takes what a shared read has found, which may be nil.
@@ -71,7 +86,7 @@ func (t *turn) run(ctx context.Context, start *turnStart) turnResult {
 	t.reader.counter = status.Last
 	switch {
 	case status.absent(): // entries without a counter are no journal, as in the middle of a delete by prefix
-		return turnDone
+		return turnIgnored
 	case status.unstored:
 		return t.fail(background, *status.Problem)
 	case status.Problem != nil && status.Problem.Kind != ProblemFailing: // a stop holds even if the counter reaches the position again
@@ -106,7 +121,7 @@ func (t *turn) rest(status JournalStatus) turnResult {
 	if !isFolder(status.Name) { // the key is no counter, but it may have been one
 		t.wake(status.Name+"/", 0)
 	}
-	return turnDone
+	return turnIgnored
 }
 
 // beginAtTheEnd stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed. The
@@ -123,8 +138,6 @@ func (t *turn) beginAtTheEnd(ctx context.Context, status JournalStatus) turnResu
 
 // handle commits the entries of a view.
 func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
-	ctx, t.cancel = context.WithCancel(ctx)
-	defer t.cancel()
 	began := time.Now()
 	pace := &t.due.pace
 	handled := 0

@@ -28,7 +28,7 @@ func (c *Client) Journals(ctx context.Context, g Group) iter.Seq2[JournalStatus,
 func (c *Client) yieldJournals(ctx context.Context, g Group, yield func(JournalStatus, error) bool) error {
 	var hasJournal bool
 	var stray *JournalProblem // of the first folder without a counter
-	s := &groupScan{c: c, group: g, withProblems: true}
+	s := &groupScan{c: c, group: g}
 	s.visit = func(status JournalStatus) (err error) {
 		if isFolder(status.Name) {
 			status, err = c.folderStatus(ctx, &g, status.Name)
@@ -56,11 +56,10 @@ func (c *Client) yieldJournals(ctx context.Context, g Group, yield func(JournalS
 
 // groupScan merges the listings of the counters, the positions and the problems in the order of names. After an error, run continues.
 type groupScan struct {
-	c            *Client
-	group        Group
-	withProblems bool
-	visit        func(JournalStatus) error // a folder that seems to have no counter comes with its name alone
-	done         string                    // the last name that was visited
+	c     *Client
+	group Group
+	visit func(JournalStatus) error // a folder that seems to have no counter comes with its name alone
+	done  string                    // the last name that was visited
 
 	// open has the visited journals whose names are prefixes of the current one. Their folders may still follow: "{7}-old" sorts between
 	// "{7}" and "{7}/".
@@ -76,8 +75,6 @@ func (s *groupScan) run(ctx context.Context) error {
 	if g.Positions != "" {
 		positions = s.c.openFolder(ctx, g.Positions, s.done)
 		defer positions.stop()
-	}
-	if g.Positions != "" && s.withProblems {
 		problems = s.c.openFolder(ctx, g.Positions+problemsFolder, s.done)
 		defer problems.stop()
 	}

@@ -48,18 +48,9 @@ func (s JournalStatus) isJournal() bool {
 func (s JournalStatus) absent() bool { return s.version == 0 && s.stored.position.Version == 0 }
 
 // settled reports whether a worker need not look at the journal, because the position is at its last entry. An append gives the counter
-// and its entry the same version, so a position with another version may be that of a replaced entry. A position that accepts any version
-// must be younger than the counter.
+// and its entry the same version, so a position with another version may be that of a replaced entry.
 func (s JournalStatus) settled() bool {
-	switch {
-	case s.Problem != nil || s.Backlog() > 0:
-		return false
-	case s.Position == nil:
-		return true
-	case s.Position.Version == 0:
-		return s.version <= s.stored.position.Version
-	}
-	return s.Position.Version == s.version
+	return s.Problem == nil && s.Backlog() == 0 && (s.handled() == 0 || s.Position.Version == s.version || s.Position.Version == 0)
 }
 
 // JournalStatus returns the element of Journals with this name.

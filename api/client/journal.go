@@ -24,7 +24,7 @@ type TrimmedError struct {
 	First int64
 
 	due  int64           // the first entry that is missing
-	left JournalPosition // of an entry after the gap; zero if there is none
+	left JournalPosition // of the last entry that was listed after the gap; zero if there is none
 }
 
 func (e *TrimmedError) Error() string {

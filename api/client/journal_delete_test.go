@@ -164,7 +164,7 @@ func TestCounterBelowThePositionIsNotedInAStoppedJournal(t *testing.T) {
 }
 
 func TestGroupConsumesOneFolder(t *testing.T) {
-	for _, prefix := range []string{"", "team/", "eu-"} {
+	for prefix, path := range map[string]string{"": "../../ledger/", "team/": "../../ledger/", "eu-": "../../eu-ledger/"} {
 		testnet.Run(t, "prefix "+prefix, func(t *testing.T) {
 			m := newMarket(t)
 			whole := m.c
@@ -172,7 +172,7 @@ func TestGroupConsumesOneFolder(t *testing.T) {
 			m.commit(client.NewTxn().Append("ledger/{7}", nil).Append("invoices/{7}", nil))
 			m.start(m.c, pointsGroup, countEntry)
 			m.wantPoints(time.Second, map[string]int64{"{7}": 1})
-			if item, err := m.c.Get(t.Context(), "points/at/group/journals"); string(item.Value) != "../../ledger/" {
+			if item, err := m.c.Get(t.Context(), "points/at/group/journals"); string(item.Value) != path {
 				t.Errorf("the group has stored %q: %v", item.Value, err)
 			}
 			if _, err := whole.JournalStatus(t.Context(), client.Group{Journals: prefix + "ledger/", Positions: prefix + "points/at/"}, "{7}"); err != nil {

@@ -97,7 +97,7 @@ func (r *journalReader) lookUntilCertain(ctx context.Context) (journalView, erro
 		case seen > 0:
 			trimmed := &TrimmedError{First: first, due: r.at.Number + 1}
 			if len(view.entries) > 0 {
-				trimmed.left = view.entries[0].Position
+				trimmed.left = view.entries[len(view.entries)-1].Position
 			}
 			return journalView{}, trimmed
 		}

@@ -92,6 +92,7 @@ func (c *Client) readCall(op, key string, opts []GetOption) *call {
 	}
 	full := c.space.full(key)
 	cl := &call{op: op, onKey: true, key: key, routingKey: full, stale: r.stale, req: request{method: http.MethodGet, target: keyTarget(full)}}
+	cl.onlyBatched = r.onlyBatched
 	if r.stale {
 		cl.req.target += "?" + api.QueryConsistency + "=" + string(api.Stale)
 	}

@@ -176,7 +176,7 @@ func (m *many) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, call
 	deliver := func(at int, a answer) {
 		k := calls[at]
 		noRoom := !k.cl.write && a.result.Status == http.StatusRequestEntityTooLarge // beyond the values of one batch
-		if noRoom || a.alone && !refusesAnyRequest(a.resp) {
+		if noRoom && !k.cl.onlyBatched || a.alone && !refusesAnyRequest(a.resp) {
 			m.add(&m.alone, k)
 			return
 		}

@@ -21,7 +21,8 @@ type PutOption interface{ forPut(*writeOptions) }
 type DeleteOption interface{ forDelete(*writeOptions) }
 
 type getOptions struct {
-	stale bool
+	onlyBatched bool
+	stale       bool
 }
 
 // writeOptions are the options of a Put or Delete.

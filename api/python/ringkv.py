@@ -113,13 +113,14 @@ _WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
 class Error(Exception):
     """Base of all errors here. The call has changed nothing, except after an OutcomeUnknownError, and for calls that work in steps.
 
-    These are put_many, delete_prefix, trim and consume.
+    These are put_many, delete_prefix, trim, delete_journal and consume.
     """
 
     code = ""  # of the HTTP API: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md
     node = ""  # host:port of the node that answered last
     replayed = False  # this is the stored answer to an earlier request with the same idempotency key
     results: Sequence[Union[Written, Error]] = ()  # of put_many: what became of each put
+    _retry_after = 0.0  # the seconds that the last answer has asked to wait
     _refusal = False  # a node has refused one attempt of a Client._many, and another may succeed
     _reason = ""  # why a follower has stopped, without the advice to its caller
 
@@ -828,8 +829,14 @@ class Client:
         _batched("get many", len(names))
         return _all(self._get_each(names, timeout))
 
-    def _get_each(self, keys: Sequence[Data], timeout: Optional[Seconds]) -> List[Union[Optional[Item], Error]]:
+    def _get_each(self, keys: Sequence[Data], timeout: Optional[Seconds], batched: bool = False) -> List[Union[Optional[Item], Error]]:
+        """With batched, a key fails instead of being read alone. So the values take no more memory than one batch may return."""
         names = [_bytes(key, "key") for key in keys]
+
+        def alone(kv: Client, i: int, left: float) -> Optional[Item]:
+            if batched:
+                raise InvalidRequestError("get_many: the batch has not returned this key")
+            return kv.get(names[i], timeout=left)
 
         def item(i: int, result: Mapping[str, Any]) -> Optional[Item]:
             if "code" in result:
@@ -839,7 +846,7 @@ class Client:
             return Item(_text(names[i]), value, result["version"], ttl / 1000 if ttl else None, content_type, coding)
 
         ops = [_Op("get", name, None, {}) for name in names]
-        return self._many("get_many", ops, item, lambda kv, i, left: kv.get(names[i], timeout=left), timeout)
+        return self._many("get_many", ops, item, alone, timeout)
 
     @_hooked("put many")
     def put_many(
@@ -2598,7 +2605,8 @@ class Watch:
                     continue
                 block = self._stream.block(until)
                 self._client._learn_aside(self._stream.node)
-            except UnavailableError:
+            except UnavailableError as e:
+                time.sleep(max(min(e._retry_after, until - time.monotonic()), 0.0))  # it was beyond the time of the attempt
                 if time.monotonic() < until:
                     continue
                 return None
@@ -3140,9 +3148,9 @@ class Follower:
 
 # A later request may succeed after these errors.
 _PASSING = (UnavailableError, OutcomeUnknownError, ConflictError, CursorTooOldError)
-# What becomes of a journal after its turn: it rests until it changes, rests until an operator comes, goes to the end of the queue, or
-# pauses. If it has advanced before its failure, it has failed anew, and gets the shortest pause.
-_TurnResult = Literal["done", "stopped", "more", "failed", "failed anew"]
+# What becomes of a journal after its turn: it rests until it changes, is ignored because it is none, rests until an operator comes, goes to
+# the end of the queue, or pauses. If it has advanced before its failure, it has failed anew, and gets the shortest pause.
+_TurnResult = Literal["done", "ignored", "stopped", "more", "failed", "failed anew"]
 # The phases of a report, ordered by how much is unknown in them. api/group.go explains them.
 _PHASES = _CURRENT, _CATCHING_UP, _SCANNING = "", "catching_up", "scanning"
 
@@ -3163,12 +3171,6 @@ def _version(item: Optional[Item]) -> int:
     return item.version if item else 0
 
 
-def _path_between(origin: bytes, target: bytes) -> bytes:
-    """The path from one folder to another, such as "../../ledger/" from "points/at/" to "ledger/"."""
-    shared = origin.rfind(b"/", 0, len(os.path.commonprefix([origin, target]))) + 1
-    return b"../" * origin[shared:].count(b"/") + target[shared:]
-
-
 class _Group:
     """The keys of a consumer group. The Go SDK shares them; its DESIGN.md lists them. timeout is for each request."""
 
@@ -3185,22 +3187,25 @@ class _Group:
             status = _Status(self, name, *self.client._snapshot(self.keys(name), self._timeout))
         return status
 
-    def check_folder(self) -> bool:
-        """Returns whether the group has stored its folder of journals, and raises if that is another one.
-
-        The stored path may follow any prefix of both folders, since that of a client need not end with "/".
-        """
-        stored = self.client.get(self.positions + _FOLDER, timeout=self._timeout)
+    def _path(self) -> bytes:
+        """The path from the positions to the journals, such as "../../ledger/". It takes their full names, so all clients agree."""
         origin, target = (self.client._prefix + _bytes(folder, "folder") for folder in (self.positions, self.journals))
-        prefixes = range(len(os.path.commonprefix([origin, target])) + 1)
-        if stored is None or any(_path_between(origin[n:], target[n:]) == stored.value for n in prefixes):
+        shared = origin.rfind(b"/", 0, len(os.path.commonprefix([origin, target]))) + 1
+        return b"../" * origin[shared:].count(b"/") + target[shared:]
+
+    def check_folder(self) -> bool:
+        """Returns whether the group has stored its folder of journals, and raises if that is another one."""
+        stored = self.client.get(self.positions + _FOLDER, timeout=self._timeout)
+        if stored is None or stored.value == self._path():
             return stored is not None
-        folder, path = self.positions, _text(stored.value)
+        prefix = _text(self.client._prefix)
+        folder, path = prefix + self.positions, _text(stored.value)
         while path.startswith("../") and folder:
             folder, path = folder[: folder.rfind("/", 0, -1) + 1], path[3:]
         raise InvalidRequestError(
-            f"the group {self.positions!r} consumes the journals in {folder + path!r}, not those in {self.journals!r}: correct the folder, "
-            f"or give it positions of its own. If the journals have moved, stop the workers and delete the key {self.positions + _FOLDER!r}"
+            f"the group {self.positions!r} consumes the journals in {(folder + path).removeprefix(prefix)!r}, not those in {self.journals!r}: "
+            "correct the folder, or give it positions of its own. "
+            f"If the journals have moved, stop the workers and delete the key {self.positions + _FOLDER!r}"
         )
 
     def claim_folder(self) -> None:
@@ -3216,8 +3221,7 @@ class _Group:
             if stray and stray.error:
                 raise stray.error
         try:
-            path = _path_between(_bytes(self.positions, "positions"), _bytes(self.journals, "journals"))
-            self.client.txn().if_absent(self.positions + _FOLDER).put(self.positions + _FOLDER, path).commit()
+            self.client.txn().if_absent(self.positions + _FOLDER).put(self.positions + _FOLDER, self._path()).commit()
         except ConditionFailedError:
             self.check_folder()
 
@@ -3312,6 +3316,8 @@ class _Due:
 
         # Only health depends on these. After a takeover it is scanning until a turn has looked at it, and then catching up.
         self.seen: List[Tuple[int, float]] = []  # ascending: the entries up to each number have waited since its time
+        self.tracked = time.monotonic()  # since when the worker has owned it and noted its entries; infinite if it has forgotten them
+        self.lost = False  # another worker owns it now
         self.failing = False  # a problem was reported since it last advanced
         self.phase, self.inherited = _CURRENT, 0  # inherited is the last entry from before the takeover
 
@@ -3362,7 +3368,7 @@ class _DueJournals:
             else:
                 journal = self._journals[name] = _Due(name, bool(scan and scan.suspect))
                 self._push(name, 0.0)
-            if scan and scan.takeover:
+            if scan and scan.takeover and journal.tracked >= scan.since:
                 journal.inherited = number
                 self._set_phase(journal, _SCANNING)
             journal.saw(number, min(scan.since if scan else math.inf, time.monotonic()))
@@ -3432,8 +3438,7 @@ class _DueJournals:
             if not journal.resumed:
                 journal.resumed = threading.Event()
                 self.slow += 1
-            if self.slow <= self.spare:
-                self._end_retry(journal)
+            self._end_retry(journal)
             self._looked_at(journal)
             self._offer()
             return journal.resumed
@@ -3499,13 +3504,14 @@ class _DueJournals:
                 self._set_phase(journal, _CURRENT)
 
     def _note(self, journal: _Due, result: _TurnResult) -> None:
+        if result == "failed" and not journal.failing:  # its reads have failed, so nothing new is known
+            return
         self._looked_at(journal)
+        self.stopped.discard(journal.name)
         if result == "stopped":
             self.stopped.add(journal.name)
-        elif result in ("done", "more") or journal.failing:  # otherwise its reads have failed, and it may still be stopped
-            self.stopped.discard(journal.name)
         journal.failing = journal.failing and result != "done"
-        if result == "stopped" or result == "done" and not journal.woken:  # otherwise the next turn finds out what is left
+        if result in ("stopped", "ignored") or result == "done" and not journal.woken:  # otherwise the next turn finds out what is left
             self._forget(journal)
 
     def _looked_at(self, journal: _Due) -> None:
@@ -3513,7 +3519,9 @@ class _DueJournals:
             self._set_phase(journal, _CATCHING_UP)
 
     def _forget(self, journal: _Due) -> None:
-        journal.seen, journal.failing = [], False
+        journal.seen = []
+        journal.tracked = math.inf
+        journal.failing = False
         self._set_phase(journal, _CURRENT)
 
     def _set_phase(self, journal: _Due, phase: str) -> None:
@@ -3526,7 +3534,8 @@ class _DueJournals:
         with self._changed:
             self.stopped = set(filter(owns, self.stopped))
             for name, journal in self._journals.items():
-                if not owns(name):
+                journal.lost = not owns(name)
+                if journal.lost and journal.phase != _CURRENT:
                     self._forget(journal)
 
     def phase(self) -> str:
@@ -3536,8 +3545,9 @@ class _DueJournals:
     def figures(self) -> Tuple[float, int, int]:
         """Since when the oldest entry waits, and how many journals fail and have stopped."""
         with self._changed:
-            oldest = min((journal.seen[0][1] for journal in self._journals.values() if journal.seen), default=math.inf)
-            return oldest, sum(journal.failing for journal in self._journals.values()), len(self.stopped)
+            own = [journal for journal in self._journals.values() if not journal.lost]
+            oldest = min((journal.seen[0][1] for journal in own if journal.seen), default=math.inf)
+            return oldest, sum(journal.failing for journal in own), len(self.stopped)
 
 
 class _SharedRead:
@@ -3570,7 +3580,7 @@ class _SharedRead:
         return self._statuses.pop(name, None), self._entries.pop(name, None)
 
     def _read_statuses(self, group: _Group) -> None:
-        results = group.client._get_each([key for name in self._names for key in group.keys(name)], _SHARED_READ)
+        results = group.client._get_each([key for name in self._names for key in group.keys(name)], _SHARED_READ, batched=True)
         for i, name in enumerate(self._names):
             with contextlib.suppress(Error):
                 status = _Status(group, name, *_all(results[3 * i : 3 * i + 3]))
@@ -3584,7 +3594,7 @@ class _SharedRead:
             if not status.problem and status.last and status.last - status.handled <= _SHORT_BACKLOG
         }
         keys = [_entry_key(_bytes(group.journals + name, "key"), number) for name in numbers for number in numbers[name]]
-        results = iter(group.client._get_each(keys, _SHARED_READ))
+        results = iter(group.client._get_each(keys, _SHARED_READ, batched=True))
         for name in numbers:
             found, at = {number: next(results) for number in numbers[name]}, self._statuses[name].position or Position.START
             handled = found.pop(at.number, None)
@@ -3636,6 +3646,7 @@ class _Worker:
         self._max_lag = 0.0
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
+        self._scan_advanced = 0.0  # when the scan that runs has begun, has found a name, or was reported as failing
         self._watches: Dict[str, Watch] = {}  # by prefix, those that run
         self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
         self._errors: List[BaseException] = []  # that have ended threads
@@ -3679,21 +3690,23 @@ class _Worker:
         while True:
             try:
                 self._succeeds = self.group.check_folder()
-                return self._succeeds or self._outlast(self.group.claim_folder, stop)
+                return self._succeeds or self._outlast(self.group.claim_folder, stop, scans=True)
             except UnavailableError as e:
                 if e.code != "too_many_requests":
                     raise
                 if self._pause_after(e, stop):
                     return False
 
-    def _outlast(self, step: Callable[[], None], stop: threading.Event) -> bool:
+    def _outlast(self, step: Callable[[], None], stop: threading.Event, scans: bool = False) -> bool:
         """Runs step again after each error that may pass. Returns False if the worker must stop first."""
+        if scans:
+            self._scan_advanced = time.monotonic()
         while True:
             try:
                 step()
                 return True
             except _PASSING as e:
-                if self._pause_after(e, stop):
+                if (self._pause_scan if scans else self._pause_after)(e, stop):
                     return False
 
     def _pause_after(self, error: Exception, stop: threading.Event) -> bool:
@@ -3818,9 +3831,9 @@ class _Worker:
             changed = view != self._view
             self._view = view
             self._succeeds = self._succeeds or left
-            self._others = {name: figures for name, figures in workers.items() if name != self._id}
             if anew or left:
                 self._request_scan(True)
+            self._others = {name: figures for name, figures in workers.items() if name != self._id}
         if changed:
             self.due.retain(self.owns)
 
@@ -3939,7 +3952,7 @@ class _Worker:
                     continue
                 self._during, self._requested = self._requested, _ScanRequest()
             began = time.monotonic()
-            self._outlast(self._scan, self.ended)
+            self._outlast(self._scan, self.ended, scans=True)
             interval = max(_SCAN, 50 * (time.monotonic() - began))
             with self._state:
                 self._during = _ScanRequest()
@@ -3950,7 +3963,7 @@ class _Worker:
             self._reported.clear()
         self.group.check_folder()
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        for name, counter, position in self._counters_and_positions():
+        for name, counter, position, problem in self._listings():
             if self.ended.is_set():
                 return
             journals = [earlier for earlier in journals if name.startswith(earlier)]
@@ -3958,41 +3971,41 @@ class _Worker:
                 due = counter is not None and name[:-1] not in journals
             elif counter or _has_tag(_full(self.client._prefix, self.journals + name)):
                 journals.append(name)
-                due = not (counter and position and self._is_settled(counter, position))
+                # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
+                ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
+                due = problem is not None or not (position and position.value in ends)
             else:  # another key of the group
                 continue
             if due and self.owns(name):
                 self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
 
-    @staticmethod
-    def _is_settled(counter: Item, position: Item) -> bool:
-        """An append gives the counter and its entry one version, so a position with another may be that of a replaced entry."""
-        if position.value == counter.value + b".0":  # it accepts any version, so it must be younger than the counter
-            return counter.version <= position.version
-        return position.value == b"%s.%d" % (counter.value, counter.version)
-
-    def _counters_and_positions(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item]]]:
-        """Yields the names directly below the journals and the positions in their order, each with its item in both."""
+    def _listings(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item], Optional[Item]]]:
+        """Yields the names directly below the journals, the positions and the problems in their order, each with its item in all three."""
 
         def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
-            last, advanced = "", time.monotonic()
+            last = ""
             while True:
                 try:
                     for item in self.client.list(folder, start=last or folder + "\0", delimiter="/"):
                         if item.key != last:
                             yield _bytes(item.key[len(folder) :], "key"), folder, item
-                            last, advanced = item.key, time.monotonic()
+                            last, self._scan_advanced = item.key, time.monotonic()
                     return
                 except _PASSING as e:  # under a token's limit, a scan that began anew might never reach the last journals
-                    if time.monotonic() >= advanced + _STALL:
-                        advanced = time.monotonic()
-                        self.report(JournalProblem("", "failing", f"the scan for journals keeps failing: {e}", e))
-                    if self._pause_after(e, self.ended):
+                    if self._pause_scan(e, self.ended):
                         raise
 
-        for name, found in itertools.groupby(heapq.merge(names(self.journals), names(self.positions)), lambda row: row[0]):
+        folders = self.group.keys("")
+        for name, found in itertools.groupby(heapq.merge(*map(names, folders)), lambda row: row[0]):
             items = {folder: item for _, folder, item in found}
-            yield _text(name), items.get(self.journals), items.get(self.positions)
+            yield _text(name), items.get(folders[0]), items.get(folders[1]), items.get(folders[2])
+
+    def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
+        """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
+        if time.monotonic() >= self._scan_advanced + _STALL:
+            self._scan_advanced = time.monotonic()
+            self.report(JournalProblem("", "failing", f"the scan for journals keeps failing: {error}", error))
+        return self._pause_after(error, stop)
 
     # Turns
 
@@ -4049,7 +4062,7 @@ class _JournalTurn:
         self._reporter: Optional[threading.Thread] = None  # of a slow call. Until that returns, the other attributes are this thread's
 
     def run(self, read: Optional[_SharedRead]) -> _TurnResult:
-        group, backlog = self._worker.group, False
+        group, storable = self._worker.group, False
         try:
             if self._name.endswith("/"):
                 return self._rest(*group.examine_folder(self._name))
@@ -4058,13 +4071,13 @@ class _JournalTurn:
             self._at = status.position or (Position(0, 0) if self._worker.from_first_left and entries is None else Position.START)
             self._witness = self._key, _version(status.counter)
             if not status.counter and not status.stored_position:  # its entries are no journal, as in the middle of a delete by prefix
-                return "done"
+                return "ignored"
             if status.problem and status.unstored:
                 return self._fail(status.problem, restarted=status.restarted)
             if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
                 return self._rest(status.problem, status.is_journal())
             self._worker.due.advanced(self._due, status.handled, status.last)
-            backlog, more = status.last > status.handled, False
+            storable, more = status.position is not None and status.last > status.handled, False
             if entries is None:
                 entries, more = self._list()
             if not entries and self._at.number > status.handled:
@@ -4072,13 +4085,13 @@ class _JournalTurn:
         except (TrimmedError, JournalChangedError) as e:
             return self._stop(e)
         except InvalidRequestError as e:
-            return self._rest(JournalProblem(self._name, "invalid", str(e), e), backlog)
+            return self._rest(JournalProblem(self._name, "invalid", str(e), e), True)
         except _PASSING as e:
             self._due.unreadable = min(self._due.unreadable, time.monotonic())
             if time.monotonic() < self._due.unreadable + _STALL:
                 raise
             problem = self._problem("failing", str(e), e)
-            return self._fail(problem) if backlog else self._report_failing(problem)  # only a commit deletes a stored problem
+            return self._fail(problem) if storable else self._report_failing(problem)  # only a commit deletes a stored problem
         self._due.unreadable = math.inf
         return self._handle(entries, more)
 
@@ -4094,7 +4107,7 @@ class _JournalTurn:
             self._worker.report(problem, once=True)
         if problem and not needs_operator and not self._name.endswith("/"):  # the key is no counter, but it may have been one
             self._worker.wake(self._name + "/", 0)
-        return "stopped" if needs_operator else "done"
+        return "stopped" if needs_operator else "ignored"
 
     def _begin_at_the_end(self) -> _TurnResult:
         """Stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed.
@@ -4112,6 +4125,8 @@ class _JournalTurn:
         worker, due, began, handled = self._worker, self._due, time.monotonic(), 0
         if self._status.stored_problem:
             due.singles = _SHARED
+        if entries:
+            self._take_witness(entries[-1].position)  # the first ones may be about to expire
         try:
             while handled < len(entries) and not worker.ended.is_set():
                 try:
@@ -4135,13 +4150,14 @@ class _JournalTurn:
 
     def _commit(self, entries: List[Entry]) -> None:
         """Calls handle for the first entries, in one transaction with the new position."""
-        self._witness = _text(_entry_key(_bytes(self._key, "key"), entries[0].number)), entries[0].position.version
         due = self._due
         self._tried = runs = 0
 
         def transaction(tx: Tx) -> Tx:
             nonlocal runs
             runs += 1
+            if self._abandoned:
+                raise TimeoutError("the worker has given up this call")
             tx._deadline = math.inf  # each request has its own time limit, however long handle takes
             self._call_first(tx, entries[: max(self._tried // 2, 1)] if runs > 1 else entries)  # a shorter run meets fewer writes
             if any(op.key == _bytes(self._position_key, "key") for op in tx._then):
@@ -4189,6 +4205,9 @@ class _JournalTurn:
             raise TimeoutError(f"handle has run for {took:.1f} s, but consume has timeout={limit:g}")
         return result
 
+    def _take_witness(self, entry: Position) -> None:
+        self._witness = _text(_entry_key(_bytes(self._key, "key"), entry.number)), entry.version
+
     def _conditions(self) -> List[Tuple[str, int]]:
         """The keys and versions that every write requires. The text of a position would not do: it can recur after a delete or a restore."""
         position = self._status.stored_position
@@ -4213,7 +4232,7 @@ class _JournalTurn:
         if isinstance(error, JournalChangedError):
             return self._fail(self._problem("changed", error._reason, error), restarted=error._restarted)
         if error._left:  # appends would change the counter faster than a problem can be stored
-            self._witness = _text(_entry_key(_bytes(self._key, "key"), error._left.number)), error._left.version
+            self._take_witness(error._left)
         return self._fail(self._problem("trimmed", error._reason, error))
 
     def _fail(self, problem: JournalProblem, **details: int) -> _TurnResult:
@@ -4270,16 +4289,20 @@ class _JournalTurn:
         woken.clear()
         while self._call and not worker.ended.is_set():
             reason = f"entry {number}: handle has run for {time.monotonic() - began:.0f} s"
-            if queue.slow >= queue.concurrency + queue.spare:
+            if full := queue.slow >= queue.concurrency + queue.spare:
                 reason += ". The worker is at its concurrency with such calls, so all its other journals wait"
             problem = self._problem("failing", reason, None)
             try:
-                self._store(problem, {"entry": number if number > self._at.number + 1 else 0})
+                if not self._abandoned:
+                    self._store(problem, {"entry": number if number > self._at.number + 1 else 0})
             except Error as e:
                 if self._has_moved(e):
                     self._abandoned = True
-                    return queue.abandon(self._due)
-            self._report_failing(problem)
+                    queue.abandon(self._due)
+            if not self._abandoned:
+                self._report_failing(problem)
+            elif full:
+                worker.report(problem)
             woken.wait(_STALL)
             woken.clear()
             queue.mark_slow(self._due)
@@ -4479,6 +4502,7 @@ class _Call:
             unknown.code, unknown.node = self.failure.code, self.failure.node
             return unknown
         if self.failure.node:
+            self.failure._retry_after = self._after
             return self.failure
         if self._untrusted:
             return UnavailableError(f'{op}: {self._untrusted}. Write the output of "ringkv ca" into the file of ca or RINGKV_CA')

@@ -1,0 +1,115 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/test/testnet"
+)
+
+// G4: a worker at its bound reports that. The call ignores its context, so it keeps the only turn after its entry was skipped.
+func TestWorkerAtItsBoundSaysSoAfterASkip(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.append("{1}", 2)
+		g := pointsGroup
+		g.Concurrency = 1
+		released := make(chan struct{})
+		defer close(released)
+		m.start(m.c, g, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+			if e.Position.Number == 1 {
+				<-released
+			}
+			return countEntry(ctx, tx, e)
+		})
+		time.Sleep(40 * time.Second)
+		m.resume("{1}", 1)
+		time.Sleep(time.Second)
+		m.wantReported("{1} failing")
+		m.wantPoints(10*time.Minute, map[string]int64{"{1}": 1})
+		m.wantReason("The worker is at its concurrency")
+	})
+}
+
+// A partner first refuses, and then hangs. Half of the turns are free when another journal fails once.
+func TestHangingRetriesDelayNoOtherRetry(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.fill(2, 1)
+		g := pointsGroup
+		g.Concurrency = 4
+		var called sync.Map
+		m.start(m.c, g, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+			if _, again := called.LoadOrStore(e.ID(), true); !again {
+				return errors.New("try again")
+			}
+			if e.Name != "{fine}" {
+				<-ctx.Done()
+			}
+			return countEntry(ctx, tx, e)
+		})
+		time.Sleep(time.Minute)
+		m.append("{fine}", 1)
+		m.wantPoints(10*time.Minute, map[string]int64{"{fine}": 1})
+	})
+}
+
+// The function leaves work to a goroutine, as it could in 0.7.0.
+func TestContextOfACommittedCallLastsAsLongAsTheWorker(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		want := m.fill(1, 1)
+		given := make(chan context.Context, 1)
+		m.start(m.c, pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+			given <- ctx
+			return countEntry(ctx, tx, e)
+		})
+		m.wantPoints(time.Second, want)
+		if err := (<-given).Err(); err != nil {
+			t.Errorf("the worker runs, but the context of its call has ended: %v", err)
+		}
+	})
+}
+
+// Nodes abort the commits for a while, as they do at a contended key. So the function runs again although it has read nothing.
+func TestConflictsDoNotRaiseTheDefaultConcurrency(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		want := m.fill(100, 1)
+		healed := time.Now().Add(20 * time.Second)
+		m.cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			aborted := r.URL.Path == api.PathTxn && time.Now().Before(healed)
+			if aborted {
+				clienttest.WriteProblem(w, r, api.ErrConflict)
+			}
+			return aborted
+		})
+		var mu sync.Mutex
+		var calls, most int
+		count := func(by int) {
+			mu.Lock()
+			defer mu.Unlock()
+			calls += by
+			most = max(most, calls)
+		}
+		stop := m.start(newClient(t, client.Config{Nodes: m.cluster.Addrs(), Direct: true, MaxAttempts: 1}), pointsGroup,
+			func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+				count(1)
+				defer count(-1)
+				time.Sleep(time.Second)
+				return countEntry(ctx, tx, e)
+			})
+		m.wantPoints(2*time.Minute, want)
+		stop()
+		if most > 16 {
+			t.Errorf("%d calls have run at a time, and none was slow", most)
+		}
+	})
+}
