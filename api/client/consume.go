@@ -140,6 +140,7 @@ func (w *worker) run(caller context.Context) error {
 func (w *worker) checkOrClaimFolder(ctx context.Context) error {
 	stored, err := w.c.checkStoredFolder(ctx, &w.group)
 	for errors.Is(err, ErrTooManyRequests) && routine.Sleep(ctx, maxPause) {
+		slog.Warn("ringkv: a worker waits for a limit before it joins its group", "group", w.group.Positions, "error", err)
 		stored, err = w.c.checkStoredFolder(ctx, &w.group)
 	}
 	w.succeeds = stored

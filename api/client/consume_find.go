@@ -50,8 +50,7 @@ func (w *worker) watchJournals(ctx context.Context) error {
 		case name == "" && !below || !w.members.owns(name):
 		case !below:
 			last = change
-			number, _ = strconv.ParseInt(string(change.Value), 10, 64) // the turn reports a value that is no number
-			w.wake(name, number)
+			w.wakeByCounter(name, change)
 		case change.Kind != EventPut: // a trim matters only to a journal that is due anyway
 		case number == 0 || name == "" || w.c.checkJournalKey(w.group.Journals+name) != nil:
 			w.reportOnce(*invalidJournal(name+"/", w.group.notAJournal(name+"/")))
@@ -68,6 +67,13 @@ func (w *worker) watchJournals(ctx context.Context) error {
 func (w *worker) wake(name string, number int64) {
 	if !w.queue.add(name, number) {
 		w.requestScan(false)
+	}
+}
+
+func (w *worker) wakeByCounter(name string, change Event) {
+	number, err := strconv.ParseInt(string(change.Value), 10, 64)
+	if err != nil || !w.queue.addCounter(name, JournalPosition{number, change.Version}) {
+		w.wake(name, 0) // the turn reports a counter that is gone or no number
 	}
 }
 

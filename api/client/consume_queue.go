@@ -68,6 +68,9 @@ type dueJournal struct {
 	slow     chan struct{} // nil unless its turn is slow; gets a signal when an operator resumes it
 	lag      journalLag
 
+	// The values and versions of its counter in the watch: the last one, and the last one that was not above its predecessor.
+	counter, lowCounter JournalPosition
+
 	// Only its turn uses these, without the mutex. It also reads ending and slow, which only it changes.
 	pace       journalPace
 	unreadable time.Time // since when its reads fail; zero if the last one has succeeded
@@ -88,6 +91,27 @@ func (q *journalQueue) add(name string, number int64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.tryAdd(name, number, scanRequest{})
+}
+
+// addCounter is add for a put of the counter.
+func (q *journalQueue) addCounter(name string, counter JournalPosition) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.tryAdd(name, counter.Number, scanRequest{}) {
+		return false
+	}
+	j := q.journals[name]
+	if j.counter.Version == 0 || counter.Number <= j.counter.Number {
+		j.lowCounter = counter
+	}
+	j.counter = counter
+	return true
+}
+
+func (q *journalQueue) lowCounter(j *dueJournal) JournalPosition {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return j.lowCounter
 }
 
 // addWhenRoom is add for a scan. It waits while the queue is full and open.

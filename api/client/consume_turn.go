@@ -81,6 +81,9 @@ func (t *turn) run(ctx context.Context, start *turnStart) turnResult {
 		start = &turnStart{status: status}
 	}
 	status := start.status
+	if low := t.queue.lowCounter(t.due); status.Position != nil && status.Position.Version != 0 && low.Version > status.Position.Version {
+		status.noteCounter(low.Number, true) // appends may have passed the position since
+	}
 	t.stored = status.stored
 	t.witness = Item{Key: t.reader.key, Version: status.version}
 	t.reader.counter = status.Last
@@ -95,6 +98,11 @@ func (t *turn) run(ctx context.Context, start *turnStart) turnResult {
 		t.reader.at = *status.Position
 	case !t.group.FromFirstLeft || start.view != nil:
 		t.reader.at = JournalStart()
+	}
+	if t.stored.emptied() {
+		if result, moved := t.beginAgain(background); moved {
+			return result
+		}
 	}
 	t.queue.advanced(t.due, t.reader.at.Number, status.Last)
 	view := start.view
@@ -124,13 +132,29 @@ func (t *turn) rest(status JournalStatus) turnResult {
 	return turnIgnored
 }
 
-// beginAtTheEnd stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed. The
-// counter has the version that the last entry had. So the journal stops if a restore, which writes the counter first, brings entries.
+// beginAtTheEnd stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed.
 func (t *turn) beginAtTheEnd(ctx context.Context, status JournalStatus) turnResult {
-	end := JournalPosition{Number: status.Last, Version: status.version}
-	write := NewTxn().IfVersion(t.reader.key, status.version).IfVersion(t.positionKey(), t.stored.position.Version)
-	_, err := t.c.Transact(ctx, write.Put(t.positionKey(), []byte(end.String())))
-	if err != nil && !errors.Is(err, ErrConditionFailed) {
+	write := NewTxn().IfVersion(t.reader.key, status.version).Put(t.problemKey(), []byte(emptiedMark))
+	return t.begin(ctx, write, JournalPosition{Number: status.Last})
+}
+
+// beginAgain moves the position of beginAtTheEnd back if earlier entries have appeared: a restore writes the counter first. The group
+// has handled none of them. It returns false if there is none.
+func (t *turn) beginAgain(ctx context.Context) (_ turnResult, moved bool) {
+	first, err := t.reader.firstAfter(ctx, 0)
+	switch number := first.Position.Number; {
+	case err != nil:
+		return t.readFailed(ctx, JournalStatus{}, err), true
+	case number == 0 || number > t.reader.at.Number:
+		return turnDone, false
+	}
+	return t.begin(ctx, NewTxn().Delete(t.problemKey()), positionBefore(first.Position.Number)), true
+}
+
+// begin commits a write together with a position that follows no handled entry.
+func (t *turn) begin(ctx context.Context, write *Txn, at JournalPosition) turnResult {
+	write.IfVersion(t.positionKey(), t.stored.position.Version).Put(t.positionKey(), []byte(at.String()))
+	if _, err := t.c.Transact(ctx, write); err != nil && !errors.Is(err, ErrConditionFailed) {
 		return t.readFailed(ctx, JournalStatus{}, err)
 	}
 	return turnMore

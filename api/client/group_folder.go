@@ -43,7 +43,7 @@ func (c *Client) checkStoredFolder(ctx context.Context, g *Group) (stored bool, 
 	return true, &api.InvalidError{
 		Where: fmt.Sprintf("the group %q", g.Positions),
 		Detail: fmt.Sprintf("consumes the journals in %q, not those in %q: correct the folder, or give it positions of its own. "+
-			"If the journals have moved, stop the workers and delete the key %q", strings.TrimPrefix(followPath(c.space.full(g.Positions), path), string(c.space)),
+			"If the stored folder is wrong, or the journals have moved, stop the workers and delete the key %q", strings.TrimPrefix(followPath(c.space.full(g.Positions), path), string(c.space)),
 			g.Journals, g.Positions+journalsKey),
 	}
 }

@@ -170,7 +170,7 @@ func (g *Group) notAJournal(folder string) error {
 	return &api.InvalidError{
 		Where: "the folder " + shorten(g.Journals+folder),
 		Detail: fmt.Sprintf("contains keys that belong to no journal directly below %s. If journals lie one folder deeper, name that folder as "+
-			"their prefix. If a counter was deleted, restore it", shorten(g.Journals)),
+			"their prefix. The name of a journal must not contain a slash. If a counter was deleted, restore it", shorten(g.Journals)),
 	}
 }
 

@@ -118,16 +118,18 @@ func (c *Client) journalStatus(g *Group, name string, counter Item, stored group
 		status.Problem = invalidJournal(name, err)
 		return status
 	}
-	if status.Last >= status.handled() {
-		return status
-	}
-	restarted := counter.Version != 0 // an absent counter may be restored with all its entries
-	if known := status.Problem; known == nil || !known.Stopped() || restarted && !known.Restarted {
-		changed := &JournalChangedError{Position: *status.Position, counter: status.Last}
-		status.Problem = &JournalProblem{Name: name, Kind: ProblemChanged, Reason: changed.cause(), Err: changed, Restarted: restarted}
-		status.unstored = true
-	}
+	status.noteCounter(status.Last, counter.Version != 0)
 	return status
+}
+
+// noteCounter stops the journal if a counter is below the position. An absent one may still be restored with all its entries.
+func (s *JournalStatus) noteCounter(counter int64, exists bool) {
+	known := s.Problem
+	if counter < s.handled() && (known == nil || known.Kind == ProblemFailing || known.Stopped() && exists && !known.Restarted) {
+		changed := &JournalChangedError{Position: *s.Position, counter: counter}
+		s.Problem = &JournalProblem{Name: s.Name, Kind: ProblemChanged, Reason: changed.cause(), Err: changed, Restarted: exists}
+		s.unstored = true
+	}
 }
 
 // groupState is what a group has stored about one journal. An item that is absent is zero.
@@ -144,6 +146,12 @@ type storedProblem struct {
 	Entry     int64       `json:"entry,omitempty"`
 	Restarted bool        `json:"restarted,omitempty"`
 }
+
+// emptiedMark takes the place of a problem beside a position at which a group has begun because no entry was left. Without a position of
+// its own it counts as no problem, and the first commit deletes it.
+const emptiedMark = `{"emptied":true}`
+
+func (s groupState) emptied() bool { return string(s.problem.Value) == emptiedMark }
 
 // decode returns the position, nil if there is none, and the problem at that position, nil if there is none.
 func (s groupState) decode(name string) (*JournalPosition, *JournalProblem) {

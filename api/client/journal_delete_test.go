@@ -128,17 +128,40 @@ func TestSlowWorkerLeavesNoTraceOfADeletedJournal(t *testing.T) {
 }
 
 // A restore writes the counter before the entries, so the journal first looks emptied.
-func TestGroupThatBeginsAtWhatIsLeftNoticesRestoredEntries(t *testing.T) {
+func TestGroupThatBeginsAtWhatIsLeftHandlesRestoredEntries(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
 		g := pointsGroup
 		g.FromFirstLeft = true
 		m.start(m.c, g, countEntry)
-		m.commit(client.NewTxn().Put("ledger/{1}", []byte("1")))
+		m.commit(client.NewTxn().Put("ledger/{1}", []byte("2")))
 		time.Sleep(time.Second)
-		m.commit(client.NewTxn().Put(client.EntryKey("ledger/{1}", 1), nil))
-		time.Sleep(time.Second)
-		m.wantListed("{1} changed")
+		m.wantListed("{1} 0")
+		m.commit(client.NewTxn().Put(client.EntryKey("ledger/{1}", 1), nil).Put(client.EntryKey("ledger/{1}", 2), nil))
+		m.wantPoints(time.Second, map[string]int64{"{1}": 2})
+		m.wantReported()
+	})
+}
+
+// The counter has passed the position before the worker's next turn, so only its watch has seen it below.
+func TestCounterBelowThePositionIsNotedFromTheWatch(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		g := pointsGroup
+		g.Concurrency = 1
+		m.start(m.c, g, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+			time.Sleep(time.Second)
+			return countEntry(ctx, tx, e)
+		})
+		m.wantPoints(5*time.Second, m.fill(1, 2))
+		m.append("{busy}", 1)
+		m.commit(client.NewTxn().DeleteRange(client.Range{Prefix: "ledger/{0}"}))
+		m.append("{0}", 1)
+		m.append("{0}", 2)
+		time.Sleep(5 * time.Second)
+		if p := m.status("{0}").Problem; p == nil || !p.Restarted {
+			t.Errorf("the stored problem is %+v", p)
+		}
 	})
 }
 

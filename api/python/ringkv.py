@@ -103,6 +103,7 @@ _STALL = 30.0  # how long a call of handle may run, or reads may fail, until a w
 _SPARE = 64  # turns with such a call that do not count towards the default concurrency
 _REPORT = 3.0  # the longest time between two reports of a monitored group
 _FOLDER = "group/journals"  # the key below the positions of a group that has the path to its journals
+_EMPTIED = b'{"emptied":true}'  # stands in place of a problem beside a position at which a group has begun because no entry was left
 _PROBLEMS, _LIVE = "problems/", "live/"  # folders below the positions of a group, as in the Go SDK
 _WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
 
@@ -3205,7 +3206,7 @@ class _Group:
         raise InvalidRequestError(
             f"the group {self.positions!r} consumes the journals in {(folder + path).removeprefix(prefix)!r}, not those in {self.journals!r}: "
             "correct the folder, or give it positions of its own. "
-            f"If the journals have moved, stop the workers and delete the key {self.positions + _FOLDER!r}"
+            f"If the stored folder is wrong, or the journals have moved, stop the workers and delete the key {self.positions + _FOLDER!r}"
         )
 
     def claim_folder(self) -> None:
@@ -3250,7 +3251,7 @@ class _Group:
         error = InvalidRequestError(
             f"{_quoted('the folder', self.journals + folder)} contains keys that belong to no journal directly below "
             f"{self.journals!r:.80}. If journals lie one folder deeper, name that folder as their prefix. "
-            "If a counter was deleted, restore it"
+            "The name of a journal must not contain a slash. If a counter was deleted, restore it"
         )
         return JournalProblem(folder, "invalid", str(error), error)
 
@@ -3272,12 +3273,17 @@ class _Status:
         except InvalidRequestError as e:
             self.problem = JournalProblem(name, "invalid", str(e), e)
             return
-        if self.last < self.handled and (not self.problem or not self.problem.stopped or counter and not self.restarted):
-            how = f"the counter is at {self.last}, below the position {self.position}: a restore or a writer has reset it"
+        self.note_counter(name, self.last, counter is not None)
+
+    def note_counter(self, name: str, counter: int, exists: bool) -> None:
+        """Stops the journal if a counter is below the position. An absent one may still be restored with all its entries."""
+        known = self.problem
+        if counter < self.handled and (not known or known.kind == "failing" or known.stopped and exists and not self.restarted):
+            how = f"the counter is at {counter}, below the position {self.position}: a restore or a writer has reset it"
             error = JournalChangedError(how)
             error.position = self.position or Position.START
             self.problem = JournalProblem(name, "changed", how, error)
-            self.restarted = counter is not None
+            self.restarted = exists
             self.unstored = True
 
     def _decode(self, name: str, key: str, position: Item) -> None:
@@ -3313,6 +3319,10 @@ class _Due:
         self.read: Optional[_SharedRead] = None  # for its next turn
         self.retrying = False  # its turn holds one of the slots for retries
         self.resumed: Optional[threading.Event] = None  # is set when an operator resumes it; None unless its turn is slow
+
+        # The values and versions of its counter in the watch: the last one, and the last one that was not above its predecessor.
+        self.counter: Optional[Position] = None
+        self.low_counter: Optional[Position] = None
 
         # Only health depends on these. After a takeover it is scanning until a turn has looked at it, and then catching up.
         self.seen: List[Tuple[int, float]] = []  # ascending: the entries up to each number have waited since its time
@@ -3372,6 +3382,17 @@ class _DueJournals:
                 journal.inherited = number
                 self._set_phase(journal, _SCANNING)
             journal.saw(number, min(scan.since if scan else math.inf, time.monotonic()))
+            return True
+
+    def add_counter(self, name: str, counter: Position) -> bool:
+        """Is add for a put of the counter."""
+        with self._changed:
+            if not self.add(name, counter.number):
+                return False
+            journal = self._journals[name]
+            if not journal.counter or counter.number <= journal.counter.number:
+                journal.low_counter = counter
+            journal.counter = counter
             return True
 
     def _push(self, name: str, pause: float) -> None:
@@ -3913,8 +3934,10 @@ class _Worker:
 
     def _wake_for(self, name: str, below: bool, event: Event) -> None:
         journal = _bytes(self.journals + name, "key")
-        if not below:  # the turn reports a value that is no number
-            self.wake(name, int(event.value) if event.value and re.fullmatch(rb"[0-9]{1,19}", event.value) else 0)
+        if not below:
+            is_number = event.value and re.fullmatch(rb"[0-9]{1,19}", event.value)
+            if not is_number or not self.due.add_counter(name, Position(int(event.value or 0), event.version)):
+                self.wake(name, 0)  # the turn reports a counter that is gone or no number
         elif event.kind != "put":  # a trim matters only to a journal that is due anyway
             return
         elif name and (number := _entry_number(journal, _bytes(event.key, "key"))) and _has_tag(self.client._prefix + journal):
@@ -3973,7 +3996,7 @@ class _Worker:
                 journals.append(name)
                 # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
                 ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
-                due = problem is not None or not (position and position.value in ends)
+                due = bool(problem and problem.value != _EMPTIED) or not (position and position.value in ends)
             else:  # another key of the group
                 continue
             if due and self.owns(name):
@@ -4070,12 +4093,16 @@ class _JournalTurn:
             self._status = status = status or group.status(self._name)
             self._at = status.position or (Position(0, 0) if self._worker.from_first_left and entries is None else Position.START)
             self._witness = self._key, _version(status.counter)
+            if (low := self._due.low_counter) and status.position and 0 < status.position.version < low.version:
+                status.note_counter(self._name, low.number, True)  # appends may have passed the position since
             if not status.counter and not status.stored_position:  # its entries are no journal, as in the middle of a delete by prefix
                 return "ignored"
             if status.problem and status.unstored:
                 return self._fail(status.problem, restarted=status.restarted)
             if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
                 return self._rest(status.problem, status.is_journal())
+            if status.stored_problem and status.stored_problem.value == _EMPTIED and (moved := self._begin_again()):
+                return moved
             self._worker.due.advanced(self._due, status.handled, status.last)
             storable, more = status.position is not None and status.last > status.handled, False
             if entries is None:
@@ -4110,14 +4137,21 @@ class _JournalTurn:
         return "stopped" if needs_operator else "ignored"
 
     def _begin_at_the_end(self) -> _TurnResult:
-        """Stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed.
+        """Stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed."""
+        txn = self._worker.client.txn().if_version(self._key, _version(self._status.counter)).put(self._problem_key, _EMPTIED)
+        return self._begin(txn, Position(self._status.last, 0))
 
-        The counter has the version that the last entry had. So the journal stops if a restore, which writes it first, brings entries.
-        """
-        status, txn = self._status, self._worker.client.txn()
-        txn.if_version(self._key, _version(status.counter)).if_version(self._position_key, _version(status.stored_position))
+    def _begin_again(self) -> Optional[_TurnResult]:
+        """Moves that position back if earlier entries have appeared: a restore writes the counter first. The group has handled none."""
+        first = _Journal(self._worker.client, "consume", self._key, None)._first(1, self._at.number)
+        if first is None:
+            return None
+        return self._begin(self._worker.client.txn().delete(self._problem_key), Position(first.number - 1, 0) if first.number > 1 else Position.START)
+
+    def _begin(self, txn: Txn, at: Position) -> _TurnResult:
+        """Commits txn together with a position that follows no handled entry."""
         with contextlib.suppress(ConditionFailedError):
-            txn.put(self._position_key, str(Position(status.last, _version(status.counter)))).commit()
+            txn.if_version(self._position_key, _version(self._status.stored_position)).put(self._position_key, str(at)).commit()
         return "more"
 
     def _handle(self, entries: List[Entry], more: bool) -> _TurnResult:

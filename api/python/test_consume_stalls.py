@@ -139,10 +139,28 @@ class TestStalls(CommandTest):
         self.assertLessEqual(len(listed), 5 * 60)
 
     def test_emptied_journal_has_no_backlog_from_first_left(self):
-        last = self.append("{1}", "abc")
+        self.append("{1}", "abc")
         self.kv.delete_prefix("j/{1}/")
         self.start(from_first_left=True)
-        eventually("it has a position", lambda: self.values("at/") == {"{1}": str(last)})
+        eventually("it has a position", lambda: self.values("at/") == {"{1}": "3.0"})
+        self.kv.txn().put(f"j/{{1}}/{2:019}", "b").put(f"j/{{1}}/{3:019}", "c").commit()  # a restore writes the entries last
+        self.await_seen({"{1}": "bc"})
+
+    def test_counter_below_the_position_is_noted_from_the_watch(self):
+        released = threading.Event()
+        self.addCleanup(released.set)
+        self.append("{1}", "ab")
+        self.start(lambda tx, entry: (entry.text == "!" and released.wait(), record(tx, entry)), concurrency=1)
+        self.await_seen({"{1}": "ab"})
+        [worker] = self.kv._workers
+        self.append("{busy}", "!")
+        eventually("its only turn is taken", lambda: list(worker.due._journals) == ["{busy}"])
+        self.kv.delete_prefix("j/{1}")
+        self.append("{1}", "xyz")
+        eventually("the watch has shown the counter", lambda: getattr(worker.due._journals.get("{1}"), "low_counter", None))
+        released.set()
+        self.await_problems({"{1}": "changed"})
+        self.assertTrue(self.kv.get("at/problems/{1}").json()["restarted"])
 
     def test_entry_that_kills_its_worker_is_reached(self):
         def fatal(tx, entry):

@@ -58,7 +58,7 @@ func lagSteps(name string, mayBeGone bool) []Step {
 	if mayBeGone {
 		return []Step{{Text: "Check that the group's workers run and reach the cluster. Start them if not."}, listStep(name), forgetStep(name)}
 	}
-	return []Step{listStep(name), {Text: "Fix what fails. If nothing does, start more workers."}}
+	return []Step{listStep(name), {Text: "Fix what fails. If nothing does, check that the workers do not keep restarting, or start more."}}
 }
 
 func stopSteps(name string) []Step {

@@ -33,7 +33,7 @@ func TestConsumerGroups(t *testing.T) {
 group_behind for 2m0s: The consumer group a/ is 3 minutes behind, with 2 workers.
 Appends succeed and entries are kept, but their handling is late. Its last report has 3 failing journals.
 - journal list PREFIX --positions a/ --problems
-- Fix what fails. If nothing does, start more workers.`},
+- Fix what fails. If nothing does, check that the workers do not keep restarting, or start more.`},
 		"silent": {[]consumers.Group{silent}, `warning: 1 monitored, 1 behind, 0 with stopped journals
 group_behind for 4m0s: No worker of the consumer group $'my\x20group/' has reported for 4 minutes.
 Appends succeed and entries are kept, but their handling is late.

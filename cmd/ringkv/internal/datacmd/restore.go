@@ -42,7 +42,7 @@ It never lowers the counter of a journal, and leaves equal entries as they are.
 If a journal has started again since the backup, the command names it, and exits
 with 4. It restores nothing of that journal, unless you add --overwrite.
 
-It restores journals after all other keys, so consumer groups repeat no effect.
+It restores journals after all other keys, so positions and effects come first.
 Before --overwrite, stop the workers of consumer groups: a position and its
 effect are rolled back at different times.
 

@@ -20,7 +20,8 @@ const (
 		"it rolls back a position and its effect at different times, so a running worker can repeat or lose effects"
 
 	newVersionsNote = "the restored keys include %d entries of journals, which have new versions: " +
-		"a consumer group whose position is such an entry N stops until \"ringkv journal resume\". Other consumers must continue after N.0"
+		"a consumer group whose position is such an entry N stops until \"ringkv journal resume\". Other consumers must continue after N.0. " +
+		"If \"ringkv journal delete\" had removed such a journal, its groups may handle entries a second time"
 	counterOmittedNote = "the prefix omits the counter of a journal, so its entries were restored as ordinary keys: " +
 		"for the whole journal, give its key as the prefix, without the last \"/\""
 

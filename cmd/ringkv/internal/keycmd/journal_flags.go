@@ -54,7 +54,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 func parseOlderThan(text string, now time.Time) (time.Time, error) {
 	t, err := parseAgeOrTime(text, now, "a duration such as 90d")
 	if err == nil && !t.Before(now) {
-		return t, errors.New("is not in the past: to delete all entries but the last, trim with --keep 1")
+		return t, errors.New("is not in the past, so every entry would count as old. For that, trim with --keep 1, or delete without an age")
 	}
 	return t, err
 }

@@ -23,7 +23,7 @@ Running workers notice it. If a restore runs, wait for its end first.
   changed  The group accepts the new version of the entry at its position. The
            command shows that entry: check that the group has handled it. If
            not, the journal has started again, and requires --after. It always
-           does once a worker has seen its counter below the position.
+           does once a worker has seen an existing counter below the position.
 
 --name selects one journal. With --skip, the group passes over the one entry at
 which that journal fails or hangs. With --after N, it continues with entry N+1,

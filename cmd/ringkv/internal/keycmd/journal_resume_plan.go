@@ -125,7 +125,7 @@ func (r *resumeRun) planGap(ctx context.Context, p *resumption) error {
 
 func (r *resumeRun) planSkip(ctx context.Context, p *resumption) error {
 	if !hasProblem(p.journal, client.ProblemFailing) {
-		p.refusal = "no entry fails there, so leave out --skip"
+		p.refusal = "no entry fails there, so leave out --skip. To pass over an entry that kills its worker, give its number to --after"
 		return nil
 	}
 	if slow := p.journal.Problem.Entry; slow != 0 {
