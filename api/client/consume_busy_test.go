@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/test/testnet"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // keepAppending gives the journal {1} an entry every 20 ms until the test ends, and lets TTLs run meanwhile.
@@ -37,6 +38,7 @@ func (m *market) distantClient(handled func(http.ResponseWriter, *http.Request) 
 
 // The oldest entry expires between the worker's listing and its commit. The function is ten times as fast as the appends.
 func TestGroupBeginsAtWhatIsLeftWhileEntriesExpire(t *testing.T) {
+	tier.Long(t)
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
 		m.keepAppending(client.TTL(5 * time.Second))
@@ -60,6 +62,7 @@ func TestGroupBeginsAtWhatIsLeftWhileEntriesExpire(t *testing.T) {
 
 // The oldest entry expires between the worker's listing and its next request.
 func TestNewGroupReportsALossWhileEntriesExpire(t *testing.T) {
+	tier.Long(t)
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
 		m.keepAppending(client.TTL(time.Second))
@@ -73,6 +76,7 @@ func TestNewGroupReportsALossWhileEntriesExpire(t *testing.T) {
 
 // As TestJournalWithADamagedEntryIsReported, but the counter changes between any two requests of the worker.
 func TestBusyJournalWithADamagedEntryIsReported(t *testing.T) {
+	tier.Long(t)
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
 		m.keepAppending()

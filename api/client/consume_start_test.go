@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/internal/test/testnet"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // Somebody erases a name from the last entry. The counter and the position then still agree.
@@ -77,6 +78,7 @@ func TestFolderThatBeginsLikeThePositionsIsRefused(t *testing.T) {
 
 // G5: a worker with one turn needs the entries of one journal at a time.
 func TestSharedReadOfLargeEntriesIsBounded(t *testing.T) {
+	tier.Search(t)
 	testnet.Virtual(t, func(t *testing.T) {
 		const journals, size = 65, 1 << 20
 		m := newMarket(t)
