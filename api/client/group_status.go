@@ -151,7 +151,10 @@ type storedProblem struct {
 // its own it counts as no problem, and the first commit deletes it.
 const emptiedMark = `{"emptied":true}`
 
-func (s groupState) emptied() bool { return string(s.problem.Value) == emptiedMark }
+// emptied reports whether the mark was written with the position. A restore can put it beside a later one, which must not go back.
+func (s groupState) emptied() bool {
+	return string(s.problem.Value) == emptiedMark && s.problem.Version == s.position.Version
+}
 
 // decode returns the position, nil if there is none, and the problem at that position, nil if there is none.
 func (s groupState) decode(name string) (*JournalPosition, *JournalProblem) {

@@ -139,6 +139,12 @@ func TestGroupThatBeginsAtWhatIsLeftHandlesRestoredEntries(t *testing.T) {
 		m.wantListed("{1} 0")
 		m.commit(client.NewTxn().Put(client.EntryKey("ledger/{1}", 1), nil).Put(client.EntryKey("ledger/{1}", 2), nil))
 		m.wantPoints(time.Second, map[string]int64{"{1}": 2})
+
+		// The restore of an older backup brings the mark back, beside a position that follows handled entries.
+		m.commit(client.NewTxn().Put(g.Positions+"problems/{1}", []byte(`{"emptied":true}`)))
+		m.commit(client.NewTxn().Append("ledger/{1}", nil))
+		time.Sleep(time.Second)
+		m.wantPoints(time.Second, map[string]int64{"{1}": 3})
 		m.wantReported()
 	})
 }

@@ -3296,6 +3296,11 @@ class _Status:
             if self.stored_problem and (stored := self.stored_problem.json())["position"] == position.text:
                 self.problem, self.restarted = JournalProblem(name, stored["kind"], stored["reason"]), bool(stored.get("restarted"))
 
+    def emptied(self) -> bool:
+        """Whether _EMPTIED was written with the position. A restore can put it beside a later one, which must not go back."""
+        mark = self.stored_problem
+        return mark is not None and mark.value == _EMPTIED and mark.version == _version(self.stored_position)
+
     def is_journal(self) -> bool:
         """Whether the name is that of a journal, or was one when the group stored its position."""
         return not self.problem or self.problem.kind != "invalid" or self.stored_position is not None
@@ -4101,7 +4106,7 @@ class _JournalTurn:
                 return self._fail(status.problem, restarted=status.restarted)
             if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
                 return self._rest(status.problem, status.is_journal())
-            if status.stored_problem and status.stored_problem.value == _EMPTIED and (moved := self._begin_again()):
+            if status.emptied() and (moved := self._begin_again()):
                 return moved
             self._worker.due.advanced(self._due, status.handled, status.last)
             storable, more = status.position is not None and status.last > status.handled, False

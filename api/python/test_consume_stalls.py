@@ -145,6 +145,9 @@ class TestStalls(CommandTest):
         eventually("it has a position", lambda: self.values("at/") == {"{1}": "3.0"})
         self.kv.txn().put(f"j/{{1}}/{2:019}", "b").put(f"j/{{1}}/{3:019}", "c").commit()  # a restore writes the entries last
         self.await_seen({"{1}": "bc"})
+        self.kv.put("at/problems/{1}", '{"emptied":true}')  # the restore of an older backup brings the mark back
+        self.append("{1}", "d")
+        self.await_seen({"{1}": "bcd"})
 
     def test_counter_below_the_position_is_noted_from_the_watch(self):
         released = threading.Event()
