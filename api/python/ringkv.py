@@ -2035,7 +2035,7 @@ class Tx(_Operations):
             raise _Stale(self._stale)
         if not writes and not conditions and not self._listed._if and len(self._read) <= 1:
             return None
-        txn = Txn(self._client)
+        txn = Tx(self._client, self._deadline, self._runs)
         txn._if += self._listed._if
         for key, item in self._read.items():
             txn.if_version(key, item.version if item else 0)
