@@ -143,7 +143,6 @@ func TestGroupThatBeginsAtWhatIsLeftHandlesRestoredEntries(t *testing.T) {
 		// The restore of an older backup brings the mark back, beside a position that follows handled entries.
 		m.commit(client.NewTxn().Put(g.Positions+"problems/{1}", []byte(`{"emptied":true}`)))
 		m.commit(client.NewTxn().Append("ledger/{1}", nil))
-		time.Sleep(time.Second)
 		m.wantPoints(time.Second, map[string]int64{"{1}": 3})
 		m.wantReported()
 	})
