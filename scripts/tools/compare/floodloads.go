@@ -34,9 +34,10 @@ const (
 // tenant is a token with its connections.
 type tenant struct {
 	*httpStore
-	sdk   *client.Client
-	redis []*redis.Client // one for each node
-	wide  *atomic.Uint32  // counts the wide writes of all tenants
+	sdk       *client.Client
+	redis     []*redis.Client // one for each node
+	pipelines []*pipelinePort // one for each node
+	wide      *atomic.Uint32  // counts the wide writes of all tenants
 }
 
 // newTenant connects with a token, for up to so many clients.
@@ -48,6 +49,7 @@ func newTenant(s *secured, addrs []string, token string, clients int) (*tenant, 
 	t := &tenant{httpStore: &httpStore{addrs: addrs, transport: s.transport(token)}, sdk: sdk, wide: &s.wide}
 	for _, addr := range s.redisAddrs {
 		t.redis = append(t.redis, redis.NewClient(&redis.Options{Addr: addr, Password: token, TLSConfig: s.tls, PoolSize: clients, MaxRetries: -1}))
+		t.pipelines = append(t.pipelines, newPipelinePort(addr, token, s.tls, clients))
 	}
 	return t, nil
 }
@@ -57,6 +59,9 @@ func (t *tenant) close() {
 	_ = t.sdk.Close()
 	for _, r := range t.redis {
 		_ = r.Close()
+	}
+	for _, p := range t.pipelines {
+		p.close()
 	}
 }
 
@@ -231,12 +236,14 @@ func sdkWide(ctx context.Context, t *tenant, w *worker) error {
 }
 
 func redisPipeline(ctx context.Context, t *tenant, w *worker) error {
-	pipe := t.anyRedis(w).Pipeline()
-	for _, key := range t.nextWideKeys() {
-		pipe.Set(ctx, key, w.value(), 0)
+	commands := make([]byte, 0, 64*wideKeys)
+	prefix := t.widePrefix()
+	key := []byte(prefix)
+	for i := range wideKeys {
+		key = strconv.AppendInt(key[:len(prefix)], int64(i), 10)
+		commands = appendCommand(commands, []byte("SET"), key, w.value())
 	}
-	_, err := pipe.Exec(ctx)
-	return err
+	return t.pipelines[w.rand.IntN(len(t.pipelines))].send(ctx, commands, wideKeys)
 }
 
 func lockAndRelease(ctx context.Context, t *tenant, w *worker) error {
