@@ -183,22 +183,26 @@ func (c *redisClient) Begin(ctx context.Context, starved time.Duration) context.
 	return c.request
 }
 
-func (c *redisClient) Finished(r session.Report) {
+func (c *redisClient) Finished(r session.Report, n int) {
 	c.open.Answered()
 	status, result := redisStatus(&r)
-	c.metrics.observe(&r, status)
-	c.trace(&r, status)
+	c.metrics.observe(&r, status, n)
+	c.trace(&r, status, n)
 	if r.Err != nil && !c.LacksCredential() {
 		c.metrics.unsupported.add(c.server.cfg.Logger, c.addr, r.Err)
 	}
 	if log := &c.server.auditLog; log.out != nil && (r.Audited || isRefusal(status)) {
-		log.add(c.addr, c.sender, auditEntry{Action: "REDIS " + strings.ToUpper(r.Command), Status: status, Result: string(result)})
+		for range n {
+			log.add(c.addr, c.sender, auditEntry{Action: "REDIS " + strings.ToUpper(r.Command), Status: status, Result: string(result)})
+		}
 	}
 }
 
-// trace counts a command for its client, and logs it if it was slow. The commands of a pipeline that share a commit get one line.
-func (c *redisClient) trace(r *session.Report, status int) {
-	c.request.Count()
+// trace counts n commands for their client, and logs one that was slow. The commands of a pipeline that share a commit get one line.
+func (c *redisClient) trace(r *session.Report, status, n int) {
+	for range n {
+		c.request.Count()
+	}
 	if took := c.starved + r.Took; isSlow(c.request, took) && !c.logged {
 		c.logged = true
 		c.server.slowLog.add(c.request, "REDIS "+strings.ToUpper(r.Command), "", status, took)

@@ -82,7 +82,8 @@ func redisResult(status int) string {
 	return "error"
 }
 
-func (m *redisMetrics) observe(r *session.Report, status int) {
+// observe counts n commands with the same report.
+func (m *redisMetrics) observe(r *session.Report, status, n int) {
 	labels := redisLabels{r.Command, redisResult(status)}
 	found, ok := m.byLabels.Load(labels)
 	if !ok {
@@ -90,13 +91,15 @@ func (m *redisMetrics) observe(r *session.Report, status int) {
 		m.byLabels.Store(labels, found)
 	}
 	by, _ := found.(*statusMetrics)
-	by.requests.Inc()
-	by.seconds.Observe(r.Took.Seconds())
+	by.requests.Add(float64(n))
 	load := m.reads
 	if r.Writes {
 		load = m.writes
 	}
-	if r.UsedKeys && load.recorder != nil {
-		load.record(status, r.Took)
+	for range n {
+		by.seconds.Observe(r.Took.Seconds())
+		if r.UsedKeys && load.recorder != nil {
+			load.record(status, r.Took)
+		}
 	}
 }

@@ -64,7 +64,7 @@ func BenchmarkSampling(b *testing.B) {
 		for i := 0; b.Loop(); i++ {
 			c.addr = addrs[i%len(addrs)]
 			get(claim, c.Begin(limited, 0))
-			c.trace(&session.Report{Took: time.Millisecond}, http.StatusOK)
+			c.trace(&session.Report{Took: time.Millisecond}, http.StatusOK, 1)
 		}
 	})
 }

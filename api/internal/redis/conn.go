@@ -80,7 +80,7 @@ func (c *conn) serve() {
 				return
 			}
 		case c.out.isDue(len(c.in.arrived) > 0 || draining, draining):
-			if !c.out.flush() {
+			if !c.flush(draining) {
 				return
 			}
 			if c.in.hasMore() {
@@ -100,6 +100,15 @@ func (c *conn) serve() {
 	c.close()
 }
 
+// flush is output.flush. While draining it keeps the last byte: a client with all its replies would send its next pipeline, and that
+// would be refused too.
+func (c *conn) flush(draining bool) (serving bool) {
+	if draining {
+		return c.out.flushAllBut(1)
+	}
+	return c.out.flush()
+}
+
 // await waits for the next command, and reads what has arrived.
 func (c *conn) await() {
 	var err error
@@ -116,7 +125,7 @@ func (c *conn) await() {
 // drain reads what has arrived behind a failure. The reply to that is not sent before, so that what the client sends after it is executed.
 func (c *conn) drain() {
 	began := time.Now()
-	err := c.in.awaitFor(pipelineGap)
+	err := c.in.awaitFor(max(pipelineGap, c.session.HoldTime()))
 	if c.waited += min(time.Since(began), pipelineGap); err == nil && c.waited < maxGaps {
 		c.closing = !c.read()
 		return

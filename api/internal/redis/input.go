@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 const (
@@ -46,10 +47,13 @@ type input struct {
 	arrived []resp.Command // read and not executed
 	room    [4]resp.Command
 	memory  int64         // of arrived
-	starved time.Duration // spent in take since the last command was executed
+	starved time.Duration // waited in take since the last command was executed
 	broken  error         // a resp.ErrProtocol that follows arrived
 	ended   bool          // the client has closed its sending direction
 	deep    bool          // see deepRead
+
+	refusing bool             // the session is halted, so no argument is worth a wait for memory
+	taking   *traffic.Request // the context of take, which learns whether it has waited; nil after a wait
 
 	awaiting   bool      // a read of the socket would begin a burst
 	burst      int       // bytes of the last burst, up to largeBurst
@@ -134,7 +138,9 @@ func (in *input) hasNext() bool {
 		depth = deepRead
 	}
 	switch {
-	case len(in.arrived) >= depth*keyspace.MaxShared:
+	case len(in.arrived) >= depth*keyspace.MaxShared, in.starved > keyspace.MaxLost:
+		return false
+	case in.refusing && in.memory >= budget.Small/2: // commands without keys still run, so they must not depend on the pool
 		return false
 	case in.reader.Ready():
 		return true
@@ -161,10 +167,19 @@ func (in *input) drop(n int) {
 
 // take waits for the memory of an argument.
 func (in *input) take(n int64) error {
-	if in.ctx.Claim.Bytes()+n > budget.Small { // others never wait
-		defer func(began time.Time) { in.starved += time.Since(began) }(time.Now())
+	if in.refusing || in.ctx.Claim.Bytes()+n <= budget.Small { // a small claim never waits
+		return keyspace.AwaitMemory(in.ctx, n, time.Nanosecond)
 	}
-	return keyspace.AwaitMemory(in.ctx, n, keyspace.Timeout/2)
+	if in.taking == nil {
+		in.taking = &traffic.Request{Context: in.ctx}
+	}
+	began := time.Now()
+	err := keyspace.AwaitMemory(in.taking, n, keyspace.Timeout/2)
+	if in.taking.Waits() != 0 { // the time of the other calls would add up in a long import
+		in.starved += time.Since(began)
+		in.taking = nil
+	}
+	return err
 }
 
 // Read reads from the socket, and measures bursts.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -36,6 +37,44 @@ func TestFullPool(t *testing.T) {
 		r.pipeline(slices.Repeat([]string{`ECHO a → …`}, 700)...)
 		if r.run("PING → +PONG"); time.Since(began) > 2500*time.Millisecond {
 			c.t.Errorf("the replies took %v", time.Since(began))
+		}
+	})
+}
+
+// The pool has room for two more commands every half second, so no single wait fails.
+func TestWaitsForArgumentsAreLostTime(t *testing.T) {
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		r := c.dial(0)
+		r.run("PING → +PONG")
+		pool := c.nodes[0].Memory().Clients
+		taken := pool.Size() - budget.Small
+		pool.Add(taken)
+		stop := every(500*time.Millisecond, func() {
+			pool.Add(-2500)
+			taken -= 2500
+		})
+		began := time.Now()
+		replies := r.doAll(numbered(100, 100, "SET k# "+strings.Repeat("x", 1000)))
+		if took := time.Since(began); took > 2500*time.Millisecond || !strings.HasPrefix(replies[0].text, "ABORTED the pipeline has waited") {
+			c.t.Errorf("after %v: %s", took, runsOf(replies))
+		}
+		stop()
+		pool.Add(-taken)
+	})
+}
+
+func TestRefusedCommandsWaitForNoMemory(t *testing.T) {
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		r := c.dial(0)
+		r.run("PING → +PONG")
+		pool := c.nodes[0].Memory().Clients
+		pool.Add(pool.Size())
+		defer pool.Add(-pool.Size())
+		large := slices.Repeat([]string{"SET a " + strings.Repeat("x", 40<<10) + " → -ABORTED…"}, 4)
+		began := time.Now()
+		r.pipeline(append(large, slices.Repeat([]string{`ECHO a → "a"`}, 700)...)...)
+		if took := time.Since(began); took > 2500*time.Millisecond {
+			c.t.Errorf("the replies took %v", took)
 		}
 	})
 }

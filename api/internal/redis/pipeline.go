@@ -25,7 +25,10 @@ func (c *conn) read() bool {
 	answered := c.pipeline.ended && len(c.out.gathered) == 0 && !c.out.isWriting()
 	c.session.Arrive()
 	c.in.deep = c.session.ChargesPending()
+	c.in.refusing = c.session.Halted()
+	starved := c.in.starved
 	more := c.in.read()
+	c.session.Lose(c.in.starved - starved)
 	if len(c.in.arrived) == 0 {
 		return more
 	}
@@ -42,10 +45,10 @@ func (c *conn) read() bool {
 // notePipelineEnd is called when all commands that were read are executed. Their last reply must not be sent yet: otherwise the client's
 // next pipeline may be pending.
 func (c *conn) notePipelineEnd() {
-	matters := c.writes() > 0 || c.session.ChargesPending()
+	matters := c.writes() > 0 || c.session.HasTriedWrites() || c.session.ChargesPending()
 	if matters && !c.session.InMulti() && !c.in.isPending() {
 		c.pipeline.ended = true
-		c.session.NonePending()
+		c.session.EndPipeline()
 	}
 }
 

@@ -204,6 +204,7 @@ func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(c
 func TestRandomPipelinesAreAppliedOnce(t *testing.T) {
 	tier.Long(t)
 	tier.NoRace(t)
+	const crowdCommands = 25_600 // in a round of all workers, which bounds the time of a case
 	cases := 4
 	if tier.IsSearch() {
 		cases = 60
@@ -224,6 +225,11 @@ func TestRandomPipelinesAreAppliedOnce(t *testing.T) {
 			if rng.IntN(3) == 0 { // alone, many of these take 1 to 3 s
 				l.patterns = append(l.patterns, pick(rng, slowPatterns...))
 				l.commands = min(int((time.Second+seed.N(rng, 3*time.Second))/roundTrip), 2995)
+			}
+			if rng.IntN(3) == 0 { // these meet each other only in the nodes' queues
+				l.workers = 1 + rng.IntN(400)
+				l.ownShare = 1
+				l.commands = min(l.commands, 1+crowdCommands/l.workers)
 			}
 			t.Logf("%+v; %d partitions; round trips of %v, and %v to the clients", *l, s.partitions, roundTrip, clientTrip)
 			inCluster(t, s, func(c *testCluster) {

@@ -48,6 +48,7 @@ type Spec struct {
 
 	access   Access
 	accessOf func(Args) Access // if that depends on the arguments
+	stores   func(Args) bool   // see Stores; nil means never
 }
 
 // All returns all commands.
@@ -62,6 +63,11 @@ func (s *Spec) Access(args Args) Access {
 	}
 	return s.access
 }
+
+// Stores reports whether the command is an unconditional SET, MSET, HSET, SADD or ZADD, in any spelling. Imports consist of these.
+func (s *Spec) Stores(args Args) bool { return s.stores != nil && s.stores(args) }
+
+func always(Args) bool { return true }
 
 // Replies that many commands have.
 //

@@ -12,8 +12,8 @@ import (
 
 func hashCommands() []Spec {
 	return []Spec{
-		{Name: "hset", Arity: -4, access: update, Run: hset},
-		{Name: "hmset", Arity: -4, access: update, Run: hmset},
+		{Name: "hset", Arity: -4, access: update, stores: always, Run: hset},
+		{Name: "hmset", Arity: -4, access: update, stores: always, Run: hmset},
 		{Name: "hincrby", Arity: 4, access: update, Run: hincrby},
 		{Name: "hincrbyfloat", Arity: 4, access: update, Run: hincrbyfloat},
 		{Name: "hsetnx", Arity: 4, access: update, Run: onCollection(hashType, hsetnx)},

@@ -7,7 +7,7 @@ import (
 
 func setCommands() []Spec {
 	return []Spec{
-		{Name: "sadd", Arity: -3, access: update, Run: onCollection(setType, sadd)},
+		{Name: "sadd", Arity: -3, access: update, stores: always, Run: onCollection(setType, sadd)},
 		{Name: "srem", Arity: -3, access: update, Run: onCollection(setType, remove)},
 		{Name: "smembers", Arity: 2, access: read, Run: onCollection(setType, smembers)},
 		{Name: "sismember", Arity: 3, access: read, Run: onCollection(setType, contains)},

@@ -15,7 +15,7 @@ import (
 
 func sortedSetCommands() []Spec {
 	specs := []Spec{
-		{Name: "zadd", Arity: -4, access: update, Run: scoring{}.run},
+		{Name: "zadd", Arity: -4, access: update, stores: isPlainZadd, Run: scoring{}.run},
 		{Name: "zincrby", Arity: 4, access: update, Run: scoring{adds: true}.run},
 		{Name: "zrem", Arity: -3, access: update, Run: onCollection(sortedSetType, remove)},
 		{Name: "zscore", Arity: 3, access: read, Run: onCollection(sortedSetType, zscore)},
@@ -156,6 +156,11 @@ func (s scoring) withOptions(args Args) scoring {
 		}
 	}
 	return s
+}
+
+func isPlainZadd(args Args) bool {
+	s := scoring{}.withOptions(args[2:])
+	return !s.ifAbsent && !s.ifExists && !s.ifHigher && !s.ifLower && !s.adds
 }
 
 func (s scoring) skips(exists bool, old, score float64) bool {

@@ -20,7 +20,7 @@ func stringCommands() []Spec {
 		{Name: "append", Arity: 3, access: update, Run: appendTo},
 		{Name: "incrbyfloat", Arity: 3, access: update, Run: incrByFloat},
 		{Name: "strlen", Arity: 2, access: read, Run: strlen},
-		{Name: "mset", Arity: -3, Keys: everyOtherArg, access: Writes, Run: mset, Blind: blindMset},
+		{Name: "mset", Arity: -3, Keys: everyOtherArg, access: Writes, stores: always, Run: mset, Blind: blindMset},
 		{Name: "msetnx", Arity: -3, Keys: everyOtherArg, access: change, Run: msetNX},
 		assigning("set", -3, parseSet),
 		assigning("getset", 3, parseGetSet),
@@ -205,8 +205,12 @@ func assigning(name string, arity int, parse func(Args) assignment) Spec {
 		Run:      func(v *keyspace.View, args Args) resp.Value { a := parse(args); return a.run(v, args[1]) },
 		Blind:    func(args Args) (keyspace.Blind, bool) { a := parse(args); return a.blind(args[1]) },
 		accessOf: func(args Args) Access { a := parse(args); return a.access() },
+		stores:   func(args Args) bool { return isPlain(parse(args)) },
 	}
 }
+
+// isPlain reports whether neither the write nor its reply depends on the old value.
+func isPlain(a assignment) bool { return !a.ifAbsent && !a.ifExists && !a.returnsOld }
 
 func parseGetSet(args Args) assignment { return assignment{value: args[2], returnsOld: true} }
 

@@ -147,13 +147,14 @@ func (r *round) read(ctx context.Context) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, sharedReadTime)
 		defer cancel()
-		if v.fetchIn(ctx, v.missing(keys), r.apart) == nil {
+		err := v.fetchIn(ctx, v.missing(keys), r.apart)
+		if err == nil {
 			return
 		}
 		if ctx.Err() != nil { // a read that is given up does not report the lock for which it has waited
 			MetRival(ctx)
 		}
-		r.separate()
+		r.separate(err)
 		r.jobs = r.jobs[:1]
 	}
 	v.prefetch(v.missing(r.jobs[0].Reads), r.apart)
@@ -179,7 +180,7 @@ func (r *round) finish(ctx context.Context) {
 	case IsUnknown(err), r.alone():
 		r.answer(err)
 	default: // one job may have caused it, and the others must not suffer
-		r.separate()
+		r.separate(err)
 		if !HasTime(r.first.ctx) {
 			r.first.fail(Abort(AsError(err, false).Reason))
 		}
@@ -290,8 +291,8 @@ func (r *round) lose(failed []txn.Failure) {
 }
 
 // separate follows an error that any job may have caused. The first runs alone, and the followers try with half as many.
-func (r *round) separate() {
-	r.first.limit, r.first.separated = 1, true
+func (r *round) separate(err error) {
+	r.first.limit, r.first.separated = 1, err
 	for _, t := range r.followers {
 		t.limit = max(len(r.jobs)/2, 1)
 	}

@@ -33,8 +33,8 @@ type Result struct {
 	Wrote bool // the job has writes that are committed, or may be
 
 	// Only the first result of a call has these.
-	Separated bool // an error has ended the sharing, and any of the remaining jobs may cause it again
-	Large     bool // the values are so large that more jobs would be read in vain
+	Separated error // has ended the sharing, and any of the remaining jobs may cause it again
+	Large     bool  // the values are so large that more jobs would be read in vain
 }
 
 // task is one call of Run.
@@ -44,7 +44,7 @@ type task struct {
 	ctx       context.Context //nolint:containedctx // of the call
 	jobs      []Job
 	explored  bool
-	separated bool // see Result
+	separated error // see Result
 	mayWrite  bool
 	hasLost   bool
 	turns     [][]byte // the keys of its queues

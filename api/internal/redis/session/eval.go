@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/ringkv/ringkv/api/internal/redis/command"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
@@ -10,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/script"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 const (
@@ -120,9 +122,7 @@ func (s *Session) compile(ctx context.Context, digest string, source []byte) (co
 
 // asScript calls run once the node has a place for a script.
 func (s *Session) asScript(ctx context.Context, run func() error) error {
-	select {
-	case s.scripts <- struct{}{}:
-	case <-ctx.Done():
+	if !s.takeScriptPlace(traffic.Of(ctx), ctx.Done()) {
 		return ctx.Err()
 	}
 	defer func() { <-s.scripts }()
@@ -131,6 +131,23 @@ func (s *Session) asScript(ctx context.Context, run func() error) error {
 		return keyspace.Refusal("%v", err)
 	}
 	return err
+}
+
+// takeScriptPlace waits for a place for a script, and charges the wait to request. It reports false if canceled is closed first.
+func (c *Commands) takeScriptPlace(request *traffic.Request, canceled <-chan struct{}) bool {
+	select {
+	case c.scripts <- struct{}{}:
+		return true
+	default:
+	}
+	began := time.Now()
+	defer func() { request.Lose(time.Since(began)) }()
+	select {
+	case c.scripts <- struct{}{}:
+		return true
+	case <-canceled:
+		return false
+	}
 }
 
 // callFromScript is redis.call.
@@ -156,7 +173,7 @@ func (s *Session) callFromScript(v *keyspace.View, from *script.Script, selected
 	}
 	if !v.Has(c.inspected()) { // a script that waits for a read leaves its place to another
 		<-s.scripts
-		defer func() { s.scripts <- struct{}{} }()
+		defer s.takeScriptPlace(traffic.Of(v.Context()), nil)
 	}
 	v.Prefetch(c.inspected())
 	reply := c.data.Run(v, c.Args)

@@ -19,6 +19,8 @@ const (
 	// bulkPipeline is the number of commands that a client would send again if each had a commit of its own. So writes of hot keys end no
 	// merge while that many wait, and for keyspace.Timeout afterwards, which covers the rest of the pipeline.
 	bulkPipeline = 128
+	// fewCalls is the length from which on a merge probably takes all commands that have arrived.
+	fewCalls = 8
 )
 
 // merge executes the first commands of a pipeline with one commit, and returns how many. With 0, nothing has happened.
@@ -33,7 +35,15 @@ func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.
 	if len(arrived) < longPipeline {
 		units = s.equallyHot(ctx, units)
 	}
-	if len(units) < 2 || s.enter(ctx, arrived[:countCommands(units)]) != nil {
+	if len(units) < 2 {
+		return 0
+	}
+	var r risk
+	for i := 0; i < len(units) && r < anyWrites; i++ {
+		r = max(r, s.highestRisk(units[i]))
+	}
+	ctx, err := s.enter(ctx, arrived[:countCommands(units)], r)
+	if err != nil {
 		return 0
 	}
 	results := s.runMerged(ctx, units, began.Before(s.bulkUntil))
@@ -55,18 +65,23 @@ func (s *Session) adaptWindow(tried int, results []keyspace.Result) {
 	}
 }
 
-// mergeable returns the first units that have arrived whole and are permitted. It admits the client once for all: scripts check their
-// rights later, which is not valid after Admit has failed.
+// mergeable returns the first units that have arrived whole, are permitted, and fit the budget. It admits the client once for all: scripts
+// check their rights later, which is not valid after Admit has failed.
 func (s *Session) mergeable(ctx context.Context, arrived []resp.Command) (units []unit) {
 	var calls []call
 	start := 0 // of the next unit
 	for i := 0; i < len(arrived) && len(units) < s.window; i++ {
 		c, err := s.find(&arrived[i], s.database, false)
-		if err != nil || !s.canMerge(&c, i > start) {
+		if err != nil || !s.canMerge(&c, i > start) || !s.lost.allows(s.riskOf(&c)) {
 			break
 		}
 		if i == 0 && s.permit(ctx, &c) != nil || i > 0 && s.permitKeys(&c) != nil {
 			break
+		}
+		if len(calls) == fewCalls { // each growth would keep the array of the earlier units alive during the wait for admission
+			most := min(len(arrived), s.window)
+			calls = slices.Grow(calls, max(most-len(calls), 0))
+			units = slices.Grow(units, most-len(units))
 		}
 		calls = append(calls, c)
 		if !calls[start].opens || c.executes {
@@ -114,7 +129,7 @@ func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keys
 	if batch.Len() < 2 {
 		return nil
 	}
-	s.tried = countCommands(units[:batch.Len()])
+	s.step.tried = countCommands(units[:batch.Len()])
 	replies, err := s.write(ctx, batch)
 	switch {
 	case err == nil && replies == nil: // an operation has failed
@@ -124,7 +139,7 @@ func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keys
 		s.singly = countCommands(units[:batch.Len()]) - 1
 		return nil
 	case err != nil && !keyspace.IsUnknown(err) && (keyspace.HasTime(ctx) || !keyspace.IsFailure(err)):
-		s.singly = countCommands(units[:batch.Len()]) - 1 // one of them may have caused that, and the others must not suffer
+		s.separate(countCommands(units[:batch.Len()])-1, err)
 		return nil
 	}
 	results := make([]keyspace.Result, batch.Len())
@@ -138,12 +153,19 @@ func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keys
 
 // runJobs runs the jobs of the first units.
 func (s *Session) runJobs(ctx context.Context, units []unit, jobs []keyspace.Job) []keyspace.Result {
-	s.tried = countCommands(units[:len(jobs)])
+	s.step.tried = countCommands(units[:len(jobs)])
 	results := s.run(ctx, jobs...)
-	if results[0].Separated {
-		s.singly = countCommands(units[len(results):len(jobs)])
+	if err := results[0].Separated; err != nil {
+		s.separate(countCommands(units[len(results):len(jobs)]), err)
 	}
 	return results
+}
+
+// separate has the next n commands run singly: one of them may have caused err, and the others must not suffer. After a failure their
+// steps are lost time, because on an idle node they would have shared one commit.
+func (s *Session) separate(n int, err error) {
+	s.singly = n
+	s.step.metRival = s.step.metRival || keyspace.IsFailure(err)
 }
 
 // batchOf returns the first units that can be one transaction of blind writes.

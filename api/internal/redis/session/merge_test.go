@@ -48,8 +48,8 @@ type tokenClient struct {
 	admits, endsAt int // calls of Admit; with 0 the token does not end
 }
 
-func (c *tokenClient) ended() bool           { return c.endsAt > 0 && c.admits >= c.endsAt }
-func (*tokenClient) Finished(session.Report) {}
+func (c *tokenClient) ended() bool                { return c.endsAt > 0 && c.admits >= c.endsAt }
+func (*tokenClient) Finished(session.Report, int) {}
 
 func (c *tokenClient) Admit(context.Context) error {
 	if c.admits++; c.ended() {

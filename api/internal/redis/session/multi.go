@@ -34,6 +34,9 @@ type multi struct {
 	database redisformat.Database // of the next command, and of the session after EXEC
 }
 
+// queues reports whether a command waits for EXEC.
+func (s *Session) queues(c *call) bool { return s.multi != nil && c.inMulti != runsAtOnce }
+
 func (s *Session) queue(ctx context.Context, c *call) (resp.Value, error) {
 	if c.selects {
 		database, err := s.databaseOf(c.Args)
@@ -72,22 +75,31 @@ func (m *multi) fail(err error) {
 
 // refuse notes in the state of the transaction that a command does not run, and returns what the client gets.
 func (s *Session) refuse(ctx context.Context, c *call, err error) (resp.Value, error) {
-	_, malformed := errors.AsType[arityError](err)
 	switch {
 	case c.executes:
 		s.endTransaction()
 		return resp.Value{}, discarded(err)
-	case s.multi != nil:
-		s.multi.fail(err)
+	case s.multi != nil: // MULTI and SELECT only fail the open transaction
 	case c.opens && keyspace.IsFailure(err): // or the commands behind it would run one by one
 		s.Halt(err)
 		return s.begin(ctx, c)
 	case c.selects && keyspace.IsFailure(err): // or the commands behind it would run in the wrong database
 		return s.selectDespite(ctx, c, err)
-	case c.watches && !malformed:
-		s.watchErr = err
 	}
+	s.noteRefusal(c, err)
 	return resp.Value{}, err
+}
+
+// noteRefusal makes the next EXEC fail if it depends on a command that does not run.
+func (s *Session) noteRefusal(c *call, err error) {
+	switch {
+	case s.multi != nil:
+		s.multi.fail(err)
+	case c.watches:
+		if _, malformed := errors.AsType[arityError](err); !malformed {
+			s.watchErr = err
+		}
+	}
 }
 
 // discarded returns the error of an EXEC that has had no effect, or perhaps none, because of err.

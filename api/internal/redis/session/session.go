@@ -26,8 +26,8 @@ type Client interface {
 	Prefixes() (read, write []string)
 	// SetName gives the connection a name for operators, or none if name is empty. It has only visible ASCII characters.
 	SetName(name []byte)
-	// Finished counts and audits a command.
-	Finished(Report)
+	// Finished counts and audits n commands with the same report.
+	Finished(r Report, n int)
 }
 
 // Report describes a command that has its reply.
@@ -52,21 +52,32 @@ type Session struct {
 	database     redisformat.Database
 	selectFailed bool // see selectDB
 
-	version  resp.Version
-	quit     bool  // the connection is to end
-	halted   error // see Halt
-	singly   int   // so many of the next commands are not merged
-	window   int   // the most units that the next merge looks at
-	multi    *multi
-	watches  keyspace.Watches
-	watchErr error // a WATCH has failed, so the next EXEC does
+	version   resp.Version
+	quit      bool  // the connection is to end
+	halted    error // see Halt
+	explained bool  // a reply has told the client why the session is halted
+	singly    int   // so many of the next commands are not merged
+	window    int   // the most units that the next merge looks at
+	multi     *multi
+	watches   keyspace.Watches
+	watchErr  error // a WATCH has failed, so the next EXEC does
 
 	bulkUntil time.Time // see bulkPipeline
 	lost      lostTime
-	tried     int           // commands that the running call of Execute has tried to commit together
-	entered   bool          // the node has admitted that call
-	queued    time.Duration // how long it has waited for that
-	writes    int           // see Writes
+	hold      hold
+	step      stepState
+	placed    bool // Client.Admit has succeeded, so it waits for no other client again
+	writes    int  // see Writes
+}
+
+// stepState belongs to the running call of Execute.
+type stepState struct {
+	stepReport
+
+	began    time.Time
+	entered  bool               // the node has admitted it
+	inPieces bool               // it has more keys than a transaction, and its pieces may wait for each other's memory
+	cancel   context.CancelFunc // of the deadline that its risk has set; may be nil
 }
 
 // NewSession returns the session of a new connection. send gets each reply.
@@ -74,21 +85,8 @@ func (c *Commands) NewSession(client Client, send func(resp.Value, resp.Version)
 	return &Session{Commands: c, client: client, send: send, id: c.sessions.Add(1), version: resp.RESP2, window: keyspace.MaxShared}
 }
 
-// Halt makes commands on keys fail with reason until Resume. A session halts itself after a failure, so that the commands which have
-// arrived behind the failed one do not overtake it.
-func (s *Session) Halt(reason error) { s.halted = reason }
-
-// Resume undoes Halt. The next commands begin a new pipeline.
-func (s *Session) Resume() {
-	s.halted, s.lost = nil, lostTime{}
-	s.singly, s.window = 0, keyspace.MaxShared
-}
-
 // Writes returns how many commands, transactions and scripts have written, or may have.
 func (s *Session) Writes() int { return s.writes }
-
-// Halted reports whether the session is halted.
-func (s *Session) Halted() bool { return s.halted != nil }
 
 // HasQuit reports whether the client has asked to end the connection.
 func (s *Session) HasQuit() bool { return s.quit }
@@ -107,30 +105,44 @@ func (s *Session) Memory() int64 {
 	return s.watches.Memory()
 }
 
-var errBehindFailure = keyspace.Abort("an earlier command of this pipeline has failed, and this one must not overtake it")
-
 // Execute executes the first of the commands that have arrived, perhaps together with some behind it, and sends their replies. It returns
 // how many it has executed. It takes memory from the claim of ctx; the caller gives that back.
 func (s *Session) Execute(ctx context.Context, arrived []resp.Command) int {
+	if s.explained {
+		if n := s.refuseBehind(arrived); n > 0 {
+			return n
+		}
+	}
 	began := time.Now()
 	deadline := began.Add(keyspace.Timeout)
 	switch {
 	case s.halted != nil:
-	case s.lost.ofArrived > keyspace.MaxLost:
+	case !s.lost.allows(onlyReads):
 		s.halted = errLostTime
 	default:
-		deadline = deadline.Add(-s.lost.ofArrived)
+		deadline = deadline.Add(-s.lost.spent(onlyReads))
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	request := traffic.Of(ctx)
-	defer request.End()
-	s.tried, s.entered, s.queued = 0, false, 0
-	n := s.execute(ctx, arrived, began)
-	report := stepReport{took: time.Since(began) - s.queued, queued: s.queued, tried: s.tried, executed: n}
-	report.lost, report.metRival = request.LostTime()
+	s.step = stepState{began: began}
+	defer s.endStep(traffic.Of(ctx))
+	s.step.executed = s.execute(ctx, arrived, began)
+	return s.step.executed
+}
+
+// endStep gives back what the step holds, and charges its losses.
+func (s *Session) endStep(request *traffic.Request) {
+	report := s.step.stepReport
+	lost, unmeasured := request.LostTime()
+	report.took = time.Since(s.step.began) - report.queued
+	report.lost = lost
+	starved := request.Waits()&traffic.Memory != 0 && !s.step.inPieces
+	report.metRival = report.metRival || unmeasured || starved
 	s.lost.charge(report)
-	return n
+	request.End() // before the context ends, which would mean that the client has left
+	if s.step.cancel != nil {
+		s.step.cancel()
+	}
 }
 
 func (s *Session) execute(ctx context.Context, arrived []resp.Command, began time.Time) int {
@@ -140,13 +152,13 @@ func (s *Session) execute(ctx context.Context, arrived []resp.Command, began tim
 		return n
 	}
 	c, err := s.find(&arrived[0], s.selected(), s.multi == nil)
-	queued := s.multi != nil && c.inMulti != runsAtOnce
+	queued := s.queues(&c)
 	var reply resp.Value
 	if err == nil {
 		err = s.permit(ctx, &c)
 	}
 	if err == nil && c.usesKeys && !queued {
-		err = s.enter(ctx, arrived[:1])
+		ctx, err = s.enter(ctx, arrived[:1], s.riskOf(&c))
 	}
 	switch {
 	case err != nil:
@@ -162,16 +174,24 @@ func (s *Session) execute(ctx context.Context, arrived []resp.Command, began tim
 
 // finish sends the reply of a command, or its error.
 func (s *Session) finish(c *call, reply resp.Value, err error, ran bool, began time.Time) {
-	r := Report{Command: c.name, UsedKeys: ran && c.usesKeys, Writes: c.writes(), Audited: c.audited, Took: time.Since(began)}
+	r := c.report(ran)
+	r.Took = time.Since(began)
 	if err != nil {
 		r.Err = keyspace.AsError(err, false)
-		if reply = r.Err.Reply(); r.Err.IsFailure() && s.halted == nil {
-			s.halted = errBehindFailure
+		reply = r.Err.Reply()
+		if r.Err.IsFailure() {
+			s.halted = cmp.Or(s.halted, errBehindFailure)
+			s.explained = true
 		}
 	}
 	r.IsError = reply.IsError()
-	s.client.Finished(r)
+	s.client.Finished(r, 1)
 	s.send(reply, s.version)
+}
+
+// report returns what is known of a command before its reply. ran is false if it is only queued.
+func (c *call) report(ran bool) Report {
+	return Report{Command: c.name, UsedKeys: ran && c.usesKeys, Writes: c.writes(), Audited: c.audited}
 }
 
 // permit returns an error if the session may not run or queue a command.
@@ -180,7 +200,7 @@ func (s *Session) permit(ctx context.Context, c *call) error {
 		return s.halted
 	}
 	if !c.forStrangers {
-		if err := s.client.Admit(ctx); err != nil {
+		if err := s.admitClient(ctx); err != nil {
 			return err
 		}
 	}
