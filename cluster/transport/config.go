@@ -114,9 +114,9 @@ type Config struct {
 	// FrameBytes is the maximum payload of a frame with several envelopes. A larger envelope gets its own frame. Default
 	// 1 MiB.
 	FrameBytes int
-	// MaxCalls limits the calls in flight to one peer. Default 4096.
+	// MaxCalls limits the calls in flight to one peer. Default 65536, because a transaction has a call for each of its partitions.
 	MaxCalls int
-	// MaxHandlers limits the requests of all peers that are handled concurrently. Default 4096.
+	// MaxHandlers limits the requests of all peers that are handled concurrently. At most 4096 of them have a goroutine. Default 65536.
 	MaxHandlers int
 }
 
@@ -129,8 +129,8 @@ func (c Config) withDefaults() Config {
 	c.StallTimeout = cmp.Or(c.StallTimeout, 30*time.Second)
 	c.MaxQueueBytes = cmp.Or(c.MaxQueueBytes, 64<<20)
 	c.FrameBytes = cmp.Or(c.FrameBytes, 1<<20)
-	c.MaxCalls = cmp.Or(c.MaxCalls, 4096)
-	c.MaxHandlers = cmp.Or(c.MaxHandlers, 4096)
+	c.MaxCalls = cmp.Or(c.MaxCalls, 1<<16)
+	c.MaxHandlers = cmp.Or(c.MaxHandlers, 1<<16)
 	if c.Answers == nil {
 		c.Answers = budget.NewPool(int64(c.MaxQueueBytes))
 	}

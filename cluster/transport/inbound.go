@@ -226,14 +226,24 @@ func (in *inbound) handleRequest(body []byte) error {
 		in.refuse(req.ID)
 		return nil
 	}
-	n.requests.Add(1)
 	req.Body = bytes.Clone(req.Body) // the handler owns it
-	if !in.handleAsync(req) {
+	switch {
+	case in.handleAsync(req):
+	case in.t.goroutines.Add(1) <= maxHandlerGoroutines:
 		in.handlers.Add(1)
 		go in.handle(&handling{Request: req})
+	default:
+		in.t.goroutines.Add(-1)
+		n.handling.Add(-1)
+		in.refuse(req.ID)
+		return nil
 	}
+	n.requests.Add(1)
 	return nil
 }
+
+// maxHandlerGoroutines limits the running calls of Handler. Each has a stack, so it needs far more memory than one of HandleAsync.
+const maxHandlerGoroutines = 4096
 
 func (in *inbound) refuse(id uint64) {
 	in.t.counters.requestsRefused.Add(1)
@@ -265,6 +275,7 @@ func (in *inbound) handle(req *handling) {
 	req.ctx.Context, req.ctx.Claim.Pool = ctx, in.out.answers //nolint:fatcontext // set once for each request
 	defer req.ctx.Claim.Release()
 	status, body := in.t.cfg.Handler.HandleRequest(&req.ctx, in.from, req.Method, req.Body)
+	in.t.goroutines.Add(-1)
 	in.t.counters.handling.Add(-1) // before the response, so that a caller that has it does not see itself counted
 	in.respond(wire.Response{ID: req.ID, Status: status, Body: body})
 }

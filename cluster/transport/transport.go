@@ -45,6 +45,7 @@ type Transport struct {
 	levels     levels
 	tlsChanges atomic.Uint64 // number of calls of RenewTLS
 	handshakes atomic.Uint64 // number of accepted streams
+	goroutines atomic.Int64  // that run Config.Handler
 
 	ctx    context.Context // ends when Close is called
 	cancel context.CancelCauseFunc

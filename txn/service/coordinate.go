@@ -111,14 +111,6 @@ func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline,
 // coordinate runs the request as one transaction. Without an answer and an error it must run again as a new one, and keeps its
 // ticket. Otherwise the ticket ends when the transaction is decided, which may be after its client has left.
 func (s *Service) coordinate(ctx context.Context, plan *txn.Plan, t *ticket, deadline, arrived time.Time, restarts int) (*txn.Response, error) {
-	weight, err := s.enterWide(ctx, plan, deadline)
-	if err != nil {
-		s.contention.leave(t, s.sched.Now())
-		return nil, err
-	}
-	if weight > 0 {
-		defer s.wide.Release(weight)
-	}
 	c, publicID, err := s.register(plan, t, deadline, arrived, restarts)
 	if err != nil {
 		s.contention.leave(t, s.sched.Now())
@@ -156,7 +148,7 @@ func (s *Service) register(plan *txn.Plan, t *ticket, deadline, arrived time.Tim
 	switch {
 	case s.identity == nil, s.closed:
 		return nil, "", &txn.Error{Err: fmt.Errorf("%w: the node is starting or stopping", txn.ErrUnavailable)}
-	case len(s.coordinating) >= s.cfg.MaxRunning, !s.hasRoom(plan.Bytes()):
+	case len(s.coordinating) >= s.cfg.MaxRunning, !s.hasRoom(runningBytes(plan)):
 		return nil, "", &txn.Error{Err: txn.ErrOverloaded}
 	case s.tracker.Full():
 		s.renewIncarnation()
@@ -183,7 +175,7 @@ func (s *Service) register(plan *txn.Plan, t *ticket, deadline, arrived time.Tim
 	c.task = s.newTask(c.core, func(e *txn.Effects) { s.onCoordinatorEffects(c, e) })
 	c.task.observe = observe
 	s.coordinating[c.id] = c
-	s.bytes += plan.Bytes()
+	s.bytes += runningBytes(plan)
 	return c, publicID, nil
 }
 
@@ -227,7 +219,7 @@ func (s *Service) unregister(c *coordination) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.coordinating, c.id)
-	s.bytes -= c.plan.Bytes()
+	s.bytes -= runningBytes(c.plan)
 	c.tracker.Finish(c.id)
 }
 

@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/internal/sched"
@@ -32,7 +30,6 @@ type Service struct {
 	contention *contention
 	arbiter    *arbiter.Arbiter
 	replies    replyQueue
-	wide       *semaphore.Weighted // see enterWide
 
 	recoveriesStarted atomic.Uint64
 	alarms            atomic.Uint64
@@ -72,7 +69,6 @@ func New(cfg Config) *Service {
 		sched:        cfg.Scheduler,
 		contention:   newContention(),
 		arbiter:      arbiter.New(cfg.Scheduler),
-		wide:         semaphore.NewWeighted(maxWideParticipants),
 		replies:      replyQueue{notEmpty: make(chan struct{}, 1)},
 		sent:         make(map[ring.PartitionID]*sentWatermark),
 		coordinating: make(map[command.TxnID]*coordination),
