@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Usage: scripts/compare-etcd.sh [TABLE...] [--rounds N] [--seconds N] [--keys LIST] [--rows LIST] [--only SYSTEM]
 #                                [--profiles DIR] [--plot FILE] [--cache DIR] [--commit COMMIT] [--nodes LIST] [--share N]
-#                                [--clients LIST] [--deadline DURATION] [--quota N]
+#                                [--clients LIST] [--deadline DURATION] [--quota N] [--cores N]
 #
 # Compares ringkv to etcd and PostgreSQL on this machine (Linux) and prints tables in Markdown. One program, scripts/tools/compare,
 # measures all: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
+# Beside each load on ringkv, a second client sends one put a second.
 #
 #   goals        the loads for which ringkv has a goal, each with the wanted ratio
 #   operations   put, get and transaction; put with a million keys (default)
@@ -37,7 +38,7 @@
 #
 # The flags behind each table show its defaults. --deadline, such as 5s, limits each call of the Go SDK and of Python.
 # --quota, such as 0.25, gives each node of these tables that share of a core, and leaves out PostgreSQL. It needs root or a
-# delegated CPU controller.
+# delegated CPU controller. --cores sets GOMAXPROCS of the nodes of floods and work, as a pod sees all cores of its host.
 #
 # --rounds is how often each system is measured (default 2), --seconds how long a measurement lasts (default 5; those of
 # sizes and the put with a million keys take four times as long, those of listings two fifths). --keys replaces the numbers of
@@ -90,7 +91,7 @@ parse_flags() {
 	while [ $# -gt 0 ]; do
 		case $1 in
 		-h | --help) usage && exit ;;
-		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients | --deadline | --quota)
+		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients | --deadline | --quota | --cores)
 			[ $# -ge 2 ] || die "$1 wants a value"
 			;;
 		-*) die "unknown flag $1; see --help" ;;
@@ -107,7 +108,7 @@ parse_flags() {
 		--keys) keys=$2 ;;
 		--only) only=$2 ;;
 		--commit) commit=$2 ;;
-		--rows | --nodes | --share | --clients | --deadline | --quota) options+=("$1" "$2") ;;
+		--rows | --nodes | --share | --clients | --deadline | --quota | --cores) options+=("$1" "$2") ;;
 		--profiles) options+=(-profiles "$(cd "$called_in" && mkdir -p "$2" && realpath "$2")") ;;
 		--plot) [[ $2 == /* ]] && plot=$2 || plot=$called_in/$2 ;;
 		--cache) [[ $2 == /* ]] && cache=$2 || cache=$called_in/$2 ;;

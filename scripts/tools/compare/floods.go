@@ -92,7 +92,7 @@ func (cfg *config) eachSecured(ctx context.Context, fn func(context.Context, *sh
 	own.systems = nil
 	for _, s := range cfg.systems {
 		if strings.HasPrefix(s.name(), "ringkv") {
-			own.systems = append(own.systems, &secured{system: s})
+			own.systems = append(own.systems, &secured{system: s, cores: cfg.cores})
 		}
 	}
 	return own.eachRound(ctx, 3, func(ctx context.Context, c *cluster) error {

@@ -38,6 +38,7 @@ type goal struct {
 	limit    float64
 	besides  *column // shown after the figure
 	toPrefix string  // says what to is, unless it is etcd
+	optional bool    // it is left out unless to was measured
 }
 
 // side names a row of a table.
@@ -50,6 +51,10 @@ func goalsOf(manyKeys int) []goal {
 	more := func(what, load string, figure column, limit float64) goal {
 		of, to := side{withPartitions(load, manyPartitions), "ringkv"}, side{withPartitions(load, partitions), "ringkv"}
 		return goal{what: what, figure: figure, of: of, to: to, limit: limit, toPrefix: "with 64: "}
+	}
+	asBefore := func(load string) goal {
+		of, to := side{load, "ringkv"}, side{load, otherBuild{}.name()}
+		return goal{what: load + ", beside --commit", figure: nodesCPU, of: of, to: to, limit: 1.08, toPrefix: "--commit: ", optional: true}
 	}
 	rate := column{value: perSecond.value, format: "%.0f/s"}
 	return []goal{
@@ -72,6 +77,7 @@ func goalsOf(manyKeys int) []goal {
 		both("get of 1 MiB", loadLarge, column{value: throughput.value, format: "%.0f MB/s"}, true, 1, &nodesCPU),
 		more("a transfer with 1,024 partitions", loadTransfer, nodesCPU, 1.15),
 		more("idle with 1,024 partitions", idle, shareOfCore, 2),
+		asBefore(loadPut), asBefore(loadGet), asBefore(loadSwap), asBefore(loadAdd),
 	}
 }
 
@@ -275,7 +281,7 @@ func (t *table) printGoals(w io.Writer) error {
 	out.WriteString("\n| workload | ringkv | etcd, or as named | ratio | wanted | met |\n|---|---|---|---|---|---|\n")
 	for _, g := range t.goals {
 		of, to := t.find(g.of), t.find(g.to)
-		if of == nil {
+		if of == nil || to == nil && g.optional {
 			continue
 		}
 		other, ratio, met := "", "", ""

@@ -209,6 +209,9 @@ func (w *worker) loop(ctx context.Context, began *atomic.Pointer[time.Time], end
 
 // measure waits for the warm-up and the measured time, and reads what the nodes use.
 func (l *load) measure(ctx context.Context, c *cluster, began *atomic.Pointer[time.Time]) (*result, error) {
+	if l.clients > 0 {
+		defer c.startBystander(ctx)()
+	}
 	if !sleep(ctx, l.warmup) {
 		return nil, context.Cause(ctx)
 	}

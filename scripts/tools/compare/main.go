@@ -31,6 +31,7 @@ type config struct {
 	clients  []int         // numbers of clients; nil: those of each table
 	shapes   []shape       // nil: those of each table
 	deadline time.Duration // of a call through the Go SDK or Python, in the tables with shops; 0: the client's default
+	cores    int           // GOMAXPROCS of the nodes of the tables floods and work; 0: the default
 	postgres string        // directory of PostgreSQL's programs; "": do not measure it
 	python   string        // directory of the Python client
 }
@@ -69,6 +70,7 @@ func run(ctx context.Context) error {
 	flag.Float64Var(&cfg.quota, "quota", 0, "share of a core for each node of the tables without etcd; 0: no limit")
 	flag.Func("clients", "numbers of clients, separated by commas; in the table scale for each node", setNumbers(&cfg.clients))
 	flag.DurationVar(&cfg.deadline, "deadline", 0, "of a call in the tables crowds, callers and hotkeys; 0: the client's default")
+	flag.IntVar(&cfg.cores, "cores", 0, "GOMAXPROCS of the nodes of the tables floods and work; 0: the default")
 	flag.StringVar(&cfg.postgres, "postgres", "", "directory of PostgreSQL's programs; none: do not measure it")
 	flag.StringVar(&cfg.python, "python", "api/python", "directory of the Python client")
 	flag.Func("nodes", "clusters of the tables scale and shop, separated by commas; 3x3 is three clusters of three nodes", cfg.setShapes)

@@ -20,6 +20,7 @@ import (
 // secured is a build of ringkv whose nodes have a secret and a Redis port.
 type secured struct {
 	system
+	cores      int         // GOMAXPROCS; 0: the default
 	tls        *tls.Config // of clients
 	operator   string      // the credential of the secret
 	redisAddrs []string
@@ -49,6 +50,9 @@ func (s *secured) layout(ctx context.Context, n int, dir string) ([]*node, error
 	for i, n := range nodes {
 		n.command = append(n.command, "--secret-file", file, "--redis", s.redisAddrs[i])
 		n.secured = s
+		if s.cores > 0 {
+			n.command = append([]string{"env", fmt.Sprint("GOMAXPROCS=", s.cores)}, n.command...)
+		}
 	}
 	return nodes, nil
 }
