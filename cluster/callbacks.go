@@ -64,7 +64,7 @@ func (n *Node) onHigherLevel(level feature.Level) error { return n.upgrades.Adop
 // answerInline answers the requests of other nodes that must wait for nothing.
 func (n *Node) answerInline(from ring.NodeID, method uint8, body []byte) (resp []byte, ok bool) {
 	if router.Number(method) == router.NumberProbe {
-		return n.balancer.Answer(body), true
+		return n.balancer.Answer(from, body), true
 	}
 	return n.executor.AnswerReadIndex(from, method, body)
 }

@@ -9,11 +9,9 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,7 +40,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/changelog"
@@ -145,8 +142,7 @@ func Start(cfg Config) (*Node, error) {
 		cfg: cfg, logger: cfg.Logger, startTime: startTime, memory: budget.New(cfg.MemoryBytes), proc: proc, ctx: proc.Context(),
 		router: router.New(proc.ID), traffic: traffic.NewBoard(), stopped: make(chan struct{}),
 	}
-	cores := cmp.Or(machine.PartsOf(cfg.Machine).Cores, float64(runtime.GOMAXPROCS(0)))
-	n.traffic.Gate = admission.New(cores, n.commitTime)
+	n.traffic.Gate = admission.New(n.capacity)
 	n.executor = executor.New(executor.Config{Tick: cfg.Tick, StartTime: startTime, Router: n.router, QueueBytes: n.memory.QueueBytes})
 	// The node makes no promise before begin. So both searches for another process with its identity come first, and the one at its
 	// former address comes before gossip announces this process.

@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/admission"
+	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/metric"
 )
 
@@ -12,20 +14,21 @@ type timings struct {
 	fsync histogram
 	apply histogram
 
-	// shortFsync follows the shortest of the recent fsyncs: it falls at once, and rises by a quarter of the difference.
-	shortFsync atomic.Int64
+	cores machine.Cores
 }
 
-// commitTime estimates how long a commit takes: a short fsync, and a round trip to the farthest node.
-func (n *Node) commitTime() time.Duration {
-	return time.Duration(n.timings.shortFsync.Load()) + n.router.LongestRoundTrip()
+// capacity measures what the bound of admission follows.
+func (n *Node) capacity() admission.Capacity {
+	cores := machine.PartsOf(n.cfg.Machine).Cores
+	if cores == 0 {
+		cores = n.timings.cores.Estimate()
+	}
+	return admission.Capacity{Cores: cores, Fsync: n.balancer.SlowestFsync(), RoundTrip: n.router.LongestRoundTrip()}
 }
 
 // observeFsync counts an fsync of the raft log for the metrics, the history, admission and the node's health.
 func (n *Node) observeFsync(d time.Duration) {
 	n.timings.fsync.observe(d)
-	short := n.timings.shortFsync.Load()
-	n.timings.shortFsync.Store(min(int64(d), short+(int64(d)-short)/4))
 	n.recorder.Fsync.Observe(d)
 	if n.balancer != nil { // the log is opened first
 		n.balancer.Fsync(d)

@@ -13,6 +13,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/mediatype"
 )
 
 // groupMembers divides the journals among the workers of a group by rendezvous hashing. A worker always counts itself, even if its key has
@@ -68,11 +71,12 @@ func (w *worker) watches() bool {
 	return group != nil && group.connected.Load() && journals != nil && journals.connected.Load()
 }
 
-// announce writes this worker's key. Nobody else writes it, so it needs no condition.
+// announce writes this worker's key. Nobody else writes it, so it needs no condition. It names a holder, so that it never
+// waits for admission.
 func (w *worker) announce(ctx context.Context) error {
 	value, err := json.Marshal(w.figures())
 	if err == nil {
-		_, err = w.c.Put(ctx, w.memberKey(), value, TTL(w.memberTTL()))
+		_, err = w.c.Put(ctx, w.memberKey(), value, TTL(w.memberTTL()), ContentType(api.TypeJSON+mediatype.HolderParameter+w.members.self))
 	}
 	return err
 }

@@ -88,6 +88,7 @@ _BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in pla
 _INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
 _BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
 _OCTETS = "application/octet-stream"  # the media type of a value without one
+_HOLDER = "; ringkv-holder="  # with a random text, it ends the media type of an ephemeral key
 _POLL = 5.0  # how often a follower reads its journal if no watch wakes it
 _ROUND_ENTRIES, _ROUND_BYTES = 500, 4 << 20  # a follower stops reading when it has so many entries, or bytes of them
 _MAX_INT = 2**63 - 1  # nodes count with 64 bits
@@ -2388,7 +2389,7 @@ class Ephemeral:
         _ttl(ttl, 0.1)
         # Ends the media type, and tells the key from a successor's with the same value. The version cannot do that: it is unknown
         # after a renewal whose answer was lost.
-        self._holder = f"; ringkv-holder={uuid.uuid4().hex}"
+        self._holder = _HOLDER + uuid.uuid4().hex
         self._version = 0  # the last one that is known to be ours
         self._why = ""  # it has ended
         self._refusal = ""  # the last one since the last renewal, after a colon
@@ -3694,7 +3695,9 @@ class _Worker:
 
         def announce(timeout: Optional[float] = None) -> None:
             figures = json.dumps({"name": self.client._name, **self._figures()}).encode()
-            self.client._send(_Request(self.op, "PUT", f"{key}?ttl={_ttl(ttl)}", figures, write=True), timeout)  # a second copy is harmless
+            headers = {"Content-Type": "application/json" + _HOLDER + self._id}  # so it never waits for admission
+            request = _Request(self.op, "PUT", f"{key}?ttl={_ttl(ttl)}", figures, headers, write=True)  # a second copy is harmless
+            self.client._send(request, timeout)
 
         self.client._workers.add(self)
         joined = False

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/admission"
+	"github.com/ringkv/ringkv/internal/mediatype"
 	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -29,6 +31,17 @@ func admitted(ctx context.Context, kind admission.Kind, known traffic.Keys, run 
 	}
 	defer request.End()
 	return run()
+}
+
+// maxRenewalBytes is the largest value of an ephemeral key whose renewals never wait.
+const maxRenewalBytes = 4 << 10
+
+// kindOfPut tells the renewal of an ephemeral key from other puts. It has a TTL, and its media type names a holder.
+func kindOfPut(p *Put) admission.Kind {
+	if p.TTL > 0 && len(p.Value) <= maxRenewalBytes && strings.Contains(p.ContentType, mediatype.HolderParameter) {
+		return admission.Renewal
+	}
+	return admission.Write
 }
 
 // admitTxn waits until a transaction may start, and takes that time from its timeout. request may be nil. Unless there is an error, the

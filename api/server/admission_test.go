@@ -28,7 +28,11 @@ type securedNode struct {
 }
 
 func startSecuredNode(t *testing.T, cfg server.Config) securedNode {
-	n := startNode(t, cluster.Config{})
+	return startSecuredNodeWith(t, cfg, 0)
+}
+
+func startSecuredNodeWith(t *testing.T, cfg server.Config, memory int64) securedNode {
+	n := startNode(t, cluster.Config{MemoryBytes: memory})
 	txns := service.ForNode(n, new(service.Hooks), slog.New(slog.DiscardHandler))
 	t.Cleanup(txns.Close)
 	return securedNode{t, newServer(t, cfg, server.ForNode(n), server.WithTransactor(txns), server.WithWatches(server.WatchesOf(n)),

@@ -162,7 +162,7 @@ func (h *batchHandler) readBatch(c echo.Context, claim *budget.Claim) (req *api.
 	if !prompt || kind.prompt == nil {
 		return req, false, h.s.bodies.takeMemory(r, claim, opsMemory, cmp.Or(req.Timeout, kind.timeout))
 	}
-	if held := claim.Bytes(); claim.Take(kind.memory(int64(len(body)))+opsMemory-held) != nil {
+	if held := claim.Bytes(); claim.TakeForBody(r.Context(), kind.memory(int64(len(body)))+opsMemory-held) != nil {
 		claim.Reuse(held)
 		return req, true, cluster.ErrDeferred
 	}

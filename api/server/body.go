@@ -55,7 +55,7 @@ func (b *bodies) jsonBody() bodyKind {
 }
 
 // readBody appends the whole body to dst, which must be empty, after claim has got the memory for it. The result is never nil. Errors:
-// *api.LimitError, api.ErrOverloaded, api.ErrRequestTimeout, *api.InvalidError if the body ends early or its framing is invalid.
+// *api.LimitError, api.ErrRequestTimeout, *api.InvalidError if the body ends early or its framing is invalid, and those of memoryError.
 //
 // A body of a known length takes its memory at once: if many had a part of theirs, they could only go on one after the other.
 func (b *bodies) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, dst []byte) (_ []byte, err error) {
@@ -81,7 +81,7 @@ func (b *bodies) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, ds
 			dst, err = readPart(c, claim, slices.Grow(dst, max(int(size)-len(dst), 0)), size)
 		}
 		switch {
-		case errors.Is(err, api.ErrOverloaded):
+		case errors.Is(err, api.ErrOverloaded), errors.Is(err, api.ErrTooManyRequests):
 			claim.Release()
 			b.discardBody(c, kind.limit)
 			return nil, err
@@ -93,15 +93,12 @@ func (b *bodies) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, ds
 	}
 }
 
-// takeBodyMemory takes what claim lacks for a body of size bytes that begins with head. Error: errNoMemory.
+// takeBodyMemory takes what claim lacks for a body of size bytes that begins with head. Errors: see memoryError.
 func (b *bodies) takeBodyMemory(r *http.Request, kind *bodyKind, claim *budget.Claim, head []byte, size int64) error {
 	if kind.prompt == nil || !kind.prompt(head) {
 		return b.takeMemory(r, claim, kind.memory(size)-claim.Bytes(), kind.timeout)
 	}
-	if claim.Take(size-claim.Bytes()) != nil {
-		return errNoMemory
-	}
-	return nil
+	return memoryError(r, claim.TakeForBody(r.Context(), size-claim.Bytes()))
 }
 
 // readPart reads the body until dst has more than size bytes, or to its end.

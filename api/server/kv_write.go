@@ -47,7 +47,7 @@ func (h *keyHandler) put(c echo.Context) error {
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	var res WriteResult
-	err = admitted(ctx, admission.Write, traffic.Write(len(p.Key)+len(p.Value)), func() (err error) {
+	err = admitted(ctx, kindOfPut(&p), traffic.Write(len(p.Key)+len(p.Value)), func() (err error) {
 		res, err = h.store.Put(ctx, p)
 		return err
 	})

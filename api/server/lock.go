@@ -82,6 +82,7 @@ func (h *lockHandler) acquireLock(c echo.Context) error {
 	defer traced.End()
 	if req.Wait > 0 {
 		traced.Waited(traffic.ByDesign)
+		traced.Release()
 		defer h.access.whileValid(h.access.credential(r), cancel)()
 	}
 	lock, err := h.acquire(ctx, c, name, req)

@@ -11,7 +11,9 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // A request takes the memory for its body once that begins to arrive, and keeps it until it is answered. The Store and the Transactor
@@ -45,12 +47,21 @@ func putMemory(n int64) int64 { return 4 * n }
 // many times larger than the shortest JSON for it.
 func txnMemory(n int64) int64 { return n + 3*min(n, api.MaxTxnBytes) + min(16*n, api.MaxTxnItems<<10) }
 
-// takeMemory waits until a request with a timeout has n more bytes. Half of ReadTimeout stays for its body. Error: errNoMemory.
+// takeMemory waits until a request with a timeout has n more bytes. Half of ReadTimeout stays for its body. Errors: see memoryError.
 func (b *bodies) takeMemory(r *http.Request, claim *budget.Claim, n int64, timeout time.Duration) error {
-	if claim.WaitWithin(r.Context(), n, min(timeout, b.cfg.ReadTimeout/2)) != nil {
-		return errNoMemory
+	return memoryError(r, claim.WaitForBody(r.Context(), n, min(timeout, b.cfg.ReadTimeout/2)))
+}
+
+// memoryError returns the error for the client whose body has got no memory, nil for nil. That is errNoMemory, unless the bodies that wait
+// for the limit of its token hold the memory.
+func memoryError(r *http.Request, err error) error {
+	if err == nil {
+		return nil
 	}
-	return nil
+	if t := traffic.Of(r.Context()); errors.Is(err, budget.ErrQuota) && t.Sender.Limit > 0 {
+		return admissionError(&admission.LimitError{Token: t.Sender.Token, Limit: t.Sender.Limit})
+	}
+	return errNoMemory
 }
 
 // readWithMemory calls read, which takes its memory from the claim of ctx, until it gets that. See budget.Claim.Run. Errors: errNoMemory,

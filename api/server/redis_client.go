@@ -174,8 +174,12 @@ func (c *redisClient) SetName(name []byte) {
 // leastStarved tells a wait for the memory of arguments from the time that it takes to get free memory on a busy machine.
 const leastStarved = 50 * time.Millisecond
 
+func (c *redisClient) Trace(ctx context.Context) *traffic.Request {
+	return &traffic.Request{Context: ctx, Board: c.server.traffic, Sender: senderAt(c.addr, c.sender, c.alias)}
+}
+
 func (c *redisClient) Begin(ctx context.Context, starved time.Duration) context.Context {
-	c.request = &traffic.Request{Context: ctx, Board: c.server.traffic, Sender: senderAt(c.addr, c.sender, c.alias)}
+	c.request = c.Trace(ctx)
 	c.starved, c.logged = starved, false
 	if starved >= leastStarved {
 		c.request.Waited(traffic.Memory)

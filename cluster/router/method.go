@@ -49,7 +49,7 @@ const (
 
 	NumberReplicaCheck Number = 27 // question of package selfcheck → answer, both JSON; since level 4
 
-	NumberProbe Number = 28 // unused partition → report of package balancer, JSON; since level 6
+	NumberProbe Number = 28 // unused partition, alarm, time of an fsync → report of package balancer, JSON; since level 6
 
 	NumberAppliedIndexes Number = 29 // unused partition, partitions → an index of each, 0 if the node does not lead it; since level 7
 	NumberSnapshot       Number = 30 // a step of reading a range as of one moment → its result; since level 7

@@ -53,7 +53,7 @@ func (r *Router) Route(ctx context.Context, p ring.PartitionID, o Options, try f
 			}
 			return err
 		}
-		traffic.Of(ctx).Waited(traffic.Leader)
+		traffic.Of(ctx).WaitsForLeader()
 		switch {
 		case attempt == 0:
 			begin = time.Now()

@@ -25,6 +25,7 @@ const (
 	Page
 	Batch
 	Redis
+	Renewal // of an ephemeral key
 	kinds
 )
 
@@ -38,11 +39,13 @@ type client struct {
 	seen    time.Duration // when a request last arrived or ended
 	recent  [kinds]recent
 
-	running  int64     // the sum of its shares
-	queue    list.List // of *Share
-	queued   float64   // the work in queue that is expected to start
-	slot     int       // in Gate.ready
-	lastTurn uint64    // Gate.turns when it last started a request
+	running    int64     // the sum of its shares
+	waiting    list.List // of *Share, queued or parked, in the order of arrival
+	queues     list.List // of *queue, in the order of their turns
+	queueByKey map[queueKey]*queue
+	queued     float64 // the sum of queue.work
+	slot       int     // in Gate.ready
+	lastTurn   uint64  // Gate.turns when it last started a request
 
 	limit     int64   // work a second; 0 for none
 	allowance float64 // at most limit; negative after a request that has cost more than was left
@@ -79,25 +82,22 @@ func (g *Gate) forgetIdle(now time.Duration) {
 	crowded := len(g.clients) > maxIdleClients
 	maps.DeleteFunc(g.clients, func(id Client, c *client) bool {
 		old := now-c.seen > forgetAfter && c.hasAllowance(now) || crowded && id.TokenID == ""
-		return old && c.running == 0 && c.queue.Len() == 0
+		return old && !c.isActive()
 	})
 }
 
-func (c *client) enqueue(s *Share) {
-	s.turn = make(chan struct{})
-	s.place = c.queue.PushBack(s)
-	c.queued += s.queued
-}
+func (c *client) isActive() bool { return c.running > 0 || c.waiting.Len() > 0 }
 
-func (c *client) dequeue(s *Share, now time.Duration) {
-	c.queue.Remove(s.place)
-	s.place = nil
-	c.queued -= s.queued
-	if c.queue.Len() == 0 {
-		c.queued = 0 // without the errors of rounding
+// noteActivity is called after a change of the shares or the waiting requests of c.
+func (g *Gate) noteActivity(c *client, wasActive bool) {
+	switch {
+	case c.running < 0 || c.running > g.work || c.waiting.Len() > g.waiting:
+		panic("admission: the counts of a client and of its gate disagree")
+	case c.isActive() && !wasActive:
+		g.active[c] = struct{}{}
+	case !c.isActive() && wasActive:
+		delete(g.active, c)
 	}
-	c.account.waits++
-	c.account.waited += now - s.arrived
 }
 
 // charge brings the allowance up to date, and takes work from it.
@@ -126,12 +126,12 @@ func (c *client) timeFor(work float64) time.Duration {
 // untilAllowance returns the time until the next request may start. The added millisecond lets a fast client start several at once.
 func (c *client) untilAllowance() time.Duration { return c.timeFor(-c.allowance) + time.Millisecond }
 
-// delay returns how long the limit would hold back one more request.
-func (c *client) delay() time.Duration {
+// delay returns how long the limit holds back a request behind so much work, at least.
+func (c *client) delay(ahead float64) time.Duration {
 	if c.limit == 0 {
 		return 0
 	}
-	return c.timeFor(c.queued - c.allowance)
+	return c.timeFor(ahead - c.allowance)
 }
 
 func (c *client) setLimit(limit int64, now time.Duration) {

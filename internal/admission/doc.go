@@ -1,19 +1,20 @@
 // Package admission decides when the requests of a node's clients start. It has no I/O, and never changes what a request does.
 //
 // Work is an estimate of CPU time on all nodes, in units of 30 µs. A running request holds a Share of the node's bound on work. Other
-// requests wait in the queue of their Client. A Gate guarantees:
+// requests wait in the queues of their Client. A request that Gate.Enter refuses has not started. The rules are:
 //
-//   - Bounded: a request starts only while the shares add up to less than the bound. The bound follows the node's cores and the time that
-//     a commit takes without queues, so distance and slow disks do not lower the rate.
-//   - Fair: the client with the least work running goes next, and clients with equal work take turns. The requests of one client start in
-//     their order. No request is too large to start.
-//   - Waiting is no work: Share.Release returns the share of a small request that waits for something else. Waits that nobody reports,
-//     as for a frozen node, show when a request takes much longer than the recent ones of its client. Its share then expires, and so does
-//     that of a large request. A request that has lost its share goes on, and never queues again.
-//   - A client with a limit gets that much work a second, with a burst of one second. A request starts while any allowance is left, so a
-//     large one delays those behind it.
-//   - A request that Enter refuses has not started.
-//
-// Two rules soften the bound. A client that is alone may run several times as much, since deep queues then delay nobody else and make
-// larger batches. A client that runs little does not wait for the end of a large request: it uses a second bound, the express lane.
+//  1. Bound. A request starts while the shares add up to less than the bound. The bound follows the node's cores and the time that a commit
+//     takes without queues, so distance and slow disks do not lower the rate.
+//  2. Equal part. A request also starts if its client then has at most an equal part of the bound. So a modest client does not wait for the
+//     end of another client's large request.
+//  3. Size. The share of a small request is less than its work, because small requests get cheaper in batches. No share exceeds a third
+//     of the bound, so no request is too large to start.
+//  4. Turns. The client with the least work running goes next. The names of a client take turns, and so do its kinds of request.
+//  5. Waiting is no work. A share ends with its request, by Share.Release, or when it expires. The request then goes on, and never queues
+//     again.
+//  6. Limit. A client with a limit gets that much work a second, with a burst of one second. A request starts while any allowance is left,
+//     so a large one delays those behind it. Until one request of a kind has ended, each counts as a second's allowance.
+//  7. Renewals never wait, but count towards the limit.
+//  8. Room. If too many requests wait, the client with the most loses its newest.
+//  9. Patience. A request gives up while it could still finish, and sooner if the limit cannot admit it in time.
 package admission

@@ -3,8 +3,7 @@ package admission
 import (
 	"container/heap"
 	"context"
-	"errors"
-	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,12 +13,6 @@ import (
 const Unit = 30 * time.Microsecond
 
 const (
-	// A client is alone if no other one has sent a request for aloneAfter. Each core may then have aloneSpan more.
-	aloneAfter = 10 * time.Second
-	aloneSpan  = 35 * time.Millisecond
-	// expressPart is the part of the bound that a client may have running when it uses the express lane: a quarter.
-	expressPart = 4
-
 	// A request gives up when only leastLeft of its timeout and the time of its share are left, or half of a shorter timeout. So one that
 	// starts can still finish.
 	leastLeft = time.Second
@@ -28,23 +21,10 @@ const (
 	refusalPause = time.Second
 )
 
-// ErrOverloaded is returned when other requests leave no room for one in time.
-var ErrOverloaded = errors.New("this node has more requests than it can start in time: send fewer at a time; ringkv top names the busiest clients")
-
-// LimitError is returned when the limit of its client does not let a request start in time.
-type LimitError struct {
-	Token string // its name
-	Limit int64
-}
-
-func (e *LimitError) Error() string {
-	return fmt.Sprintf("the token %q has reached its limit of %d units of work a second at this node: "+
-		"send less, or raise the limit with ringkv token limit", e.Token, e.Limit)
-}
-
 // Request is what a Gate knows of a request before it starts.
 type Request struct {
 	Client  Client
+	Name    string // that the sender gives itself
 	Kind    Kind
 	Work    float64       // as far as it is known; the Gate adds what recent requests of this client and kind have needed beyond that
 	Timeout time.Duration // within which it must end
@@ -52,34 +32,36 @@ type Request struct {
 
 // Gate admits the requests of one node. It is safe for concurrent use.
 type Gate struct {
-	cores      float64
-	commitTime func() time.Duration
-	epoch      time.Time    // all times are durations since then
-	measureAt  atomic.Int64 // when commitTime is called next
+	measure   func() Capacity
+	epoch     time.Time    // all times are durations since then
+	measureAt atomic.Int64 // when measure is called next
 
-	mu       sync.Mutex    // guards the fields below, and those of all clients and shares
-	span     time.Duration // for which each core may have work running
-	commits  lowest
+	mu         sync.Mutex    // guards the fields below, and those of all clients and shares
+	span       time.Duration // for which each core may have work running
+	bound      int64         // the work that keeps all cores busy for span
+	roundTrips lowest
+
 	clients  map[Client]*client
 	forgetAt time.Duration
-	accounts map[string]*account // by the name of a token
-	ready    readyClients        // those with a queue that their limit does not hold back
-	turns    uint64              // counts the requests that have started, and new clients
+	accounts map[string]*account  // by the name of a token
+	active   map[*client]struct{} // those with a share or a waiting request
+	ready    readyClients         // those with a queue that their limit does not hold back
+	turns    uint64               // counts the requests that have started, and new clients
 
-	running  []*Share // those that count in main or in express
-	main     int64
-	express  int64
+	waiting int // the sum of client.waiting
+	room    int // for waiting requests
+
+	running  []*Share      // those in the state holding
+	work     int64         // the sum of their sizes
 	expireAt time.Duration // no share expires earlier
 	expiry   *time.Timer   // set while clients are ready
-
-	latest      *client       // of the last request
-	sharedUntil time.Duration // latest is not alone until then
 }
 
-// New returns the Gate of a node with so many cores. commitTime returns the time that a commit takes at present.
-func New(cores float64, commitTime func() time.Duration) *Gate {
+// New returns the Gate of a node. It calls measure only while requests arrive.
+func New(measure func() Capacity) *Gate {
 	return &Gate{
-		cores: cores, commitTime: commitTime, span: leastSpan, epoch: time.Now(), clients: make(map[Client]*client), accounts: make(map[string]*account),
+		measure: measure, span: leastSpan, bound: leastBound, room: math.MaxInt, epoch: time.Now(),
+		clients: make(map[Client]*client), accounts: make(map[string]*account), active: make(map[*client]struct{}),
 	}
 }
 
@@ -88,113 +70,108 @@ func (g *Gate) now() time.Duration { return time.Since(g.epoch) }
 // Enter waits until r may start. The caller must end the share. Errors: ErrOverloaded, also if ctx ends; *LimitError.
 func (g *Gate) Enter(ctx context.Context, r *Request) (_ *Share, waited time.Duration, _ error) {
 	arrived := g.now()
-	g.renewSpan(arrived)
-	s := &Share{gate: g, kind: r.Kind, known: r.Work, slot: noSlot}
-	patience, started := g.arrive(s, r, arrived)
+	g.renewBound(arrived)
+	s := &Share{gate: g, kind: r.Kind, known: r.Work, arrived: arrived}
+	patience, started := g.arrive(s, r)
 	if started {
 		return s, 0, nil
 	}
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	select {
-	case <-s.turn:
-		return s, s.Waited(), nil
+	case <-s.decided:
 	case <-timer.C:
+		g.giveUp(s)
 	case <-ctx.Done():
+		g.giveUp(s)
 	}
-	if err := g.giveUp(s); err != nil {
-		return nil, g.now() - arrived, err
+	if s.refusal != nil {
+		return nil, g.now() - arrived, s.refusal
 	}
 	return s, s.Waited(), nil
 }
 
-// sharedBound returns the work that may run while several clients are active.
-func (g *Gate) sharedBound() int64 { return g.boundOf(g.span) }
-
-// boundOf returns the work that keeps all cores busy for a span. It is at least 2, so that half of it is a share.
-func (g *Gate) boundOf(span time.Duration) int64 {
-	return max(int64(g.cores*float64(span))/int64(Unit), 2)
-}
-
-// bound returns the work that may run now.
-func (g *Gate) bound(now time.Duration) int64 {
-	if now >= g.sharedUntil {
-		return g.boundOf(g.span + aloneSpan)
-	}
-	return g.sharedBound()
-}
-
 // arrive starts s, or queues it. It returns how long s may then wait.
-func (g *Gate) arrive(s *Share, r *Request, now time.Duration) (patience time.Duration, started bool) {
+func (g *Gate) arrive(s *Share, r *Request) (patience time.Duration, started bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	now := s.arrived
 	c := g.clientOf(&r.Client, now)
-	if g.latest != nil && g.latest != c {
-		g.sharedUntil = max(g.sharedUntil, g.latest.seen+aloneAfter)
-	}
-	g.latest = c
 	s.client = c
-	s.arrived = now
-	defer c.noteDemand(g.sharedBound(), now)
-	if c.queue.Len() == 0 && c.hasAllowance(now) && g.startAtOnce(s, now) {
+	defer c.noteDemand(g.bound, now)
+	mayStart := c.queues.Len() == 0 && c.hasAllowance(now) && (len(g.ready) == 0 && g.hasRoom(now) || g.isWithinPart(s))
+	if mayStart || s.kind == Renewal {
+		g.start(s, now)
 		return 0, true
 	}
+	q := c.queueOf(queueKey{r.Name, r.Kind})
 	patience = r.Timeout - min(r.Timeout/2, leastLeft+g.hold(s))
-	if c.delay() > patience {
+	if c.delay(q.work) > patience {
 		patience = min(patience, refusalPause)
 	} else {
-		s.queued = s.estimate()
+		s.queuedWork = s.estimate()
 	}
-	c.enqueue(s)
-	g.schedule(c, now)
-	g.dispatch(now)
+	g.enqueue(s, q)
+	g.serve(c, now)
+	g.shed(now)
 	return patience, false
 }
 
-// startAtOnce starts the request of a client without a queue, if there is room for it.
-func (g *Gate) startAtOnce(s *Share, now time.Duration) bool {
-	if len(g.ready) == 0 && g.hasRoom(now) {
-		g.start(s, &g.main, now)
-		return true
-	}
-	bound := g.sharedBound()
-	if g.express < bound && s.client.running+int64(s.estimate()) <= bound/expressPart {
-		g.start(s, &g.express, now)
-		return true
-	}
-	return false
-}
-
-// hasRoom reports whether another request may start in the main lane.
+// hasRoom reports whether the shares add up to less than the bound.
 func (g *Gate) hasRoom(now time.Duration) bool {
-	if g.main >= g.bound(now) && now >= g.expireAt {
+	if g.work >= g.bound && now >= g.expireAt {
 		g.expire(now)
 	}
-	return g.main < g.bound(now)
+	return g.work < g.bound
 }
 
-// giveUp takes s out of its queue. It returns nil if s has started meanwhile.
-func (g *Gate) giveUp(s *Share) error {
+// isWithinPart reports whether the client of s has at most an equal part of the bound if s starts. The parts of the other clients add up
+// to less than the bound, so they cannot keep a waiting request from starting.
+func (g *Gate) isWithinPart(s *Share) bool {
+	clients := int64(len(g.active))
+	if !s.client.isActive() {
+		clients++
+	}
+	return s.client.running+g.sizeOf(s) <= g.bound/clients
+}
+
+// giveUp refuses s, unless it has started or was refused meanwhile.
+func (g *Gate) giveUp(s *Share) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if s.place == nil {
-		return nil
+	if s.state == queued {
+		g.refuse(s, g.now())
 	}
-	c, now := s.client, g.now()
-	limited := c.limit > 0 && c.slot == noSlot
-	c.dequeue(s, now)
-	g.schedule(c, now)
-	if limited {
-		c.account.limited++
-		return &LimitError{Token: c.id.TokenName, Limit: c.limit}
-	}
-	c.account.overloaded++
-	return ErrOverloaded
 }
 
-// schedule puts c where it belongs after a change of its queue or allowance: among the ready clients, behind a timer, or nowhere.
+// refuse ends the wait of a queued or parked request.
+func (g *Gate) refuse(s *Share, now time.Duration) {
+	c := s.client
+	if c.limit > 0 && c.slot == noSlot {
+		c.account.limited++
+		s.refusal = &LimitError{Token: c.id.TokenName, Limit: c.limit}
+	} else {
+		c.account.overloaded++
+		s.refusal = ErrOverloaded
+	}
+	g.endWait(s, now)
+	s.become(ended)
+	close(s.decided)
+	g.schedule(c, now)
+}
+
+// serve starts what may start after a change of the queues, the shares or the allowance of c.
+func (g *Gate) serve(c *client, now time.Duration) {
+	g.schedule(c, now)
+	g.dispatch(now)
+	for c.slot != noSlot && g.isWithinPart(c.next()) {
+		g.startNext(c, now)
+	}
+}
+
+// schedule puts c where it belongs: among the ready clients, behind a timer, or nowhere.
 func (g *Gate) schedule(c *client, now time.Duration) {
-	waits := c.queue.Len() > 0
+	waits := c.queues.Len() > 0
 	ready := waits && c.hasAllowance(now)
 	switch {
 	case ready && c.slot == noSlot:
@@ -210,19 +187,24 @@ func (g *Gate) schedule(c *client, now time.Duration) {
 // dispatch starts queued requests while there is room.
 func (g *Gate) dispatch(now time.Duration) {
 	for len(g.ready) > 0 && g.hasRoom(now) {
-		c := g.ready[0]
-		s, _ := c.queue.Front().Value.(*Share)
-		c.dequeue(s, now)
-		g.start(s, &g.main, now)
-		close(s.turn)
-		g.schedule(c, now)
+		g.startNext(g.ready[0], now)
 	}
 	if len(g.ready) > 0 {
 		g.wakeAfter(&g.expiry, g.expireAt-now, nil)
 	}
 }
 
-// wakeAfter sets a timer that schedules c, unless that is nil, and then dispatches.
+// startNext starts the request of a ready client whose turn it is.
+func (g *Gate) startNext(c *client, now time.Duration) {
+	s := c.next()
+	c.queues.MoveToBack(s.queue.turn)
+	g.endWait(s, now)
+	g.start(s, now)
+	close(s.decided)
+	g.schedule(c, now)
+}
+
+// wakeAfter sets a timer that serves c, or that dispatches if c is nil.
 func (g *Gate) wakeAfter(timer **time.Timer, d time.Duration, c *client) {
 	if *timer != nil {
 		(*timer).Reset(d)
@@ -231,11 +213,11 @@ func (g *Gate) wakeAfter(timer **time.Timer, d time.Duration, c *client) {
 	*timer = time.AfterFunc(d, func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		now := g.now()
 		if c != nil {
-			g.schedule(c, now)
+			g.serve(c, g.now())
+		} else {
+			g.dispatch(g.now())
 		}
-		g.dispatch(now)
 	})
 }
 
@@ -249,6 +231,5 @@ func (g *Gate) SetLimit(id Client, limit int64) {
 	}
 	c := g.clientOf(&id, now)
 	c.setLimit(limit, now)
-	g.schedule(c, now)
-	g.dispatch(now)
+	g.serve(c, now)
 }

@@ -15,28 +15,38 @@ import (
 	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
-// testBound is the bound of newGate while several clients are active.
-const testBound = 100
-
-func instant() time.Duration { return 0 }
+const (
+	// testBound is the bound of newGate, which has testCores.
+	testBound = 120
+	testCores = testBound * float64(Unit) / float64(leastSpan)
+	// third is the work whose share is a third of that bound.
+	third = testBound/3 + batchedWork
+)
 
 func token(name string) Client { return Client{TokenID: name, TokenName: name} }
 
-// newGate returns a Gate on which no client is alone for the next 10 s.
-func newGate(t *testing.T) *Gate {
-	g := New(testBound*float64(Unit)/float64(leastSpan), instant)
-	for _, name := range []string{"first", "second"} {
-		enter(t, g, name, 1).End(1)
-	}
-	return g
-}
+func newGate() *Gate { return New(func() Capacity { return Capacity{Cores: testCores} }) }
 
 func enter(t *testing.T, g *Gate, name string, work float64) *Share {
-	s, _, err := g.Enter(t.Context(), &Request{Client: token(name), Work: work, Timeout: time.Hour})
+	return enterWith(t, g, Request{Client: token(name), Work: work})
+}
+
+func enterWith(t *testing.T, g *Gate, r Request) *Share {
+	r.Timeout = time.Hour
+	s, _, err := g.Enter(t.Context(), &r)
 	if err != nil {
-		t.Errorf("%s is refused: %v", name, err)
+		t.Errorf("%+v is refused: %v", r, err)
 	}
 	return s
+}
+
+// fill fills the bound with a request of each of three clients. end ends the first two.
+func fill(t *testing.T, g *Gate, clients ...string) (end func(), last *Share) {
+	first, second := enter(t, g, clients[0], third), enter(t, g, clients[1], third)
+	return func() {
+		first.End(third)
+		second.End(third)
+	}, enter(t, g, clients[2], third)
 }
 
 type started struct {
@@ -44,66 +54,119 @@ type started struct {
 	*Share
 }
 
-// queue sends a request that reports its start, and waits until it has arrived.
-func queue(t *testing.T, g *Gate, starts chan<- started, name, label string, work float64) {
-	go func() { starts <- started{label, enter(t, g, name, work)} }()
+// send sends a request that reports its start, and waits until it has arrived.
+func send(t *testing.T, g *Gate, starts chan<- started, name, label string, work float64) {
+	sendWith(t, g, starts, label, Request{Client: token(name), Work: work})
+}
+
+func sendWith(t *testing.T, g *Gate, starts chan<- started, label string, r Request) {
+	go func() { starts <- started{label, enterWith(t, g, r)} }()
 	synctest.Wait()
+}
+
+// endInTurn ends first and then each of n requests that start, and returns their labels.
+func endInTurn(first *Share, starts <-chan started, n int) (order []string) {
+	first.End(first.known)
+	for range n {
+		next := <-starts
+		order = append(order, next.label)
+		next.End(next.known)
+	}
+	return order
 }
 
 func checkEmpty(t *testing.T, g *Gate) {
 	t.Helper()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.main != 0 || g.express != 0 || len(g.running) > 0 || len(g.ready) > 0 {
-		t.Errorf("left: %d and %d units, %d shares, %d ready clients", g.main, g.express, len(g.running), len(g.ready))
+	if g.work != 0 || g.waiting != 0 || len(g.running) > 0 || len(g.ready) > 0 || len(g.active) > 0 {
+		t.Errorf("left: %d units, %d waiting, %d shares, %d ready and %d active clients", g.work, g.waiting, len(g.running), len(g.ready), len(g.active))
 	}
 	for id, c := range g.clients {
-		if c.running != 0 || c.queue.Len() > 0 || c.queued != 0 {
-			t.Errorf("%v has %d units running, and %d requests with %v units queued", id, c.running, c.queue.Len(), c.queued)
+		if c.isActive() || c.queues.Len() > 0 || len(c.queueByKey) > 0 || c.queued != 0 {
+			t.Errorf("%v has %d units running, and %d queues with %v units", id, c.running, c.queues.Len(), c.queued)
 		}
 	}
 }
 
 func TestClientWithLeastWorkGoesNextInItsOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, starts := newGate(t), make(chan started, 10)
-		long, short := enter(t, g, "flood", 50), enter(t, g, "flood", 50)
+		g, starts := newGate(), make(chan started, 10)
+		long, short := fill(t, g, "other", "flood", "b")
 		for _, label := range []string{"flood 1", "flood 2", "a 1", "a 2", "b 1"} {
-			queue(t, g, starts, label[:len(label)-2], label, 50)
+			send(t, g, starts, label[:len(label)-2], label, third)
 		}
 		if len(starts) > 0 {
 			t.Fatalf("%s has started beyond the bound", (<-starts).label)
 		}
-		var order []string
-		for range 5 {
-			short.End(50)
-			next := <-starts
-			order, short = append(order, next.label), next.Share
+		if got, want := endInTurn(short, starts, 5), []string{"b 1", "a 1", "a 2", "flood 1", "flood 2"}; !slices.Equal(got, want) {
+			t.Errorf("started %q, want %q", got, want)
 		}
-		if want := []string{"a 1", "b 1", "a 2", "flood 1", "flood 2"}; !slices.Equal(order, want) {
-			t.Errorf("started %q, want %q", order, want)
-		}
-		short.End(50)
-		long.End(50)
+		long()
 		checkEmpty(t, g)
 	})
 }
 
-func TestSmallRequestPassesHugeOnes(t *testing.T) {
+func TestNamesAndKindsOfAClientTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, starts := newGate(t), make(chan started, 10)
-		for range 3 {
-			queue(t, g, starts, "flood", "huge", 1e6)
+		g, starts := newGate(), make(chan started, 10)
+		long, short := fill(t, g, "app", "app", "app")
+		for i, r := range []Request{{Name: "job"}, {Name: "job"}, {Name: "job"}, {Name: "job", Kind: Page}, {Name: "web"}, {Name: "web"}} {
+			r.Client = token("app")
+			r.Work = third
+			sendWith(t, g, starts, fmt.Sprint(i), r)
 		}
-		queue(t, g, starts, "shop", "small", 10)
-		if len(starts) != 3 {
-			t.Fatalf("%d requests have started, want two huge ones and the small one", len(starts))
+		if got, want := endInTurn(short, starts, 6), []string{"0", "3", "4", "1", "5", "2"}; !slices.Equal(got, want) {
+			t.Errorf("started %q, want %q", got, want)
 		}
-		for range 4 {
-			(<-starts).End(1)
+		long()
+		checkEmpty(t, g)
+	})
+}
+
+// Three huge requests fill the bound. Another client still gets half of it at once, and again when one of its own requests ends.
+func TestClientGetsAnEqualPartBesideHugeRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, huge, small := newGate(), make(chan started, 4), make(chan started, 20)
+		for range cap(huge) {
+			send(t, g, huge, "flood", "", 1e6)
+		}
+		for range cap(small) {
+			send(t, g, small, "shop", "", smallShare)
+		}
+		const fitting = testBound / 2 / smallShare
+		if len(huge) != 3 || len(small) != fitting {
+			t.Errorf("%d huge requests and %d small ones have started, want 3 and %d", len(huge), len(small), fitting)
+		}
+		began := time.Now()
+		for range cap(small) {
+			(<-small).End(smallShare)
+		}
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("the other small ones have waited for %v", waited)
+		}
+		for range cap(huge) {
+			(<-huge).End(1)
 		}
 		checkEmpty(t, g)
 	})
+}
+
+func TestSmallRequestsRunInDeeperQueues(t *testing.T) {
+	for work, want := range map[float64]int{1: testBound, 10: testBound / smallShare, 42: 4, 1000: 3} {
+		synctest.Test(t, func(t *testing.T) {
+			g, starts := newGate(), make(chan started, 2*testBound)
+			for range cap(starts) {
+				send(t, g, starts, "app", "", work)
+			}
+			if len(starts) != want {
+				t.Errorf("%d requests of %v units run at once, want %d", len(starts), work, want)
+			}
+			for range cap(starts) {
+				(<-starts).End(work)
+			}
+		})
+	}
 }
 
 // runLoop has so many callers of a client send requests that each take a time, until ctx ends. It returns the work that has started.
@@ -130,27 +193,30 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// Each request takes 10 ms, so a bound of 100 allows 10,000 units a second.
-func TestBoundFollowsCommitsAndCompany(t *testing.T) {
+// Each request takes 10 ms and has a share of 10, so a bound of 120 allows 1,200 of them a second.
+func TestBoundFollowsCoresAndCommits(t *testing.T) {
+	const work = 10 + batchedWork
 	for name, c := range map[string]struct {
-		commit  time.Duration
-		clients int
-		known   float64
-		want    float64
+		capacity Capacity
+		clients  int
+		known    float64
+		want     float64
 	}{
-		"two clients":            {clients: 2, known: 10, want: 10_000},
-		"alone":                  {clients: 1, known: 10, want: 10_000 * float64(1+aloneSpan/leastSpan)},
-		"slow commits":           {commit: leastSpan, clients: 2, known: 10, want: 10_000 * (1 + spanCommits)},
-		"work that shows itself": {clients: 2, known: 1, want: 10_000},
+		"one client":             {Capacity{Cores: testCores}, 1, work, 1200},
+		"two clients":            {Capacity{Cores: testCores}, 2, work, 1200},
+		"more cores":             {Capacity{Cores: 3 * testCores}, 2, work, 3600},
+		"slow disks":             {Capacity{Cores: testCores, Fsync: leastSpan}, 2, work, 1200 * (1 + spanCommits)},
+		"distance":               {Capacity{Cores: testCores, RoundTrip: leastSpan}, 2, work, 1200 * (1 + spanCommits)},
+		"work that shows itself": {Capacity{Cores: testCores}, 2, 1, 1200},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := New(testBound*float64(Unit)/float64(leastSpan), func() time.Duration { return c.commit })
+				g := New(func() Capacity { return c.capacity })
 				ctx := within(t, 2*time.Second)
 				var totals []*atomic.Int64
 				for i := range c.clients {
 					r := Request{Client: token(fmt.Sprint(i)), Work: c.known, Timeout: 2 * time.Second}
-					total, wait := runLoop(ctx, g, r, 200*(i+1), 10, 10*time.Millisecond)
+					total, wait := runLoop(ctx, g, r, 200*(i+1), work, 10*time.Millisecond)
 					defer wait()
 					totals = append(totals, total)
 				}
@@ -160,7 +226,7 @@ func TestBoundFollowsCommitsAndCompany(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				for i, total := range totals {
-					if got, want := float64(total.Load()), c.want/float64(c.clients); math.Abs(got/want-1) > 0.1 {
+					if got, want := float64(total.Load()), work*c.want/float64(c.clients); math.Abs(got/want-1) > 0.1 {
 						t.Errorf("client %d has got %v units in a second, want %v", i, got, want)
 					}
 				}
@@ -169,13 +235,13 @@ func TestBoundFollowsCommitsAndCompany(t *testing.T) {
 	}
 }
 
-// Load makes commits longer, but not all of them. Distance makes all longer.
+// Load makes round trips longer, but not all of them. Distance makes all longer.
 func TestLoadDoesNotRaiseTheBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var distance, measured atomic.Int64
-		g := New(1, func() time.Duration {
+		g := New(func() Capacity {
 			queues := time.Duration(measured.Add(1)-1) % 10 * 10 * time.Millisecond
-			return time.Duration(distance.Load()) + queues
+			return Capacity{Cores: 1, RoundTrip: time.Duration(distance.Load()) + queues}
 		})
 		long := enter(t, g, "app", 1)
 		defer long.End(1)
@@ -192,7 +258,7 @@ func TestLoadDoesNotRaiseTheBound(t *testing.T) {
 			}
 		}
 		distance.Store(int64(100 * time.Millisecond))
-		if got, want := spanAfter(2*commitPeriod+time.Second), leastSpan+spanCommits*100*time.Millisecond; got != want {
+		if got, want := spanAfter(2*roundTripPeriod+time.Second), leastSpan+spanCommits*100*time.Millisecond; got != want {
 			t.Errorf("at a distance the span is %v, want %v", got, want)
 		}
 	})
@@ -200,37 +266,124 @@ func TestLoadDoesNotRaiseTheBound(t *testing.T) {
 
 func TestWaitingRequestsLoseTheirShares(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, starts := newGate(t), make(chan started, 100)
-		reported, silent := enter(t, g, "app", largeWork-1), enter(t, g, "app", 50)
-		rest := enter(t, g, "app", 50-(largeWork-1))
-		queue(t, g, starts, "app", "next", 50)
+		g, starts := newGate(), make(chan started, 100)
+		silent, reported := fill(t, g, "app", "app", "app")
+		send(t, g, starts, "app", "next", third)
 		reported.Release()
-		rest.Release()
 		if synctest.Wait(); len(starts) != 1 {
 			t.Fatal("a released share has let no request start")
 		}
 		for range 20 {
-			queue(t, g, starts, "app", "stuck", 50)
+			send(t, g, starts, "app", "stuck", third)
 		}
-		hold := leastSpan + holdWork*50*Unit
-		time.Sleep(10*hold + time.Microsecond)
+		hold := leastSpan + holdWork*third*Unit
+		time.Sleep(7*hold + time.Microsecond)
 		if synctest.Wait(); len(starts) != 21 {
 			t.Errorf("%d of 21 requests have started while none has ended", len(starts))
 		}
-		reported.End(largeWork - 1)
-		rest.End(50 - (largeWork - 1))
-		silent.End(50)
+		reported.End(third)
+		silent()
 		for range 21 {
-			(<-starts).End(50)
+			(<-starts).End(third)
 		}
 		checkEmpty(t, g)
 	})
 }
 
+// Each request turns out to cost a second's allowance.
+func TestFirstRequestsCountAsASecondOfTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 500
+		g := newGate()
+		g.SetLimit(token("reports"), limit)
+		total, wait := runLoop(within(t, 900*time.Millisecond), g, Request{Client: token("reports"), Work: 1, Timeout: time.Hour}, 50, limit, 100*time.Millisecond)
+		if wait(); total.Load() > 2*limit {
+			t.Errorf("the first second has started %d units at a limit of %d", total.Load(), limit)
+		}
+	})
+}
+
+// Requests that wait for a lock do not end for long, but they cost little.
+func TestReleasedRequestsGetTheirDepositBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate()
+		g.SetLimit(token("app"), 500)
+		for range 50 {
+			s := enter(t, g, "app", 1)
+			defer s.End(1)
+			if s.Release(); s.Waited() > 0 {
+				t.Fatalf("a request has waited for %v", s.Waited())
+			}
+		}
+	})
+}
+
+func TestRenewalsNeverWaitButCountTowardsTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate()
+		g.SetLimit(token("app"), 100)
+		for range 30 {
+			s := enterWith(t, g, Request{Client: token("app"), Kind: Renewal, Work: 10})
+			if s.End(10); s.Waited() > 0 {
+				t.Fatalf("a renewal has waited for %v", s.Waited())
+			}
+		}
+		s := enter(t, g, "app", 1)
+		if s.End(1); s.Waited().Round(100*time.Millisecond) != 2*time.Second {
+			t.Errorf("after renewals of three seconds' allowance, a request has waited for %v", s.Waited())
+		}
+	})
+}
+
+func TestClientWithTheMostWaitingRequestsLosesItsNewest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, starts := newGate(), make(chan started, 10)
+		g.SetRoom(4)
+		long, short := fill(t, g, "a", "b", "c")
+		send(t, g, starts, "flood", "oldest", third)
+		send(t, g, starts, "flood", "older", third)
+		refusal := make(chan error)
+		go func() {
+			_, _, err := g.Enter(t.Context(), &Request{Client: token("flood"), Work: third, Timeout: time.Hour})
+			refusal <- err
+		}()
+		synctest.Wait()
+		refused, unpark := g.Park(token("flood"))
+		began := time.Now()
+		send(t, g, starts, "shop", "other", third)
+		select {
+		case <-refused:
+		default:
+			t.Error("the request that waits for memory was not refused")
+		}
+		unpark()
+		g.SetRoom(3) // as for a new watch
+		if err := <-refusal; !errors.Is(err, ErrOverloaded) || time.Since(began) > 0 {
+			t.Errorf("the newest queued request gets %v after %v", err, time.Since(began))
+		}
+		if got, want := endInTurn(short, starts, 3), []string{"oldest", "other", "older"}; !slices.Equal(got, want) {
+			t.Errorf("started %q, want %q", got, want)
+		}
+		long()
+		checkEmpty(t, g)
+	})
+}
+
+func TestEndingTwicePanics(t *testing.T) {
+	s := enter(t, newGate(), "app", 1)
+	s.End(1)
+	defer func() {
+		if recover() == nil {
+			t.Error("the gate has not noticed")
+		}
+	}()
+	s.End(1)
+}
+
 func TestLimitHoldsAndChanges(t *testing.T) {
 	for _, work := range []float64{1, 70, 2500} { // the last is more than a second allows
 		synctest.Test(t, func(t *testing.T) {
-			g, id := newGate(t), token("reports")
+			g, id := newGate(), token("reports")
 			total, wait := runLoop(within(t, 151*time.Second), g, Request{Client: id, Work: 1, Timeout: 5 * time.Second}, 1+int(500/work), work, time.Millisecond)
 			defer wait()
 			for _, limit := range []int64{1000, 300, 2000} {
@@ -248,7 +401,7 @@ func TestLimitHoldsAndChanges(t *testing.T) {
 
 func TestRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, id := newGate(t), token("reports")
+		g, id := newGate(), token("reports")
 		g.SetLimit(id, 100)
 		enter(t, g, "reports", 1100).End(1100) // the next one may start in 10 s
 		_, waited, err := g.Enter(t.Context(), &Request{Client: id, Work: 1, Timeout: 5 * time.Second})
@@ -260,14 +413,15 @@ func TestRefusals(t *testing.T) {
 		if err != nil || waited != time.Second {
 			t.Fatalf("while the limit is removed: %v after %v", err, waited)
 		}
-		other := enter(t, g, "reports", 1e6)
+		second, last := enter(t, g, "reports", 1e6), enter(t, g, "reports", 1e6)
 		if _, waited, err = g.Enter(t.Context(), &Request{Client: id, Work: 1, Timeout: 2 * time.Second}); !errors.Is(err, ErrOverloaded) || waited != time.Second {
 			t.Errorf("over the bound: %v after %v", err, waited)
 		}
 		s.End(1)
-		other.End(1)
+		second.End(1)
+		last.End(1)
 		checkEmpty(t, g)
-		if a := g.accounts["reports"]; a.limited != 1 || a.overloaded != 1 || a.waits != 3 || a.waited != 3*time.Second || a.work != 1102 {
+		if a := g.accounts["reports"]; a.limited != 1 || a.overloaded != 1 || a.waits != 3 || a.waited != 3*time.Second || a.work != 1103 {
 			t.Errorf("the account is %+v", *a)
 		}
 	})
@@ -275,7 +429,7 @@ func TestRefusals(t *testing.T) {
 
 func TestSaturationNamesTheFloodUntilItHasALimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, ctx := newGate(t), within(t, 9*time.Second)
+		g, ctx := newGate(), within(t, 9*time.Second)
 		for name, callers := range map[string]int{"flood": 100, "shop": 2} {
 			_, wait := runLoop(ctx, g, Request{Client: token(name), Work: 10, Timeout: 2 * time.Second}, callers, 10, 10*time.Millisecond)
 			defer wait()
@@ -285,7 +439,7 @@ func TestSaturationNamesTheFloodUntilItHasALimit(t *testing.T) {
 			t.Errorf("after a second: %+v", s)
 		}
 		time.Sleep(2 * time.Second)
-		if s := g.Saturation(); s == nil || s.Client != token("flood") || s.Work < 5000 || s.Work > 12_000 {
+		if s := g.Saturation(); s == nil || s.Client != token("flood") || s.Work < 20_000 || s.Work > 36_000 {
 			t.Errorf("during the flood: %+v", s)
 		}
 		g.SetLimit(token("flood"), 1000)
@@ -298,7 +452,7 @@ func TestSaturationNamesTheFloodUntilItHasALimit(t *testing.T) {
 
 func TestClientsAndLabelsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(t)
+		g := newGate()
 		for i := range 5 * maxIdleClients {
 			id := Client{Host: "192.0.2.1", Alias: fmt.Sprint(i)}
 			if i%100 == 0 {
@@ -314,11 +468,14 @@ func TestClientsAndLabelsAreBounded(t *testing.T) {
 	})
 }
 
-// Requests of any size start, wait, are canceled and end at random, while limits change. Those with enough time all start.
+// Requests of any size start, wait, are canceled and end at random, while limits change. Those with enough time and room all start.
 func TestRandomRequestsLeakNothing(t *testing.T) {
 	for s := range seed.Series(t, 30) {
 		synctest.Test(t, func(t *testing.T) {
-			g := newGate(t)
+			g, isShort := newGate(), s%2 == 0
+			if isShort {
+				g.SetRoom(10)
+			}
 			var all sync.WaitGroup
 			for caller := range 40 {
 				rng := seed.New(s, fmt.Sprint(caller))
@@ -329,13 +486,19 @@ func TestRandomRequestsLeakNothing(t *testing.T) {
 						if rng.IntN(20) == 0 {
 							g.SetLimit(r.Client, int64(rng.IntN(3))*5000)
 						}
+						r.Name = fmt.Sprint(rng.IntN(3))
+						if rng.IntN(5) == 0 {
+							_, unpark := g.Park(r.Client)
+							time.Sleep(pause())
+							unpark()
+						}
 						ctx, patient := t.Context(), rng.IntN(2) == 0
 						if r.Timeout = time.Hour; !patient {
 							ctx, r.Timeout = within(t, pause()), pause()
 						}
 						share, _, err := g.Enter(ctx, &r)
 						if err != nil {
-							if patient {
+							if patient && !isShort {
 								t.Errorf("seed %d: %+v is refused: %v", s, r, err)
 							}
 							continue
@@ -357,28 +520,10 @@ func TestRandomRequestsLeakNothing(t *testing.T) {
 }
 
 func BenchmarkEnter(b *testing.B) {
-	g := New(2, instant)
+	g := newGate()
 	r := Request{Client: Client{Host: "192.0.2.1"}, Work: 2}
 	for b.Loop() {
 		s, _, _ := g.Enter(b.Context(), &r)
 		s.End(2)
 	}
-}
-
-func TestLargeRequestsThatWaitKeepTheirSharesUntilTheyExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g, starts := newGate(t), make(chan started, 1)
-		first, second := enter(t, g, "flood", testBound/2), enter(t, g, "flood", testBound/2)
-		queue(t, g, starts, "flood", "third", testBound/2)
-		first.Release()
-		second.Release()
-		third := <-starts
-		if want := leastSpan + holdWork*testBound/2*Unit; third.Waited() != want {
-			t.Errorf("the third request has waited for %v, want %v", third.Waited(), want)
-		}
-		for _, s := range []*Share{first, second, third.Share} {
-			s.End(testBound / 2)
-		}
-		checkEmpty(t, g)
-	})
 }

@@ -37,14 +37,10 @@ func (g *Gate) accountOf(token string) *account {
 func (g *Gate) Metrics() []metric.Sample {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	waiting := 0
-	for _, c := range g.clients {
-		waiting += c.queue.Len()
-	}
 	all := []metric.Sample{
-		metric.Gauge("ringkv_admission_bound", g.sharedBound(), "Units of work that may run at once while several clients are active."),
-		metric.Gauge("ringkv_admission_running", g.main+g.express, "Units of work that running requests hold."),
-		metric.Gauge("ringkv_admission_waiting", waiting, "Requests that wait for admission, or for the limit of their token."),
+		metric.Gauge("ringkv_admission_bound", g.bound, "Units of work that may run at once."),
+		metric.Gauge("ringkv_admission_running", g.work, "Units of work that running requests hold."),
+		metric.Gauge("ringkv_admission_waiting", g.waiting, "Requests that wait to start: for admission, the limit of their token, or memory."),
 	}
 	g.accountOf("") // so that an idle node has these metrics too
 	for token, a := range g.accounts {

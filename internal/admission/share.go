@@ -3,35 +3,93 @@ package admission
 import (
 	"container/heap"
 	"container/list"
+	"fmt"
 	"math"
 	"time"
 )
 
-// noSlot is the index of what is not in its slice.
+// noSlot is the index of a client that is not ready.
 const noSlot = -1
+
+// state is the stage of a request. One that is queued or parked may also end at once.
+//
+//	arriving ──► queued ──► holding ──► shareless ──► ended
+//	 │    └────────────────────▲
+//	 └──► parked
+type state uint8
+
+const (
+	arriving  state = iota
+	queued          // for its turn
+	parked          // for memory; it arrives again as another Share
+	holding         // it runs, and has a share
+	shareless       // it runs, and has lost its share
+	ended           // or refused
+)
+
+func (s state) String() string {
+	return [...]string{"arriving", "queued", "parked", "holding", "shareless", "ended"}[s]
+}
+
+// successors has a bit for each state that may follow one.
+var successors = [...]uint8{
+	arriving:  1<<queued | 1<<parked | 1<<holding,
+	queued:    1<<holding | 1<<ended,
+	parked:    1 << ended,
+	holding:   1 << shareless,
+	shareless: 1 << ended,
+	ended:     0,
+}
 
 // Share is the part of the bound that a request holds. Its methods are safe for concurrent use.
 type Share struct {
-	gate   *Gate
-	client *client
-	kind   Kind
-	known  float64 // Request.Work
-
+	gate    *Gate
+	client  *client
+	kind    Kind
+	state   state
+	known   float64 // Request.Work
 	arrived time.Duration
-	place   *list.Element // in the queue of its client; nil if it does not wait
-	queued  float64       // what it adds to client.queued
-	turn    chan struct{} // closed when it starts after a wait
 
-	since    time.Duration // when it started
-	charged  float64       // to the allowance of its client, at its start
-	size     int64         // what it adds to lane and to client.running, while it has a slot
-	lane     *int64        // Gate.main or Gate.express
-	slot     int           // in Gate.running
+	// While it waits:
+	age        *list.Element // in client.waiting
+	queue      *queue
+	place      *list.Element // in queue
+	queuedWork float64       // its estimate; 0 if the limit cannot admit it in time
+	decided    chan struct{} // closed when it starts or is refused
+	refusal    error
+
+	// Since its start:
+	since    time.Duration
+	charged  float64 // its estimate, which the allowance of its client has paid
+	deposit  float64 // what the allowance has paid beyond that
+	size     int64   // what it adds to Gate.work and client.running, while it is holding
+	slot     int     // in Gate.running
 	expireAt time.Duration
 	released bool // its request has waited for something else, so its duration says nothing about the node's queues
 }
 
+func (s *Share) become(next state) {
+	if successors[s.state]&(1<<next) == 0 {
+		panic(fmt.Sprintf("admission: a request that is %v becomes %v", s.state, next))
+	}
+	s.state = next
+}
+
 func (s *Share) estimate() float64 { return s.known + s.client.recent[s.kind].surplus }
+
+// Requests that run together share system calls, messages and fsyncs. That saves up to about batchedWork of each, so deep queues of small
+// requests raise the rate, and those of large ones only add delay. smallShare bounds that depth.
+const (
+	batchedWork = 12
+	smallShare  = 4
+)
+
+// sizeOf returns the share that s would get. Three large requests fit, so that one computes while others wait for disk and network.
+// The Redis port also needs to see three at a key to take it for hot.
+func (g *Gate) sizeOf(s *Share) int64 {
+	work := int64(math.Ceil(s.estimate()))
+	return min(max(work-batchedWork, min(work, smallShare), 1), (g.bound+2)/3)
+}
 
 // holdWork is how many times its own work a request may take on a busy node.
 const holdWork = 8
@@ -43,45 +101,49 @@ func (g *Gate) hold(s *Share) time.Duration {
 	return g.span + 2*s.client.recent[s.kind].took + time.Duration(holdWork*s.estimate())*Unit
 }
 
-// start gives s its share. That is at most half of the bound, so that a large request overlaps with another one's waits for disk and
-// network.
-func (g *Gate) start(s *Share, lane *int64, now time.Duration) {
+// start gives s its share.
+func (g *Gate) start(s *Share, now time.Duration) {
 	c := s.client
+	s.become(holding)
 	s.since = now
 	s.charged = s.estimate()
-	s.size = min(int64(math.Ceil(s.charged)), g.bound(now)/2)
-	s.lane = lane
+	if c.recent[s.kind].count == 0 && s.kind != Renewal {
+		s.deposit = max(float64(c.limit)-s.charged, 0)
+	}
+	s.size = g.sizeOf(s)
 	s.slot = len(g.running)
 	s.expireAt = now + g.hold(s)
 	g.running = append(g.running, s)
 	g.expireAt = min(g.expireAt, s.expireAt)
 	g.turns++
 	c.lastTurn = g.turns
-	c.charge(s.charged, now)
-	g.count(s, s.size)
+	c.charge(s.charged+s.deposit, now)
+	g.count(c, s.size)
 }
 
-// count adds to the work that runs in the lane of s, and for its client.
-func (g *Gate) count(s *Share, size int64) {
-	*s.lane += size
-	s.client.running += size
-	if s.client.slot != noSlot {
-		heap.Fix(&g.ready, s.client.slot)
+// count adds to the work that runs.
+func (g *Gate) count(c *client, size int64) {
+	wasActive := c.isActive()
+	g.work += size
+	c.running += size
+	g.noteActivity(c, wasActive)
+	if c.slot != noSlot {
+		heap.Fix(&g.ready, c.slot)
 	}
 }
 
 // takeBack ends the share of s, if it still has one.
 func (g *Gate) takeBack(s *Share) {
-	if s.slot == noSlot {
+	if s.state != holding {
 		return
 	}
+	s.become(shareless)
 	last := len(g.running) - 1
 	g.running[s.slot] = g.running[last]
 	g.running[s.slot].slot = s.slot
 	g.running[last] = nil
 	g.running = g.running[:last]
-	s.slot = noSlot
-	g.count(s, -s.size)
+	g.count(s.client, -s.size)
 }
 
 // expire takes back the shares whose time is over.
@@ -99,20 +161,16 @@ func (g *Gate) expire(now time.Duration) {
 // Waited returns how long its request has waited to start.
 func (s *Share) Waited() time.Duration { return s.since - s.arrived }
 
-// largeWork is the known work of a request that writes about 64 keys.
-const largeWork = 48
-
-// Release lets other requests use the share, because its request waits for something else. A large request keeps its share until that
-// expires. It uses so many keys that it waits for others whenever too many run, so each release would cause more releases.
+// Release lets other requests use the share, because its request waits for something else. It does nothing after End.
 func (s *Share) Release() {
 	g := s.gate
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s.released = true
-	if s.slot != noSlot && s.known < largeWork {
-		g.takeBack(s)
-		g.dispatch(g.now())
+	if s.released || s.state == ended {
+		return
 	}
+	s.released = true
+	g.settle(s, 0, g.now())
 }
 
 // End reports the work that the request has really caused. It must be called once.
@@ -121,7 +179,6 @@ func (s *Share) End(work float64) {
 	now := g.now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.takeBack(s)
 	c.seen = max(c.seen, now)
 	c.account.work += work
 	c.busyWork += work
@@ -129,7 +186,14 @@ func (s *Share) End(work float64) {
 	if !s.released {
 		c.recent[s.kind].addTime(now - s.since)
 	}
-	c.charge(work-s.charged, now)
-	g.schedule(c, now)
-	g.dispatch(now)
+	g.settle(s, work-s.charged, now)
+	s.become(ended)
+}
+
+// settle takes back the share of s, returns its deposit, and charges further work.
+func (g *Gate) settle(s *Share, work float64, now time.Duration) {
+	g.takeBack(s)
+	s.client.charge(work-s.deposit, now)
+	s.deposit = 0
+	g.serve(s.client, now)
 }

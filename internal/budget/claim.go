@@ -16,6 +16,7 @@ type Claim struct {
 	need  atomic.Int64 // what the request uses
 	held  atomic.Int64 // what it has of the pool
 	short atomic.Bool  // a Take has returned ErrExhausted
+	body  *body        // nil unless it uses a quota
 }
 
 func (c *Claim) unlimited() bool { return c == nil || c.Pool == nil }
@@ -142,6 +143,7 @@ func (c *Claim) Set(n int64) {
 			p.wake()
 		}
 	}
+	c.shrinkBody(n)
 }
 
 // Reuse says that the request uses only n bytes now. The claim keeps the rest for further calls of Take.

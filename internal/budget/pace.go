@@ -54,7 +54,7 @@ func (t *Pace) check() {
 		return
 	}
 	p := t.pool
-	needed := p.waiting.Load() > 0 || p.used.Load() >= p.size
+	needed := p.waiting.Load() > 0 || p.quotaWaiting.Load() > 0 || p.used.Load() >= p.size
 	if (needed || t.lead > 0) && t.waits() { // a stalled client that disturbs nobody costs no system call
 		t.lead -= slowCheck
 		t.evicted = needed && t.lead <= 0

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/traffic"
 )
 
@@ -21,6 +22,7 @@ const maxShareWaiters = 512
 type Pool struct {
 	size    int64
 	parent  *Pool // of a share; its mu is locked after this one's
+	owner   *Pool // of a quota
 	used    atomic.Int64
 	added   atomic.Int64 // of a share: the part of used that Add has counted
 	modest  atomic.Int64 // the part of used that modest claims hold
@@ -29,12 +31,16 @@ type Pool struct {
 	refused atomic.Uint64
 	evicted atomic.Uint64
 
+	quotaCount   atomic.Int64 // length of quotas
+	quotaWaiting atomic.Int64 // length of their queues
+
 	mu     sync.Mutex // guards the fields below
 	queue  list.List  // of *waiter: those that hold bytes, then the others in the order of arrival
 	parked int64      // bytes that the waiters hold
 	quick  int        // waiters that are modest
 	// When the first of the queue was last served, and when a modest waiter was.
 	moved, movedModest time.Time
+	quotas             map[admission.Client]*quota
 }
 
 type waiter struct {
@@ -49,8 +55,24 @@ func NewPool(size int64) *Pool { return &Pool{size: size} }
 // keeps its memory for long waits for itself, and the others go on. A single claim may exceed the share while that is nearly free.
 func (p *Pool) Share() *Pool { return &Pool{size: p.size / 4, parent: p} }
 
-// whole returns the pool of a share, or else p.
-func (p *Pool) whole() *Pool { return cmp.Or(p.parent, p) }
+// whole returns the pool of a share or a quota, or else p.
+func (p *Pool) whole() *Pool { return cmp.Or(p.parent, p.owner, p) }
+
+// capacity returns the size, or the part of it that a quota has at present.
+func (p *Pool) capacity() int64 {
+	if p.owner == nil {
+		return p.size
+	}
+	return p.size / max(p.owner.quotaCount.Load(), 1)
+}
+
+// addWaiting counts a change of the length of the queue.
+func (p *Pool) addWaiting(n int64) {
+	p.waiting.Add(n)
+	if p.owner != nil {
+		p.owner.quotaWaiting.Add(n)
+	}
+}
 
 // Size returns the size in bytes.
 func (p *Pool) Size() int64 { return p.size }
@@ -58,7 +80,7 @@ func (p *Pool) Size() int64 { return p.size }
 // Used returns the bytes that are taken. They can exceed Size, by Add and by one request that has the pool to itself.
 func (p *Pool) Used() int64 { return p.used.Load() }
 
-func (p *Pool) reserve() int64 { return p.size / 8 }
+func (p *Pool) reserve() int64 { return p.capacity() / 8 }
 
 // Add counts n more bytes, whether they fit or not: they are for what cannot be refused. A negative n gives them back. What
 // exceeds a share does not count in its pool, so the holder must bound that itself.
@@ -96,13 +118,13 @@ func (p *Pool) wake() {
 // grow to any size: otherwise a claim that is larger than the pool would never be served.
 func (p *Pool) fits(held, want, idle int64) bool {
 	used := p.used.Load()
-	return used+want-held <= p.size-p.reserve() || used-idle <= p.reserve()
+	return used+want-held <= p.capacity()-p.reserve() || used-idle <= p.reserve()
 }
 
 // overtakes reports whether a claim is modest and has room. While others wait, modest claims have only the reserve: otherwise a steady
 // stream of them would keep the pool full. mu is held.
 func (p *Pool) overtakes(held, want int64) bool {
-	return want <= modest && p.used.Load()+want-held <= p.size && (p.queue.Len() == 0 || p.modest.Load()+want-held <= p.reserve())
+	return want <= modest && p.used.Load()+want-held <= p.capacity() && (p.queue.Len() == 0 || p.modest.Load()+want-held <= p.reserve())
 }
 
 // mayGrow reports whether a claim gets what it lacks without a wait. A claim that holds bytes overtakes the queue: the sooner it ends, the
@@ -152,7 +174,7 @@ func (p *Pool) grant() {
 
 func (p *Pool) dequeue(e *list.Element, w *waiter) {
 	p.queue.Remove(e)
-	p.waiting.Add(-1)
+	p.addWaiting(-1)
 	p.parked -= w.held
 	if w.want <= modest {
 		p.quick--
@@ -172,7 +194,8 @@ func (p *Pool) acquire(ctx context.Context, held, want int64, until time.Time) b
 	return false
 }
 
-// await takes what a claim lacks. It gives up if the queue stands still for MaxStall, when ctx ends, and at until unless that is zero.
+// await takes what a claim lacks. It gives up if the queue stands still for MaxStall, when ctx ends, at until unless that is zero, and if
+// too many requests of its client wait.
 func (p *Pool) await(ctx context.Context, held, want int64, until time.Time) bool {
 	p.mu.Lock()
 	if p.mayGrow(held, want) {
@@ -193,24 +216,11 @@ func (p *Pool) await(ctx context.Context, held, want int64, until time.Time) boo
 	if want <= modest {
 		p.quick++
 	}
-	p.waiting.Add(1)
+	p.addWaiting(1)
 	p.whole().waits.Add(1)
 	p.grant() // wake may have seen no waiter
 	p.mu.Unlock()
-	traffic.Of(ctx).Waited(traffic.Memory)
-
-	for since := time.Now(); ctx.Err() == nil; {
-		patience := p.patience(w, since, until)
-		if patience <= 0 {
-			break
-		}
-		select {
-		case <-w.granted:
-			return true
-		case <-time.After(patience):
-		case <-ctx.Done():
-		}
-	}
+	p.sleep(ctx, w, until)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {
@@ -221,6 +231,25 @@ func (p *Pool) await(ctx context.Context, held, want int64, until time.Time) boo
 	p.dequeue(e, w)
 	p.grant()
 	return false
+}
+
+// sleep returns when a waiter is served or must give up.
+func (p *Pool) sleep(ctx context.Context, w *waiter, until time.Time) {
+	request := traffic.Of(ctx)
+	request.Waited(traffic.Memory)
+	refused, unpark := request.Park()
+	defer unpark()
+	since := time.Now()
+	for patience := p.patience(w, since, until); patience > 0; patience = p.patience(w, since, until) {
+		select {
+		case <-time.After(patience):
+			continue
+		case <-w.granted:
+		case <-refused:
+		case <-ctx.Done():
+		}
+		return
+	}
 }
 
 // patience returns how much longer a waiter stays in the queue if that does not move.

@@ -80,6 +80,7 @@ const (
 
 	GroupReports Level = 16 // consumer groups report their lag for health
 	JournalsLast Level = 16 // the import of a backup writes journals after all other keys; for older nodes the command line does that
+	SharedFsyncs Level = 16 // nodes tell each other how long an fsync takes, for the bound of admission
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

@@ -31,7 +31,8 @@ func (r *Request) Admit(ctx context.Context, kind admission.Kind, known Keys, ti
 		timeout = min(timeout, r.Timeout)
 	}
 	work := float64(r.work.Load())/workScale + known.work()
-	share, waited, err := r.Board.Gate.Enter(ctx, &admission.Request{Client: r.Sender.Client(), Kind: kind, Work: work, Timeout: timeout})
+	request := admission.Request{Client: r.Sender.Client(), Name: r.Sender.Alias, Kind: kind, Work: work, Timeout: timeout}
+	share, waited, err := r.Board.Gate.Enter(ctx, &request)
 	if waited > 0 {
 		r.waits.Or(uint32(Admission))
 		r.Board.add(&r.Sender, Usage{Waited: waited.Seconds()})
@@ -46,14 +47,29 @@ func (r *Request) End() {
 		return
 	}
 	if share := r.share.Swap(nil); share != nil {
-		if r.Err() != nil { // its client has left, so nobody has reported what it was waiting for
+		// The time of an outage must not prolong the shares of later requests. If its client has left, nobody has named what it waited for.
+		if r.Waits()&Leader != 0 || r.Err() != nil {
 			share.Release()
 		}
 		share.End(float64(r.work.Swap(0)) / workScale)
 	}
 }
 
-// Release lets other requests start in the place of this one, which is about to wait or has waited.
+// Park is admission.Gate.Park for a request that has not started. Otherwise it does nothing.
+func (r *Request) Park() (refused <-chan struct{}, unpark func()) {
+	if r == nil || r.Board == nil || r.Board.Gate == nil || r.share.Load() != nil {
+		return nil, func() {}
+	}
+	return r.Board.Gate.Park(r.Sender.Client())
+}
+
+// WaitsForLeader is called before a request waits for a leader. It names the wait, and releases the share.
+func (r *Request) WaitsForLeader() {
+	r.Waited(Leader)
+	r.Release()
+}
+
+// Release lets other requests start in the place of this one, which is about to wait.
 func (r *Request) Release() {
 	if r == nil {
 		return

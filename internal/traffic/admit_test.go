@@ -14,7 +14,7 @@ import (
 func TestAbandonedRequestsProlongNoShares(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := traffic.NewBoard()
-		b.Gate = admission.New(1, func() time.Duration { return 0 })
+		b.Gate = admission.New(func() admission.Capacity { return admission.Capacity{Cores: 1} })
 		start := func(ctx context.Context) *traffic.Request {
 			r := &traffic.Request{Context: ctx, Board: b}
 			if _, err := r.Admit(r, admission.Get, traffic.Keys{Read: 1}, time.Minute); err != nil {

@@ -108,11 +108,10 @@ func (r *Request) Attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, requestKey{}, r)
 }
 
-// Waited adds to what the request has waited for, and releases its share. Call it before the wait if that is possible.
+// Waited adds to what the request has waited for.
 func (r *Request) Waited(w Waits) {
 	if r != nil && w != 0 {
 		r.waits.Or(uint32(w))
-		r.Release()
 	}
 	if r != nil && w&Lock != 0 {
 		r.unmeasured.Store(true)
@@ -134,7 +133,6 @@ func (r *Request) Queued(key []byte, wait time.Duration) {
 	}
 	r.waits.Or(uint32(Lock))
 	r.Lose(wait)
-	r.Release()
 	if r.Board != nil {
 		r.Board.queued.Add(key, time.Since(r.Board.start), wait)
 	}

@@ -108,6 +108,7 @@ func (in *input) burstWait() time.Duration {
 // read reads one command, and those behind it that have arrived whole. It reports whether more can follow.
 func (in *input) read() bool {
 	in.limits.Arg, in.limits.Command, in.limits.Args = api.DefaultMaxValueBytes, keyspace.MaxBytes, maxArgs
+	in.taking = nil // the last command may have been an AUTH
 	stranger := in.client.IsStranger()
 	if stranger {
 		in.limits.Arg, in.limits.Command, in.limits.Args = strangerBytes, strangerBytes, strangerArgs
@@ -167,15 +168,21 @@ func (in *input) drop(n int) {
 
 // take waits for the memory of an argument.
 func (in *input) take(n int64) error {
-	if in.refusing || in.ctx.Claim.Bytes()+n <= budget.Small { // a small claim never waits
-		return keyspace.AwaitMemory(in.ctx, n, time.Nanosecond)
+	claim, timeout := &in.ctx.Claim, keyspace.Timeout/2
+	switch {
+	case claim.Bytes()+n <= budget.Small: // it never waits
+		return claim.Take(n)
+	case n > claim.Limit()-claim.Bytes():
+		return budget.ErrTooLarge
+	case in.refusing:
+		timeout = time.Nanosecond
 	}
 	if in.taking == nil {
-		in.taking = &traffic.Request{Context: in.ctx}
+		in.taking = in.client.Trace(in.ctx)
 	}
 	began := time.Now()
-	err := keyspace.AwaitMemory(in.taking, n, keyspace.Timeout/2)
-	if in.taking.Waits() != 0 { // the time of the other calls would add up in a long import
+	err := claim.WaitForBody(in.taking, n, timeout)
+	if in.taking.Waits() != 0 && !in.refusing { // the time of the other calls would add up in a long import
 		in.starved += time.Since(began)
 		in.taking = nil
 	}

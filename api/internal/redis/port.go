@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/session"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -44,6 +45,8 @@ type Client interface {
 	session.Client
 	// Begin returns the context for the next call of Session.Execute, whose arguments have waited so long for their memory.
 	Begin(ctx context.Context, starved time.Duration) context.Context
+	// Trace returns a new request of the connection's present sender.
+	Trace(ctx context.Context) *traffic.Request
 	// LacksCredential reports whether the connection needs a credential and has no valid one.
 	LacksCredential() bool
 	// IsStranger reports whether it needs one and has never had one. After its token has ended, a connection keeps the limits of a

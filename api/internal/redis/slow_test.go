@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // pipeClient is a Client for which the test says what the kernel reports.
@@ -22,6 +24,8 @@ type pipeClient struct {
 func (*pipeClient) IsStranger() bool        { return false }
 func (c *pipeClient) ReadWouldBlock() bool  { return !c.readable.Load() }
 func (c *pipeClient) WriteWouldBlock() bool { return !c.writable.Load() }
+
+func (*pipeClient) Trace(ctx context.Context) *traffic.Request { return &traffic.Request{Context: ctx} }
 
 func (c *pipeClient) Cut() {
 	c.cut.Store(true)

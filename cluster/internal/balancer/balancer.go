@@ -4,6 +4,9 @@
 // newest plan that it knows. A node is sick if any node finds it so. A node that knows of a sick one, or has made a plan, raises the
 // alarm in its probes. Then all nodes probe all others every second, so that they agree at once.
 //
+// A probe also says how long an fsync of its sender takes, for the bound of admission. If that doubles or halves, the node probes all
+// others at once.
+//
 // The leader of the metadata group makes the plans, which move leaders for their load. Nothing is stored: a node that starts learns
 // everything from its first answer.
 //
@@ -12,6 +15,7 @@ package balancer
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"log/slog"
 	"maps"
@@ -37,7 +41,10 @@ const (
 
 	quietProbes = 8               // links that a node probes in a second without an alarm
 	alarmTime   = 2 * time.Second // for which an alarm lasts
-	alarm       = 1               // follows the partition in a probe
+
+	// A probe has an unused partition, a byte that may be alarm, and the microseconds of an fsync as u32. Older levels end sooner.
+	alarmAt, fsyncAt = 2, 3
+	alarm            = 1
 
 	figuresAge  = 4 * time.Second  // after which the figures of another node are not compared
 	verdictsAge = 15 * time.Second // after which its verdicts are void
@@ -60,9 +67,13 @@ type Config struct {
 type Balancer struct {
 	cfg    Config
 	answer atomic.Pointer[[]byte] // to probes: the last report of this node
+	news   chan struct{}          // has a token when fsync has changed much since toldFsync
 
 	mu         sync.Mutex // guards what follows
 	meter      leaders.Meter
+	fsync      fsyncFloor
+	toldFsync  time.Duration // when all nodes were last probed for it
+	fsyncs     map[ring.NodeID]heardFsync
 	probing    map[ring.NodeID]bool // nodes with a probe in flight
 	heard      map[ring.NodeID]heard
 	plan       plan
@@ -91,17 +102,24 @@ type heard struct {
 
 // New returns a Balancer. Run and RunPlanner must run.
 func New(cfg Config) *Balancer {
-	b := &Balancer{cfg: cfg, probing: make(map[ring.NodeID]bool), heard: make(map[ring.NodeID]heard)}
+	b := &Balancer{
+		cfg: cfg, news: make(chan struct{}, 1),
+		probing: make(map[ring.NodeID]bool), heard: make(map[ring.NodeID]heard), fsyncs: make(map[ring.NodeID]heardFsync),
+	}
 	b.publish(report{})
 	return b
 }
 
 // Answer returns the answer to a probe. It does not block.
-func (b *Balancer) Answer(probe []byte) []byte {
-	if len(probe) > 2 && probe[2] == alarm {
-		b.mu.Lock()
-		defer b.mu.Unlock()
+func (b *Balancer) Answer(from ring.NodeID, probe []byte) []byte {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(probe) > alarmAt && probe[alarmAt] == alarm {
 		b.heardUntil = b.cfg.Now() + alarmTime
+	}
+	if len(probe) >= fsyncAt+4 {
+		took := time.Duration(binary.BigEndian.Uint32(probe[fsyncAt:])) * time.Microsecond
+		b.fsyncs[from] = heardFsync{took, b.cfg.Now()}
 	}
 	return *b.answer.Load()
 }
@@ -111,6 +129,11 @@ func (b *Balancer) Fsync(took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.meter.Fsync(took)
+	b.fsync.add(took, b.cfg.Now())
+	if b.fsync.value > 2*b.toldFsync || b.fsync.value < b.toldFsync/2 {
+		b.toldFsync = b.fsync.value
+		routine.Signal(b.news)
+	}
 }
 
 // Deposed notes that this node has lost a leadership that it did not hand over. That does not count while another node is sick:
@@ -140,36 +163,65 @@ func (b *Balancer) state() *meta.State {
 
 // Run probes and judges until ctx ends.
 func (b *Balancer) Run(ctx context.Context) {
-	tick := -1
-	for range routine.Ticks(ctx, probeInterval) {
-		tick = (tick + 1) % probesPerSecond
-		s := b.state()
-		if s == nil {
-			continue
-		}
-		if tick == probesPerSecond-1 {
-			b.round(s)
-		}
-		probe, links := b.beginProbes(s, tick == 0)
-		for _, id := range links {
-			b.probe(id, probe)
+	ticks := time.Tick(probeInterval)
+	for tick := 0; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-b.news:
+			b.tellFsync()
+		case <-ticks:
+			b.onTick(tick)
+			tick = (tick + 1) % probesPerSecond
 		}
 	}
 }
 
-// beginProbes returns the nodes that are to be probed now, and the request.
-func (b *Balancer) beginProbes(s *meta.State, newSecond bool) (probe []byte, links []ring.NodeID) {
+// onTick does the work of one of the ticks of a second.
+func (b *Balancer) onTick(tick int) {
+	s := b.state()
+	if s == nil {
+		return
+	}
+	if tick == probesPerSecond-1 {
+		b.round(s)
+	}
+	probe := b.newProbe()
+	for _, id := range b.beginProbes(b.links(s), tick == 0) {
+		b.probe(id, probe)
+	}
+}
+
+// links returns the nodes that this one has a stream to.
+func (b *Balancer) links(s *meta.State) (links []ring.NodeID) {
 	for i := range s.Nodes {
 		if id := s.Nodes[i].ID; b.cfg.Peers.Connected(id) {
 			links = append(links, id)
 		}
 	}
+	return links
+}
+
+func (b *Balancer) newProbe() []byte {
+	probe, level := router.AppendPartition(nil, 0), b.cfg.Peers.ClusterLevel()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if level >= feature.QuietPeers && b.cfg.Now() < b.alarmUntil {
+		probe = append(probe, alarm)
+	} else if level >= feature.SharedFsyncs {
+		probe = append(probe, 0)
+	}
+	if level >= feature.SharedFsyncs {
+		probe = binary.BigEndian.AppendUint32(probe, uint32(min(b.fsync.value, time.Hour).Microseconds()))
+	}
+	return probe
+}
+
+// beginProbes returns the links that are to be probed now.
+func (b *Balancer) beginProbes(links []ring.NodeID, newSecond bool) []ring.NodeID {
 	now, quiet := b.cfg.Now(), b.cfg.Peers.ClusterLevel() >= feature.QuietPeers
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if probe = router.AppendPartition(nil, 0); quiet && now < b.alarmUntil {
-		probe = append(probe, alarm)
-	}
 	var due []ring.NodeID
 	switch {
 	case !newSecond:
@@ -184,7 +236,7 @@ func (b *Balancer) beginProbes(s *meta.State, newSecond bool) (probe []byte, lin
 	for _, id := range links {
 		b.probing[id] = true
 	}
-	return probe, links
+	return links
 }
 
 // probe overtakes other messages, and so does its answer. So its round trip is that of the network.
@@ -220,6 +272,7 @@ func (b *Balancer) round(s *meta.State) {
 
 	b.mu.Lock()
 	own := report{Figures: b.meter.EndSecond(now, bytes-b.bytes), Plan: b.plan}
+	maps.DeleteFunc(b.fsyncs, func(_ ring.NodeID, f heardFsync) bool { return now-f.at > verdictsAge })
 	figures, verdicts := b.recent(members, now)
 	figures[b.cfg.Self()] = own.Figures
 	own.Sick = b.judge.Round(members, figures)

@@ -145,9 +145,8 @@ func TestWaitingRequestsDelayNoOthers(t *testing.T) {
 				s := distantShape(5, 32, 300*time.Microsecond)
 				s.cores = cores
 				playScript(t, s, func(w *world) {
-					c, other := w.newPlainClient(1, w.nodes[0]), w.newPlainClient(2, w.nodes[0])
+					c := w.newPlainClient(1, w.nodes[0])
 					healthy := w.keyWhere(func(_ string, replicas []string) bool { return !has(replicas, "n4") && !has(replicas, "n5") })
-					other.put(w.within(patience), healthy) // so c is not alone
 					defer repeatRequests(w, 2000, pausing(begin(w, c)))()
 					time.Sleep(500 * time.Millisecond) // the time in which a real core would receive them
 					var all []time.Duration
@@ -180,11 +179,9 @@ func pausing(do func(context.Context, int)) func(context.Context, int) {
 	}
 }
 
-// Two clients with 256 callers each make transfers at one node. The bound grows with the time of a commit. A caller sends its next request
-// after the last one, so the share of their time that callers wait is the share of the rate that admission costs.
+// The bound grows with the time of a commit.
 func TestDistanceAndSlowDisksCostNoRate(t *testing.T) {
 	tier.Long(t)
-	const callers = 512
 	for name, c := range map[string]struct{ roundTrip, fsync, measured time.Duration }{
 		"100 ms between nodes": {100 * time.Millisecond, time.Millisecond, 2 * time.Second},
 		"fsyncs of 20 ms":      {300 * time.Microsecond, 20 * time.Millisecond, 500 * time.Millisecond},
@@ -195,21 +192,30 @@ func TestDistanceAndSlowDisksCostNoRate(t *testing.T) {
 			playScript(t, s, func(w *world) {
 				w.enlarge(distances{equal, c.roundTrip})
 				w.pass(8 * time.Second)
-				clients := []*plainClient{w.newPlainClient(1, w.nodes[0]), w.newPlainClient(2, w.nodes[0])}
-				var next, commits atomic.Int64
-				stop := repeatRequests(w, callers, func(ctx context.Context, i int) {
-					if clients[i%2].transfer(ctx, fmt.Sprint("from", next.Add(1)), fmt.Sprint("to", next.Add(1))) {
-						commits.Add(1)
-					}
-				})
-				time.Sleep(c.measured)
-				stop()
-				cost := admissionMetric(w.nodes[0].process.node.Load(), "wait_seconds_total") / callers / c.measured.Seconds()
-				if t.Logf("%d commits; admission costs %.1f %%", commits.Load(), 100*cost); cost > 0.1 || commits.Load() < callers {
-					w.fail("admission costs more than a tenth")
-				}
+				w.checkAdmissionCostsNoRate(c.measured)
 			})
 		})
+	}
+}
+
+// checkAdmissionCostsNoRate has two clients with 256 callers each make transfers at one node. A caller sends its next request after the
+// last one, so the share of their time that callers wait is the share of the rate that admission costs. Rates themselves differ by a
+// quarter between equal runs, with the phases of the nodes' fsyncs.
+func (w *world) checkAdmissionCostsNoRate(measured time.Duration) {
+	const callers = 512
+	clients := []*plainClient{w.newPlainClient(1, w.nodes[0]), w.newPlainClient(2, w.nodes[0])}
+	var next, commits atomic.Int64
+	stop := repeatRequests(w, callers, func(ctx context.Context, i int) {
+		if clients[i%2].transfer(ctx, fmt.Sprint("from", next.Add(1)), fmt.Sprint("to", next.Add(1))) {
+			commits.Add(1)
+		}
+	})
+	time.Sleep(measured)
+	stop()
+	cost := admissionMetric(w.nodes[0].process.node.Load(), "wait_seconds_total") / callers / measured.Seconds()
+	w.t.Logf("%d commits; admission costs %.1f %%", commits.Load(), 100*cost)
+	if cost > 0.1 || commits.Load() < callers {
+		w.fail("admission costs more than a tenth")
 	}
 }
 

@@ -46,7 +46,7 @@ func TestWaitingJobsHoldNoShare(t *testing.T) {
 		limited, cancel := context.WithTimeout(t.Context(), keyspace.Timeout)
 		defer cancel()
 		db, board := keyspace.New(new(counterStore)), traffic.NewBoard()
-		board.Gate = admission.New(0.1, func() time.Duration { return 0 })
+		board.Gate = admission.New(func() admission.Capacity { return admission.Capacity{Cores: 0.1} })
 		var running sync.WaitGroup
 		defer running.Wait()
 		for i := range 100 {

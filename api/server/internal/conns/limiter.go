@@ -43,9 +43,10 @@ type Limiter struct {
 	all             map[*Open]struct{}
 	clients         int
 	owners          map[admission.Client]*owner
-	watches         int        // of all owners
-	unauthenticated *list.List // of *Open, the oldest first
-	waiting         []*Open    // in order of arrival
+	watches         int             // of all owners
+	unauthenticated *list.List      // of *Open, the oldest first
+	waiting         []*Open         // in order of arrival
+	gate            *admission.Gate // may be nil
 }
 
 // Open is an open connection. It tells its Limiter what happens to it.

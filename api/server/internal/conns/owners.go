@@ -26,6 +26,22 @@ var ErrTooManyWatches = errors.New("watches have all the connections that they m
 // Watches returns how many connections may have a watch. A quarter stays for other requests.
 func (l *Limiter) Watches() int { return max(l.clientLimit*3/4, 1) }
 
+// ShareWith limits the requests that wait at gate. Together with the watches they leave an eighth of the connections to other requests.
+func (l *Limiter) ShareWith(gate *admission.Gate) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.gate = gate
+	l.addWatches(0)
+}
+
+// addWatches counts a change of the watches. mu is held.
+func (l *Limiter) addWatches(n int) {
+	l.watches += n
+	if l.gate != nil {
+		l.gate.SetRoom(max(l.clientLimit*7/8-l.watches, 1))
+	}
+}
+
 // own counts c for its client. mu is held.
 func (l *Limiter) own(c *Open) {
 	o := l.owners[c.request.Client]
@@ -42,7 +58,7 @@ func (l *Limiter) disown(c *Open) {
 	o := c.owner
 	if o.watches[c] != nil {
 		delete(o.watches, c)
-		l.watches--
+		l.addWatches(-1)
 	}
 	o.conns--
 	if o.conns == 0 {
@@ -64,7 +80,7 @@ func (l *Limiter) most(count func(*owner) int) (most *owner) {
 func (l *Limiter) endWatch(o *owner) bool {
 	for c, end := range o.watches {
 		delete(o.watches, c)
-		l.watches--
+		l.addWatches(-1)
 		end()
 		return true
 	}
@@ -107,7 +123,7 @@ func (l *Limiter) BeginWatch(c *Open, end func()) error {
 		o.watches = make(map[*Open]func())
 	}
 	o.watches[c] = end
-	l.watches++
+	l.addWatches(1)
 	return nil
 }
 
@@ -117,7 +133,7 @@ func (l *Limiter) EndWatch(c *Open) {
 	defer l.mu.Unlock()
 	if c != nil && c.owner != nil && c.owner.watches[c] != nil {
 		delete(c.owner.watches, c)
-		l.watches--
+		l.addWatches(-1)
 	}
 }
 

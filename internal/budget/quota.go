@@ -1,0 +1,106 @@
+package budget
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/admission"
+	"github.com/ringkv/ringkv/internal/traffic"
+)
+
+// A body keeps its memory while its request waits for admission, or for the limit of its token. If the bodies of one client could fill a
+// pool, all other clients would wait at that one's pace. So a body first takes its bytes from the quota of its client. The clients that
+// have bodies share two thirds of the pool equally. As in any pool, a single body may exceed a quota that is nearly free.
+
+// ErrQuota is the ErrExhausted that is returned when other bodies of the same client fill its quota.
+var ErrQuota = fmt.Errorf("%w: by other requests of the same client", ErrExhausted)
+
+// quota is a pool that only counts. It exists while claims use it.
+type quota struct {
+	Pool
+	client admission.Client
+	claims int // guarded by the mu of its owner
+}
+
+// body is the part of a Claim that counts in a quota.
+type body struct {
+	Claim
+	quota *quota
+}
+
+// WaitForBody is WaitWithin for the body or the arguments of the request of ctx. Errors: ErrQuota, ErrExhausted.
+func (c *Claim) WaitForBody(ctx context.Context, n int64, timeout time.Duration) error {
+	if b := c.bodyFor(ctx, n); b != nil {
+		began := time.Now()
+		if b.WaitWithin(ctx, c.Bytes()+n-b.Bytes(), timeout) != nil {
+			return ErrQuota
+		}
+		if timeout > 0 { // both waits together may take three quarters of it
+			timeout = max(timeout-time.Since(began)/3*4, 1)
+		}
+	}
+	return c.WaitWithin(ctx, n, timeout)
+}
+
+// TakeForBody is Take for the body of the request of ctx. It must not run beside other calls. Errors: ErrQuota, and those of Take.
+func (c *Claim) TakeForBody(ctx context.Context, n int64) error {
+	if b := c.bodyFor(ctx, n); b != nil {
+		if held := b.Bytes(); b.Take(c.Bytes()+n-held) != nil {
+			b.Reuse(held)
+			return ErrQuota
+		}
+	}
+	return c.Take(n)
+}
+
+// bodyFor returns nil if n more bytes need no quota.
+func (c *Claim) bodyFor(ctx context.Context, n int64) *body {
+	if c.unlimited() || c.Bytes()+n <= Small {
+		return nil
+	}
+	if r := traffic.Of(ctx); c.body == nil && r != nil {
+		q := c.Pool.joinQuota(r.Sender.Client())
+		c.body = &body{Claim: Claim{Pool: &q.Pool}, quota: q}
+	}
+	return c.body
+}
+
+// shrinkBody gives back what the quota has beyond n bytes.
+func (c *Claim) shrinkBody(n int64) {
+	b := c.body
+	if b == nil {
+		return
+	}
+	b.Set(min(b.Bytes(), n))
+	if b.Bytes() <= Small {
+		c.body = nil
+		c.Pool.leaveQuota(b.quota)
+	}
+}
+
+func (p *Pool) joinQuota(client admission.Client) *quota {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q := p.quotas[client]
+	if q == nil {
+		if p.quotas == nil {
+			p.quotas = make(map[admission.Client]*quota)
+		}
+		q = &quota{Pool: Pool{size: p.size / 3 * 2, owner: p}, client: client}
+		p.quotas[client] = q
+		p.quotaCount.Add(1)
+	}
+	q.claims++
+	return q
+}
+
+func (p *Pool) leaveQuota(q *quota) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q.claims--
+	if q.claims == 0 {
+		delete(p.quotas, q.client)
+		p.quotaCount.Add(-1)
+	}
+}

@@ -1,0 +1,8 @@
+//go:build !unix
+
+package machine
+
+import "time"
+
+// CPUTime returns the CPU time that this process has used, and whether the system tells it.
+func CPUTime() (time.Duration, bool) { return 0, false }
