@@ -32,11 +32,12 @@ func (g *Gate) renewBound(now time.Duration) {
 		g.roundTrips = lowest{current: c.RoundTrip, previous: c.RoundTrip, since: now}
 	}
 	g.span = leastSpan + spanCommits*(c.Fsync+g.roundTrips.add(c.RoundTrip, now))
-	g.bound = max(int64(c.Cores*float64(g.span))/int64(Unit), leastBound)
+	half := int64(c.Cores*float64(g.span)) / int64(2*Unit)
+	g.bound = max(2*half, leastBound) // even, or a third request would start beside two that have half of it each
 }
 
-// leastBound lets three requests run on any node.
-const leastBound = 3
+// leastBound makes half of the bound a share.
+const leastBound = 2
 
 // lowest has the lowest measurements of this period and of the one before.
 type lowest struct {

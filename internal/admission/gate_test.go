@@ -19,8 +19,7 @@ const (
 	// testBound is the bound of newGate, which has testCores.
 	testBound = 120
 	testCores = testBound * float64(Unit) / float64(leastSpan)
-	// third is the work whose share is a third of that bound.
-	third = testBound/3 + batchedWork
+	third     = testBound / 3
 )
 
 func token(name string) Client { return Client{TokenID: name, TokenName: name} }
@@ -124,7 +123,7 @@ func TestNamesAndKindsOfAClientTakeTurns(t *testing.T) {
 	})
 }
 
-// Three huge requests fill the bound. Another client still gets half of it at once, and again when one of its own requests ends.
+// Two huge requests fill the bound. Another client still gets half of it at once, and again when one of its own requests ends.
 func TestClientGetsAnEqualPartBesideHugeRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, huge, small := newGate(), make(chan started, 4), make(chan started, 20)
@@ -135,8 +134,8 @@ func TestClientGetsAnEqualPartBesideHugeRequests(t *testing.T) {
 			send(t, g, small, "shop", "", smallShare)
 		}
 		const fitting = testBound / 2 / smallShare
-		if len(huge) != 3 || len(small) != fitting {
-			t.Errorf("%d huge requests and %d small ones have started, want 3 and %d", len(huge), len(small), fitting)
+		if len(huge) != 2 || len(small) != fitting {
+			t.Errorf("%d huge requests and %d small ones have started, want 2 and %d", len(huge), len(small), fitting)
 		}
 		began := time.Now()
 		for range cap(small) {
@@ -153,7 +152,7 @@ func TestClientGetsAnEqualPartBesideHugeRequests(t *testing.T) {
 }
 
 func TestSmallRequestsRunInDeeperQueues(t *testing.T) {
-	for work, want := range map[float64]int{1: testBound, 10: testBound / smallShare, 42: 4, 1000: 3} {
+	for work, want := range map[float64]int{1: testBound, 10: testBound / smallShare, 30: 4, 1000: 2} {
 		synctest.Test(t, func(t *testing.T) {
 			g, starts := newGate(), make(chan started, 2*testBound)
 			for range cap(starts) {
@@ -193,21 +192,21 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// Each request takes 10 ms and has a share of 10, so a bound of 120 allows 1,200 of them a second.
+// Each request takes 10 ms and has a share of 20, so a bound of 120 allows 600 of them a second.
 func TestBoundFollowsCoresAndCommits(t *testing.T) {
-	const work = 10 + batchedWork
+	const work = 20
 	for name, c := range map[string]struct {
 		capacity Capacity
 		clients  int
 		known    float64
 		want     float64
 	}{
-		"one client":             {Capacity{Cores: testCores}, 1, work, 1200},
-		"two clients":            {Capacity{Cores: testCores}, 2, work, 1200},
-		"more cores":             {Capacity{Cores: 3 * testCores}, 2, work, 3600},
-		"slow disks":             {Capacity{Cores: testCores, Fsync: leastSpan}, 2, work, 1200 * (1 + spanCommits)},
-		"distance":               {Capacity{Cores: testCores, RoundTrip: leastSpan}, 2, work, 1200 * (1 + spanCommits)},
-		"work that shows itself": {Capacity{Cores: testCores}, 2, 1, 1200},
+		"one client":             {Capacity{Cores: testCores}, 1, work, 600},
+		"two clients":            {Capacity{Cores: testCores}, 2, work, 600},
+		"more cores":             {Capacity{Cores: 3 * testCores}, 2, work, 1800},
+		"slow disks":             {Capacity{Cores: testCores, Fsync: leastSpan}, 2, work, 600 * (1 + spanCommits)},
+		"distance":               {Capacity{Cores: testCores, RoundTrip: leastSpan}, 2, work, 600 * (1 + spanCommits)},
+		"work that shows itself": {Capacity{Cores: testCores}, 2, 1, 600},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -413,15 +412,14 @@ func TestRefusals(t *testing.T) {
 		if err != nil || waited != time.Second {
 			t.Fatalf("while the limit is removed: %v after %v", err, waited)
 		}
-		second, last := enter(t, g, "reports", 1e6), enter(t, g, "reports", 1e6)
+		other := enter(t, g, "reports", 1e6)
 		if _, waited, err = g.Enter(t.Context(), &Request{Client: id, Work: 1, Timeout: 2 * time.Second}); !errors.Is(err, ErrOverloaded) || waited != time.Second {
 			t.Errorf("over the bound: %v after %v", err, waited)
 		}
 		s.End(1)
-		second.End(1)
-		last.End(1)
+		other.End(1)
 		checkEmpty(t, g)
-		if a := g.accounts["reports"]; a.limited != 1 || a.overloaded != 1 || a.waits != 3 || a.waited != 3*time.Second || a.work != 1103 {
+		if a := g.accounts["reports"]; a.limited != 1 || a.overloaded != 1 || a.waits != 3 || a.waited != 3*time.Second || a.work != 1102 {
 			t.Errorf("the account is %+v", *a)
 		}
 	})

@@ -77,18 +77,20 @@ func (s *Share) become(next state) {
 
 func (s *Share) estimate() float64 { return s.known + s.client.recent[s.kind].surplus }
 
-// Requests that run together share system calls, messages and fsyncs. That saves up to about batchedWork of each, so deep queues of small
-// requests raise the rate, and those of large ones only add delay. smallShare bounds that depth.
+// A request of up to smallWork has a share of at most smallShare. Such requests get much cheaper if many share system calls, messages and
+// fsyncs. Deep queues of larger ones only add delay.
 const (
-	batchedWork = 12
-	smallShare  = 4
+	smallWork  = 16
+	smallShare = 4
 )
 
-// sizeOf returns the share that s would get. Three large requests fit, so that one computes while others wait for disk and network.
-// The Redis port also needs to see three at a key to take it for hot.
+// sizeOf returns the share that s would get. Two of any size fit, so that one computes while the other waits for disk and network.
 func (g *Gate) sizeOf(s *Share) int64 {
-	work := int64(math.Ceil(s.estimate()))
-	return min(max(work-batchedWork, min(work, smallShare), 1), (g.bound+2)/3)
+	size := max(int64(math.Ceil(s.estimate())), 1)
+	if size <= smallWork {
+		size = min(size, smallShare)
+	}
+	return min(size, g.bound/2)
 }
 
 // holdWork is how many times its own work a request may take on a busy node.

@@ -94,7 +94,7 @@ type DB struct {
 func New(store Store) *DB {
 	return &DB{
 		store: store, queues: keyQueues{byKey: make(map[string]*keyQueue)},
-		hot: newHotKeys(), explored: newHotKeys(), bottlenecks: newHotKeys(),
+		hot: newHotKeys(crowd), explored: newHotKeys(exploringCrowd), bottlenecks: newHotKeys(crowd),
 	}
 }
 

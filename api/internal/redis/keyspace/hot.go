@@ -10,16 +10,19 @@ import (
 
 const (
 	// A key is hot for hotTime after a commit has lost on it, or after crowd connections of this node have written it at once.
-	hotTime    = Timeout
-	crowd      = 3
-	maxHotKeys = 4096
+	hotTime = Timeout
+	crowd   = 3
+	// exploringCrowd is the same for tasks that do not know their keys. Admission may let only two run, if their arguments are large.
+	exploringCrowd = 2
+	maxHotKeys     = 4096
 	// fewKeys is the most keys of a task that are treated alike if one is hot.
 	fewKeys = 8
 )
 
 // hotKeys is what this node knows of the competition for keys. A wrong guess costs only time.
 type hotKeys struct {
-	seed maphash.Seed
+	seed  maphash.Seed
+	crowd int
 
 	mu      sync.Mutex // guards the maps, whose keys are hashes
 	writers map[uint64]int
@@ -27,8 +30,11 @@ type hotKeys struct {
 	streak  map[uint64]int // see noteWait
 }
 
-func newHotKeys() *hotKeys {
-	return &hotKeys{seed: maphash.MakeSeed(), writers: make(map[uint64]int), until: make(map[uint64]time.Time), streak: make(map[uint64]int)}
+func newHotKeys(crowd int) *hotKeys {
+	return &hotKeys{
+		seed: maphash.MakeSeed(), crowd: crowd,
+		writers: make(map[uint64]int), until: make(map[uint64]time.Time), streak: make(map[uint64]int),
+	}
 }
 
 // count adds n, which is 1 or -1, to the running writes of distinct keys.
@@ -46,7 +52,7 @@ func (h *hotKeys) count(keys [][]byte, n int) {
 			continue
 		}
 		h.writers[k] = writers
-		if writers >= crowd {
+		if writers >= h.crowd {
 			h.markLocked(k)
 		}
 	}
