@@ -2,6 +2,7 @@ package server
 
 import (
 	"crypto/sha256"
+	"errors"
 	"net/http"
 
 	"github.com/labstack/echo/v4"
@@ -31,6 +32,28 @@ func idempotencyKey(header http.Header) (string, error) {
 // separates the keys of different users; it is "" without authentication.
 func hashIdempotencyKey(principal, key string, body []byte) *command.IdempotencyKey {
 	return &command.IdempotencyKey{Hash: idempotency.Hash(principal, key), BodyHash: sha256.Sum256(body)}
+}
+
+// unreadError is the refusal of a request for memory or a connection, before its body was read.
+type unreadError struct{ error }
+
+func (e unreadError) Unwrap() error { return e.error }
+
+var errRefusedRepeat = repeatable(detailed{api.ErrUnknownOutcome, "this node is too busy to read the request, and an earlier one with its " +
+	"idempotency key has an answer or still runs: send it again"})
+
+// recallUnread returns errRefusedRepeat in place of an unreadError, if the idempotency key of r is in use. The refusal would say that
+// nothing has happened. Without the body, the node cannot tell whether the stored answer is that of r.
+func (s *Server) recallUnread(r *http.Request, err error) error {
+	key, _ := idempotencyKey(r.Header)
+	if key == "" || s.txns == nil || !errors.As(err, new(unreadError)) {
+		return err
+	}
+	_, recalled := recallRefused(r.Context(), s.txns, &command.IdempotencyKey{Hash: idempotency.Hash(principal(r), key)}, err)
+	if errors.As(recalled, new(unreadError)) {
+		return err
+	}
+	return errRefusedRepeat
 }
 
 // markReplayed adds the header of a stored answer.

@@ -93,6 +93,9 @@ func (s *Server) problem(r *http.Request, err error, write bool) *api.Problem {
 	if errors.Is(err, api.ErrRestoring) && s.isStandby() { // its partitions know only of a restore
 		err = errStandby
 	}
+	if write {
+		err = s.recallUnread(r, err)
+	}
 	p := api.NewProblem(mapContextError(err, write), write)
 	var again *repeatableError
 	p.Retryable = p.Retryable || p.Code == api.CodeUnknownOutcome && errors.As(err, &again)
