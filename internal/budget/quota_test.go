@@ -1,0 +1,109 @@
+package budget_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/admission"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
+)
+
+func requestOf(t *testing.T, token string) *traffic.Request {
+	return &traffic.Request{Context: t.Context(), Sender: traffic.Sender{Token: token, TokenID: token}}
+}
+
+// takeBodies takes bodies of 1 MiB until the quota of ctx is full.
+func takeBodies(ctx context.Context, t *testing.T, p *budget.Pool) (claims []*budget.Claim) {
+	for {
+		c := &budget.Claim{Pool: p}
+		err := c.TakeForBody(ctx, mib)
+		if err == nil {
+			claims = append(claims, c)
+			continue
+		}
+		if !errors.Is(err, budget.ErrQuota) {
+			t.Errorf("after %d bodies: %v", len(claims), err)
+		}
+		c.Release()
+		return claims
+	}
+}
+
+func releaseAll(claims []*budget.Claim) {
+	for _, c := range claims {
+		c.Release()
+	}
+}
+
+// The pool has 48 MiB. Of two thirds of that, an eighth is the reserve.
+func TestClientsShareTwoThirdsOfAPoolForBodies(t *testing.T) {
+	p := budget.NewPool(48 * mib)
+	for range 2 { // the quotas of the first round must be gone
+		first := takeBodies(requestOf(t, "first"), t, p)
+		second := takeBodies(requestOf(t, "second"), t, p)
+		if len(first) != 28 || len(second) != 14 {
+			t.Errorf("two clients have got %d and %d MiB", len(first), len(second))
+		}
+		releaseAll(first[14:])
+		if more := takeBodies(requestOf(t, "first"), t, p); len(more) > 0 {
+			t.Errorf("the first client has got %d MiB beyond its half", len(more))
+		}
+		releaseAll(first)
+		releaseAll(second)
+		if p.Used() != 0 {
+			t.Fatalf("%d bytes are left", p.Used())
+		}
+	}
+}
+
+func TestBodyWaitsOnlyForItsOwnClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, uploader := budget.NewPool(48*mib), requestOf(t, "uploader")
+		held := takeBodies(uploader, t, p)
+		defer releaseAll(held)
+		waiter, other := &budget.Claim{Pool: p}, &budget.Claim{Pool: p}
+		defer waiter.Release()
+		defer other.Release()
+		served := make(chan error, 1)
+		go func() { served <- waiter.WaitForBody(uploader, mib, time.Minute) }()
+		synctest.Wait()
+		if err := other.WaitForBody(requestOf(t, "shop"), mib, time.Minute); err != nil || len(served) > 0 {
+			t.Fatalf("another client gets %v, and %d waiters were served", err, len(served))
+		}
+		other.Release()
+		held[0].Release()
+		if err := <-served; err != nil {
+			t.Errorf("after one of its bodies has ended: %v", err)
+		}
+	})
+}
+
+// Each keeps a connection, so they count among the requests that wait at the gate.
+func TestBodiesThatWaitNeedRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, board := budget.NewPool(48*mib), traffic.NewBoard()
+		board.Gate = admission.New(nil)
+		board.Gate.SetRoom(3)
+		defer releaseAll(takeBodies(requestOf(t, "uploader"), t, p))
+		began, refused := time.Now(), make(chan time.Duration)
+		for range 4 {
+			go func() {
+				r, c := requestOf(t, "uploader"), &budget.Claim{Pool: p}
+				defer c.Release()
+				r.Board = board
+				if err := c.WaitForBody(r, mib, time.Minute); err == nil {
+					t.Error("a body has got memory beyond the quota")
+				}
+				refused <- time.Since(began)
+			}()
+		}
+		if got := fmt.Sprint(<-refused, <-refused, <-refused, <-refused); got != "0s 2s 2s 2s" {
+			t.Errorf("refused after %s", got)
+		}
+	})
+}

@@ -1,0 +1,203 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/network"
+	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/test/seed"
+	"github.com/ringkv/ringkv/internal/tier"
+)
+
+// careless is a client that sends as much as it can.
+type careless struct {
+	kind           string
+	bytes, callers int
+	limit          int64
+	lostPartition  bool // its keys have no majority
+	fsync          time.Duration
+}
+
+var carelessKinds = []string{"put", "get", "list", "transaction", "batched put", "batched transaction", "redis"}
+
+// drawCareless takes the kinds in turn, so that a few seeds have them all.
+func drawCareless(n uint64) careless {
+	rng := seed.New(n, "careless")
+	return careless{
+		kind:          carelessKinds[n%uint64(len(carelessKinds))],
+		bytes:         pick(rng, 100, 32<<10, 256<<10, 1<<20, 1<<20),
+		callers:       pick(rng, 10, 200, 200, 2000),
+		limit:         pick(rng, int64(0), 300, 1500),
+		lostPartition: rng.IntN(4) == 0,
+		fsync:         pick(rng, 5*time.Millisecond, 5*time.Millisecond, 40*time.Millisecond),
+	}
+}
+
+// Nodes have 512 MiB and a twentieth of a core, so callers that never pause saturate them in virtual time.
+func TestCarelessClientHarmsOnlyItself(t *testing.T) {
+	tier.Search(t)
+	for n := range seed.Series(t, 2*len(carelessKinds)) {
+		c := drawCareless(n)
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			t.Logf("%+v", c)
+			s := distantShape(5, 32, 300*time.Microsecond)
+			s.tls = true
+			s.cores = 0.05
+			s.memory = 512 << 20
+			s.fsync = c.fsync
+			playScript(t, s, c.play)
+		})
+	}
+}
+
+func (c careless) play(w *world) {
+	const ttl, lasts = 3 * time.Second, 6 * time.Second
+	has, ctx := slices.Contains[[]string], w.within(patience)
+	healthy := "{" + w.keyWhere(func(_ string, replicas []string) bool { return !has(replicas, "n4") && !has(replicas, "n5") }) + "}"
+	own := "{" + w.keyWhere(func(_ string, replicas []string) bool { return has(replicas, "n4") && has(replicas, "n5") }) + "}"
+	token, other := w.createToken("careless", c.limit), w.createToken("shop", 0)
+	for key, bytes := range map[string]int{own + "read": c.bytes, healthy + "photo": 300 << 10} {
+		_, err := w.nodes[0].admin.Put(ctx, key, make([]byte, bytes))
+		w.must(err)
+	}
+	w.pass(2 * time.Second)
+
+	program := w.clientOfToken(1, token, true)
+	key, err := program.PutEphemeral(ctx, healthy+"web", nil, ttl)
+	w.must(err)
+	lock, err := program.Lock(ctx, healthy+"leader", client.LockTTL(ttl))
+	w.must(err)
+	w.checkOtherToken(other, healthy) // the node learns the token before its partition may be lost
+	if c.lostPartition {
+		w.kill(w.nodes[3], false)
+		w.kill(w.nodes[4], false)
+	}
+	defer repeatRequests(w, c.callers, c.sender(w, token, own))()
+	var others sync.WaitGroup
+	for range lasts / time.Second * 2 {
+		others.Go(func() { w.checkOtherToken(other, healthy) })
+		time.Sleep(time.Second / 2)
+	}
+	others.Wait()
+	select {
+	case <-key.Done():
+		w.fail("the careless client has lost its ephemeral key: %v", key.Err())
+	case <-lock.Lost():
+		w.fail("the careless client has lost its lock")
+	default:
+	}
+}
+
+func (w *world) createToken(name string, limit int64) string {
+	token, err := w.nodes[0].admin.CreateToken(w.within(patience), api.TokenRequest{Name: name, Read: []string{""}, Write: []string{""}, MaxWork: limit})
+	w.must(err)
+	return token.Token
+}
+
+// clientOfToken returns a client of the first node that never retries. Unless it is direct, it batches its calls.
+func (w *world) clientOfToken(host int, token string, direct bool) *client.Client {
+	return w.newClient(w.net.Host(clientIP(host)), client.Config{Nodes: []string{w.nodes[0].http()}, Token: token, Direct: direct, MaxAttempts: 1})
+}
+
+// checkOtherToken sends small and large requests for healthy keys on a new connection. Each has 2 s.
+func (w *world) checkOtherToken(token, prefix string) {
+	c, err := client.New(client.Config{
+		Nodes: []string{w.nodes[0].http()}, Token: token, Direct: true, MaxAttempts: 1,
+		Network: network.Of(w.net.Host(clientIP(2))), TLS: secret.ClientTLS([]secret.Secret{w.secret}),
+	})
+	w.must(err)
+	defer c.Close()
+	check := func(what string, request func(context.Context) error) {
+		ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Second)
+		defer cancel()
+		if err := request(ctx); err != nil {
+			w.fail("another token's %s: %v", what, err)
+		}
+	}
+	check("transfer", func(ctx context.Context) error {
+		_, err := c.Transact(ctx, client.NewTxn().Add(prefix+"from", -1).Add(prefix+"to", 1))
+		return err
+	})
+	check("large get", func(ctx context.Context) error {
+		_, err := c.Get(ctx, prefix+"photo")
+		return err
+	})
+	check("large put", func(ctx context.Context) error {
+		_, err := c.Put(ctx, prefix+"upload", make([]byte, 300<<10))
+		return err
+	})
+}
+
+// sender returns what each caller repeats. It pauses only after a failure, as Retry-After asks.
+func (c careless) sender(w *world, token, prefix string) func(context.Context, int) {
+	sdk := w.clientOfToken(1, token, !strings.HasPrefix(c.kind, "batched"))
+	value, conns := make([]byte, c.bytes), make([]net.Conn, c.callers)
+	return func(ctx context.Context, i int) {
+		key := fmt.Sprint(prefix, "w", i)
+		var err error
+		switch c.kind {
+		case "put", "batched put":
+			_, err = sdk.Put(ctx, key, value)
+		case "get":
+			_, err = sdk.Get(ctx, prefix+"read")
+		case "list":
+			for _, failed := range sdk.List(ctx, client.ListOptions{Prefix: prefix + "read"}) {
+				err = failed
+			}
+		case "transaction", "batched transaction":
+			_, err = sdk.Transact(ctx, client.NewTxn().Put(key, value).Add(prefix+"count", 1))
+		case "redis":
+			if conns[i] == nil {
+				conns[i] = w.dialRedisWith(ctx, token)
+			}
+			err = redisCommand(conns[i], []byte("SET"), []byte(key), value)
+		default:
+			panic(c.kind)
+		}
+		if err != nil {
+			time.Sleep(time.Second)
+		}
+	}
+}
+
+// dialRedisWith returns a connection to the first node that ends with ctx.
+func (w *world) dialRedisWith(ctx context.Context, token string) net.Conn {
+	plain, err := w.net.Host(clientIP(1)).Dial(w.t.Context(), w.nodes[0].addr(redisPort))
+	w.must(err)
+	context.AfterFunc(ctx, func() { _ = plain.Close() })
+	cfg := secret.ClientTLS([]secret.Secret{w.secret})
+	conn := tls.Client(plain, cfg)
+	if err := redisCommand(conn, []byte("AUTH"), []byte(token)); err != nil && ctx.Err() == nil {
+		w.fail("AUTH: %v", err)
+	}
+	return conn
+}
+
+// redisCommand returns an error unless the reply is OK.
+func redisCommand(conn net.Conn, args ...[]byte) error {
+	request := net.Buffers{fmt.Appendf(nil, "*%d\r\n", len(args))}
+	for _, arg := range args {
+		request = append(request, fmt.Appendf(nil, "$%d\r\n", len(arg)), arg, []byte("\r\n"))
+	}
+	if _, err := request.WriteTo(conn); err != nil {
+		return err
+	}
+	reply, err := bufio.NewReader(conn).ReadString('\n')
+	if err == nil && reply != "+OK\r\n" {
+		return fmt.Errorf("the reply is %q", reply)
+	}
+	return err
+}
