@@ -42,7 +42,7 @@ func TestOneSectorOfTheNewestTableCostsFewCopies(t *testing.T) {
 }
 
 // "ringkv status" sends the operator to "ringkv lost". Its time must not be 5 s for each partition without a leader.
-func TestPreviewOfLossesWaitsForLeadersOnce(t *testing.T) {
+func TestPreviewOfLossesBeginLeaderWaitsOnce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, func(cfg *Config) { cfg.Partitions = 16 })
 		c.oldKeysAndANewOne()

@@ -71,12 +71,13 @@ func (w *worker) watches() bool {
 	return group != nil && group.connected.Load() && journals != nil && journals.connected.Load()
 }
 
-// announce writes this worker's key. Nobody else writes it, so it needs no condition. It names a holder, so that it never
-// waits for admission.
+// announce writes this worker's key. Nobody else writes it, so it needs no condition. It names a holder and joins no batch, so
+// that it never waits for admission.
 func (w *worker) announce(ctx context.Context) error {
 	value, err := json.Marshal(w.figures())
 	if err == nil {
-		_, err = w.c.Put(ctx, w.memberKey(), value, TTL(w.memberTTL()), ContentType(api.TypeJSON+mediatype.HolderParameter+w.members.self))
+		mediaType := api.TypeJSON + mediatype.HolderParameter + w.members.self
+		_, err = w.c.put(ctx, w.c.putCall(w.memberKey(), value, TTL(w.memberTTL()), ContentType(mediaType)))
 	}
 	return err
 }

@@ -24,6 +24,9 @@ const (
 
 // backgroundGate delays background transactions, such as those of an import, while the node has other requests. Then it admits one at a
 // time, and rests after each. Without other requests it admits all.
+//
+// A low rank in admission cannot replace the rests. It would start a large transaction whenever nothing runs, and most other requests
+// would then wait behind one in the raft log.
 type backgroundGate struct {
 	// requests counts completed requests for single keys and transactions, background ones included. Listings do not count: bulk deletions
 	// list what they delete.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"net/http"
@@ -49,11 +50,16 @@ func (s *Server) recallUnread(r *http.Request, err error) error {
 	if key == "" || s.txns == nil || !errors.As(err, new(unreadError)) {
 		return err
 	}
-	_, recalled := recallRefused(r.Context(), s.txns, &command.IdempotencyKey{Hash: idempotency.Hash(principal(r), key)}, err)
-	if errors.As(recalled, new(unreadError)) {
-		return err
+	if isInUse(r.Context(), s.txns, &command.IdempotencyKey{Hash: idempotency.Hash(principal(r), key)}) {
+		return errRefusedRepeat
 	}
-	return errRefusedRepeat
+	return err
+}
+
+// isInUse reports whether a request with this key is known to have an answer, or to be running.
+func isInUse(ctx context.Context, txns Transactor, key *command.IdempotencyKey) bool {
+	out, err := recallRefused(ctx, txns, key, nil)
+	return out != nil || err != nil
 }
 
 // markReplayed adds the header of a stored answer.

@@ -28,8 +28,8 @@ info:
     With `--transition` the node also serves plain HTTP without a token, except for `/v1/auth/tokens` (401) and the restore of a
     backup that has tokens (403).
 
-    Requests for keys, transactions, watches and locks may wait for admission, until shortly before their timeout. Then they get 503
-    `overloaded`, or 429 `too_many_requests` if the `max_work` of their token holds them back. Nothing has happened in both cases.
+    Requests for keys, transactions, watches and locks may wait for admission. Shortly before their timeout, or if too many wait, they get
+    503 `overloaded`, or 429 `too_many_requests` if the `max_work` of their token holds them back. Nothing has happened in both cases.
   license:
     name: Apache-2.0
     identifier: Apache-2.0

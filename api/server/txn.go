@@ -171,10 +171,8 @@ func (h *txnHandler) readTxn(c echo.Context, claim *budget.Claim) (*txn.Request,
 		return nil, err
 	}
 	err = admitUndecoded(r, body)
-	if isNotAdmitted(err) && key != "" {
-		if _, recalled := recallRefused(r.Context(), h.txns, hashIdempotencyKey(principal(r), key, body), err); !isNotAdmitted(recalled) {
-			err = nil // run answers a repeated request
-		}
+	if isNotAdmitted(err) && key != "" && isInUse(r.Context(), h.txns, hashIdempotencyKey(principal(r), key, body)) {
+		err = nil // run answers a repeated request
 	}
 	if err != nil {
 		return nil, err

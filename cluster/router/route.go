@@ -53,7 +53,7 @@ func (r *Router) Route(ctx context.Context, p ring.PartitionID, o Options, try f
 			}
 			return err
 		}
-		traffic.Of(ctx).WaitsForLeader()
+		traffic.Of(ctx).BeginLeaderWait()
 		switch {
 		case attempt == 0:
 			begin = time.Now()

@@ -199,7 +199,7 @@ func (in *inbound) adoptLevel(body []byte) error {
 }
 
 // handleRequest offers a request to HandleInline and HandleAsync, then starts a goroutine with Handler. It refuses the request
-// if MaxHandlers are running, or if too many responses are queued.
+// if MaxHandlers or maxHandlerGoroutines are running, or if too many responses are queued.
 func (in *inbound) handleRequest(body []byte) error {
 	req, err := wire.DecodeRequest(body)
 	if err != nil {

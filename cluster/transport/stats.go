@@ -28,7 +28,7 @@ type Stats struct {
 	RaftReceived               uint64
 	Calls                      uint64 // made by this node
 	Requests                   uint64 // of other nodes, handled
-	RequestsRefused            uint64 // of other nodes, refused because MaxHandlers were running
+	RequestsRefused            uint64 // of other nodes, refused for overload
 	Handling                   int64  // requests of other nodes being handled now
 }
 

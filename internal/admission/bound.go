@@ -36,7 +36,7 @@ func (g *Gate) renewBound(now time.Duration) {
 	g.bound = max(2*half, leastBound) // even, or a third request would start beside two that have half of it each
 }
 
-// leastBound makes half of the bound a share.
+// leastBound keeps the largest share, half of the bound, at 1 or more.
 const leastBound = 2
 
 // lowest has the lowest measurements of this period and of the one before.

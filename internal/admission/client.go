@@ -44,6 +44,7 @@ type client struct {
 	queues     list.List // of *queue, in the order of their turns
 	queueByKey map[queueKey]*queue
 	queued     float64 // the sum of queue.work
+	listed     bool    // in Gate.active
 	slot       int     // in Gate.ready
 	lastTurn   uint64  // Gate.turns when it last started a request
 
@@ -89,15 +90,16 @@ func (g *Gate) forgetIdle(now time.Duration) {
 func (c *client) isActive() bool { return c.running > 0 || c.waiting.Len() > 0 }
 
 // noteActivity is called after a change of the shares or the waiting requests of c.
-func (g *Gate) noteActivity(c *client, wasActive bool) {
+func (g *Gate) noteActivity(c *client) {
 	switch {
 	case c.running < 0 || c.running > g.work || c.waiting.Len() > g.waiting:
 		panic("admission: the counts of a client and of its gate disagree")
-	case c.isActive() && !wasActive:
+	case c.isActive() && !c.listed:
 		g.active[c] = struct{}{}
-	case !c.isActive() && wasActive:
+	case !c.isActive() && c.listed:
 		delete(g.active, c)
 	}
+	c.listed = c.isActive()
 }
 
 // charge brings the allowance up to date, and takes work from it.

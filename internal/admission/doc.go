@@ -7,14 +7,15 @@
 //     takes without queues, so distance and slow disks do not lower the rate.
 //  2. Equal part. A request also starts if its client then has at most an equal part of the bound. So a modest client does not wait for the
 //     end of another client's large request.
-//  3. Size. The share of a small request is less than its work, because small requests get cheaper in batches. No share exceeds half of
-//     the bound, so no request is too large to start.
+//  3. Size. A request of up to 16 units counts as at most 4, because small requests get cheaper in batches. No share exceeds half of the
+//     bound, so no request is too large to start.
 //  4. Turns. The client with the least work running goes next. The names of a client take turns, and so do its kinds of request.
 //  5. Waiting is no work. A share ends with its request, by Share.Release, or when it expires. The request then goes on, and never queues
 //     again.
 //  6. Limit. A client with a limit gets that much work a second, with a burst of one second. A request starts while any allowance is left,
-//     so a large one delays those behind it. Until one request of a kind has ended, each counts as a second's allowance.
+//     so a large one delays those behind it. Until a client's first request of a kind has ended, the gate reserves a second's allowance for
+//     each.
 //  7. Renewals never wait, but count towards the limit.
-//  8. Room. If too many requests wait, the client with the most loses its newest.
-//  9. Patience. A request gives up while it could still finish, and sooner if the limit cannot admit it in time.
+//  8. Shedding. If too many requests wait, the gate refuses the newest of the client with the most.
+//  9. Patience. The gate refuses a waiting request about 1 s before its timeout, and within 1 s if the limit cannot admit it in time.
 package admission

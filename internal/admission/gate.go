@@ -16,7 +16,7 @@ const (
 	// A request gives up when only leastLeft of its timeout and the time of its share are left, or half of a shorter timeout. So one that
 	// starts can still finish.
 	leastLeft = time.Second
-	// refusalPause is how long a request waits that its client's limit cannot admit in time. A refused client soon returns, so refusing at
+	// refusalPause delays the refusal of a request that its client's limit cannot admit in time. A refused client soon returns, so refusing at
 	// once would let it spend the node's CPU time on refusals.
 	refusalPause = time.Second
 )
@@ -48,8 +48,8 @@ type Gate struct {
 	ready    readyClients         // those with a queue that their limit does not hold back
 	turns    uint64               // counts the requests that have started, and new clients
 
-	waiting int // the sum of client.waiting
-	room    int // for waiting requests
+	waiting    int // the sum of client.waiting
+	maxWaiting int
 
 	running  []*Share      // those in the state holding
 	work     int64         // the sum of their sizes
@@ -60,7 +60,7 @@ type Gate struct {
 // New returns the Gate of a node. It calls measure only while requests arrive.
 func New(measure func() Capacity) *Gate {
 	return &Gate{
-		measure: measure, span: leastSpan, bound: leastBound, room: math.MaxInt, epoch: time.Now(),
+		measure: measure, span: leastSpan, bound: leastBound, maxWaiting: math.MaxInt, epoch: time.Now(),
 		clients: make(map[Client]*client), accounts: make(map[string]*account), active: make(map[*client]struct{}),
 	}
 }
@@ -147,7 +147,7 @@ func (g *Gate) giveUp(s *Share) {
 // refuse ends the wait of a queued or parked request.
 func (g *Gate) refuse(s *Share, now time.Duration) {
 	c := s.client
-	if c.limit > 0 && c.slot == noSlot {
+	if c.limit > 0 && c.slot == noSlot && s.state == queued {
 		c.account.limited++
 		s.refusal = &LimitError{Token: c.id.TokenName, Limit: c.limit}
 	} else {

@@ -337,7 +337,7 @@ func TestRenewalsNeverWaitButCountTowardsTheLimit(t *testing.T) {
 func TestClientWithTheMostWaitingRequestsLosesItsNewest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, starts := newGate(), make(chan started, 10)
-		g.SetRoom(4)
+		g.SetMaxWaiting(4)
 		long, short := fill(t, g, "a", "b", "c")
 		send(t, g, starts, "flood", "oldest", third)
 		send(t, g, starts, "flood", "older", third)
@@ -356,7 +356,7 @@ func TestClientWithTheMostWaitingRequestsLosesItsNewest(t *testing.T) {
 			t.Error("the request that waits for memory was not refused")
 		}
 		unpark()
-		g.SetRoom(3) // as for a new watch
+		g.SetMaxWaiting(3) // as for a new watch
 		if err := <-refusal; !errors.Is(err, ErrOverloaded) || time.Since(began) > 0 {
 			t.Errorf("the newest queued request gets %v after %v", err, time.Since(began))
 		}
@@ -472,7 +472,7 @@ func TestRandomRequestsLeakNothing(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			g, isShort := newGate(), s%2 == 0
 			if isShort {
-				g.SetRoom(10)
+				g.SetMaxWaiting(10)
 			}
 			var all sync.WaitGroup
 			for caller := range 40 {

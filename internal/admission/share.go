@@ -125,10 +125,9 @@ func (g *Gate) start(s *Share, now time.Duration) {
 
 // count adds to the work that runs.
 func (g *Gate) count(c *client, size int64) {
-	wasActive := c.isActive()
 	g.work += size
 	c.running += size
-	g.noteActivity(c, wasActive)
+	g.noteActivity(c)
 	if c.slot != noSlot {
 		heap.Fix(&g.ready, c.slot)
 	}

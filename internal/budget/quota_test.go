@@ -88,7 +88,7 @@ func TestBodiesThatWaitNeedRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, board := budget.NewPool(48*mib), traffic.NewBoard()
 		board.Gate = admission.New(nil)
-		board.Gate.SetRoom(3)
+		board.Gate.SetMaxWaiting(3)
 		defer releaseAll(takeBodies(requestOf(t, "uploader"), t, p))
 		began, refused := time.Now(), make(chan time.Duration)
 		for range 4 {

@@ -1,5 +1,5 @@
 // Package machine lets tests replace the network and the disk of a node, and the thresholds of its engine. It is internal, so other
-// modules cannot.
+// modules cannot. It also measures the CPU time that the process gets.
 package machine
 
 import (

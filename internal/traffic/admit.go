@@ -47,7 +47,7 @@ func (r *Request) End() {
 		return
 	}
 	if share := r.share.Swap(nil); share != nil {
-		// The time of an outage must not prolong the shares of later requests. If its client has left, nobody has named what it waited for.
+		// Release keeps this duration out of the gate's estimate: it measures an outage, or a client that has disconnected.
 		if r.Waits()&Leader != 0 || r.Err() != nil {
 			share.Release()
 		}
@@ -63,8 +63,8 @@ func (r *Request) Park() (refused <-chan struct{}, unpark func()) {
 	return r.Board.Gate.Park(r.Sender.Client())
 }
 
-// WaitsForLeader is called before a request waits for a leader. It names the wait, and releases the share.
-func (r *Request) WaitsForLeader() {
+// BeginLeaderWait is called before a request waits for a leader. It names the wait, and releases the share.
+func (r *Request) BeginLeaderWait() {
 	r.Waited(Leader)
 	r.Release()
 }

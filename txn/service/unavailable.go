@@ -106,7 +106,7 @@ func (s *Service) awaitOutages(ctx context.Context, groups []ring.PartitionID, p
 		if o == nil {
 			return true
 		}
-		traffic.Of(ctx).WaitsForLeader()
+		traffic.Of(ctx).BeginLeaderWait()
 		if s.sched.Wait(o.ended, ctx.Done(), noMajority) != 0 {
 			return false
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/session"
 	"github.com/ringkv/ringkv/internal/budget"
-	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // Config configures a Port. All fields are required.

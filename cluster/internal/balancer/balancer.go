@@ -65,21 +65,21 @@ type Config struct {
 
 // Balancer is safe for concurrent use.
 type Balancer struct {
-	cfg    Config
-	answer atomic.Pointer[[]byte] // to probes: the last report of this node
-	news   chan struct{}          // has a token when fsync has changed much since toldFsync
+	cfg          Config
+	answer       atomic.Pointer[[]byte] // to probes: the last report of this node
+	fsyncChanged chan struct{}          // has a token when fsync has changed much since announcedFsync
 
-	mu         sync.Mutex // guards what follows
-	meter      leaders.Meter
-	fsync      fsyncFloor
-	toldFsync  time.Duration // when all nodes were last probed for it
-	fsyncs     map[ring.NodeID]heardFsync
-	probing    map[ring.NodeID]bool // nodes with a probe in flight
-	heard      map[ring.NodeID]heard
-	plan       plan
-	sick       []leaders.Verdict // of all nodes
-	alarmUntil time.Duration     // of an alarm that this node raises
-	heardUntil time.Duration     // of one that another node has raised
+	mu             sync.Mutex // guards what follows
+	meter          leaders.Meter
+	fsync          fsyncFloor
+	announcedFsync time.Duration // when all nodes were last probed for it
+	fsyncs         map[ring.NodeID]heardFsync
+	probing        map[ring.NodeID]bool // nodes with a probe in flight
+	heard          map[ring.NodeID]heard
+	plan           plan
+	sick           []leaders.Verdict // of all nodes
+	alarmUntil     time.Duration     // of an alarm that this node raises
+	heardUntil     time.Duration     // of one that another node has raised
 
 	// Run owns the following.
 	judge  leaders.Judge
@@ -103,14 +103,14 @@ type heard struct {
 // New returns a Balancer. Run and RunPlanner must run.
 func New(cfg Config) *Balancer {
 	b := &Balancer{
-		cfg: cfg, news: make(chan struct{}, 1),
+		cfg: cfg, fsyncChanged: make(chan struct{}, 1),
 		probing: make(map[ring.NodeID]bool), heard: make(map[ring.NodeID]heard), fsyncs: make(map[ring.NodeID]heardFsync),
 	}
 	b.publish(report{})
 	return b
 }
 
-// Answer returns the answer to a probe. It does not block.
+// Answer returns the answer to a probe. It waits only for mu.
 func (b *Balancer) Answer(from ring.NodeID, probe []byte) []byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -130,9 +130,9 @@ func (b *Balancer) Fsync(took time.Duration) {
 	defer b.mu.Unlock()
 	b.meter.Fsync(took)
 	b.fsync.add(took, b.cfg.Now())
-	if b.fsync.value > 2*b.toldFsync || b.fsync.value < b.toldFsync/2 {
-		b.toldFsync = b.fsync.value
-		routine.Signal(b.news)
+	if b.fsync.value > 2*b.announcedFsync || b.fsync.value < b.announcedFsync/2 {
+		b.announcedFsync = b.fsync.value
+		routine.Signal(b.fsyncChanged)
 	}
 }
 
@@ -168,8 +168,8 @@ func (b *Balancer) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-b.news:
-			b.tellFsync()
+		case <-b.fsyncChanged:
+			b.announceFsync()
 		case <-ticks:
 			b.onTick(tick)
 			tick = (tick + 1) % probesPerSecond
@@ -206,13 +206,15 @@ func (b *Balancer) newProbe() []byte {
 	probe, level := router.AppendPartition(nil, 0), b.cfg.Peers.ClusterLevel()
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	var flag byte
 	if level >= feature.QuietPeers && b.cfg.Now() < b.alarmUntil {
-		probe = append(probe, alarm)
-	} else if level >= feature.SharedFsyncs {
-		probe = append(probe, 0)
+		flag = alarm
 	}
-	if level >= feature.SharedFsyncs {
-		probe = binary.BigEndian.AppendUint32(probe, uint32(min(b.fsync.value, time.Hour).Microseconds()))
+	switch {
+	case level >= feature.SharedFsyncs:
+		return binary.BigEndian.AppendUint32(append(probe, flag), uint32(min(b.fsync.value, time.Hour).Microseconds()))
+	case flag == alarm:
+		return append(probe, flag)
 	}
 	return probe
 }

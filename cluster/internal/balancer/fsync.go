@@ -40,9 +40,9 @@ func (f *fsyncFloor) add(took, now time.Duration) {
 // heardFsync is the fsyncFloor of another node.
 type heardFsync struct{ took, at time.Duration }
 
-// tellFsync sends all other nodes a probe only for its fsync. An idle node does not know that its disk has become slow, so the others must
+// announceFsync sends all other nodes a probe only for its fsync. An idle node does not know that its disk has become slow, so the others must
 // learn that within the first commits of a load.
-func (b *Balancer) tellFsync() {
+func (b *Balancer) announceFsync() {
 	s := b.state()
 	if s == nil || b.cfg.Peers.ClusterLevel() < feature.SharedFsyncs {
 		return

@@ -76,7 +76,7 @@ func NewLoop(r *router.Router, pause time.Duration) *Loop {
 // Next waits for the next round. It returns a router.ErrNoLeader if ctx ends, or if one of the partitions that are left has lost its
 // majority: see Router.CheckMajority.
 func (l *Loop) Next(ctx context.Context, left []ring.PartitionID) error {
-	traffic.Of(ctx).WaitsForLeader()
+	traffic.Of(ctx).BeginLeaderWait()
 	if err := l.router.CheckMajority(l.begin, left); err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func (b *batch) answered(ctx context.Context, m *message, answer []byte, err err
 		m.accepted = true
 		ticket, err = b.takeResults(budget.Of(ctx), m, answer)
 	} else if !errors.Is(err, transport.ErrOverloaded) {
-		traffic.Of(ctx).WaitsForLeader()
+		traffic.Of(ctx).BeginLeaderWait()
 	}
 	if err == nil && ticket != 0 {
 		return

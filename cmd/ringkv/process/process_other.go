@@ -6,7 +6,6 @@ import (
 	"errors"
 	"os"
 	"syscall"
-	"time"
 )
 
 // Attributes returns nil: there are no process groups on this system.
@@ -28,6 +27,3 @@ func ReadUsages(pids []int) ([]Usage, error) {
 	}
 	return nil, nil
 }
-
-// OwnCPU is not implemented on this system.
-func OwnCPU() time.Duration { return 0 }

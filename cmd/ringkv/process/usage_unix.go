@@ -2,20 +2,7 @@
 
 package process
 
-import (
-	"fmt"
-	"syscall"
-	"time"
-)
-
-// OwnCPU returns the CPU time that this process has used.
-func OwnCPU() time.Duration {
-	var r syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
-		return 0
-	}
-	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
-}
+import "fmt"
 
 // ReadUsages reads the usage of every process of pids.
 func ReadUsages(pids []int) ([]Usage, error) {

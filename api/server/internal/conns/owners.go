@@ -38,7 +38,7 @@ func (l *Limiter) ShareWith(gate *admission.Gate) {
 func (l *Limiter) addWatches(n int) {
 	l.watches += n
 	if l.gate != nil {
-		l.gate.SetRoom(max(l.clientLimit*7/8-l.watches, 1))
+		l.gate.SetMaxWaiting(max(l.clientLimit*7/8-l.watches, 1))
 	}
 }
 

@@ -2,11 +2,11 @@ package admission
 
 import "time"
 
-// SetRoom sets how many requests may wait, queued or parked. Each keeps a connection that other clients may need.
-func (g *Gate) SetRoom(requests int) {
+// SetMaxWaiting sets how many requests may wait, queued or parked. Each keeps a connection that other clients may need.
+func (g *Gate) SetMaxWaiting(requests int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.room = requests
+	g.maxWaiting = requests
 	g.shed(g.now())
 }
 
@@ -30,9 +30,9 @@ func (g *Gate) Park(id Client) (refused <-chan struct{}, unpark func()) {
 	}
 }
 
-// shed refuses the newest request of the client with the most waiting ones, until the rest has room.
+// shed refuses the newest request of the client with the most waiting ones, while too many wait.
 func (g *Gate) shed(now time.Duration) {
-	for g.waiting > g.room {
+	for g.waiting > g.maxWaiting {
 		var most *client
 		for c := range g.active {
 			if most == nil || c.waiting.Len() > most.waiting.Len() {
@@ -47,11 +47,10 @@ func (g *Gate) shed(now time.Duration) {
 // beginWait counts a queued or parked request.
 func (g *Gate) beginWait(s *Share) {
 	c := s.client
-	wasActive := c.isActive()
 	s.decided = make(chan struct{})
 	s.age = c.waiting.PushBack(s)
 	g.waiting++
-	g.noteActivity(c, wasActive)
+	g.noteActivity(c)
 }
 
 // endWait undoes beginWait, and enqueue.
@@ -62,5 +61,5 @@ func (g *Gate) endWait(s *Share, now time.Duration) {
 	}
 	c.waiting.Remove(s.age)
 	g.waiting--
-	g.noteActivity(c, true)
+	g.noteActivity(c)
 }

@@ -1,0 +1,13 @@
+package process
+
+import (
+	"time"
+
+	"github.com/ringkv/ringkv/internal/machine"
+)
+
+// OwnCPU returns the CPU time that this process has used, 0 if the system does not tell it.
+func OwnCPU() time.Duration {
+	cpu, _ := machine.CPUTime()
+	return cpu
+}
