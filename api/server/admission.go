@@ -30,15 +30,20 @@ func admitted(ctx context.Context, kind admission.Kind, known traffic.Keys, run 
 		return admissionError(err)
 	}
 	defer request.End()
-	return run()
+	err := run()
+	if err != nil { // one that has run out of time does not learn what it has waited for
+		request.Release()
+	}
+	return err
 }
 
 // maxRenewalBytes is the largest value of an ephemeral key whose renewals never wait.
 const maxRenewalBytes = 4 << 10
 
-// kindOfPut tells the renewal of an ephemeral key from other puts. It has a TTL, and its media type names a holder.
+// kindOfPut tells the renewal of an ephemeral key from other puts. It has a TTL, its media type names a holder, and it does not demand a
+// new key.
 func kindOfPut(p *Put) admission.Kind {
-	if p.TTL > 0 && len(p.Value) <= maxRenewalBytes && strings.Contains(p.ContentType, mediatype.HolderParameter) {
+	if p.TTL > 0 && !p.Cond.IfNoneMatchAny && len(p.Value) <= maxRenewalBytes && strings.Contains(p.ContentType, mediatype.HolderParameter) {
 		return admission.Renewal
 	}
 	return admission.Write

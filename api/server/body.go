@@ -106,14 +106,14 @@ func readPart(c echo.Context, claim *budget.Claim, dst []byte, size int64) ([]by
 	body, evicted := io.Reader(c.Request().Body), func() bool { return false }
 	if claim.Bytes() > budget.Small {
 		conn := http.NewResponseController(c.Response().Writer)
-		pace := claim.Pool.Pace(ownSocket(c.Request()).ReadWouldBlock, func() { _ = conn.SetReadDeadline(time.Now()) })
+		pace := claim.PaceBody(ownSocket(c.Request()).ReadWouldBlock, func() { _ = conn.SetReadDeadline(time.Now()) })
 		body, evicted = pacedReader{body, pace}, pace.Stop
 	}
 	dst, err := readAll(body, dst, int(size))
 	switch {
 	case evicted():
 		c.Response().Header().Set("Connection", "close") // net/http cancels all later requests of a connection whose read has timed out
-		return nil, errSlowBody
+		return nil, earlyRefusal{errSlowBody}
 	case err != nil:
 		return nil, bodyError(err)
 	}

@@ -78,7 +78,7 @@ func (s *Server) admitClient(ctx context.Context, c *conns.Open, r conns.Request
 		err = detailed{api.ErrOverloaded, fmt.Sprintf("all %d client connections of this node are busy: "+
 			"use another node, or raise its limit of open files (ulimit -n) and --memory-bytes", s.conns.Clients())}
 		s.warnFull.Do(func() { s.cfg.Logger.Warn("requests are refused", "error", err) })
-		return unreadError{err}
+		return earlyRefusal{err}
 	}
 	return err
 }

@@ -35,19 +35,19 @@ func hashIdempotencyKey(principal, key string, body []byte) *command.Idempotency
 	return &command.IdempotencyKey{Hash: idempotency.Hash(principal, key), BodyHash: sha256.Sum256(body)}
 }
 
-// unreadError is the refusal of a request for memory or a connection, before its body was read.
-type unreadError struct{ error }
+// earlyRefusal is the refusal of a request for overload, before anything has looked at its idempotency key.
+type earlyRefusal struct{ error }
 
-func (e unreadError) Unwrap() error { return e.error }
+func (e earlyRefusal) Unwrap() error { return e.error }
 
-var errRefusedRepeat = repeatable(detailed{api.ErrUnknownOutcome, "this node is too busy to read the request, and an earlier one with its " +
+var errRefusedRepeat = repeatable(detailed{api.ErrUnknownOutcome, "this node is too busy for the request, and an earlier one with its " +
 	"idempotency key has an answer or still runs: send it again"})
 
-// recallUnread returns errRefusedRepeat in place of an unreadError, if the idempotency key of r is in use. The refusal would say that
-// nothing has happened. Without the body, the node cannot tell whether the stored answer is that of r.
-func (s *Server) recallUnread(r *http.Request, err error) error {
+// recallEarly returns errRefusedRepeat in place of an earlyRefusal, if the idempotency key of r is in use. The refusal would say that
+// nothing has happened. The node may not have read the body, so it cannot tell whether the stored answer is that of r.
+func (s *Server) recallEarly(r *http.Request, err error) error {
 	key, _ := idempotencyKey(r.Header)
-	if key == "" || s.txns == nil || !errors.As(err, new(unreadError)) {
+	if key == "" || s.txns == nil || !errors.As(err, new(earlyRefusal)) {
 		return err
 	}
 	if isInUse(r.Context(), s.txns, &command.IdempotencyKey{Hash: idempotency.Hash(principal(r), key)}) {

@@ -77,7 +77,7 @@ func (h *lockHandler) acquireLock(c echo.Context) error {
 	defer context.AfterFunc(h.waitCtx, cancel)()
 	traced := traffic.Of(ctx)
 	if _, err := traced.Admit(ctx, admission.Write, traffic.Write(len(name)), h.cfg.RequestTimeout); err != nil {
-		return admissionError(err)
+		return earlyRefusal{admissionError(err)}
 	}
 	defer traced.End()
 	if req.Wait > 0 {

@@ -59,9 +59,9 @@ func memoryError(r *http.Request, err error) error {
 		return nil
 	}
 	if t := traffic.Of(r.Context()); errors.Is(err, budget.ErrQuota) && t.Sender.Limit > 0 {
-		return unreadError{admissionError(&admission.LimitError{Token: t.Sender.Token, Limit: t.Sender.Limit})}
+		return earlyRefusal{admissionError(&admission.LimitError{Token: t.Sender.Token, Limit: t.Sender.Limit})}
 	}
-	return unreadError{errNoMemory}
+	return earlyRefusal{errNoMemory}
 }
 
 // readWithMemory calls read, which takes its memory from the claim of ctx, until it gets that. See budget.Claim.Run. Errors: errNoMemory,

@@ -94,7 +94,7 @@ func (s *Server) problem(r *http.Request, err error, write bool) *api.Problem {
 		err = errStandby
 	}
 	if write {
-		err = s.recallUnread(r, err)
+		err = s.recallEarly(r, err)
 	}
 	p := api.NewProblem(mapContextError(err, write), write)
 	var again *repeatableError

@@ -239,7 +239,7 @@ func TestLoadDoesNotRaiseTheBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var distance, measured atomic.Int64
 		g := New(func() Capacity {
-			queues := time.Duration(measured.Add(1)-1) % 10 * 10 * time.Millisecond
+			queues := time.Duration(measured.Add(1)-1) % 7 * 10 * time.Millisecond
 			return Capacity{Cores: 1, RoundTrip: time.Duration(distance.Load()) + queues}
 		})
 		long := enter(t, g, "app", 1)
@@ -328,7 +328,7 @@ func TestRenewalsNeverWaitButCountTowardsTheLimit(t *testing.T) {
 			}
 		}
 		s := enter(t, g, "app", 1)
-		if s.End(1); s.Waited().Round(100*time.Millisecond) != 2*time.Second {
+		if s.End(1); s.Waited().Round(100*time.Millisecond) != time.Second {
 			t.Errorf("after renewals of three seconds' allowance, a request has waited for %v", s.Waited())
 		}
 	})

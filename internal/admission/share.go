@@ -119,8 +119,16 @@ func (g *Gate) start(s *Share, now time.Duration) {
 	g.expireAt = min(g.expireAt, s.expireAt)
 	g.turns++
 	c.lastTurn = g.turns
-	c.charge(s.charged+s.deposit, now)
+	s.charge(s.charged+s.deposit, now)
 	g.count(c, s.size)
+}
+
+// charge takes work from the allowance of the client. Nothing holds renewals back, so they stop adding to its debt at a second's allowance.
+func (s *Share) charge(work float64, now time.Duration) {
+	c := s.client
+	if s.kind != Renewal || c.hasAllowance(now) || c.allowance > -float64(c.limit) {
+		c.charge(work, now)
+	}
 }
 
 // count adds to the work that runs.
@@ -194,7 +202,7 @@ func (s *Share) End(work float64) {
 // settle takes back the share of s, returns its deposit, and charges further work.
 func (g *Gate) settle(s *Share, work float64, now time.Duration) {
 	g.takeBack(s)
-	s.client.charge(work-s.deposit, now)
+	s.charge(work-s.deposit, now)
 	s.deposit = 0
 	g.serve(s.client, now)
 }

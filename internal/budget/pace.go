@@ -21,6 +21,7 @@ const (
 // if its bytes lie unread in the socket, and 100 ms otherwise.
 type Pace struct {
 	pool  *Pool
+	quota *Pool // nil for none
 	waits func() bool
 	evict func()
 
@@ -33,9 +34,13 @@ type Pace struct {
 // Pace calls evict, once, if a transfer is slow while others need the pool. waits reports whether the transfer cannot go on until the
 // client acts. Both run in another goroutine, and must not block. The caller must call Stop.
 func (p *Pool) Pace(waits func() bool, evict func()) *Pace {
-	t := &Pace{pool: p, waits: waits, evict: evict, lead: firstLead}
+	return (&Pace{pool: p, waits: waits, evict: evict}).start()
+}
+
+func (t *Pace) start() *Pace {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.lead = firstLead
 	t.timer = time.AfterFunc(slowCheck, t.check)
 	return t
 }
@@ -54,7 +59,7 @@ func (t *Pace) check() {
 		return
 	}
 	p := t.pool
-	needed := p.waiting.Load() > 0 || p.quotaWaiting.Load() > 0 || p.used.Load() >= p.size
+	needed := p.waiting.Load() > 0 || p.used.Load() >= p.size || t.quota != nil && t.quota.waiting.Load() > 0
 	if (needed || t.lead > 0) && t.waits() { // a stalled client that disturbs nobody costs no system call
 		t.lead -= slowCheck
 		t.evicted = needed && t.lead <= 0

@@ -31,8 +31,7 @@ type Pool struct {
 	refused atomic.Uint64
 	evicted atomic.Uint64
 
-	quotaCount   atomic.Int64 // length of quotas
-	quotaWaiting atomic.Int64 // length of their queues
+	quotaBytes atomic.Int64 // the sum of used of all quotas
 
 	mu     sync.Mutex // guards the fields below
 	queue  list.List  // of *waiter: those that hold bytes, then the others in the order of arrival
@@ -58,20 +57,13 @@ func (p *Pool) Share() *Pool { return &Pool{size: p.size / 4, parent: p} }
 // whole returns the pool of a share or a quota, or else p.
 func (p *Pool) whole() *Pool { return cmp.Or(p.parent, p.owner, p) }
 
-// capacity returns the size, or the part of it that a quota has at present.
+// capacity returns the size. A quota has two thirds of what the other quotas leave of it.
 func (p *Pool) capacity() int64 {
 	if p.owner == nil {
 		return p.size
 	}
-	return p.size / max(p.owner.quotaCount.Load(), 1)
-}
-
-// addWaiting counts a change of the length of the queue.
-func (p *Pool) addWaiting(n int64) {
-	p.waiting.Add(n)
-	if p.owner != nil {
-		p.owner.quotaWaiting.Add(n)
-	}
+	others := p.owner.quotaBytes.Load() - p.used.Load()
+	return max(p.size-others, 0) / 3 * 2
 }
 
 // Size returns the size in bytes.
@@ -97,6 +89,9 @@ func (p *Pool) Add(n int64) {
 // count records that a claim has want bytes instead of held.
 func (p *Pool) count(held, want int64) {
 	p.used.Add(want - held)
+	if p.owner != nil {
+		p.owner.quotaBytes.Add(want - held)
+	}
 	if held <= modest {
 		p.modest.Add(-held)
 	}
@@ -174,7 +169,7 @@ func (p *Pool) grant() {
 
 func (p *Pool) dequeue(e *list.Element, w *waiter) {
 	p.queue.Remove(e)
-	p.addWaiting(-1)
+	p.waiting.Add(-1)
 	p.parked -= w.held
 	if w.want <= modest {
 		p.quick--
@@ -216,7 +211,7 @@ func (p *Pool) await(ctx context.Context, held, want int64, until time.Time) boo
 	if want <= modest {
 		p.quick++
 	}
-	p.addWaiting(1)
+	p.waiting.Add(1)
 	p.whole().waits.Add(1)
 	p.grant() // wake may have seen no waiter
 	p.mu.Unlock()
@@ -237,6 +232,7 @@ func (p *Pool) await(ctx context.Context, held, want int64, until time.Time) boo
 func (p *Pool) sleep(ctx context.Context, w *waiter, until time.Time) {
 	request := traffic.Of(ctx)
 	request.Waited(traffic.Memory)
+	request.Release()
 	refused, unpark := request.Park()
 	defer unpark()
 	since := time.Now()

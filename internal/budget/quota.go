@@ -10,8 +10,9 @@ import (
 )
 
 // A body keeps its memory while its request waits for admission, or for the limit of its token. If the bodies of one client could fill a
-// pool, all other clients would wait at that one's pace. So a body first takes its bytes from the quota of its client. The clients that
-// have bodies share two thirds of the pool equally. As in any pool, a single body may exceed a quota that is nearly free.
+// pool, all other clients would wait at that one's pace. So a body first takes its bytes from the quota of its client. Quotas lie in
+// three quarters of the pool, and each has two thirds of what the others leave of that. So a lone client gets half of the pool, and a new
+// one always finds room. As in any pool, a single body may exceed a quota that is nearly free.
 
 // ErrQuota is the ErrExhausted that is returned when other bodies of the same client fill its quota.
 var ErrQuota = fmt.Errorf("%w: by other requests of the same client", ErrExhausted)
@@ -54,6 +55,15 @@ func (c *Claim) TakeForBody(ctx context.Context, n int64) error {
 	return c.Take(n)
 }
 
+// PaceBody is Pool.Pace for the transfer of a body. A slow one is also evicted for the other bodies of its client.
+func (c *Claim) PaceBody(waits func() bool, evict func()) *Pace {
+	t := &Pace{pool: c.Pool, waits: waits, evict: evict}
+	if c.body != nil {
+		t.quota = c.body.Pool
+	}
+	return t.start()
+}
+
 // bodyFor returns nil if n more bytes need no quota.
 func (c *Claim) bodyFor(ctx context.Context, n int64) *body {
 	if c.unlimited() || c.Bytes()+n <= Small {
@@ -87,9 +97,8 @@ func (p *Pool) joinQuota(client admission.Client) *quota {
 		if p.quotas == nil {
 			p.quotas = make(map[admission.Client]*quota)
 		}
-		q = &quota{Pool: Pool{size: p.size / 3 * 2, owner: p}, client: client}
+		q = &quota{Pool: Pool{size: p.size / 4 * 3, owner: p}, client: client}
 		p.quotas[client] = q
-		p.quotaCount.Add(1)
 	}
 	q.claims++
 	return q
@@ -101,6 +110,5 @@ func (p *Pool) leaveQuota(q *quota) {
 	q.claims--
 	if q.claims == 0 {
 		delete(p.quotas, q.client)
-		p.quotaCount.Add(-1)
 	}
 }

@@ -40,21 +40,19 @@ func releaseAll(claims []*budget.Claim) {
 	}
 }
 
-// The pool has 48 MiB. Of two thirds of that, an eighth is the reserve.
-func TestClientsShareTwoThirdsOfAPoolForBodies(t *testing.T) {
+// Quotas lie in 36 of the pool's 48 MiB. An eighth of each is its reserve.
+func TestQuotaIsTwoThirdsOfWhatOthersLeave(t *testing.T) {
 	p := budget.NewPool(48 * mib)
 	for range 2 { // the quotas of the first round must be gone
-		first := takeBodies(requestOf(t, "first"), t, p)
-		second := takeBodies(requestOf(t, "second"), t, p)
-		if len(first) != 28 || len(second) != 14 {
-			t.Errorf("two clients have got %d and %d MiB", len(first), len(second))
+		var all []*budget.Claim
+		for client, want := range []int{21, 8, 4, 1, 1, 1, 1} {
+			claims := takeBodies(requestOf(t, fmt.Sprint(client)), t, p)
+			if len(claims) != want {
+				t.Errorf("client %d has got %d MiB, want %d", client, len(claims), want)
+			}
+			all = append(all, claims...)
 		}
-		releaseAll(first[14:])
-		if more := takeBodies(requestOf(t, "first"), t, p); len(more) > 0 {
-			t.Errorf("the first client has got %d MiB beyond its half", len(more))
-		}
-		releaseAll(first)
-		releaseAll(second)
+		releaseAll(all)
 		if p.Used() != 0 {
 			t.Fatalf("%d bytes are left", p.Used())
 		}

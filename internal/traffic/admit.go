@@ -47,8 +47,8 @@ func (r *Request) End() {
 		return
 	}
 	if share := r.share.Swap(nil); share != nil {
-		// Release keeps this duration out of the gate's estimate: it measures an outage, or a client that has disconnected.
-		if r.Waits()&Leader != 0 || r.Err() != nil {
+		// Release keeps this duration out of the gate's estimate: it measures another wait, or a client that has disconnected.
+		if r.Waits()&(Lock|Leader) != 0 || r.Err() != nil {
 			share.Release()
 		}
 		share.End(float64(r.work.Swap(0)) / workScale)

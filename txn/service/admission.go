@@ -28,7 +28,7 @@ func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time)
 	for reads := 0; ; reads++ {
 		t := s.waitInLine(ctx, plan, deadline, reads < maxLoserReads)
 		if t == nil {
-			o, err := s.refuse(ctx, plan.Request, deadline)
+			o, err := s.refuse(ctx, plan.Request, deadline, &txn.Error{Err: txn.ErrCrowded})
 			return nil, o, err
 		}
 		if t.State != line.Outdated {
@@ -39,7 +39,7 @@ func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time)
 			return nil, o, err
 		}
 		if ctx.Err() != nil || !s.sched.Now().Before(deadline) {
-			o, err := s.refuse(ctx, plan.Request, deadline)
+			o, err := s.refuse(ctx, plan.Request, deadline, &txn.Error{Err: txn.ErrCrowded})
 			return nil, o, err
 		}
 	}
@@ -71,7 +71,7 @@ func (s *Service) waitInLine(ctx context.Context, plan *txn.Plan, deadline time.
 }
 
 // refuse answers a request that was not admitted. It may repeat one that has committed, so the record of its idempotency key comes first.
-func (s *Service) refuse(ctx context.Context, r *txn.Request, deadline time.Time) (*txn.Outcome, error) {
+func (s *Service) refuse(ctx context.Context, r *txn.Request, deadline time.Time, refusal error) (*txn.Outcome, error) {
 	if r.IdempotencyKey != nil {
 		untilAnswer := deadline.Add(txn.DefaultGrace).Sub(s.sched.Now())
 		limited, cancel := sched.WithTimeout(ctx, s.sched, min(probeTimeout, untilAnswer))
@@ -84,7 +84,7 @@ func (s *Service) refuse(ctx context.Context, r *txn.Request, deadline time.Time
 			return nil, err
 		}
 	}
-	return nil, &txn.Error{Err: txn.ErrCrowded}
+	return nil, refusal
 }
 
 // awaitTurn waits until t has started or is outdated. It returns false if t has waited for a third of its time and is unlikely to

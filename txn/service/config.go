@@ -81,8 +81,7 @@ type Config struct {
 	// MaxRunning limits the unfinished transactions, and separately those that wait for an unavailable group or for a contended key before
 	// they start. Others get ErrOverloaded. Default 8192.
 	MaxRunning int
-	// MaxRunningBytes limits the keys and values of all unfinished transactions, plus 1 KiB for each participant. Small ones get an eighth
-	// more. Others get ErrOverloaded.
+	// MaxRunningBytes limits the keys and values of all unfinished transactions; small ones get an eighth more. Others get ErrOverloaded.
 	// Default 256 MiB.
 	MaxRunningBytes int
 	// MaxRecoveries limits the recoveries that run at once. Others start when a leader reports the transaction again. Default

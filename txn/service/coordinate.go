@@ -99,6 +99,9 @@ func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline,
 			return o, err
 		}
 		answer, err := s.coordinate(ctx, plan, t, deadline, arrived, restarts)
+		if errors.Is(err, txn.ErrOverloaded) {
+			return s.refuse(ctx, plan.Request, deadline, err)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -148,7 +151,7 @@ func (s *Service) register(plan *txn.Plan, t *ticket, deadline, arrived time.Tim
 	switch {
 	case s.identity == nil, s.closed:
 		return nil, "", &txn.Error{Err: fmt.Errorf("%w: the node is starting or stopping", txn.ErrUnavailable)}
-	case len(s.coordinating) >= s.cfg.MaxRunning, !s.hasRoom(runningBytes(plan)):
+	case len(s.coordinating) >= s.cfg.MaxRunning, !s.hasRoom(plan.Bytes()):
 		return nil, "", &txn.Error{Err: txn.ErrOverloaded}
 	case s.tracker.Full():
 		s.renewIncarnation()
@@ -175,7 +178,7 @@ func (s *Service) register(plan *txn.Plan, t *ticket, deadline, arrived time.Tim
 	c.task = s.newTask(c.core, func(e *txn.Effects) { s.onCoordinatorEffects(c, e) })
 	c.task.observe = observe
 	s.coordinating[c.id] = c
-	s.bytes += runningBytes(plan)
+	s.bytes += plan.Bytes()
 	return c, publicID, nil
 }
 
@@ -219,7 +222,7 @@ func (s *Service) unregister(c *coordination) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.coordinating, c.id)
-	s.bytes -= runningBytes(c.plan)
+	s.bytes -= c.plan.Bytes()
 	c.tracker.Finish(c.id)
 }
 

@@ -20,12 +20,6 @@ const (
 	largestValue = 1 << 20
 )
 
-// participantBytes is the memory for the command of one participant and its call, apart from keys and values.
-const participantBytes = 1 << 10
-
-// runningBytes returns what an unfinished transaction counts in Config.MaxRunningBytes.
-func runningBytes(plan *txn.Plan) int { return plan.Bytes() + len(plan.Parts)*participantBytes }
-
 // hasRoom reports whether a transaction of so many bytes may start. The caller holds mu.
 func (s *Service) hasRoom(bytes int) bool {
 	limit := s.cfg.MaxRunningBytes

@@ -209,7 +209,7 @@ func (in *input) Read(b []byte) (int, error) {
 // readPaced reads from the socket. A client that holds memory and sends slowly is cut off if others need that.
 func (in *input) readPaced(b []byte) (int, error) {
 	if in.pace == nil && in.ctx.Claim.Bytes() > budget.Small {
-		in.pace = in.ctx.Claim.Pool.Pace(in.waits, in.client.Cut)
+		in.pace = in.ctx.Claim.PaceBody(in.waits, in.client.Cut)
 	}
 	if in.pace == nil {
 		return in.sock.Read(b)
