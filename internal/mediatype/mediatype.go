@@ -12,7 +12,7 @@ package mediatype
 
 import "strings"
 
-// HolderParameter, followed by a random text, ends the media type of an ephemeral key. It tells the key from a successor's with the same
+// HolderParameter and a random text end the media type of an ephemeral key. That tells the key from a successor's with the same
 // value. The version cannot do that: it is unknown after a renewal whose response was lost. Nodes know a renewal by it.
 const HolderParameter = "; ringkv-holder="
 

@@ -87,8 +87,10 @@ func TestStalledClientsLoseTheirMemory(t *testing.T) {
 	tier.Long(t)
 	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
 		pool := c.nodes[0].Memory().Clients
-		for range pool.Size()>>20 + 10 {
-			c.dial(0).write("*2\r\n$4\r\nECHO\r\n$1048576\r\n")
+		for i := range pool.Size()>>20 + 10 {
+			r := c.dial(0)
+			r.run(fmt.Sprintf("CLIENT SETNAME stalled%d → +OK", i)) // one client would fill only its quota
+			r.write("*2\r\n$4\r\nECHO\r\n$1048576\r\n")
 		}
 		time.Sleep(500 * time.Millisecond)
 		if used := pool.Used(); used < pool.Size()/2 || used > pool.Size() {
@@ -97,6 +99,22 @@ func TestStalledClientsLoseTheirMemory(t *testing.T) {
 		r := c.dial(0)
 		r.run("SET small 1 → +OK")
 		c.eventually("a script gets its memory", func() bool { return r.do("EVAL 0 | return 1").kind == ':' })
+	})
+}
+
+// TestStalledConnectionsLoseTheQuotaOfTheirClient: they fill only that, and the pool has room.
+func TestStalledConnectionsLoseTheQuotaOfTheirClient(t *testing.T) {
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		pool := c.nodes[0].Memory().Clients
+		for range pool.Size() >> 21 {
+			c.dial(0).write("*2\r\n$4\r\nECHO\r\n$1048576\r\n")
+		}
+		time.Sleep(500 * time.Millisecond)
+		if used := pool.Used(); used < pool.Size()/3 || used > pool.Size()/2 {
+			c.t.Errorf("%d of %d bytes are taken", used, pool.Size())
+		}
+		r, set := c.dial(0), "SET large "+strings.Repeat("x", 1<<20)
+		c.eventually("a large argument gets its memory", func() bool { return r.do(set).kind == '+' })
 	})
 }
 
