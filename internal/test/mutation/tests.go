@@ -58,7 +58,7 @@ func tests() []test {
 // findTest finds the test of a bug by a name such as "sim.TestSim". Any test may hold a pair of guards: "DIRECTORY PATTERN" names it.
 func (b *bug) findTest() (test, bool) {
 	if pkg, pattern, ok := strings.Cut(b.test, " "); ok && b.list == "pairs" {
-		return test{pkg: pkg, name: pattern, verdict: `^(?:\s+\w+_test\.go:\d+|panic): (.*)`}, true
+		return test{pkg: pkg, name: pattern, verdict: `^(?:\s+\w+_test\.go:\d+|panic|\s+[\d.]+ FAILURE): (.*)`}, true
 	}
 	for _, t := range tests() {
 		if t.pkg[strings.LastIndex(t.pkg, "/")+1:]+"."+t.name == b.test {
