@@ -19,8 +19,8 @@ type Capacity struct {
 	RoundTrip time.Duration // to the farthest node; load may have lengthened it
 }
 
-// renewBound measures the node, if that is due. A longer round trip counts at once only while nothing runs. Otherwise load would raise the
-// bound, and the bound the load.
+// renewBound measures the node, if that is due. A longer round trip counts at once only on an idle node. Otherwise load would raise the
+// bound, and the bound the load. That nothing runs is not enough: a flood whose clients lack CPU time has such moments too.
 func (g *Gate) renewBound(now time.Duration) {
 	if at := g.measureAt.Load(); int64(now) < at || !g.measureAt.CompareAndSwap(at, int64(now+measureInterval)) {
 		return
@@ -28,7 +28,7 @@ func (g *Gate) renewBound(now time.Duration) {
 	c := g.measure() // without mu, because it takes the locks of other parts
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.running) == 0 {
+	if len(g.running) == 0 && now >= g.busyUntil {
 		g.roundTrips = lowest{current: c.RoundTrip, previous: c.RoundTrip, since: now}
 	}
 	g.span = leastSpan + spanCommits*(c.Fsync+g.roundTrips.add(c.RoundTrip, now))

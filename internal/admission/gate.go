@@ -40,6 +40,7 @@ type Gate struct {
 	span       time.Duration // for which each core may have work running
 	bound      int64         // the work that keeps all cores busy for span
 	roundTrips lowest
+	busyUntil  time.Duration // roundTripPeriod after the bound was last full
 
 	clients  map[Client]*client
 	forgetAt time.Duration
@@ -119,8 +120,11 @@ func (g *Gate) arrive(s *Share, r *Request) (patience time.Duration, started boo
 
 // hasRoom reports whether the shares add up to less than the bound.
 func (g *Gate) hasRoom(now time.Duration) bool {
-	if g.work >= g.bound && now >= g.expireAt {
-		g.expire(now)
+	if g.work >= g.bound {
+		g.busyUntil = now + roundTripPeriod
+		if now >= g.expireAt {
+			g.expire(now)
+		}
 	}
 	return g.work < g.bound
 }

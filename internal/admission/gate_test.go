@@ -263,6 +263,22 @@ func TestLoadDoesNotRaiseTheBound(t *testing.T) {
 	})
 }
 
+// A flood has lengthened the round trip, and pauses.
+func TestPauseOfAFloodDoesNotRaiseTheBound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var roundTrip atomic.Int64
+		g := New(func() Capacity { return Capacity{Cores: testCores, RoundTrip: time.Duration(roundTrip.Load())} })
+		_, wait := runLoop(within(t, time.Second), g, Request{Client: token("flood"), Work: third, Timeout: time.Hour}, 10, third, time.Millisecond)
+		wait()
+		roundTrip.Store(int64(10 * time.Millisecond))
+		time.Sleep(time.Second)
+		enter(t, g, "flood", 1).End(1)
+		if g.bound != testBound {
+			t.Errorf("the bound is %d, want %d", g.bound, testBound)
+		}
+	})
+}
+
 func TestWaitingRequestsLoseTheirShares(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, starts := newGate(), make(chan started, 100)
