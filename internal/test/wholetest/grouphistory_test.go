@@ -106,10 +106,12 @@ func (h *groupHistory) play() {
 	h.stopWorkers()
 	h.startWorkers("fast")
 	h.pass(20 * time.Second)
-	h.check(h.wantStopped)
-	h.resumeAll()
-	h.pass(20 * time.Second)
-	h.check(func(group, name string) { h.violated("group %s is behind in %s after a resume", group, name) })
+	for range 1 + len(h.backups) { // each backup that was restored into a trimmed journal may have left a gap, at which a group stops again
+		h.check(h.wantStopped)
+		h.resumeAll()
+		h.pass(20 * time.Second)
+	}
+	h.check(func(group, name string) { h.violated("group %s is behind in %s after its resumes", group, name) })
 }
 
 func (h *groupHistory) group(name string) client.Group {
