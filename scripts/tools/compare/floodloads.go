@@ -101,7 +101,7 @@ func floods() []*flood {
 		{row: "sdk-values", what: "SDK: puts of 32 KiB", valueBytes: 32 << 10, send: sdkPutOver(largeKeys)},
 		{row: "sdk-wide", what: "SDK: transactions of 200 puts", valueBytes: 10, send: sdkWide},
 		{row: "redis-values", what: "Redis: SET of 32 KiB", valueBytes: 32 << 10, send: func(ctx context.Context, t *tenant, w *worker) error {
-			return t.anyRedis(w).Set(ctx, floodKey(w, floodKeys), w.value(), 0).Err()
+			return t.anyRedis(w).Set(ctx, floodKey(w, largeKeys), w.value(), 0).Err()
 		}},
 		{row: "redis-pipeline", what: "Redis: pipelines of 200 SET", valueBytes: 10, send: redisPipeline},
 	}
