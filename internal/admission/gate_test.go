@@ -441,6 +441,23 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
+// The client has allowance, and waits for room. But its limit could not admit the second request in time even on an idle node.
+func TestRefusalAtABusyNodeNamesTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, id, starts := newGate(), token("reports"), make(chan started, 1)
+		g.SetLimit(id, 100)
+		first, second := enter(t, g, "import", 1e6), enter(t, g, "shop", 1e6)
+		send(t, g, starts, "reports", "large", 1e6)
+		_, _, err := g.Enter(t.Context(), &Request{Client: id, Work: 1, Timeout: 5 * time.Second})
+		if _, ok := errors.AsType[*LimitError](err); !ok || len(starts) > 0 {
+			t.Errorf("after %d starts: %v", len(starts), err)
+		}
+		second.End(1)
+		endInTurn(first, starts, 1)
+		checkEmpty(t, g)
+	})
+}
+
 func TestSaturationNamesTheFloodUntilItHasALimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, ctx := newGate(), within(t, 9*time.Second)
