@@ -151,8 +151,7 @@ func (g *Gate) giveUp(s *Share) {
 // refuse ends the wait of a queued or parked request.
 func (g *Gate) refuse(s *Share, now time.Duration) {
 	c := s.client
-	heldByLimit := c.slot == noSlot || s.queuedWork == 0
-	if c.limit > 0 && heldByLimit && s.state == queued {
+	if s.isHeldByLimit(now) {
 		c.account.limited++
 		s.refusal = &LimitError{Token: c.id.TokenName, Limit: c.limit}
 	} else {

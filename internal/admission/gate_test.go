@@ -458,6 +458,25 @@ func TestRefusalAtABusyNodeNamesTheLimit(t *testing.T) {
 	})
 }
 
+// Both requests give up after 1.0005 s: between the return of the allowance and the timer that would start them.
+func TestRefusalsAtAnIdleNodeNameTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate()
+		g.SetLimit(token("reports"), 10_000)
+		enter(t, g, "reports", 20_000).End(20_000)
+		var callers sync.WaitGroup
+		for range 2 {
+			callers.Go(func() {
+				_, _, err := g.Enter(t.Context(), &Request{Client: token("reports"), Work: 1, Timeout: 2001 * time.Millisecond})
+				if _, ok := errors.AsType[*LimitError](err); !ok {
+					t.Errorf("the error is %v", err)
+				}
+			})
+		}
+		callers.Wait()
+	})
+}
+
 func TestSaturationNamesTheFloodUntilItHasALimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, ctx := newGate(), within(t, 9*time.Second)

@@ -77,6 +77,13 @@ func (s *Share) become(next state) {
 
 func (s *Share) estimate() float64 { return s.known + s.client.recent[s.kind].surplus }
 
+// isHeldByLimit reports whether s waits for the limit of its client. A client that waits only for room soon has all its allowance again.
+func (s *Share) isHeldByLimit(now time.Duration) bool {
+	c := s.client
+	c.charge(0, now)
+	return c.limit > 0 && s.state == queued && (s.queuedWork == 0 || c.allowance < float64(c.limit)/2)
+}
+
 // A request of up to smallWork has a share of at most smallShare. Such requests get much cheaper if many share system calls, messages and
 // fsyncs. Deep queues of larger ones only add delay.
 const (
