@@ -3067,7 +3067,7 @@ components:
             type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#not_found
             title: Key not found
             status: 404
-            detail: no access token has this id
+            detail: "no access token has this id: ringkv token list shows the ids"
             code: not_found
             retryable: false
             outcome: aborted

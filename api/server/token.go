@@ -183,7 +183,7 @@ func (h *tokenHandler) limit(ctx context.Context, c echo.Context) error {
 	return reply(c, &token, err)
 }
 
-var errNoSuchToken = detailed{api.ErrNotFound, "no access token has this id"}
+var errNoSuchToken = detailed{api.ErrNotFound, "no access token has this id: ringkv token list shows the ids"}
 
 // orEmpty returns a list whose JSON is an array, never null.
 func orEmpty[T any](list []T) []T {
