@@ -30,11 +30,7 @@ func admitted(ctx context.Context, kind admission.Kind, known traffic.Keys, run 
 		return admissionError(err)
 	}
 	defer request.End()
-	err := run()
-	if err != nil { // one that has run out of time does not learn what it has waited for
-		request.Release()
-	}
-	return err
+	return run()
 }
 
 // maxRenewalBytes is the largest value of an ephemeral key whose renewals never wait.

@@ -98,7 +98,7 @@ func (b *bodies) takeBodyMemory(r *http.Request, kind *bodyKind, claim *budget.C
 	if kind.prompt == nil || !kind.prompt(head) {
 		return b.takeMemory(r, claim, kind.memory(size)-claim.Bytes(), kind.timeout)
 	}
-	return memoryError(r, claim.TakeForBody(r.Context(), size-claim.Bytes()))
+	return memoryError(claim.TakeForBody(r.Context(), size-claim.Bytes()))
 }
 
 // readPart reads the body until dst has more than size bytes, or to its end.

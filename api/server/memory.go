@@ -13,7 +13,6 @@ import (
 	"github.com/ringkv/ringkv/api/server/internal/conns"
 	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
-	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // A request takes the memory for its body once that begins to arrive, and keeps it until it is answered. The Store and the Transactor
@@ -49,17 +48,17 @@ func txnMemory(n int64) int64 { return n + 3*min(n, api.MaxTxnBytes) + min(16*n,
 
 // takeMemory waits until a request with a timeout has n more bytes. Half of ReadTimeout stays for its body. Errors: see memoryError.
 func (b *bodies) takeMemory(r *http.Request, claim *budget.Claim, n int64, timeout time.Duration) error {
-	return memoryError(r, claim.WaitForBody(r.Context(), n, min(timeout, b.cfg.ReadTimeout/2)))
+	return memoryError(claim.WaitForBody(r.Context(), n, min(timeout, b.cfg.ReadTimeout/2)))
 }
 
 // memoryError returns the error for the client whose body has got no memory, nil for nil. That is errNoMemory, unless the bodies that wait
 // for the limit of its token hold the memory.
-func memoryError(r *http.Request, err error) error {
+func memoryError(err error) error {
 	if err == nil {
 		return nil
 	}
-	if t := traffic.Of(r.Context()); errors.Is(err, budget.ErrQuota) && t.Sender.Limit > 0 {
-		return earlyRefusal{admissionError(&admission.LimitError{Token: t.Sender.Token, Limit: t.Sender.Limit})}
+	if _, ok := errors.AsType[*admission.LimitError](err); ok {
+		return earlyRefusal{admissionError(err)}
 	}
 	return earlyRefusal{errNoMemory}
 }

@@ -190,7 +190,7 @@ func (c *redisClient) Begin(ctx context.Context, starved time.Duration) context.
 func (c *redisClient) Finished(r session.Report, n int) {
 	c.open.Answered()
 	status, result := redisStatus(&r)
-	c.metrics.observe(&r, status, n)
+	c.metrics.observe(&r, status, n, c.request.Sender.Limit > 0)
 	c.trace(&r, status, n)
 	if r.Err != nil && !c.LacksCredential() {
 		c.metrics.unsupported.add(c.server.cfg.Logger, c.addr, r.Err)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"net/http"
 	"sync"
 
@@ -82,8 +83,14 @@ func redisResult(status int) string {
 	return "error"
 }
 
-// observe counts n commands with the same report.
-func (m *redisMetrics) observe(r *session.Report, status, n int) {
+// isAbortedByLimit reports whether a command of a token with a limit was aborted for no fault of the cluster: by the limit, by the budget
+// of its pipeline, or behind another failure.
+func isAbortedByLimit(r *session.Report) bool {
+	return r.Err != nil && r.Err.Code == keyspace.Aborted && (r.Err.Cause == nil || errors.Is(r.Err.Cause, api.ErrTooManyRequests))
+}
+
+// observe counts n commands with the same report. limited says whether their token has a limit.
+func (m *redisMetrics) observe(r *session.Report, status, n int, limited bool) {
 	labels := redisLabels{r.Command, redisResult(status)}
 	found, ok := m.byLabels.Load(labels)
 	if !ok {
@@ -95,6 +102,9 @@ func (m *redisMetrics) observe(r *session.Report, status, n int) {
 	load := m.reads
 	if r.Writes {
 		load = m.writes
+	}
+	if limited && isAbortedByLimit(r) { // health must not blame the node
+		status = http.StatusTooManyRequests
 	}
 	for range n {
 		by.seconds.Observe(r.Took.Seconds())

@@ -105,7 +105,7 @@ func (h *txnBatchHandler) readBatch(c echo.Context, claim *budget.Claim) ([]batc
 	for _, t := range txns {
 		memory += txnMemory(int64(len(t.Body))) + budget.Small
 	}
-	return txns, memoryError(r, claim.TakeForBody(r.Context(), memory))
+	return txns, memoryError(claim.TakeForBody(r.Context(), memory))
 }
 
 // start starts the transactions, each of which goes to ended once. It returns how long that takes at most.

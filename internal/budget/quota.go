@@ -14,8 +14,16 @@ import (
 // three quarters of the pool, and each has two thirds of what the others leave of that. So a lone client gets half of the pool, and a new
 // one always finds room. As in any pool, a single body may exceed a quota that is nearly free.
 
-// ErrQuota is the ErrExhausted that is returned when other bodies of the same client fill its quota.
+// ErrQuota is the ErrExhausted that is returned when other bodies of the same client fill its quota. If the client has a limit,
+// those wait for it, and the error also wraps an *admission.LimitError.
 var ErrQuota = fmt.Errorf("%w: by other requests of the same client", ErrExhausted)
+
+func quotaError(ctx context.Context) error {
+	if r := traffic.Of(ctx); r != nil && r.Sender.Limit > 0 {
+		return fmt.Errorf("%w: %w", ErrQuota, &admission.LimitError{Token: r.Sender.Token, Limit: r.Sender.Limit})
+	}
+	return ErrQuota
+}
 
 // quota is a pool that only counts. It exists while claims use it.
 type quota struct {
@@ -30,12 +38,12 @@ type body struct {
 	quota *quota
 }
 
-// WaitForBody is WaitWithin for the body or the arguments of the request of ctx. Errors: ErrQuota, ErrExhausted.
+// WaitForBody is WaitWithin for the body or the arguments of the request of ctx, and for their copies. Errors: ErrQuota, ErrExhausted.
 func (c *Claim) WaitForBody(ctx context.Context, n int64, timeout time.Duration) error {
 	if b := c.bodyFor(ctx, n); b != nil {
 		began := time.Now()
 		if b.WaitWithin(ctx, c.Bytes()+n-b.Bytes(), timeout) != nil {
-			return ErrQuota
+			return quotaError(ctx)
 		}
 		if timeout > 0 { // both waits together may take three quarters of it
 			timeout = max(timeout-time.Since(began)/3*4, 1)
@@ -49,7 +57,7 @@ func (c *Claim) TakeForBody(ctx context.Context, n int64) error {
 	if b := c.bodyFor(ctx, n); b != nil {
 		if held := b.Bytes(); b.Take(c.Bytes()+n-held) != nil {
 			b.Reuse(held)
-			return ErrQuota
+			return quotaError(ctx)
 		}
 	}
 	return c.Take(n)

@@ -48,6 +48,30 @@ func TestLimitEndsAPipelineWithinItsBudget(t *testing.T) {
 		}
 		limit(1)
 		r.run("SET large "+strings.Repeat("x", 100_000)+" → +OK", `GET n0 → -ABORTED the token "reports" has reached its limit of 1 units…`, "PING → +PONG")
+		r.run("SET n0 1 → -ABORTED the token…")
+		c.wantMetrics("ringkv_refused_writes_total 0")
+	})
+}
+
+func TestArgumentsThatWaitForALimitLeaveMemoryToOthers(t *testing.T) {
+	s, clientTLS := secured(t)
+	inCluster(t, s, func(c *testCluster) {
+		token := c.newToken(`{"name":"reports","read":[""],"write":[""],"max_work":1}`)
+		pool, set := c.nodes[0].Memory().Clients, "SET large "+strings.Repeat("x", 1<<20)
+		upload := func(want string) {
+			r := c.dialTLS(clientTLS)
+			r.run("AUTH "+token.Token+" → +OK", set+" → "+want)
+		}
+		upload("+OK") // it uses up the allowance
+		var uploads sync.WaitGroup
+		for range pool.Size() >> 20 {
+			uploads.Go(func() { upload(`-ABORTED the token "reports" has reached its limit…`) })
+		}
+		time.Sleep(500 * time.Millisecond)
+		if used := pool.Used(); used < pool.Size()/4 || used > pool.Size()/2 {
+			c.t.Errorf("the token holds %d of %d bytes", used, pool.Size())
+		}
+		uploads.Wait()
 	})
 }
 

@@ -46,21 +46,27 @@ func drawCareless(n uint64) careless {
 	}
 }
 
-// Nodes have 512 MiB and a twentieth of a core, so callers that never pause saturate them in virtual time.
 func TestCarelessClientHarmsOnlyItself(t *testing.T) {
 	tier.Search(t)
 	for n := range seed.Series(t, 2*len(carelessKinds)) {
-		c := drawCareless(n)
-		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			t.Logf("%+v", c)
-			s := distantShape(5, 32, 300*time.Microsecond)
-			s.tls = true
-			s.cores = 0.05
-			s.memory = 512 << 20
-			s.fsync = c.fsync
-			playScript(t, s, c.play)
-		})
+		t.Run(fmt.Sprint(n), drawCareless(n).test)
 	}
+}
+
+func TestRedisWritesToALostPartitionLeaveMemoryToOthers(t *testing.T) {
+	tier.Long(t)
+	careless{kind: "redis", bytes: 1 << 20, callers: 200, lostPartition: true, fsync: 5 * time.Millisecond}.test(t)
+}
+
+// test gives the nodes 512 MiB and a twentieth of a core, so callers that never pause saturate them in virtual time.
+func (c careless) test(t *testing.T) {
+	t.Logf("%+v", c)
+	s := distantShape(5, 32, 300*time.Microsecond)
+	s.tls = true
+	s.cores = 0.05
+	s.memory = 512 << 20
+	s.fsync = c.fsync
+	playScript(t, s, c.play)
 }
 
 func (c careless) play(w *world) {

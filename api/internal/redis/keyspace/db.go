@@ -106,7 +106,8 @@ func (db *DB) Level() feature.Level { return db.store.Level() }
 
 // transact runs r, whose keys and values have so many bytes, in the time that ctx has left.
 func (db *DB) transact(ctx context.Context, r *txn.Request, bytes int) (*txn.Outcome, error) {
-	if err := budget.Of(ctx).Wait(ctx, db.store.WriteMemory(int64(bytes))+int64(len(r.If)+len(r.Then))*itemMemory); err != nil {
+	memory := db.store.WriteMemory(int64(bytes)) + int64(len(r.If)+len(r.Then))*itemMemory
+	if err := budget.Of(ctx).WaitForBody(ctx, memory, 0); err != nil {
 		return nil, ErrorOf(err, false)
 	}
 	if r.Timeout = timeLeft(ctx) - outcomeTime; r.Timeout <= 0 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
 )
 
@@ -77,6 +78,9 @@ func AsError(err error, write bool) *Error {
 	}
 	if e, ok := errors.AsType[*resp.TooLargeError](err); ok {
 		return &Error{Code: Refused, Reason: e.Error()}
+	}
+	if e, ok := errors.AsType[*admission.LimitError](err); ok {
+		return &Error{Code: Aborted, Reason: e.Error(), Cause: api.ErrTooManyRequests}
 	}
 	switch {
 	case write:

@@ -55,9 +55,9 @@ func (s *Session) awaitAdmission(ctx context.Context, commands []resp.Command) e
 		s.step.entered = true
 		return nil
 	}
-	refusal := &keyspace.Error{Code: keyspace.Aborted, Reason: err.Error(), Cause: api.ErrTooManyRequests}
+	refusal := keyspace.AsError(err, false)
 	if errors.Is(err, admission.ErrOverloaded) {
-		refusal.Cause = api.ErrOverloaded
+		refusal = &keyspace.Error{Code: keyspace.Aborted, Reason: err.Error(), Cause: api.ErrOverloaded}
 	}
 	s.halted = refusal
 	now := time.Now()
