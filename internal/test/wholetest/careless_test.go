@@ -4,6 +4,7 @@ package wholetest
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -36,7 +37,7 @@ var carelessKinds = []string{"put", "get", "list", "transaction", "batched put",
 // drawCareless takes the kinds in turn, so that a few seeds have them all.
 func drawCareless(n uint64) careless {
 	rng := seed.New(n, "careless")
-	return careless{
+	c := careless{
 		kind:          carelessKinds[n%uint64(len(carelessKinds))],
 		bytes:         pick(rng, 100, 32<<10, 256<<10, 1<<20, 1<<20),
 		callers:       pick(rng, 10, 200, 200, 2000),
@@ -44,6 +45,8 @@ func drawCareless(n uint64) careless {
 		lostPartition: rng.IntN(4) == 0,
 		fsync:         pick(rng, 5*time.Millisecond, 5*time.Millisecond, 40*time.Millisecond),
 	}
+	c.callers = min(c.callers, 512<<20/c.bytes) // each keeps copies of its value in the memory of this process
+	return c
 }
 
 func TestCarelessClientHarmsOnlyItself(t *testing.T) {
@@ -75,8 +78,8 @@ func (c careless) play(w *world) {
 	healthy := "{" + w.keyWhere(func(_ string, replicas []string) bool { return !has(replicas, "n4") && !has(replicas, "n5") }) + "}"
 	own := "{" + w.keyWhere(func(_ string, replicas []string) bool { return has(replicas, "n4") && has(replicas, "n5") }) + "}"
 	token, other := w.createToken("careless", c.limit), w.createToken("shop", 0)
-	for key, bytes := range map[string]int{own + "read": c.bytes, healthy + "photo": 300 << 10} {
-		_, err := w.nodes[0].admin.Put(ctx, key, make([]byte, bytes))
+	for key, size := range map[string]int{own + "read": c.bytes, healthy + "photo": 300 << 10} {
+		_, err := w.nodes[0].admin.Put(ctx, key, letters(size))
 		w.must(err)
 	}
 	w.pass(2 * time.Second)
@@ -106,6 +109,9 @@ func (c careless) play(w *world) {
 	default:
 	}
 }
+
+// letters returns a value that does not grow in JSON.
+func letters(size int) []byte { return bytes.Repeat([]byte("x"), size) }
 
 func (w *world) createToken(name string, limit int64) string {
 	token, err := w.nodes[0].admin.CreateToken(w.within(patience), api.TokenRequest{Name: name, Read: []string{""}, Write: []string{""}, MaxWork: limit})
@@ -147,10 +153,11 @@ func (w *world) checkOtherToken(token, prefix string) {
 	})
 }
 
-// sender returns what each caller repeats. It pauses only after a failure, as Retry-After asks.
+// sender returns what each caller repeats. It pauses after a failure, as Retry-After asks. Reads take almost no virtual time, so
+// readers also pause as if they shared a link of 128 MiB a second.
 func (c careless) sender(w *world, token, prefix string) func(context.Context, int) {
 	sdk := w.clientOfToken(1, token, !strings.HasPrefix(c.kind, "batched"))
-	value, conns := make([]byte, c.bytes), make([]net.Conn, c.callers)
+	value, conns := letters(c.bytes), make([]net.Conn, c.callers)
 	return func(ctx context.Context, i int) {
 		key := fmt.Sprint(prefix, "w", i)
 		var err error
@@ -175,6 +182,8 @@ func (c careless) sender(w *world, token, prefix string) func(context.Context, i
 		}
 		if err != nil {
 			time.Sleep(time.Second)
+		} else if c.kind == "get" || c.kind == "list" {
+			time.Sleep(time.Duration(c.callers*c.bytes) * time.Second / (128 << 20))
 		}
 	}
 }
