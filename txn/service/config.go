@@ -69,7 +69,7 @@ func (id *Identity) keys() txn.IDKeys {
 // Config configures a Service.
 type Config struct {
 	Groups Groups
-	// Identify blocks until the node has an incarnation above the given one. Transactions are refused until then. It is called
+	// Identify blocks until the node has an incarnation above the given one. No transaction starts until then. It is called
 	// with 0 at the start, and with the current incarnation when that is used up.
 	Identify func(ctx context.Context, above uint32) (Identity, error)
 	// Level returns the cluster's feature level. Default: feature.Newest.

@@ -34,7 +34,7 @@ func (s *Service) Transact(ctx context.Context, r *txn.Request) (o *txn.Outcome,
 	arrived := s.sched.Now()
 	timeout := cmp.Or(r.Timeout, defaultTimeout)
 	deadline := arrived.Add(timeout)
-	id := s.currentIdentity()
+	id := s.awaitIdentity(ctx, timeout)
 	if id == nil {
 		return nil, &txn.Error{Err: txn.ErrUnavailable}
 	}

@@ -91,7 +91,7 @@ type itemRead struct {
 
 // planItems returns a read of keys that has no sets yet.
 func (s *Service) planItems(ctx context.Context, keys [][]byte) (*itemRead, error) {
-	id := s.currentIdentity()
+	id := s.awaitIdentity(ctx, defaultTimeout)
 	if id == nil {
 		return nil, &txn.Error{Err: txn.ErrUnavailable}
 	}

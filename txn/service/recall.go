@@ -12,7 +12,7 @@ import (
 // Recall returns the stored outcome of an idempotency key without the keys of its items, and nil if there is none. A transaction with
 // the key may be running then. Errors: as Transact.
 func (s *Service) Recall(ctx context.Context, key *command.IdempotencyKey) (*txn.Outcome, error) {
-	id := s.currentIdentity()
+	id := s.awaitIdentity(ctx, defaultTimeout)
 	switch {
 	case id == nil:
 		return nil, &txn.Error{Err: txn.ErrUnavailable}

@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/internal/sched"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -30,6 +31,8 @@ type Service struct {
 	contention *contention
 	arbiter    *arbiter.Arbiter
 	replies    replyQueue
+	started    time.Time
+	identified chan struct{} // closed when the first call of Config.Identify has ended
 
 	recoveriesStarted atomic.Uint64
 	alarms            atomic.Uint64
@@ -70,6 +73,8 @@ func New(cfg Config) *Service {
 		contention:   newContention(),
 		arbiter:      arbiter.New(cfg.Scheduler),
 		replies:      replyQueue{notEmpty: make(chan struct{}, 1)},
+		started:      cfg.Scheduler.Now(),
+		identified:   make(chan struct{}),
 		sent:         make(map[ring.PartitionID]*sentWatermark),
 		coordinating: make(map[command.TxnID]*coordination),
 		unavailable:  make(unavailable),
@@ -155,6 +160,7 @@ func (s *Service) spawnLocked(fn func(ctx context.Context)) {
 
 // identify waits for the node's identity.
 func (s *Service) identify(ctx context.Context) {
+	defer close(s.identified)
 	id, err := s.cfg.Identify(ctx, 0)
 	if err != nil {
 		if ctx.Err() == nil {
@@ -199,6 +205,24 @@ func (s *Service) currentIdentity() *Identity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.identity
+}
+
+// startTime is how long after the start requests wait for the identity. A node that restarts quickly gets requests at once, because no
+// balancer has noticed that it was down. Later a refusal is better: it sends the client to another node.
+const startTime = 2 * time.Second
+
+// awaitIdentity is currentIdentity for a request with a timeout. It waits for up to half of that.
+func (s *Service) awaitIdentity(ctx context.Context, timeout time.Duration) *Identity {
+	if id := s.currentIdentity(); id != nil {
+		return id
+	}
+	if patience := min(timeout/2, startTime-s.sched.Now().Sub(s.started)); patience > 0 {
+		ctx, cancel := sched.WithTimeout(ctx, s.sched, patience)
+		defer cancel()
+		traffic.Of(ctx).BeginLeaderWait()
+		s.sched.Wait(s.identified, ctx.Done(), nil)
+	}
+	return s.currentIdentity()
 }
 
 // newNonce returns the incarnation and a counter, so no recovery of this node ever has the same one.

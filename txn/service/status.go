@@ -21,7 +21,7 @@ const conclusionPause = 5 * time.Millisecond
 // TxnStatus returns the status of a transaction by its ID in the format for clients. If its coordinator is gone, the
 // transaction is settled first. Errors: txn.ErrNotFound; txn.ErrUnavailable if the primary does not answer.
 func (s *Service) TxnStatus(ctx context.Context, publicID string) (txn.Status, error) {
-	id := s.currentIdentity()
+	id := s.awaitIdentity(ctx, defaultTimeout)
 	if id == nil {
 		return 0, &txn.Error{ID: publicID, Err: txn.ErrUnavailable}
 	}
