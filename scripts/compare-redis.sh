@@ -3,7 +3,7 @@
 #
 # Measures the Redis port of three nodes with redis-benchmark (Linux), and prints tables in Markdown. Beside it, it measures the HTTP port
 # of the same nodes, and a redis-server with "appendfsync always" and two replicas. There are 63 clients, 100,000 random keys and values
-# of 256 bytes. The clients of ringkv are spread over all nodes.
+# of 256 bytes. The clients of ringkv are spread over all nodes. A second client sends one put a second with curl.
 #
 # Each figure is the median of --rounds measurements (default 3) of --requests writes (default 30000), or three times as many reads.
 # The servers use 15 ports from --port on (default 16380). --binary names a ringkv to measure instead of this tree's.
@@ -69,6 +69,15 @@ start_redis() {
 	await has_replicas
 }
 
+# start_bystander sends one put a second from another address, so that the load is not the only client of the nodes.
+start_bystander() {
+	for ((i = 0; ; i++)); do
+		curl -fsS -o /dev/null --interface 127.0.0.2 -X PUT -d 1 "http://127.0.0.1:$((port + 3 + i % 3))/v1/kv/bystander"
+		sleep 1
+	done &
+	started+=($!)
+}
+
 # cpu_us PIDS: prints the CPU time of the processes in microseconds.
 cpu_us() {
 	local pid
@@ -124,6 +133,7 @@ start_ringkv
 start_redis
 load "$port"
 load "$redis_port"
+start_bystander
 for _ in $(seq "$rounds"); do
 	http get $((3 * requests))
 	both get $((3 * requests)) -t get
