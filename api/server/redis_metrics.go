@@ -86,7 +86,7 @@ func redisResult(status int) string {
 // isAbortedByLimit reports whether a command of a token with a limit was aborted for no fault of the cluster: by the limit, by the budget
 // of its pipeline, or behind another failure.
 func isAbortedByLimit(r *session.Report) bool {
-	return r.Err != nil && r.Err.Code == keyspace.Aborted && (r.Err.Cause == nil || errors.Is(r.Err.Cause, api.ErrTooManyRequests))
+	return r.IsCutOff() || r.Err != nil && errors.Is(r.Err.Cause, api.ErrTooManyRequests)
 }
 
 // observe counts n commands with the same report. limited says whether their token has a limit.

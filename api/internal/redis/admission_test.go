@@ -89,6 +89,19 @@ func withLimit(t *testing.T, work int, test func(c *testCluster, r *client)) {
 	})
 }
 
+func TestTimeoutOfALimitedTokenCountsAsRefusedWrite(t *testing.T) {
+	s, clientTLS := secured(t)
+	s.nodes = 2
+	inCluster(t, s, func(c *testCluster) {
+		token, r := c.newToken(`{"name":"batch","read":[""],"write":[""],"max_work":1000000}`), c.dialTLS(clientTLS)
+		time.Sleep(2 * time.Second)
+		r.run("AUTH " + token.Token + " → +OK")
+		c.delay(47 * time.Millisecond)
+		r.run("EVAL 0 | for i = 1, 500 do redis.call('GET', i) end redis.call('SET', 'a', 1) → -ABORTED the command could not be completed in time")
+		c.wantMetrics("ringkv_refused_writes_total 1")
+	})
+}
+
 func firstAborted(replies []reply) int {
 	return slices.IndexFunc(replies, func(r reply) bool { return strings.HasPrefix(r.text, "ABORTED") })
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"time"
 
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
@@ -22,6 +23,11 @@ type hold struct {
 
 // errBehindFailure is short, because an overloaded node sends it for most commands.
 var errBehindFailure = keyspace.Abort("an earlier command failed")
+
+// IsCutOff reports whether the command was aborted because its pipeline has ended: by its budget, or by an earlier failure.
+func (r *Report) IsCutOff() bool {
+	return r.Err != nil && (errors.Is(r.Err, errLostTime) || errors.Is(r.Err, errBehindFailure))
+}
 
 // Halt makes commands on keys fail until Resume. The first of them gets reason, and so does each EXEC. A session halts itself after a
 // failure, so that the commands which have arrived behind the failed one do not overtake it.
