@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -53,6 +54,7 @@ type cluster struct {
 	nodes     []*node
 	unscraped bool   // nobody asks the nodes for their memory, which costs CPU for each partition
 	profiles  string // directory for CPU profiles; "": none
+	profiling atomic.Bool
 }
 
 // startCluster starts n nodes of a system with data below dir, and waits until they serve.
@@ -153,9 +155,10 @@ func familyCPU(pids []int) (time.Duration, error) {
 }
 
 // profile has each node profile its CPU for d, if profiles are wanted. The function that it returns waits for the files.
+// Loads that run together share one profile, because a node refuses a second one.
 func (c *cluster) profile(ctx context.Context, d time.Duration) (wait func()) {
 	var wg sync.WaitGroup
-	if c.profiles == "" {
+	if c.profiles == "" || c.profiling.Swap(true) {
 		return wg.Wait
 	}
 	second := time.Since(began).Seconds()
@@ -167,7 +170,10 @@ func (c *cluster) profile(ctx context.Context, d time.Duration) (wait func()) {
 			}
 		})
 	}
-	return wg.Wait
+	return func() {
+		wg.Wait()
+		c.profiling.Store(false)
+	}
 }
 
 func (n *node) download(ctx context.Context, path, file string) error {
