@@ -25,6 +25,7 @@ done
 for tool in redis-server redis-cli redis-benchmark; do
 	command -v "$tool" >/dev/null || { echo "$tool is missing: install the package redis-server" >&2 && exit 1; }
 done
+command -v curl >/dev/null || { echo "curl is missing: install the package curl" >&2 && exit 1; }
 
 readonly keys=100000 clients=63 value_bytes=256
 work=$(mktemp -d)
