@@ -44,6 +44,7 @@ var requests = []struct {
 	{"half a body", "PUT /simple HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nhalf", false},
 	{"half a head", "PUT /simple HTTP/1.1\r\nHost: x\r\nCon", false},
 	{"large head", "GET /simple HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 4<<10) + "\r\n\r\n", false},
+	{"head over the limit", "GET /simple HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 10<<10) + "\r\n\r\n", false},
 	{"many fields", "GET /simple HTTP/1.1\r\nHost: x\r\n" + strings.Repeat("a:\r\n", 32) + "\r\n", false},
 
 	// Requests that two servers in a row could interpret differently.
@@ -254,9 +255,12 @@ func FuzzSameAsNetHTTP(f *testing.F) {
 	for _, c := range requests {
 		f.Add([]byte(c.text))
 	}
+	f.Add([]byte("GET /simple HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 6<<10) + "\r\n\r\n"))
+	// net/http allows a header up to 4 KiB more if it has served an earlier request itself. So no text may come near the limit.
+	noLimit := func(s *http.Server) { s.MaxHeaderBytes = 1 << 30 }
 	pairs := [][2]*node{
-		{startHTTP1(f, describe, nil), startNetHTTP(f, describe, nil)},
-		{secured(startHTTP1)(f, describe, nil), secured(startNetHTTP)(f, describe, nil)},
+		{startHTTP1(f, describe, noLimit), startNetHTTP(f, describe, noLimit)},
+		{secured(startHTTP1)(f, describe, noLimit), secured(startNetHTTP)(f, describe, noLimit)},
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		for _, first := range []string{"", "POST /simple/first HTTP/1.1\r\nHost: x\r\n\r\n"} {
