@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// stepBytes limits what one Step writes, so that it does not delay the worker that calls it. The key index adds at most as much.
+// stepBytes limits what one Step writes or compares, so that it does not delay the worker that calls it. The key index adds at most as much.
 const stepBytes = 128 << 10
 
 // installState is the state of an Installer or Dropper. The diagram is in storage/DESIGN.md.
@@ -20,8 +21,8 @@ type installState uint8
 
 const (
 	stateMark   installState = iota // nothing is written yet
-	stateClear                      // the marker is written; the old records are being deleted
-	stateWrite                      // install only: the new records are being written
+	stateClear                      // deletion only: the marker is written; the records are being deleted
+	stateWrite                      // install only: the marker is written; the records that differ are being written
 	stateDone                       // the marker is deleted
 	stateFailed                     // the marker remains; only a new Installer or Dropper can remove it
 )
@@ -34,18 +35,22 @@ func (s installState) String() string {
 // ErrSource is returned by an Installer that cannot read its snapshot. An ErrCorrupt that comes with it is no damage in the engine.
 var ErrSource = errors.New("the snapshot is unreadable")
 
-// Installer replaces the contents of a partition by a snapshot, in steps of one small batch each. Until it is done the
-// partition cannot be opened. After a crash PendingInstall returns the name of the snapshot file: start again with a new
-// Installer.
+// Installer replaces the contents of a partition by a snapshot, in steps of one small batch each. It writes only the records that
+// differ, so the repair of one block does not write a large partition again. Until it is done the partition cannot be opened. After a
+// crash PendingInstall returns the name of the snapshot file: start again with a new Installer.
 //
 // The result is durable after the next Engine.Sync. A crash before that may leave the state of any earlier step.
 type Installer struct {
-	engine  engine.Engine
-	id      ring.PartitionID
-	src     *reader
-	file    string
-	state   installState
-	clearer clearer
+	engine engine.Engine
+	id     ring.PartitionID
+	src    *reader
+	file   string
+	state  installState
+
+	// The snapshot and the stored records are both in the order of their keys.
+	next   kv   // the first record of src that is not installed; its key is nil if that is not read yet
+	ended  bool // src has no further record
+	stored storedRecords
 }
 
 // NewInstaller returns an Installer of the snapshot in src, which must be at its start and have passed Verify. It is verified
@@ -59,7 +64,7 @@ func NewInstaller(e engine.Engine, id ring.PartitionID, src io.Reader, file stri
 	if err != nil {
 		return nil, fmt.Errorf("install partition %d: %w: %w", id, ErrSource, err)
 	}
-	return &Installer{engine: e, id: id, src: s, file: file, clearer: newClearer(id)}, nil
+	return &Installer{engine: e, id: id, src: s, file: file, stored: newStoredRecords(id)}, nil
 }
 
 // Meta returns the bookkeeping that the partition will have.
@@ -75,35 +80,60 @@ func (in *Installer) Step() (done bool, err error) {
 }
 
 func (in *Installer) advance(b engine.Batch) (installState, error) {
-	switch in.state {
-	case stateMark:
-		return stateClear, mark(b, in.id, layout.Marker{Kind: layout.InstallMarker, File: in.file})
-	case stateClear:
-		cleared, err := in.clearer.clear(b)
-		if !cleared {
-			return stateClear, err
-		}
-		return stateWrite, err
+	if in.state == stateMark {
+		return stateWrite, mark(b, in.id, layout.Marker{Kind: layout.InstallMarker, File: in.file})
 	}
-	return in.write(b)
-}
-
-func (in *Installer) write(b engine.Batch) (installState, error) {
 	var index layout.IndexChanges
-	for b.Size() < stepBytes {
-		c, more, err := in.src.next()
-		if err != nil {
-			return stateFailed, fmt.Errorf("%w: %w", ErrSource, err)
-		}
-		if !more {
-			return stateDone, errors.Join(in.finish(b), index.Flush(b, math.MaxInt))
-		}
-		if err := b.Set(c.key, c.value); err != nil {
+	for passed := 0; passed < stepBytes; {
+		if err := in.readNext(); err != nil {
 			return stateFailed, err
 		}
-		index.Created(c.key)
+		old, err := in.stored.first(b)
+		if err != nil {
+			return stateFailed, err
+		}
+		if in.ended && old.key == nil {
+			return stateDone, errors.Join(in.finish(b), index.Flush(b, math.MaxInt))
+		}
+		record, err := in.reconcile(b, old, &index)
+		if err != nil {
+			return stateFailed, err
+		}
+		passed += len(record.key) + len(record.value) + engine.WriteOverhead
 	}
 	return stateWrite, index.Flush(b, math.MaxInt)
+}
+
+func (in *Installer) readNext() error {
+	if in.next.key != nil || in.ended {
+		return nil
+	}
+	next, more, err := in.src.next()
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrSource, err)
+	}
+	in.next, in.ended = next, !more
+	return nil
+}
+
+// reconcile handles the lower of two keys, and returns its record. These are the keys of in.next and of old, the first stored record.
+func (in *Installer) reconcile(b engine.Batch, old kv, index *layout.IndexChanges) (kv, error) {
+	next := in.next
+	if old.key != nil && (in.ended || bytes.Compare(old.key, next.key) < 0) {
+		in.stored.skip()
+		index.Removed(old.key)
+		return old, b.Delete(old.key)
+	}
+	in.next = kv{}
+	if !bytes.Equal(old.key, next.key) {
+		index.Created(next.key)
+		return next, b.Set(next.key, next.value)
+	}
+	in.stored.skip()
+	if bytes.Equal(old.value, next.value) {
+		return next, nil
+	}
+	return next, b.Set(next.key, next.value)
 }
 
 func (in *Installer) finish(b engine.Batch) error {
