@@ -145,6 +145,7 @@ func (r *Replica) updateRole(s *raft.SoftState) {
 	}
 	if was != raft.StateLeader && r.role == raft.StateLeader {
 		r.transferDelay, r.ledTicks = transferInterval, 0
+		r.recent = recentIndex{older: r.lastIndex(), newer: r.lastIndex()}
 	}
 }
 

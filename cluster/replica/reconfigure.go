@@ -27,7 +27,7 @@ func (r *Replica) Reconfigure(t Target) bool {
 	if r.stuckInJointConfig() {
 		return r.raw.ProposeConfChange(&raftpb.ConfChangeV2{}) == nil
 	}
-	m := NextAction(r.id, r.conf, r.members(), r.lastIndex(), t)
+	m := NextAction(r.id, r.conf, r.members(), r.recent.older, t)
 	switch {
 	case m.Change != nil:
 		return r.raw.ProposeConfChange(m.Change) == nil

@@ -73,7 +73,7 @@ type Action struct {
 	Transfer ID
 }
 
-// maxLag is how many entries a learner may lack to be promoted, and a voter to become leader.
+// maxLag is how many entries a learner may lack to be promoted, and a voter to become leader. The newest ones do not count (recentIndex).
 const maxLag = 64
 
 // NextAction returns the next step from the present members towards the target. It returns the zero Action if there is none or

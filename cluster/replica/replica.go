@@ -150,6 +150,8 @@ type Replica struct {
 	ledTicks       int // that raft has got since this replica last became the leader
 	rest           rest
 
+	recent recentIndex
+
 	stepDelay     int // ticks until the next step of a reconfiguration
 	transferDelay int // ticks until the next leadership transfer
 	handingOver   int // ticks for which the last transfer may still take effect
@@ -249,6 +251,9 @@ func (r *Replica) Conf() *raftpb.ConfState { return r.conf }
 // Tick advances the replica's clock by one tick.
 func (r *Replica) Tick() {
 	r.tickRaft()
+	if r.Leading() {
+		r.recent.tick(r.lastIndex())
+	}
 	r.stepDelay = max(0, r.stepDelay-1)
 	r.transferDelay = max(0, r.transferDelay-1)
 	r.handingOver = max(0, r.handingOver-1)

@@ -35,8 +35,7 @@ func (r *Replica) bestTransferee() (to ID, best Member) {
 // TransferLeadershipTo starts to transfer the leadership to a voter. It returns false and does nothing if the voter has not
 // caught up or is damaged.
 func (r *Replica) TransferLeadershipTo(to ID) bool {
-	m, last := r.members()[to], r.lastIndex()
-	if !r.Leading() || !slices.Contains(r.conf.GetVoters(), uint64(to)) || !m.fit(last) {
+	if !r.Leading() || !slices.Contains(r.conf.GetVoters(), uint64(to)) || !r.members()[to].fit(r.recent.older) {
 		return false
 	}
 	r.transfer(to)
