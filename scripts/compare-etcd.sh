@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: scripts/compare-etcd.sh [TABLE...] [--rounds N] [--seconds N] [--keys LIST] [--rows LIST] [--only SYSTEM]
 #                                [--profiles DIR] [--plot FILE] [--cache DIR] [--commit COMMIT] [--nodes LIST] [--share N]
-#                                [--clients LIST] [--deadline DURATION] [--quota N] [--cores N]
+#                                [--clients LIST] [--deadline DURATION] [--quota N] [--cores N] [--partitions LIST]
 #
 # Compares ringkv to etcd and PostgreSQL on this machine (Linux) and prints tables in Markdown. One program, scripts/tools/compare,
 # measures all: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
@@ -21,7 +21,8 @@
 #
 # etcd takes no part in these tables, which docs/benchmarks.md explains:
 #
-#   shop         transfers, orders and carts beside PostgreSQL; --rows spread,order,hot,few,cart; --nodes 3; --clients 64
+#   shop         transfers, orders and carts beside PostgreSQL, over plain HTTP and through the Go SDK;
+#                --rows spread,order,hot,few,cart; --nodes 3; --clients 64
 #   neighbors    the carts of two shops, each alone and both together; --clients 32, for each shop
 #   outage       carts while each node in turn fails for --seconds; --rows kill,freeze
 #   crowds       callers that share a client; --rows sdk-few,sdk-cart,python-few,python-cart; --clients 2000
@@ -43,6 +44,7 @@
 # --rounds is how often each system is measured (default 2), --seconds how long a measurement lasts (default 5; those of
 # sizes and the put with a million keys take four times as long, those of listings two fifths). --keys replaces the numbers of
 # keys of the table sizes: --keys 100000,1000000 leaves out the one that takes longest. --only measures one SYSTEM: etcd or ringkv.
+# goals and shop run ringkv with 64 partitions and with 1; --partitions selects one of them. --commit runs with the first.
 # --commit also measures the nodes of another COMMIT. --plot draws the table orders or scale into FILE, as SVG.
 # docs/performance.md explains the columns.
 #
@@ -91,7 +93,7 @@ parse_flags() {
 	while [ $# -gt 0 ]; do
 		case $1 in
 		-h | --help) usage && exit ;;
-		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients | --deadline | --quota | --cores)
+		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients | --deadline | --quota | --cores | --partitions)
 			[ $# -ge 2 ] || die "$1 wants a value"
 			;;
 		-*) die "unknown flag $1; see --help" ;;
@@ -108,7 +110,7 @@ parse_flags() {
 		--keys) keys=$2 ;;
 		--only) only=$2 ;;
 		--commit) commit=$2 ;;
-		--rows | --nodes | --share | --clients | --deadline | --quota | --cores) options+=("$1" "$2") ;;
+		--rows | --nodes | --share | --clients | --deadline | --quota | --cores | --partitions) options+=("$1" "$2") ;;
 		--profiles) options+=(-profiles "$(cd "$called_in" && mkdir -p "$2" && realpath "$2")") ;;
 		--plot) [[ $2 == /* ]] && plot=$2 || plot=$called_in/$2 ;;
 		--cache) [[ $2 == /* ]] && cache=$2 || cache=$called_in/$2 ;;

@@ -111,47 +111,64 @@ func (c *cluster) pids() []int {
 	return pids
 }
 
-// cpu returns the CPU time of all nodes since their start. It fails if one has ended.
-func (c *cluster) cpu() (total time.Duration, err error) {
+// cpuTimes has the CPU time of each node of a cluster.
+type cpuTimes []time.Duration
+
+// since returns the CPU time that all nodes have used since an earlier reading, and that of the busiest one.
+func (t cpuTimes) since(before cpuTimes) (all, busiest time.Duration) {
+	for i := range t {
+		all += t[i] - before[i]
+		busiest = max(busiest, t[i]-before[i])
+	}
+	return all, busiest
+}
+
+// cpu returns the CPU time of the nodes since their start. It fails if one has ended.
+func (c *cluster) cpu() (cpuTimes, error) {
 	for _, n := range c.nodes {
 		if err := n.check(); err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
 	if c.nodes[0].forks {
 		return familyCPU(c.pids())
 	}
 	usages, err := process.ReadUsages(c.pids())
-	for _, u := range usages {
-		total += u.CPU
+	times := make(cpuTimes, len(c.nodes))
+	for i, u := range usages {
+		times[i] = u.CPU
 	}
-	return total, err
+	return times, err
 }
 
-// familyCPU returns the CPU time of processes and of their children, those that have ended included.
-func familyCPU(pids []int) (time.Duration, error) {
+// familyCPU returns the CPU time of each process together with its children, those that have ended included.
+func familyCPU(pids []int) (cpuTimes, error) {
 	const (
 		parent, firstTime, lastTime = 4 - 3, 14 - 3, 17 - 3 // fields of /proc/PID/stat; the third follows the name
 		tick                        = 10 * time.Millisecond
 	)
-	inFamily := func(pid string) bool {
+	indexOf := func(pid string) int {
 		number, _ := strconv.Atoi(pid)
-		return slices.Contains(pids, number)
+		return slices.Index(pids, number)
 	}
 	dirs, err := filepath.Glob("/proc/[0-9]*")
-	var total time.Duration
+	times := make(cpuTimes, len(pids))
 	for _, dir := range dirs {
 		stat, _ := os.ReadFile(dir + "/stat") // empty if the process has ended
 		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-		if len(fields) <= lastTime || !inFamily(filepath.Base(dir)) && !inFamily(fields[parent]) {
+		if len(fields) <= lastTime {
+			continue
+		}
+		family := max(indexOf(filepath.Base(dir)), indexOf(fields[parent]))
+		if family < 0 {
 			continue
 		}
 		for _, field := range fields[firstTime : lastTime+1] {
 			ticks, _ := strconv.Atoi(field)
-			total += time.Duration(ticks) * tick
+			times[family] += time.Duration(ticks) * tick
 		}
 	}
-	return total, err
+	return times, err
 }
 
 // profile has each node profile its CPU for d, if profiles are wanted. The function that it returns waits for the files.

@@ -57,6 +57,10 @@ func goalsOf(manyKeys int) []goal {
 		return goal{what: load + ", beside --commit", figure: nodesCPU, of: of, to: to, limit: 1.08, toPrefix: "--commit: ", optional: true}
 	}
 	rate := column{value: perSecond.value, format: "%.0f/s"}
+	single := func(what, load, ofEtcd string, limit float64) goal {
+		of := side{load, onePartition{build: "ringkv"}.name()}
+		return goal{what: "1 partition: " + what, figure: rate, of: of, to: side{ofEtcd, "etcd"}, least: true, limit: limit, besides: &nodesCPU}
+	}
 	return []goal{
 		both("put, each store's own Go client", loadPut, rate, true, 3, &nodesCPU),
 		both("get, the same", loadGet, rate, true, 3, &nodesCPU),
@@ -77,6 +81,13 @@ func goalsOf(manyKeys int) []goal {
 		both("get of 1 MiB", loadLarge, column{value: throughput.value, format: "%.0f MB/s"}, true, 1, &nodesCPU),
 		more("a transfer with 1,024 partitions", loadTransfer, nodesCPU, 1.15),
 		more("idle with 1,024 partitions", idle, shareOfCore, 2),
+		single("put", loadPut, loadPut, 3),
+		single("get", loadGet, loadGet, 3),
+		single("read two keys and write both", loadSwap, loadSwap, 2),
+		single("a transfer by two adds", loadAdd, loadSwap, 5),
+		single("16 random keys read in one transaction", loadRead16, loadRead16, 1),
+		single("16 random keys written in one transaction", loadWrite16, loadWrite16, 1.5),
+		single("get of 1 MiB", loadLarge, loadLarge, 1),
 		asBefore(loadPut), asBefore(loadGet), asBefore(loadSwap), asBefore(loadAdd),
 	}
 }
@@ -86,9 +97,9 @@ func withPartitions(load string, n int) string { return fmt.Sprintf("%s, %d", lo
 // goals measures the loads for which ringkv has a goal.
 func goals(ctx context.Context, cfg *config) (*table, error) {
 	most := slices.Max(cfg.sizes)
-	t := &table{columns: []column{perSecond, nodesCPU, clientCPU, p50, p90, p99, shareOfCore}, goals: goalsOf(most)}
+	t := &table{columns: []column{perSecond, nodesCPU, busiestCPU, clientCPU, p50, p90, p99, shareOfCore}, goals: goalsOf(most)}
 	if cfg.wants(loadPut, loadGet, loadSwap, loadAdd, loadRead16, loadWrite16, loadEvent, loadLarge) {
-		err := cfg.eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error {
+		err := cfg.withShapes().eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error {
 			return errors.Join(cfg.smallValues(ctx, t, c), cfg.eventsAndLargeValues(ctx, t, c))
 		})
 		if err != nil {
@@ -244,7 +255,8 @@ func (l *load) idle(ctx context.Context, c *cluster) (*result, error) {
 		return nil, context.Cause(ctx)
 	}
 	after, err := c.cpu()
-	return &result{elapsed: time.Since(began), serverCPU: after - before, ops: 1}, err
+	used, _ := after.since(before)
+	return &result{elapsed: time.Since(began), serverCPU: used, ops: 1}, err
 }
 
 func readMany(ctx context.Context, w *worker) error { return w.store.getAll(ctx, w.someKeys(txnKeys)) }
@@ -306,6 +318,9 @@ func (g *goal) cell(r *row) string {
 	text := fmt.Sprintf(g.figure.format, r.median(g.figure.value))
 	if g.besides != nil {
 		text += ", " + fmt.Sprintf(g.besides.format, r.median(g.besides.value))
+	}
+	if g.figure.title == nodesCPU.title || g.besides == &nodesCPU {
+		text += fmt.Sprintf(", busiest node "+busiestCPU.format, r.median(busiestCPU.value))
 	}
 	return text
 }

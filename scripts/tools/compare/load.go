@@ -247,7 +247,7 @@ func (l *load) measure(ctx context.Context, c *cluster, began *atomic.Pointer[ti
 	if err != nil {
 		return nil, err
 	}
-	r.serverCPU = after - servers
+	r.serverCPU, r.busiestCPU = after.since(servers)
 	if r.shared.work, err = l.floodWork(ctx, c); err != nil {
 		return nil, err
 	}
@@ -261,6 +261,7 @@ func (l *load) measure(ctx context.Context, c *cluster, began *atomic.Pointer[ti
 type result struct {
 	elapsed              time.Duration
 	clientCPU, serverCPU time.Duration // the latter of all nodes
+	busiestCPU           time.Duration // of the node that has used the most
 	memory, heap         int64         // highest of any node, bytes; memory is without mapped files
 	disk, engine         int64         // of the fullest node, bytes, with and without logs; only if the table has it
 	restart              time.Duration // of a node; only if the table has it

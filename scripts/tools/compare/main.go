@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -18,22 +19,23 @@ import (
 
 // config is what the flags say.
 type config struct {
-	systems  []system // in the order in which they are measured
-	dir      string   // for the data of the nodes
-	rounds   int
-	duration time.Duration // of a measurement; some take a multiple
-	sizes    []int         // numbers of keys for the table of sizes
-	rows     []string      // of the tables that let one choose
-	profiles string        // directory for CPU profiles; "": none
-	points   string        // file for the points of the table orders or scale; "": none
-	share    float64       // of a core, for each node of the table scale
-	quota    float64       // of a core, for each node of the tables with shops; 0: no limit
-	clients  []int         // numbers of clients; nil: those of each table
-	shapes   []shape       // nil: those of each table
-	deadline time.Duration // of a call through the Go SDK or Python, in the tables with shops; 0: the client's default
-	cores    int           // GOMAXPROCS of the nodes of the tables floods and work; 0: the default
-	postgres string        // directory of PostgreSQL's programs; "": do not measure it
-	python   string        // directory of the Python client
+	systems    []system // in the order in which they are measured
+	dir        string   // for the data of the nodes
+	rounds     int
+	duration   time.Duration // of a measurement; some take a multiple
+	sizes      []int         // numbers of keys for the table of sizes
+	rows       []string      // of the tables that let one choose
+	profiles   string        // directory for CPU profiles; "": none
+	points     string        // file for the points of the table orders or scale; "": none
+	share      float64       // of a core, for each node of the table scale
+	quota      float64       // of a core, for each node of the tables with shops; 0: no limit
+	clients    []int         // numbers of clients; nil: those of each table
+	partitions []int         // of ringkv in the tables goals and shop
+	shapes     []shape       // nil: those of each table
+	deadline   time.Duration // of a call through the Go SDK or Python, in the tables with shops; 0: the client's default
+	cores      int           // GOMAXPROCS of the nodes of the tables floods and work; 0: the default
+	postgres   string        // directory of PostgreSQL's programs; "": do not measure it
+	python     string        // directory of the Python client
 }
 
 // allRows are the names for -rows.
@@ -69,6 +71,8 @@ func run(ctx context.Context) error {
 	flag.Float64Var(&cfg.share, "share", 0.15, "share of a core for each node of the table scale")
 	flag.Float64Var(&cfg.quota, "quota", 0, "share of a core for each node of the tables without etcd; 0: no limit")
 	flag.Func("clients", "numbers of clients, separated by commas; in the table scale for each node", setNumbers(&cfg.clients))
+	cfg.partitions = []int{partitions, 1}
+	flag.Func("partitions", "of ringkv in the tables goals and shop: 64, 1 or both, separated by a comma", setNumbers(&cfg.partitions))
 	flag.DurationVar(&cfg.deadline, "deadline", 0, "of a call in the tables crowds, callers and hotkeys; 0: the client's default")
 	flag.IntVar(&cfg.cores, "cores", 0, "GOMAXPROCS of the nodes of the tables floods and work; 0: the default")
 	flag.StringVar(&cfg.postgres, "postgres", "", "directory of PostgreSQL's programs; none: do not measure it")
@@ -90,6 +94,9 @@ func run(ctx context.Context) error {
 	}
 	if cfg.share < 0.05 || cfg.deadline < 0 { // Linux has no quota below 1 ms
 		return errors.New("want a -share of at least 0.05, and no negative -deadline")
+	}
+	if slices.ContainsFunc(cfg.partitions, func(n int) bool { return n != 1 && n != partitions }) {
+		return errors.New("want -partitions 64, 1 or 64,1")
 	}
 	if cfg.quota != 0 && cfg.quota < 0.05 {
 		return errors.New("want a -quota of 0, or of at least 0.05")

@@ -122,5 +122,6 @@ func sendLongPipeline(ctx context.Context, c *cluster, key string) (*result, err
 	if count != pipelineCommands {
 		return nil, fmt.Errorf("the field is %d, want %d", count, pipelineCommands)
 	}
-	return &result{elapsed: took, serverCPU: after - before, ops: count, p99: took}, nil
+	used, _ := after.since(before)
+	return &result{elapsed: took, serverCPU: used, ops: count, p99: took}, nil
 }

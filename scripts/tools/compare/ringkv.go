@@ -69,6 +69,37 @@ func (r ringkvWith) layout(ctx context.Context, n int, dir string) ([]*node, err
 	return nodes, err
 }
 
+// onePartition is a build of ringkv with --partitions 1.
+type onePartition struct {
+	ringkvWith
+	build string
+}
+
+func (o onePartition) name() string { return o.build + ", 1 partition" }
+
+// withShapes returns cfg with a system for each number of -partitions. The build of --commit runs only with the first.
+func (cfg *config) withShapes() *config {
+	all := *cfg
+	all.systems = nil
+	for _, s := range cfg.systems {
+		binary, current := s.(ringkv)
+		counts := cfg.partitions
+		if other, ok := s.(otherBuild); ok {
+			binary, counts = other.ringkv, counts[:1]
+		} else if !current {
+			counts = []int{partitions}
+		}
+		for _, n := range counts {
+			if n == 1 {
+				all.systems = append(all.systems, onePartition{ringkvWith{binary, 1}, s.name()})
+			} else {
+				all.systems = append(all.systems, s)
+			}
+		}
+	}
+	return &all
+}
+
 func (ringkv) fsyncMetric() string { return "ringkv_raftlog_fsync_seconds_count" }
 
 func (ringkv) settle(ctx context.Context, addrs []string) error {

@@ -72,7 +72,7 @@ func (s ringkvShop) totals(ctx context.Context, tr *trade) (totals, error) {
 	return found, nil
 }
 
-// withBuilds starts a cluster of n nodes for each build of ringkv, and calls fn while they run. The last one is of this checkout.
+// withBuilds starts a cluster of n nodes for each build of ringkv, and calls fn while they run, in the order of cfg.systems.
 func (cfg *config) withBuilds(ctx context.Context, n int, fn func(shops []shop) error) (err error) {
 	var shops []shop
 	var all cluster

@@ -39,9 +39,14 @@ func (cfg *config) turn(n int) load {
 	return load{clients: n, warmup: max(warmup, share), duration: cfg.duration, noMemory: true}
 }
 
-// shopTable compares ringkv to PostgreSQL, which takes part only beside three nodes without a quota.
+// shopTable compares the shapes of ringkv to PostgreSQL, which takes part only beside three nodes without a quota. The ratios are to the
+// last system of a row: PostgreSQL, or else the build of --commit, or else the first shape.
 func shopTable(ctx context.Context, cfg *config) (*table, error) {
-	t := &table{about: "a request for each transaction", columns: []column{perSecond, nodesCPU, p99, refused, rateRatio, cpuRatio}}
+	rate := column{"rate ÷ the last system's", func(r *result) float64 { return 1 / rateRatio.value(r) }, "%.2f"}
+	cpu := column{"CPU ÷ the last system's", func(r *result) float64 { return 1 / cpuRatio.value(r) }, "%.2f"}
+	t := &table{about: "transaction", columns: []column{perSecond, nodesCPU, busiestCPU, clientCPU, p99, refused, rate, cpu}}
+	cfg = cfg.withShapes()
+	slices.Reverse(cfg.systems)
 	for _, sh := range cfg.shapesOr(shape{1, localNodes}) {
 		if sh.clusters != 1 {
 			return t, fmt.Errorf("-nodes has %s: want single clusters", sh)
@@ -61,11 +66,13 @@ func (cfg *config) measureShop(ctx context.Context, t *table, shops []shop, sh s
 		if err := p.start(ctx, cfg.dir, slices.Max(counts)); err != nil {
 			return fmt.Errorf("%s: %w", p.name(), err)
 		}
-		shops = append([]shop{p}, shops...)
+		shops = append(shops, p)
 	}
 	var crowds []crowd
 	for _, n := range counts {
-		crowds = append(crowds, crowd{fmt.Sprintf("%s, %d clients", sh, n), cfg.turn(n), byHTTP})
+		crowds = append(crowds,
+			crowd{fmt.Sprintf("%s, %d clients, plain HTTP", sh, n), cfg.turn(n), byHTTP},
+			crowd{fmt.Sprintf("%s, %d clients, Go SDK", sh, n), cfg.turn(n), cfg.bySDK})
 	}
 	for _, tr := range cfg.wanted(&spreadTransfer, &spreadOrder, &hotOrder, &fewTransfer, &cart) {
 		if err := cfg.measureTrade(ctx, t, shops, tr, crowds); err != nil {

@@ -89,6 +89,7 @@ func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 var (
 	perSecond     = column{"operations/s", (*result).perSecond, "%.0f"}
 	nodesCPU      = column{"nodes' CPU", func(r *result) float64 { return r.perOperation(r.serverCPU) }, "%.0f µs"}
+	busiestCPU    = column{"busiest node's CPU", func(r *result) float64 { return r.perOperation(r.busiestCPU) }, "%.0f µs"}
 	clientCPU     = column{"client's CPU", func(r *result) float64 { return r.perOperation(r.clientCPU) }, "%.0f µs"}
 	p50           = column{"p50", func(r *result) float64 { return ms(r.p50) }, "%.1f ms"}
 	shareOfCore   = column{"of a core", func(r *result) float64 { return 100 * r.serverCPU.Seconds() / r.elapsed.Seconds() }, "%.1f %% of a core"}
