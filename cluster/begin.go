@@ -40,6 +40,7 @@ func (n *Node) begin() error {
 		n.control,
 		n.disk.Watch,
 		n.compactor.Run,
+		n.copyReports.Run,
 		func() { n.scrubber.RunWith(n.ctx, n.repairer.Repair) },
 		func() { n.checker.Run(n.ctx) },
 		n.monitor.Run,
@@ -137,6 +138,7 @@ func (n *Node) serve(admitted *membership.Admission) error {
 		OnInDoubt: n.cfg.OnStuck, OnCheck: n.checker.Applied, Changes: n.changes,
 		Losses: upkeep.Losses{Engine: n.tables, Above: n.engine}, OnDamage: n.scrubber.Report,
 		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes, InflightBytes: n.memory.InflightBytes,
+		CopyEntries: n.memory.CopyEntries, DiskRoom: n.diskRoom,
 		Logger: n.logger, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: n.cfg.HeartbeatTicks,
 		BatchDelay: batchDelay, WatchedUntil: n.watches.WatchedUntil, GroupCommitDelay: groupCommitDelay,
 		LongestRoundTrip: n.router.LongestRoundTrip,
@@ -144,7 +146,7 @@ func (n *Node) serve(admitted *membership.Admission) error {
 	if err != nil {
 		return err
 	}
-	if err := n.files.Clear(); err != nil { // the worker has installed the pending ones
+	if err := n.files.Clear(); err != nil { // the worker has resumed those that it needs
 		return err
 	}
 	if admitted != nil { // requests are refused until there is a state, so it comes after the worker has reported the feature level
@@ -187,7 +189,7 @@ const (
 )
 
 func (n *Node) openSnapshot(name string) (worker.SnapshotFile, error) {
-	f, err := n.files.Open(name)
+	f, err := n.files.Resume(name)
 	if err != nil {
 		return nil, err
 	}

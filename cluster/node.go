@@ -74,14 +74,15 @@ type Node struct {
 	gossip     *gossip.Gossip
 	formation  *formation.Formation
 
-	disk      *upkeep.DiskGuard
-	compactor *upkeep.Compactor
-	scrubber  *scrub.Scrubber
-	files     *transfer.Dir
-	snapshots *transfer.Service
-	repairer  *upkeep.Repairer
-	checker   *selfcheck.Checker
-	lost      *lostkeys.Service
+	disk        *upkeep.DiskGuard
+	compactor   *upkeep.Compactor
+	scrubber    *scrub.Scrubber
+	files       *transfer.Dir
+	snapshots   *transfer.Service
+	repairer    *upkeep.Repairer
+	copyReports *upkeep.CopyReports
+	checker     *selfcheck.Checker
+	lost        *lostkeys.Service
 
 	liveness     *membership.Liveness
 	addressCheck *membership.AddressCheck

@@ -29,6 +29,7 @@ import (
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // buildParts builds the parts above the disk and the connections, each from those before it. They register their requests with the
@@ -83,10 +84,11 @@ func (n *Node) buildUpkeep() {
 	n.scrubber = scrub.New(scrub.Config{
 		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
 		Replicas: upkeep.DamageMarks{Executor: n.executor}, Logger: n.logger, Unverified: n.tables.DiskBytes() > checkedAtStart,
-		RebuildIndex: func() { n.executor.Do((*worker.Worker).RebuildIndex) }, Jobs: n.proc.Jobs,
+		RebuildIndex: func() { n.executor.Do((*worker.Worker).RebuildIndex) }, Jobs: n.proc.Jobs, Room: n.diskRoom,
 	})
 	n.snapshots = n.newSnapshots()
 	n.snapshots.Handle(n.peers.Handle)
+	n.copyReports = upkeep.NewCopyReports(n.proc, n.router, n.executor, n.snapshots, n.peers.ClusterLevel)
 	n.repairer = upkeep.NewRepairer(n.proc, n.router, n.executor, n.snapshots, n.engine, n.space, n.cfg.stallTimeout)
 	n.lost = lostkeys.New(lostkeys.Config{
 		Process: n.proc, Router: n.router, Executor: n.executor, Engine: n.engine, Tables: n.tables, Files: n.files, Disk: n.space,
@@ -159,7 +161,7 @@ func (n *Node) backupConfig() backups.Config {
 func (n *Node) newSnapshots() *transfer.Service {
 	n.files = transfer.NewDir(datadir.Snapshots(n.cfg.DataDir), n.space.Usage)
 	return transfer.New(transfer.Config{
-		Context: n.ctx, Go: n.tasks.Go, Files: n.files, Disk: n.space, Memory: n.memory.Peers,
+		Context: n.ctx, Go: n.tasks.Go, Files: n.files, Disk: n.space, Stored: n.storedBytes, Memory: n.memory.Peers,
 		StallTimeout: n.cfg.stallTimeout, BytesPerSecond: n.cfg.CopyBytesPerSecond, Client: n.peers.Client(), ClientWithin: n.peers.ClientWithin, Addr: n.addrOf,
 		Member: n.proc.IsMember, ClusterID: n.ClusterID, Jobs: n.proc.Jobs,
 		LedElsewhere: func(p ring.PartitionID) ring.NodeID {
@@ -178,6 +180,17 @@ func (n *Node) newSnapshots() *transfer.Service {
 		ReportCorrupt: n.scrubber.Report,
 		Logger:        n.logger,
 	})
+}
+
+// diskRoom returns the free bytes above the disk's reserve.
+func (n *Node) diskRoom() int64 { return n.space.FreeBytes() - n.space.Reserve() }
+
+// storedBytes returns the size of the keys and values that the engine has of p; 0 if that is not known.
+func (n *Node) storedBytes(p ring.PartitionID) int64 {
+	v := n.engine.View()
+	defer v.Close()
+	m, _ := layout.ReadMeta(v, p)
+	return int64(m.Bytes)
 }
 
 // viewToCopy returns the state of p for a member whose replica is damaged. Any healthy replica gives it: a leader or a learner may

@@ -45,6 +45,27 @@ func TestWhatCountsAsACopy(t *testing.T) {
 			3, func(f *health.Facts) { f.Partitions[0].Voters, f.Nodes[2].LacksForCopies = []int{0, 1}, 3e8 },
 			[]string{"The disk of n3 lacks 300 MB to receive a replica", "wait for disk space on n3"}, []string{"being copied"},
 		},
+		"a large replica is received": {
+			3, func(f *health.Facts) {
+				f.Partitions[0].Voters = []int{0, 1}
+				f.Copies = []health.Copy{{Partition: 1, Node: 1, Bytes: 1e8}, {Node: 2, Done: 4e9, Bytes: 1e10, SecondsLeft: 480}}
+			},
+			[]string{"n3 has received 40 % of partition 0 (10 GB), about 8 minutes left."}, []string{"slowed", "partition 1"},
+		},
+		"a repair is installed": {
+			3, func(f *health.Facts) {
+				damage(f, 0)
+				f.Copies = []health.Copy{{Phase: health.Installing, Done: 9e9, Bytes: 1e10}}
+			},
+			[]string{"n1 has installed 90 % of partition 0 (10 GB)."}, nil,
+		},
+		"writes wait for a replay": {
+			3, func(f *health.Facts) {
+				f.Partitions[0].Behind = []int{2}
+				f.Copies = []health.Copy{{Node: 2, Phase: health.Replaying, Paced: true}}
+			},
+			[]string{"n3 has a copy of partition 0, and catches up", "Writes to that partition are slowed"}, []string{"All is well"},
+		},
 		"two sick nodes": {
 			5, func(f *health.Facts) {
 				f.Nodes[0].Sick, f.Nodes[1].Sick = &health.Sickness{Deposed: 3}, &health.Sickness{Deposed: 3}

@@ -29,6 +29,7 @@ type Facts struct {
 	UnequalReplicas *int
 	// SecondsLeft is the time until all moves have ended, 0 if it is not known.
 	SecondsLeft float64
+	Copies      []Copy
 }
 
 // Node is a member.

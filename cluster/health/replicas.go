@@ -39,7 +39,7 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 		}
 		return c, []Problem{p}
 	}
-	p.Effect = "The missing replicas are being copied" + f.timeLeft() + "."
+	p.Effect = join("The missing replicas are being copied"+f.timeLeft()+".", copying(f))
 	if full := f.behindForSpace(); len(full) > 0 {
 		p.Effect = "Missing replicas wait for disk space on " + list(f.names(full), "and") + "."
 	}
@@ -97,7 +97,7 @@ func moving(f *Facts) string {
 	if len(sentences) > 3 {
 		sentences = append(sentences[:2], fmt.Sprintf("Replicas of %d more nodes move.", len(sentences)-2))
 	}
-	return join(sentences...)
+	return join(append(sentences, copying(f))...)
 }
 
 // tolerance says what may fail without an effect on clients.
@@ -195,7 +195,8 @@ func checkEquality(f *Facts) (Check, []Problem) {
 			Code: "damaged_replicas", State: Warning,
 			Summary: fmt.Sprintf(either(len(damaged) == 1, "The disk of %s has damaged %s.", "The disks of %s have damaged %s."),
 				names, count(replicas, "replica")),
-			Effect: "Damaged data is not served. A healthy replica replaces it. Where there is none, requests for the lost keys fail.",
+			Effect: join("Damaged data is not served. A healthy replica replaces it. Where there is none, requests for the lost keys fail.",
+				copying(f)),
 			Steps: []Step{
 				{Text: "Start the nodes that are down, and wait until the replicas are copied."},
 				{Text: "If it remains, don't wipe the disk of " + list(f.names(damaged), "or") + ". The only copy of other keys may be there. " +

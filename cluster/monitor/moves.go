@@ -181,24 +181,34 @@ func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answ
 		mv.ToNode, mv.WaitsFor = a.node.Name, ""
 		switch learner := slices.Contains(g.Learners, id); {
 		case copying != nil:
-			mv.Step = "copying data"
-			mv.BytesDone = min(copying.Bytes, mv.Bytes)
-			if copying.Millis > 0 {
-				mv.BytesPerSecond = copying.Bytes * 1000 / copying.Millis
-			}
-			if mv.BytesPerSecond > 0 {
-				mv.SecondsLeft = float64(mv.Bytes-mv.BytesDone) / float64(mv.BytesPerSecond)
-			}
+			mv.describeProgress(copying)
 			return
 		case !a.alive:
 			mv.Step, mv.WaitsFor = "waiting", a.node.Name+", which is down"
 		case a.report != nil && a.report.Figures != nil && a.report.Figures.DiskLevel > 0, a.report != nil && a.report.Lacks[g.Partition] > 0:
 			mv.Step, mv.WaitsFor = "waiting", "disk space on "+a.node.Name
-		case learner && !slices.Contains(g.Behind, id):
+		case learner && !slices.Contains(g.Behind, id), slices.Contains(g.Replaying, id):
 			mv.Step, mv.BytesDone = "catching up with new writes", mv.Bytes
 		default:
 			mv.Step, mv.WaitsFor = "waiting", "other raft snapshots to "+a.node.Name
 		}
+	}
+}
+
+func (mv *Move) describeProgress(c *transfer.Copy) {
+	mv.Step = "copying data"
+	if c.Installing {
+		mv.Step = "installing data"
+	}
+	mv.BytesDone = min(c.Bytes, mv.Bytes)
+	if c.Millis > 0 {
+		mv.BytesPerSecond = c.Bytes * 1000 / c.Millis
+	}
+	switch {
+	case c.Total > 0:
+		mv.SecondsLeft = secondsLeftOf(c)
+	case mv.BytesPerSecond > 0: // an older build receives it
+		mv.SecondsLeft = float64(mv.Bytes-mv.BytesDone) / float64(mv.BytesPerSecond)
 	}
 }
 
@@ -221,12 +231,13 @@ func names(s *meta.State, ids []ring.NodeID) []string {
 
 // secondsLeft is the time until all moves have ended at the present pace; 0 if nothing is being copied.
 func secondsLeft(moves []Move) float64 {
-	left, pace := int64(0), int64(0)
+	left, pace, longest := int64(0), int64(0), 0.0
 	for i := range moves {
 		left, pace = left+moves[i].Bytes-moves[i].BytesDone, pace+moves[i].BytesPerSecond
+		longest = max(longest, moves[i].SecondsLeft)
 	}
 	if pace == 0 {
 		return 0
 	}
-	return float64(left) / float64(pace)
+	return max(float64(left)/float64(pace), longest)
 }

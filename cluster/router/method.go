@@ -70,7 +70,9 @@ const (
 
 	NumberLostKeys Number = 48 // a step of giving up lost keys → its result, both JSON; since level 8
 
-	maxNumber = NumberLostKeys
+	NumberCopyProgress Number = 49 // progress of a raft snapshot that the caller receives, as JSON → nothing; since level 16
+
+	maxNumber = NumberCopyProgress
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

@@ -26,6 +26,10 @@ type rateLimiter struct {
 	ctx  context.Context
 	rate float64 // bytes a second
 
+	// hurryBelow is the Config.Room at which the reader stops pausing: half of that when its view was opened. A view keeps all values that
+	// are overwritten meanwhile, and that of a large partition is open for an hour.
+	hurryBelow int64
+
 	// disk is nil unless the engine counts what it reads. Keys and values say little of that: tables are compressed, and a read also
 	// passes garbage.
 	disk    capability.BackgroundCounter
@@ -49,6 +53,9 @@ func (s *Scrubber) newRateLimiter(ctx context.Context) *rateLimiter {
 // wait counts bytes that were read, and pauses after each maxBurst of them. The readers take turns at each pause, so one that counts whole
 // tables gets no more of the rate than the others. Error: the cause of ctx's end.
 func (l *rateLimiter) wait(bytes int) error {
+	if l != nil && bytes > 0 && l.hurries() {
+		return context.Cause(l.ctx)
+	}
 	for ; l != nil && bytes > 0; bytes -= maxBurst {
 		pause := l.s.pauseFor(min(bytes, maxBurst), l.rate)
 		if pause == 0 {
@@ -61,6 +68,8 @@ func (l *rateLimiter) wait(bytes int) error {
 	}
 	return nil
 }
+
+func (l *rateLimiter) hurries() bool { return l.hurryBelow > 0 && l.s.cfg.Room() < l.hurryBelow }
 
 // pauseFor counts the bytes of any reader. Once they are maxBurst, it puts a pause behind those of the other readers, and returns the time
 // until its end.
@@ -104,6 +113,9 @@ func (l *rateLimiter) reader(r engine.Reader) engine.Reader {
 		return r
 	}
 	l.readFromDisk() // not by this reader
+	if room := l.s.cfg.Room; room != nil {
+		l.hurryBelow = room() / 2
+	}
 	return limitedReader{r, l}
 }
 

@@ -55,3 +55,20 @@ func TestComparisonGetsItsShareOfTheRate(t *testing.T) {
 		}
 	})
 }
+
+// A view of a large partition keeps all that is overwritten while it is read. So the reader stops pausing before the disk fills up.
+func TestReaderHurriesWhenTheDiskFillsUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tables, room := largeTables{memdb.New()}, int64(1000*mib)
+		s := scrub.New(scrub.Config{Interval: 24 * time.Hour, Engine: tables, Tables: tables, Room: func() int64 { return room }})
+		replica := s.Limit(t.Context(), oneValue{value: make([]byte, mib)})
+		for _, room = range []int64{1000 * mib, 501 * mib, 499 * mib} {
+			began := time.Now()
+			_, err := replica.Get(nil)
+			must(t, err)
+			if paused := time.Since(began) > 0; paused != (room > 500*mib) {
+				t.Errorf("with %d of 1,000 MiB left, it pauses: %t", room/mib, paused)
+			}
+		}
+	})
+}

@@ -25,7 +25,7 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// Config is what a Scrubber needs of its node. All fields but Interval, Unverified, Compact, RebuildIndex, Replicas and Jobs are required.
+// Config is what a Scrubber needs of its node. All fields but Interval, Unverified, Compact, RebuildIndex, Replicas, Room and Jobs are required.
 type Config struct {
 	Interval time.Duration // between two passes, about; 0 or less: none
 	// Unverified says that the start has not verified all tables. The first pass then begins within minutes.
@@ -36,6 +36,8 @@ type Config struct {
 	Tables Tables // of Engine
 
 	Replicas Replicas
+	// Room returns the free bytes above the disk's reserve.
+	Room func() int64
 
 	// Restore replaces this node's replica of p by a copy of the leader's. After an error it is called again.
 	Restore func(ctx context.Context, p ring.PartitionID) error

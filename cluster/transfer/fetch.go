@@ -60,44 +60,51 @@ func (t *Service) requestSnapshot(ctx context.Context, p ring.PartitionID, from 
 	return "", refused(resp)
 }
 
-// fetch stores another node's snapshot as a file. It continues after a broken connection while the other node keeps the view.
+// fetch stores another node's snapshot as a file.
 func (t *Service) fetch(ctx context.Context, s remoteSnapshot) (File, layout.Meta, error) {
-	f, err := t.cfg.Files.create(s.group)
+	pieces := &pieceReader{fetch: func(from int64) ([]byte, error) { return t.awaitPiece(ctx, s, from) }}
+	f, meta, err := t.cfg.Files.receive(ctx, s.group, pieces)
 	if err != nil {
-		return File{}, layout.Meta{}, err
-	}
-	if err := t.fetchPieces(ctx, s, f); err != nil {
-		f.discard()
 		return File{}, layout.Meta{}, fmt.Errorf("fetch snapshot of partition %d from node %d: %w", s.group, s.from, err)
 	}
-	return f.finish()
+	return f, meta, nil
 }
 
-func (t *Service) fetchPieces(ctx context.Context, s remoteSnapshot, to io.Writer) error {
-	running := t.progress.begin(s.group)
-	defer t.progress.end(running)
-	size, progress := int64(0), time.Now()
-	for {
-		piece, end, err := t.fetchPiece(ctx, s, size)
-		if len(piece) > 0 {
-			if _, err := to.Write(piece); err != nil {
-				return err
-			}
-			if err := t.progress.add(ctx, running, len(piece)); err != nil {
-				return err
-			}
-			size, progress = size+int64(len(piece)), time.Now()
+// pieceReader joins the pieces of a snapshot.
+type pieceReader struct {
+	fetch func(from int64) ([]byte, error)
+	rest  []byte // of the last piece
+	size  int64  // of all pieces so far
+}
+
+func (r *pieceReader) Read(b []byte) (int, error) {
+	if len(r.rest) == 0 {
+		piece, err := r.fetch(r.size)
+		if err != nil {
+			return 0, err
 		}
+		r.rest = piece
+		r.size += int64(len(piece))
+	}
+	n := copy(b, r.rest)
+	r.rest = r.rest[n:]
+	return n, nil
+}
+
+// awaitPiece returns some bytes from an offset on, or io.EOF. It continues after a broken connection while the other node keeps the view.
+func (t *Service) awaitPiece(ctx context.Context, s remoteSnapshot, from int64) ([]byte, error) {
+	for began := time.Now(); ; {
+		piece, end, err := t.fetchPiece(ctx, s, from)
 		switch {
+		case len(piece) > 0:
+			return piece, nil
 		case end:
-			return nil
-		case err == nil:
-			continue
-		case errors.As(err, new(*refusedError)) || t.stalled(time.Since(progress)):
-			return err
+			return nil, io.EOF
+		case err != nil && (errors.As(err, new(*refusedError)) || t.stalled(time.Since(began))):
+			return nil, err
 		}
 		if !routine.Sleep(ctx, retryPause) {
-			return context.Cause(ctx)
+			return nil, context.Cause(ctx)
 		}
 	}
 }

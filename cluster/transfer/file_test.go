@@ -72,7 +72,7 @@ func TestFile(t *testing.T) {
 	e := filledEngine(t)
 	s := newDir(t, worker.Normal)
 	body, closed := testTransfer(t).stream(testPartition, e.View())
-	f, _, err := s.receive(testPartition, body)
+	f, _, err := s.receive(t.Context(), testPartition, body)
 	<-closed
 	if err != nil {
 		t.Fatal(err)
@@ -94,6 +94,37 @@ func TestFile(t *testing.T) {
 	}
 }
 
+// The file of an interrupted installation outlasts Clear, and shows its progress until it is removed.
+func TestResumedFile(t *testing.T) {
+	before := newDir(t, worker.Normal)
+	body, closed := testTransfer(t).stream(testPartition, filledEngine(t).View())
+	received, _, err := before.receive(t.Context(), testPartition, body)
+	<-closed
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := NewDir(before.path, before.usage)
+	tr := New(Config{Files: files})
+	f, err := files.Resume(received.Name())
+	if err := errors.Join(err, files.Clear()); err != nil {
+		t.Fatal(err)
+	}
+	r, err := f.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.CopyN(io.Discard, r, 1000); errors.Join(err, r.Close()) != nil {
+		t.Fatal(err)
+	}
+	if c := tr.Copies(); len(c) != 1 || c[0].Partition != testPartition || !c[0].Installing || c[0].Bytes != 1000 || c[0].Total < 4<<20 {
+		t.Errorf("while it is installed: %+v", c)
+	}
+	f.Remove()
+	if left, _ := os.ReadDir(files.path); len(left) > 0 || len(tr.Copies()) > 0 {
+		t.Errorf("after its removal: files %v, copies %+v", left, tr.Copies())
+	}
+}
+
 // A stream that breaks leaves no file.
 func TestFileOfABrokenStream(t *testing.T) {
 	s := newDir(t, worker.Normal)
@@ -102,7 +133,7 @@ func TestFileOfABrokenStream(t *testing.T) {
 		_, _ = w.Write(make([]byte, 1000))
 		w.CloseWithError(io.ErrUnexpectedEOF)
 	}()
-	if _, _, err := s.receive(testPartition, r); err == nil {
+	if _, _, err := s.receive(t.Context(), testPartition, r); err == nil {
 		t.Error("received a broken stream")
 	}
 	if left, err := os.ReadDir(s.path); err != nil || len(left) > 0 {
@@ -113,10 +144,10 @@ func TestFileOfABrokenStream(t *testing.T) {
 // A disk that fills up ends the receiving; the metadata group's snapshot is small and needed.
 func TestFileOnAFullDisk(t *testing.T) {
 	s := newDir(t, worker.Low)
-	if _, _, err := s.receive(testPartition, strings.NewReader("x")); !errors.Is(err, diskspace.ErrFull) {
+	if _, _, err := s.receive(t.Context(), testPartition, strings.NewReader("x")); !errors.Is(err, diskspace.ErrFull) {
 		t.Errorf("received: %v", err)
 	}
-	if _, _, err := s.receive(ring.MetaPartition, strings.NewReader("x")); err == nil || errors.Is(err, diskspace.ErrFull) {
+	if _, _, err := s.receive(t.Context(), ring.MetaPartition, strings.NewReader("x")); err == nil || errors.Is(err, diskspace.ErrFull) {
 		t.Errorf("the metadata group's snapshot, damaged: %v", err)
 	}
 	if left, err := os.ReadDir(s.path); err != nil || len(left) > 0 {

@@ -1,7 +1,9 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
+	"io"
 	"sync"
 	"time"
 
@@ -9,27 +11,32 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// Copy is a snapshot that this node receives.
+// Copy is a snapshot that this node receives or installs. The times and the bytes are those of the present phase.
 type Copy struct {
 	Partition ring.PartitionID `json:"p"`
-	Bytes     int64            `json:"bytes"` // received so far
-	Millis    int64            `json:"ms"`    // since the first byte was requested
+	Bytes     int64            `json:"bytes"` // received or installed so far
+	Millis    int64            `json:"ms"`    // since the phase began
+
+	Total      int64 `json:"total,omitempty"` // bytes of the snapshot, estimated while it is received; 0 if that is not known
+	Installing bool  `json:"installing,omitempty"`
 }
 
-// progress knows the snapshots that are being received, and limits the pace of all of them together.
+// progress knows the snapshots that are being received or installed, and limits the pace at which all of them together are received.
 type progress struct {
 	rate int64 // bytes a second; 0: no limit
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards what follows, and each of running
 	running map[*running]struct{}
 	total   uint64    // bytes received since the start
 	free    time.Time // when all that was received so far may have been received at this rate
 }
 
 type running struct {
-	group ring.PartitionID
-	bytes int64 // guarded by progress.mu
-	begun time.Time
+	group       ring.PartitionID
+	bytes, size int64
+	installing  bool
+	begun       time.Time
+	resumed     time.Time // the end of its last pause; zero before the first
 }
 
 func (p *progress) begin(group ring.PartitionID) *running {
@@ -65,28 +72,60 @@ func (p *progress) pace(r *running, bytes int64, now time.Time) time.Duration {
 	if p.rate <= 0 {
 		return 0
 	}
-	if p.free.Before(now) {
-		p.free = now
+	if from := cmp.Or(r.resumed, now); p.free.Before(from) { // the time that these bytes took to arrive counts
+		p.free = from
 	}
 	p.free = p.free.Add(time.Duration(float64(bytes) / float64(p.rate) * float64(time.Second)))
-	return p.free.Sub(now)
+	pause := max(p.free.Sub(now), 0)
+	r.resumed = now.Add(pause)
+	return pause
+}
+
+func (p *progress) setSize(r *running, size int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r.size = size
+}
+
+// beginInstall begins the second phase, or begins it again.
+func (p *progress) beginInstall(r *running, size int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r.installing, r.bytes, r.size, r.begun = true, 0, size, time.Now()
+}
+
+// installReader counts what an installation reads of its file.
+type installReader struct {
+	io.ReadCloser
+	progress *progress
+	running  *running
+}
+
+func (r installReader) Read(b []byte) (int, error) {
+	n, err := r.ReadCloser.Read(b)
+	r.progress.mu.Lock()
+	defer r.progress.mu.Unlock()
+	r.running.bytes += int64(n)
+	return n, err
 }
 
 // Received is the number of bytes of snapshots that this node has received since its start.
 func (t *Service) Received() uint64 {
-	t.progress.mu.Lock()
-	defer t.progress.mu.Unlock()
-	return t.progress.total
+	p := &t.cfg.Files.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.total
 }
 
-// Copies lists the snapshots that this node is receiving.
+// Copies lists the snapshots that this node is receiving or installing.
 func (t *Service) Copies() []Copy {
-	t.progress.mu.Lock()
-	defer t.progress.mu.Unlock()
+	p := &t.cfg.Files.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	var out []Copy
-	for r := range t.progress.running {
+	for r := range p.running {
 		if r.group != ring.MetaPartition {
-			out = append(out, Copy{r.group, r.bytes, time.Since(r.begun).Milliseconds()})
+			out = append(out, Copy{r.group, r.bytes, time.Since(r.begun).Milliseconds(), r.size, r.installing})
 		}
 	}
 	return out

@@ -6,6 +6,15 @@ import (
 	"time"
 )
 
+// The time that a piece takes to arrive is part of its pause.
+func TestPaceCountsTheTimeOfTheTransfer(t *testing.T) {
+	p, r, now := progress{rate: 1 << 20}, &running{}, time.Now()
+	now = now.Add(p.pace(r, 1<<20, now) + 300*time.Millisecond)
+	if pause := p.pace(r, 1<<20, now); pause != 700*time.Millisecond {
+		t.Errorf("1 MiB that took 300 ms waits for %v", pause)
+	}
+}
+
 // TestPaceIsShared shows that two snapshots together keep to the rate, and that time without a snapshot is not saved up.
 func TestPaceIsShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -25,20 +25,24 @@ const (
 	refusalKept = 2 * refusalTrusted
 )
 
-// spaceToInstall estimates the bytes that a snapshot takes at the end of its installation: the file, the tables, and an eighth of those for
-// merges. The file has at least received bytes, since m does not count all records. If the estimate is too low and the disk fills up, the
-// worker gives the installation up.
-func spaceToInstall(m *layout.Meta, received int64) int64 {
-	keys, bytes := int64(m.Keys), int64(m.Bytes)
-	file := max(received, bytes+keys*fileBytesPerKey)
-	tables := file + keys*tableBytesPerKey + min(bytes, keys*indexBytesPerKey)
-	return file + tables + tables/8
+// fileBytes estimates the size of a snapshot. It is at least received, since m does not count all records.
+func fileBytes(m *layout.Meta, received int64) int64 {
+	return max(received, int64(m.Bytes)+int64(m.Keys)*fileBytesPerKey)
+}
+
+// spaceToInstall estimates the bytes that a snapshot adds until the end of its installation: the file, the tables beyond those that the
+// replica has stored, and an eighth of all tables for merges. If the estimate is too low and the disk fills up, the worker gives the
+// installation up.
+func spaceToInstall(m *layout.Meta, received, stored int64) int64 {
+	keys, file := int64(m.Keys), fileBytes(m, received)
+	tables := file + keys*tableBytesPerKey + min(int64(m.Bytes), keys*indexBytesPerKey)
+	return file + max(tables-stored, 0) + tables/8
 }
 
 // SpaceToInstall estimates the disk space that a node requires before it receives a replica with these keys and bytes. That includes a
 // temporary file of at least bytes.
 func SpaceToInstall(keys, bytes uint64) int64 {
-	return spaceToInstall(&layout.Meta{Keys: keys, Bytes: bytes}, 0)
+	return spaceToInstall(&layout.Meta{Keys: keys, Bytes: bytes}, 0, 0)
 }
 
 // space divides the free space above the disk's reserve among the snapshots that are being received or installed.
@@ -101,6 +105,18 @@ func (s *space) stillRefused(p ring.PartitionID) error {
 		return noRoom(r.bytes, s.room())
 	}
 	return nil
+}
+
+// Spare returns the free bytes above the disk's reserve that no snapshot has claimed. Config.Disk must be set.
+func (t *Service) Spare() int64 {
+	s := t.cfg.Files.space
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	spare := s.room()
+	for _, claim := range s.claims {
+		spare -= claim
+	}
+	return spare
 }
 
 // Lacks returns the partitions whose snapshots this node has refused lately, and how many bytes of disk space it lacks for each.

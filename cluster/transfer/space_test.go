@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/ring"
 )
 
 // The partition has 4 MiB, so it needs about 8.5 MiB while it is installed. The file alone would fit in each case.
@@ -21,7 +22,7 @@ func TestSnapshotNeedsRoomForItsInstallation(t *testing.T) {
 	receive := func() (File, error) {
 		body, closed := testTransfer(t).stream(testPartition, e.View())
 		defer func() { _ = body.Close(); <-closed }()
-		f, _, err := files.receive(testPartition, body)
+		f, _, err := files.receive(t.Context(), testPartition, body)
 		return f, err
 	}
 
@@ -37,6 +38,14 @@ func TestSnapshotNeedsRoomForItsInstallation(t *testing.T) {
 	if _, _, err := tr.Fetch(t.Context(), testPartition, 2); !errors.Is(err, diskspace.ErrFull) { // asks no node
 		t.Errorf("fetch it again: %v", err)
 	}
+
+	files.stored = func(ring.PartitionID) int64 { return 4 << 20 }
+	repair, err := receive()
+	if err != nil {
+		t.Errorf("with 6 MiB, for a replica that has its data: %v", err)
+	}
+	repair.Remove()
+	files.stored = nil
 
 	free = reserve + 12<<20
 	if err := disk.Measure(); err != nil || len(tr.Lacks()) > 0 {

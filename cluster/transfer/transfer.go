@@ -1,7 +1,7 @@
 // Package transfer sends snapshots of partitions between nodes over HTTP on the peer port.
 //
 // raft asks for a snapshot when a member needs entries that are no longer in the log. The leader opens an engine view, gives it a
-// random ID and offers it. The member fetches the view in pieces of 1 MiB into a file, verifies and syncs the file, and then hands
+// random ID and offers it. The member fetches the view in pieces of 1 MiB into a file, verifies and syncs them, and then hands
 // the raft message to its worker. A member with a damaged replica fetches a snapshot in the same way.
 //
 //	PUT  /peer/v1/snapshot/{group}/{id}           leader to member; raft message in a header: 202 in progress, 204 done, 503 too many others
@@ -49,7 +49,7 @@ const (
 	viewTimeout = 5 * time.Second
 )
 
-// Config is what a Service needs of its node. All fields but Disk and Jobs are required.
+// Config is what a Service needs of its node. All fields but Disk, Stored and Jobs are required.
 type Config struct {
 	Context context.Context // ends when the node stops
 	Go      func(func())    // starts a goroutine that the node waits for before it closes its storage
@@ -58,6 +58,8 @@ type Config struct {
 
 	// Disk measures the disk of Files. Without it snapshots of any size are received.
 	Disk *diskspace.Monitor
+	// Stored returns the bytes of the keys and values that this node has of a partition. A snapshot needs no new space for those.
+	Stored func(p ring.PartitionID) int64
 
 	// StallTimeout is for how long a request may make no progress.
 	StallTimeout time.Duration
@@ -91,16 +93,18 @@ type Service struct {
 	cfg      Config
 	outgoing sync.Map // ID to *outgoingSnapshot: the views that other nodes may fetch from this one
 	incoming *incomingSnapshots
-	progress progress
 	sendJob  sendJob
 }
 
 // New returns a Service. Handle must register its requests.
 func New(cfg Config) *Service {
+	if d := cfg.Files; d != nil {
+		d.progress.rate, d.background, d.stored = cfg.BytesPerSecond, cfg.Go, cfg.Stored
+	}
 	if cfg.Disk != nil {
 		cfg.Files.space = newSpace(cfg.Disk)
 	}
-	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), progress: progress{rate: cfg.BytesPerSecond}, sendJob: sendJob{board: cfg.Jobs}}
+	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), sendJob: sendJob{board: cfg.Jobs}}
 }
 
 // Handle registers the requests of other nodes.

@@ -75,7 +75,7 @@ func (g *group) installsOnlyCopy() bool {
 		return false
 	}
 	file, ok := g.restore.file.(capability.OnlyCopier)
-	return ok && file.OnlyCopy() || g.rep.Leader() == 0 || g.rep.Leading()
+	return ok && file.OnlyCopy() || g.restore.resumed || g.rep.Leader() == 0 || g.rep.Leading()
 }
 
 func isGiveUp(e *raftpb.Entry) bool {

@@ -21,6 +21,9 @@ type GroupMembers struct {
 	Keys      uint64           `json:"k,omitempty"`
 	Bytes     uint64           `json:"s,omitempty"` // of keys and values
 
+	Replaying []ring.NodeID `json:"replaying,omitempty"` // those of Behind that have a copy, and get the entries that were written meanwhile
+	Paced     bool          `json:"paced,omitempty"`     // writes wait for a copy
+
 	// Of a group that this node leads, after AddContention:
 	Locks     []WaitingLock `json:"locks,omitempty"`      // that clients wait for
 	HeldLocks int           `json:"held_locks,omitempty"` // client locks with a holder
@@ -87,8 +90,13 @@ func (g *group) describeLed(m *GroupMembers) {
 		if member.Condition != replica.Healthy {
 			m.Damaged = append(m.Damaged, id.Node())
 		}
+		if g.lead.copies.to[id.Node()] != nil && member.Replicating && !g.rep.KeepsUp(member) {
+			m.Replaying = append(m.Replaying, id.Node())
+		}
 	})
 	slices.Sort(m.Damaged)
+	slices.Sort(m.Replaying)
+	m.Behind, m.Paced = append(m.Behind, m.Replaying...), g.lead.pacing()
 	meta := g.part.Meta()
 	m.Keys, m.Bytes = meta.Live()
 }

@@ -37,11 +37,13 @@ func (g *group) removeReceived() {
 
 // install replaces a replica's state by a snapshot, one bounded step a turn.
 type install struct {
-	rd     replica.Ready
+	rd     replica.Ready // has no Snapshot in a restore, and after a crash
 	file   SnapshotFile
 	reader io.ReadCloser // of file, during the steps
 	steps  *snapshot.Installer
 	wipe   wipe
+
+	resumed bool // after a crash, so nothing tells where the file came from
 }
 
 // beginInstall starts to install a snapshot that raft has accepted. Its file is the one of the last DeliverSnapshot, since raft
@@ -61,11 +63,16 @@ func (s *replicaSet) stepInstalls() (g *group, done bool, err error) {
 		return nil, false, nil
 	}
 	g = s.sorted[i]
+	done, err = s.stepInstallOf(g)
+	return g, done, err
+}
+
+func (s *replicaSet) stepInstallOf(g *group) (done bool, err error) {
 	done, err = s.stepInstall(cmp.Or(g.install, g.restore), g.id)
 	if errors.Is(err, errGivenUp) {
 		err = s.giveUp(g, err)
 	}
-	return g, done, err
+	return done, err
 }
 
 // errGivenUp is returned for an installation or a deletion that cannot go on, although the node can.
@@ -180,50 +187,67 @@ func (s *replicaSet) endInstall(g *group) error {
 	return nil
 }
 
-// resumeInstall repeats an installation that a crash interrupted, from the same file. If that is impossible, it starts to delete what the
-// installation has left. The marker stays, so the replica opens halted.
-func (s *replicaSet) resumeInstall(p ring.PartitionID) error {
+// interruptedInstall returns the file of an installation that a crash has interrupted, and the Meta in it. If the file is unreadable, it
+// starts to delete what the installation has left. The marker stays, so the replica opens halted.
+func (s *replicaSet) interruptedInstall(p ring.PartitionID) (SnapshotFile, layout.Meta, error) {
 	v := s.cfg.Engine.View()
 	marker, err := layout.ReadMarker(v, p)
 	v.Close()
 	if errors.Is(err, engine.ErrCorrupt) {
-		return nil // the caller meets it too, and halts the replica
+		return nil, layout.Meta{}, nil // the caller meets it too, and halts the replica
 	}
 	if err != nil || marker.Kind == layout.NoMarker {
-		return err
+		return nil, layout.Meta{}, err
 	}
 	if marker.Kind == layout.InstallMarker {
-		if err := s.repeatInstall(p, marker.File); !errors.Is(err, errGivenUp) {
+		file, m, err := s.openSnapshot(marker.File)
+		if err == nil {
+			return file, m, nil
+		}
+		s.cfg.Logger.Warn("the raft snapshot that was being installed is gone or unreadable", "partition", p, "err", err)
+	}
+	s.startClearing(p)
+	return nil, layout.Meta{}, nil
+}
+
+func (s *replicaSet) openSnapshot(name string) (SnapshotFile, layout.Meta, error) {
+	file, err := s.cfg.OpenSnapshot(name)
+	if err != nil {
+		return nil, layout.Meta{}, err
+	}
+	var m layout.Meta
+	r, err := file.Open()
+	if err == nil {
+		m, err = snapshot.ReadMeta(r)
+		_ = r.Close() // it was only read
+	}
+	if err != nil {
+		file.Remove()
+	}
+	return file, m, err
+}
+
+// resumeInstall opens a replica as halted, and has the next turns install a file with the Meta m. So the start of a node does not take as
+// long as a partition is large. Only the metadata group's is installed at once, because the node starts from it.
+func (s *replicaSet) resumeInstall(p ring.PartitionID, id replica.ID, file SnapshotFile, m layout.Meta) error {
+	g, err := s.openHalted(p, id)
+	if err != nil {
+		return err
+	}
+	if s.disk.logOutdated(p, m) {
+		g.install = &install{file: file} // it takes no messages, or the leader would send another snapshot
+	} else {
+		g.restore = &install{file: file, resumed: true}
+	}
+	for p == ring.MetaPartition && s.groups[p] == g {
+		done, err := s.stepInstallOf(g)
+		if done {
+			return s.endRestore(g)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	s.startClearing(p)
-	return nil
-}
-
-func (s *replicaSet) repeatInstall(p ring.PartitionID, name string) error {
-	file, err := s.cfg.OpenSnapshot(name)
-	if err != nil {
-		s.cfg.Logger.Warn("the raft snapshot that was being installed is gone or unreadable", "partition", p, "err", err)
-		return errGivenUp
-	}
-	in := &install{file: file}
-	for done := false; !done && err == nil; {
-		done, err = s.stepInstall(in, p)
-	}
-	if errors.Is(err, errGivenUp) {
-		s.discard(p, file, err)
-	}
-	if err != nil {
-		return err
-	}
-	if err := s.cfg.Engine.Sync(); err != nil {
-		return fmt.Errorf("sync state machines: %w", err)
-	}
-	if err := s.disk.followSnapshot(p, in.steps.Meta()); err != nil {
-		return err
-	}
-	file.Remove()
 	return nil
 }
 

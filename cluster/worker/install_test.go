@@ -167,6 +167,29 @@ func TestInstallationIsGivenUpIfADamagedTableStays(t *testing.T) {
 	n.wantInstalled()
 }
 
+// A node starts without waiting for an installation that a crash has interrupted, and needs no other snapshot.
+func TestInterruptedInstallationGoesOnAfterTheStart(t *testing.T) {
+	n := newInstaller(t)
+	n.deliverSnapshot("second", 40, 4)
+	n.must(n.turn())
+	n.start()
+	if n.worker.Installing() != 1 {
+		t.Fatal("the start has waited for the installation")
+	}
+	n.answers = nil
+	probe := &raftpb.Message{
+		Type: raftpb.MsgApp.Enum(), To: new(uint64(follower)), From: new(uint64(leader)),
+		Term: new(uint64(4)), Index: new(uint64(40)), LogTerm: new(uint64(4)),
+	}
+	for range 2 { // the first one comes during the installation; a rejection would make the leader send another snapshot
+		n.worker.Deliver(0, probe)
+		n.run()
+	}
+	if len(n.answers) != 1 || n.answers[0].GetReject() || n.worker.Damaged(0) || n.reported != nil || len(n.snapshots) > 0 {
+		t.Errorf("answers: %v, damaged: %t, reported: %v, files: %d", n.answers, n.worker.Damaged(0), n.reported, len(n.snapshots))
+	}
+}
+
 // The received file is on the disk that has damaged the replica. Another copy helps.
 func TestDamagedSnapshotFileDoesNotStopTheNode(t *testing.T) {
 	rot.Each(t, testDamagedSnapshotFileDoesNotStopTheNode)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/hotkeys"
 	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -25,6 +26,7 @@ type leader struct {
 	hadRange  bool                      // a transaction with a range has arrived since the last tick
 	proposed  maintenanceProposals
 	retained  retainedIndexes
+	copies    copies
 	watched   []uint64 // members that get each commit index at once
 }
 
@@ -44,13 +46,14 @@ func newLeader(g *group, shared *leaderShared) *leader {
 	return &leader{
 		workerTime: &g.host.workerTime, g: g, shared: shared,
 		lockQueue: *lockqueue.New(lockqueue.Limits{}), inDoubt: make(inDoubtTxns), retained: make(retainedIndexes),
-		expiring: make(map[expiringName]struct{}),
+		expiring: make(map[expiringName]struct{}), copies: copies{to: make(map[ring.NodeID]*copyPace)},
 		acquires: pendingAcquires{waiting: make(map[command.WaiterID]*Op), abandoned: make(map[command.WaiterID]abandonedWaiter)},
 	}
 }
 
 // close fails all requests that wait at the leader, and leaves it empty. The term has ended, or the state machine has stopped.
 func (l *leader) close(err error) {
+	l.dropPaced(err)
 	l.dropHeld()
 	l.dropFrozen()
 	for _, op := range l.commits {

@@ -18,6 +18,7 @@ func (w *Worker) maintain(g *group) {
 		if w.diskUsage < Full {
 			w.janitor.tick(g.lead)
 		}
+		g.lead.tickCopies()
 		g.lead.expireQueued()
 		g.lead.checkInDoubt()
 		g.lead.expireReservations()
@@ -60,7 +61,7 @@ func (w *Worker) stepMaintenance() error {
 
 // resume lets a replica go on with the state that was installed. If raft has asked for the snapshot, the rest of its Ready follows.
 func (w *Worker) resume(g *group) error {
-	if g.restore != nil {
+	if g.install == nil || g.install.rd.Snapshot == nil {
 		return w.replicas.endRestore(g)
 	}
 	r := groupReady{g, g.install.rd}

@@ -11,6 +11,13 @@ func (l *leader) admit(op *Op) {
 		op.finish(replica.ErrDropped)
 		return
 	}
+	if !l.delayPaced(op, command.KindOf(op.Data)) {
+		l.admitNow(op)
+	}
+}
+
+// admitNow is admit for a write that waits for no copy.
+func (l *leader) admitNow(op *Op) {
 	if command.LevelOf(op.Data) > l.g.level() {
 		op.finish(replica.ErrDropped) // the client retries, and the level may rise meanwhile
 		return

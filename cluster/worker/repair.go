@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -94,7 +95,7 @@ func (w *Worker) Restoring(p ring.PartitionID) bool {
 
 // endRestore opens the replica with its new state.
 func (s *replicaSet) endRestore(g *group) error {
-	in := g.restore
+	in := cmp.Or(g.install, g.restore)
 	if err := s.reopen(g); err != nil {
 		return err
 	}

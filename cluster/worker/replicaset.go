@@ -33,10 +33,14 @@ func (s *replicaSet) openGroup(id ring.PartitionID) error {
 	if state.Removed {
 		return s.resumeDeletion(id)
 	}
-	if err := s.resumeInstall(id); err != nil {
+	file, m, err := s.interruptedInstall(id)
+	if err != nil {
 		return err
 	}
-	_, err := s.openReplica(id, replica.ID(state.Replica))
+	if file != nil {
+		return s.resumeInstall(id, replica.ID(state.Replica), file, m)
+	}
+	_, err = s.openReplica(id, replica.ID(state.Replica))
 	return err
 }
 

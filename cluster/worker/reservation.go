@@ -228,7 +228,7 @@ func (l *leader) readmit(op *Op) {
 	case op.Reserve != nil:
 		l.reserve(op)
 	default:
-		l.admit(op)
+		l.admitNow(op)
 	}
 }
 

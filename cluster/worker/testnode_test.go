@@ -39,6 +39,7 @@ type testNode struct {
 	rng              *rand.Rand  // decides what a power loss deletes
 	keepEntries      uint64      // worker.Config.KeepEntries
 	logBytes         int64       // worker.Config.LogBytes
+	copyEntries      uint64      // worker.Config.CopyEntries
 	segmentBytes     int64       // of the log; default 64 KiB
 	snapshots        map[string][]byte
 	batchDelay       time.Duration // worker.Config.BatchDelay
@@ -155,7 +156,7 @@ func (m *testNode) tryOpen(id ring.NodeID) (err error) {
 	m.worker, err = worker.Open(worker.Config{
 		Node: id, Log: m.log, Engine: engine, Outbox: m, OpenSnapshot: m.openSnapshot, ElectionTicks: m.electionTicks, HeartbeatTicks: 1, KeepEntries: m.keepEntries, LogBytes: m.logBytes,
 		OnInDoubt: m.onInDoubt, OnCheck: m.onCheck, BatchDelay: m.batchDelay, GroupCommitDelay: m.groupCommitDelay, States: m.checker,
-		Losses: m.losses,
+		Losses: m.losses, CopyEntries: m.copyEntries,
 	}, m.now)
 	return err
 }

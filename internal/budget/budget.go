@@ -53,6 +53,8 @@ type Budget struct {
 	QueueBytes int
 	// InflightBytes limits what one raft group reads from its log at once for a replica that catches up. All groups may do so together.
 	InflightBytes uint64
+	// CopyEntries limits the log entries that a leader keeps for a replica that it copies. Their index takes a sixteenth of the memory.
+	CopyEntries uint64
 	// TxnBytes limits the keys and values of unfinished transactions. They are apart from Clients, because they outlast their requests
 	// while a partition is down.
 	TxnBytes int
@@ -80,6 +82,7 @@ func New(bytes int64) *Budget {
 		Views:         NewPool(max(bytes/32, 32<<20)),
 		QueueBytes:    int(min(rest/14, 64<<20)),
 		InflightBytes: uint64(min(bytes/256, 16<<20)),
+		CopyEntries:   uint64(bytes / 16 / 24),
 		TxnBytes:      int(min(rest/10, 256<<20)),
 		IndexBytes:    min(bytes/32, 4<<30),
 		CacheBytes:    max(bytes-1<<30, 0) / 10, // the other shares leave nothing of the first GiB

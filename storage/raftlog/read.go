@@ -33,6 +33,9 @@ func (l *Log) CompactionIndex(g GroupID, bytes int64) uint64 {
 	if grp == nil {
 		return 0
 	}
+	if grp.bytes <= bytes { // a leader keeps millions of entries while it copies a large partition
+		return grp.compactedIndex
+	}
 	n := len(grp.locations)
 	for ; n > 0; n-- {
 		if bytes -= grp.locations[n-1].bytes(); bytes < 0 {

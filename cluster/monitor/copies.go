@@ -1,0 +1,51 @@
+package monitor
+
+import (
+	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/cluster/transfer"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// copiesOf returns the copies of replicas that are under way, whatever their cause: a move, a long absence or a repair.
+func copiesOf(answers []answer) (copies []health.Copy) {
+	paced := make(map[ring.PartitionID]bool)
+	for i := range answers {
+		for _, g := range answers[i].groups() {
+			paced[g.Partition] = paced[g.Partition] || g.Paced
+			for _, id := range g.Replaying {
+				if node := indexOf(answers, id); node >= 0 && answers[node].alive {
+					copies = append(copies, health.Copy{
+						Partition: int(g.Partition), Node: node, Phase: health.Replaying, Bytes: int64(g.Bytes), Paced: g.Paced,
+					})
+				}
+			}
+		}
+	}
+	for i := range answers {
+		if answers[i].report == nil {
+			continue
+		}
+		for _, c := range answers[i].report.Copies {
+			phase := health.Receiving
+			if c.Installing {
+				phase = health.Installing
+			}
+			copies = append(copies, health.Copy{
+				Partition: int(c.Partition), Node: i, Phase: phase, Done: c.Bytes, Bytes: c.Total, SecondsLeft: secondsLeftOf(&c), Paced: paced[c.Partition],
+			})
+		}
+	}
+	return copies
+}
+
+// secondsLeftOf returns the time until a copy is installed, 0 if it is not known. It assumes that installing is as fast as receiving.
+func secondsLeftOf(c *transfer.Copy) float64 {
+	if c.Bytes == 0 || c.Total == 0 {
+		return 0
+	}
+	left := c.Total - c.Bytes
+	if !c.Installing {
+		left += c.Total
+	}
+	return float64(left) / float64(c.Bytes) * float64(c.Millis) / 1000
+}

@@ -1,0 +1,171 @@
+package worker
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// A member that receives a copy needs all entries that are written until it has installed that. Writers that are faster than the copy would
+// fill the disk or the memory with them, and then the copy would have to start again, for ever. So the leader has a budget for each copy,
+// and writers get it in step with the copy's progress. The budget is half of the free disk space, or Config.CopyEntries if those come first.
+//
+// For example, 20 GB are free and a copy takes 10 minutes. Writers get an eighth of 10 GB at once, and then up to 17 MB a second. While
+// the member replays those entries, they get half of what it replays, so it catches up.
+const (
+	firstCredit  = 1.0 / 8 // of the budget, so that short copies delay nobody
+	leastBudget  = 16 << 20
+	replayCredit = 16 << 20 // bytes that writers may save up during the replay
+
+	// A copy delays writers only while it makes progress, because a member that hangs must not stop them.
+	copyStalled = time.Second
+	// copyForgotten is how long the leader keeps the log for a copy without progress. Its node can restart in that time.
+	copyForgotten = time.Minute
+
+	defaultCopyEntries = 4_000_000
+)
+
+// copyPace is the account of one member's copy.
+type copyPace struct {
+	credit     float64 // share of the budget that writers may still use
+	room       int64   // free bytes at a member that keeps the entries in its own log; otherwise math.MaxInt64
+	progressAt time.Duration
+	replayed   uint64 // the member's Match at the last tick while it replays; otherwise 0
+}
+
+// copies are the copies of a group that its leader knows of.
+type copies struct {
+	to        map[ring.NodeID]*copyPace
+	waiting   []*Op // in order of arrival; the executor bounds their bytes
+	delayedAt time.Duration
+}
+
+// CopyProgress reports that a node has received or installed a further share of a snapshot of p. The shares of one snapshot add up to 1.
+// room is the node's free disk space if it stores the new entries meanwhile, as a damaged replica does; otherwise math.MaxInt64.
+func (w *Worker) CopyProgress(p ring.PartitionID, to ring.NodeID, share float64, room int64) {
+	g := w.replicas.groups[p]
+	if g == nil || g.lead == nil || to == w.cfg.Node {
+		return
+	}
+	l := g.lead
+	c := l.copies.to[to]
+	if c == nil {
+		c = &copyPace{credit: firstCredit}
+		l.copies.to[to] = c
+	}
+	c.credit = min(c.credit+max(share, 0), 1)
+	c.room, c.progressAt = room, w.now
+	l.releasePaced()
+}
+
+// cost returns the share of a copy's budget that entries take.
+func (l *leader) cost(c *copyPace, entries uint64, bytes float64) float64 {
+	cfg, room := &l.g.host.cfg, int64(math.MaxInt64)
+	if cfg.DiskRoom != nil {
+		room = cfg.DiskRoom()
+	}
+	budget := max(min(room, c.room)/2, leastBudget)
+	return max(bytes/float64(budget), float64(entries)/float64(cmp.Or(cfg.CopyEntries, defaultCopyEntries)))
+}
+
+// delayPaced reports whether a write has to wait for a copy. Commands that end something never wait.
+func (l *leader) delayPaced(op *Op, kind command.Kind) bool {
+	if len(l.copies.to) == 0 && len(l.copies.waiting) == 0 || !startsWork(kind) && kind != command.KindRestore {
+		return false
+	}
+	if command.SpaceOf(op.Data) == command.SpaceRenewal || len(l.copies.waiting) == 0 && l.charge(op) {
+		return false
+	}
+	op.Deadline = min(cmp.Or(op.Deadline, math.MaxInt64), l.now+MaxWait)
+	l.copies.waiting = append(l.copies.waiting, op)
+	l.copies.delayedAt = l.now
+	return true
+}
+
+// charge takes the cost of a write from all copies that set the pace. It reports false if one has no credit left.
+func (l *leader) charge(op *Op) bool {
+	for node, c := range l.copies.to {
+		if c.credit <= 0 && l.setsPace(node, c) {
+			return false
+		}
+	}
+	for _, c := range l.copies.to {
+		if c.credit > 0 {
+			c.credit -= l.cost(c, 1, float64(len(op.Data)))
+		}
+	}
+	return true
+}
+
+func (l *leader) setsPace(node ring.NodeID, c *copyPace) bool {
+	return l.now-c.progressAt < copyStalled && !l.g.host.placement.advice.IsSick(node)
+}
+
+// releasePaced admits the waiting writes for which there is credit.
+func (l *leader) releasePaced() {
+	for len(l.copies.waiting) > 0 && l.charge(l.copies.waiting[0]) {
+		op := l.copies.waiting[0]
+		l.copies.waiting[0] = nil
+		l.copies.waiting = l.copies.waiting[1:]
+		l.admitNow(op)
+	}
+}
+
+// tickCopies follows the members' replays, forgets the copies that have ended, and fails the writes that have waited too long.
+func (l *leader) tickCopies() {
+	for node, c := range l.copies.to {
+		m := l.member(node)
+		behind := !l.g.rep.KeepsUp(m)
+		l.noteReplay(c, m, behind)
+		if idle := l.now - c.progressAt; idle >= copyForgotten || idle >= copyStalled && !behind {
+			delete(l.copies.to, node)
+		}
+	}
+	for _, op := range take(&l.copies.waiting, func(op *Op) bool { return op.Deadline <= l.now }) {
+		op.finish(replica.ErrDropped)
+	}
+	l.releasePaced()
+}
+
+func (l *leader) noteReplay(c *copyPace, m replica.Member, behind bool) {
+	before := c.replayed
+	c.replayed = 0
+	if !behind || !m.Replicating {
+		return
+	}
+	c.replayed = m.Match
+	if before == 0 || m.Match <= before {
+		return
+	}
+	log, id := l.g.host.cfg.Log, l.g.id
+	meanBytes := float64(log.Bytes(id)) / float64(max(log.LastIndex(id)+1-log.FirstIndex(id), 1))
+	earned := l.cost(c, m.Match-before, float64(m.Match-before)*meanBytes) / 2
+	c.credit = min(c.credit, l.cost(c, 0, replayCredit)) + earned
+	c.progressAt = l.now
+}
+
+// member returns what the leader knows of the member on a node; the zero Member if there is none.
+func (l *leader) member(node ring.NodeID) (found replica.Member) {
+	l.g.rep.Members(func(id replica.ID, m replica.Member) {
+		if id.Node() == node && m.Match >= found.Match {
+			found = m
+		}
+	})
+	return found
+}
+
+// pacing reports whether a write has lately waited for a copy.
+func (l *leader) pacing() bool {
+	return len(l.copies.to) > 0 && l.copies.delayedAt > 0 && l.now-l.copies.delayedAt < 5*copyStalled
+}
+
+// dropPaced fails the writes that wait for a copy.
+func (l *leader) dropPaced(err error) {
+	for _, op := range take(&l.copies.waiting, func(*Op) bool { return true }) {
+		op.finish(err)
+	}
+}

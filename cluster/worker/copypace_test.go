@@ -1,0 +1,157 @@
+package worker_test
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// copyEntries is the budget of a copy in these tests. Each put costs 1/64 of it, so the first credit is worth 8.
+const copyEntries = 64
+
+// copying returns a leader of three, whose member other has begun to receive a copy.
+func copying(t *testing.T) *testNode {
+	m := followerWithData(t)
+	m.logBytes, m.copyEntries = 64<<10, copyEntries
+	m.powerCut()
+	if err := m.tryOpen(2); err != nil {
+		t.Fatal(err)
+	}
+	m.lead()
+	m.progress(0)
+	return m
+}
+
+func (m *testNode) progress(share float64) {
+	m.worker.CopyProgress(0, other.Node(), share, math.MaxInt64)
+	m.settle()
+	m.followerAnswers()
+}
+
+// askMany submits puts of one key, and lets the follower acknowledge those that are proposed.
+func (m *testNode) askMany(n int) (answers []*answer) {
+	for range n {
+		answers = append(answers, m.ask(put(0, "k", strings.Repeat("v", 4<<10))))
+	}
+	m.settle()
+	m.followerAnswers()
+	return answers
+}
+
+// wantDone requires that the first n answers are successes, and that the others wait.
+func wantDone(t *testing.T, answers []*answer, n int) {
+	t.Helper()
+	for i, a := range answers {
+		if a.err != nil || a.times == 1 != (i < n) {
+			t.Fatalf("write %d was answered %d times, %v; want the first %d done", i, a.times, a.err, n)
+		}
+	}
+}
+
+// acknowledge has the member other confirm the entries up to an index.
+func (m *testNode) acknowledge(index uint64) {
+	m.worker.Deliver(0, &raftpb.Message{
+		Type: raftpb.MsgAppResp.Enum(), To: new(uint64(follower)), From: new(uint64(other)), Term: new(m.term()), Index: new(index),
+	})
+}
+
+func TestWritersKeepInStepWithACopy(t *testing.T) {
+	m := copying(t)
+	answers := m.askMany(40)
+	wantDone(t, answers, 8)
+	m.progress(0.25)
+	wantDone(t, answers, 24)
+	if g := m.worker.GroupMembers()[0]; !g.Paced {
+		t.Errorf("the report does not tell that writes wait: %+v", g)
+	}
+
+	abort := command.TxnCommand(command.KindAbort, &command.Txn{ID: command.TxnID{Node: 1, Incarnation: 1, Seq: 1}, Attempt: 1})
+	aborted := m.ask(&worker.Op{Kind: worker.Write, Data: abort})
+	m.progress(0)
+	aborted.want(t, nil)
+	wantDone(t, answers, 24)
+}
+
+func TestCopyThatHangsStopsNoWriter(t *testing.T) {
+	m := copying(t)
+	answers := m.askMany(40)
+	m.tickAsLeader(9)
+	wantDone(t, answers, 8)
+	m.tickAsLeader(2)
+	wantDone(t, answers, 40)
+}
+
+func TestCopyToASickNodeSlowsNoWriter(t *testing.T) {
+	m := copying(t)
+	m.worker.Advise([]ring.NodeID{other.Node()}, nil)
+	wantDone(t, m.askMany(40), 40)
+}
+
+func TestWriteWaitsForACopyUntilItsDeadline(t *testing.T) {
+	m := copying(t)
+	m.askMany(8)
+	op := put(0, "late", "v")
+	op.Deadline = m.now + 1
+	late := m.ask(op)
+	m.tickAsLeader(1)
+	late.want(t, replica.ErrDropped)
+}
+
+func TestWritesThatWaitForACopyEndWithTheLeadership(t *testing.T) {
+	m := copying(t)
+	answers := m.askMany(10)
+	m.worker.Close()
+	answers[9].want(t, replica.ErrDropped)
+}
+
+// The log keeps more than the partition's size while a copy makes progress. It is compacted once the copy has none for a minute.
+func TestLogIsKeptForACopy(t *testing.T) {
+	m := copying(t)
+	has := m.meta(0).Applied
+	m.acknowledge(has)
+	for range 20 {
+		m.progress(0.25)
+		wantDone(t, m.askMany(16), 16)
+		m.tickAsLeader(3)
+	}
+	m.tickAsLeader(500)
+	if first := m.log.FirstIndex(0); first > has+1 {
+		t.Errorf("the log begins at %d, the copy has the entries up to %d", first, has)
+	}
+	m.tickAsLeader(140)
+	if kept := m.log.Bytes(0); kept > m.logBytes {
+		t.Errorf("the log keeps %d bytes for a copy that has stopped", kept)
+	}
+}
+
+// While a member replays the entries since its copy, writers get half as many as it replays. The member counts as behind meanwhile.
+func TestMemberCatchesUpAfterItsCopy(t *testing.T) {
+	m := copying(t)
+	has := m.meta(0).Applied
+	m.acknowledge(has)
+	for range 8 {
+		m.progress(0.5)
+		m.askMany(32)
+	}
+	m.askMany(8)
+	m.tickAsLeader(7)
+	answers := m.askMany(100)
+	for step := range uint64(4) {
+		wantDone(t, answers, 10*int(step))
+		m.acknowledge(has + 20*(step+1))
+		m.tickAsLeader(1)
+		m.followerAnswers()
+	}
+	g := m.worker.GroupMembers()[0]
+	if !slices.Contains(g.Replaying, other.Node()) || !slices.Contains(g.Behind, other.Node()) {
+		t.Errorf("the report does not tell that the member replays: %+v", g)
+	}
+}
