@@ -26,12 +26,15 @@ const (
 	tutorial     = "docs/tutorial.md"
 	standbyGuide = "docs/standby.md"
 
+	// partitionsGuide is the last section of standbyGuide.
+	partitionsGuide = "## Change the number of partitions\n"
+
 	// minExamples notices blocks that lose their language, and so their test.
 	minExamples = 56
 )
 
 // TestManual runs the examples of all pages in sequence on one "ringkv dev". Two pages come last: the tutorial kills a node, and the
-// guide to standbys suspends the cluster. docs/contributing.md says how to write an example.
+// guide to standbys suspends the cluster. Its last section has a cluster of its own. docs/contributing.md says how to write an example.
 func TestManual(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -46,7 +49,7 @@ func TestManual(t *testing.T) {
 	pages = slices.DeleteFunc(pages, func(page string) bool { return page == tutorial || page == standbyGuide })
 	examples := 0
 	for _, page := range slices.Concat([]string{"README.md"}, pages, []string{tutorial, standbyGuide}) {
-		text := readFile(t, page)
+		text, _, _ := strings.Cut(readFile(t, page), partitionsGuide)
 		console, goCode, python := blocks(text, "console"), blocks(text, "go"), blocks(text, "python")
 		if n := len(console) + len(goCode) + len(python); n > 0 {
 			examples += n
@@ -59,6 +62,7 @@ func TestManual(t *testing.T) {
 			})
 		}
 	}
+	t.Run("change the number of partitions", func(t *testing.T) { fleet.InWay(t, testPartitionsGuide, fleet.Secured) })
 	t.Logf("%d examples", examples)
 	if examples < minExamples {
 		t.Errorf("found %d examples, want at least %d", examples, minExamples)
