@@ -3416,7 +3416,8 @@ components:
                 type: string
                 description: >-
                   leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes, archives
-                  and consumer_groups while there are any. One that can't be made is missing.
+                  and consumer_groups while there are any. One that can't be made is missing. partitions is a note, present while
+                  there are too few partitions for the nodes.
               state: {type: string, enum: [ok, warning, outage]}
               summary: {type: string, description: "A few words, as `64 of 64 partitions`."}
         consumer_groups:

@@ -10,7 +10,7 @@ import (
 var rules = []func(f *Facts) (Check, []Problem){
 	checkLeaders, checkRestore, checkSuspension, checkMetadata, checkAddresses, checkNodes, checkLossy, checkReplicas, checkDisks,
 	checkCopySpace, checkFsync, checkSick, checkSaturation, checkThrottling, checkBehind, checkStandby, checkWrites, checkHangUps,
-	checkEquality, checkJobs, checkArchives, checkConsumers, checkCertificates, checkVersions,
+	checkEquality, checkJobs, checkArchives, checkConsumers, checkCertificates, checkVersions, checkPartitions,
 }
 
 // Judge applies all rules. The worst problem comes first.

@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/idlenodes"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -85,6 +86,13 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 			return Plan{}, err
 		}
 		p.Warnings = append(p.Warnings, checked.Warnings(func(id ring.PartitionID) int64 { return int64(hot.Partitions[id].Bytes) })...)
+	}
+	takers := slices.DeleteFunc(next.Present(), func(n meta.Node) bool {
+		_, isMember := now.Node(n.ID)
+		return n.State == meta.Draining || isMember && !m.liveness.Alive(n.ID)
+	})
+	if note := idlenodes.Note(next.Partitions, next.Replicas, len(takers)); note != "" {
+		p.Warnings = append(p.Warnings, note)
 	}
 	return p, nil
 }

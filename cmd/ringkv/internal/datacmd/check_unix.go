@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/ringkv/ringkv/cluster/offline"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
 
 const (
@@ -34,7 +35,7 @@ func (a *app) check(ctx context.Context, dir, temp string) error {
 	if f.Damaged() {
 		return a.damaged(dir, f)
 	}
-	return a.Printf("%s: no damage in %d partitions with %d keys, and %d log entries\n", n.Name, f.Partitions, f.Keys, f.Entries)
+	return a.Printf("%s: no damage in %s with %d keys, and %d log entries\n", n.Name, cli.Counted(f.Partitions, "partition"), f.Keys, f.Entries)
 }
 
 // damaged prints what is damaged and what to do.

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/idlenodes"
 )
 
 func (a *app) planCommand() *cobra.Command {
@@ -78,9 +79,16 @@ func planDetails(p *api.Plan) string {
 		return fmt.Sprintf("%s\t%d\t%d", output.Escape(n.Name), n.Replicas, n.Leaders)
 	})
 	for _, warning := range p.Warnings {
-		text += fmt.Sprintf("\nwarning: %s\n", output.Escape(warning))
+		text += "\n" + warningText(warning) + "\n"
 	}
 	return text
+}
+
+func warningText(warning string) string {
+	if idlenodes.IsNote(warning) {
+		return "note: " + output.Escape(warning)
+	}
+	return "warning: " + output.Escape(warning)
 }
 
 // planText is a plan in a sentence.
@@ -103,6 +111,6 @@ func (a *app) showPlan(ctx context.Context, c *client.Client, r api.PlanRequest)
 	}
 	_, _ = fmt.Fprintln(a.Stderr, planText(&r, &p))
 	for _, warning := range p.Warnings {
-		_, _ = fmt.Fprintln(a.Stderr, "warning: "+output.Escape(warning))
+		_, _ = fmt.Fprintln(a.Stderr, warningText(warning))
 	}
 }

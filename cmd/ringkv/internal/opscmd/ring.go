@@ -47,7 +47,7 @@ func (a *app) ring(ctx context.Context, c *client.Client) error {
 	runs := cli.Table("PARTITIONS\tLEADER\tREPLICAS\n", runsOf(r.Partitions), func(r *partitionRun) string {
 		return fmt.Sprintf("%s\t%s\t%s", span(r.ID, r.last), cmp.Or(r.Leader, "none"), strings.Join(r.Replicas, " "))
 	})
-	return a.PrintResult(r, "epoch %d, %d partitions by %s\n\n%s", r.Epoch, len(r.Partitions), r.Hash, runs)
+	return a.PrintResult(r, "epoch %d, %s by %s\n\n%s", r.Epoch, cli.Counted(len(r.Partitions), "partition"), r.Hash, runs)
 }
 
 // partitionRun is a partition, and those after it up to last, which have the same leader and replicas.

@@ -71,7 +71,7 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 	text := clusterText(&cluster)
 	health, healthErr := c.Health(ctx)
 	if healthErr == nil {
-		all.Health, text = &health, text+archivesText(&health)+groupsText(&health)+"\n"+healthText(&health)
+		all.Health, text = &health, text+archivesText(&health)+groupsText(&health)+noteText(&health)+"\n"+healthText(&health)
 	}
 	if err := a.PrintResult(all, "%s", text); err != nil {
 		return err
@@ -102,10 +102,16 @@ func archivesText(h *api.Health) string {
 }
 
 // groupsText counts the monitored consumer groups, if there are any.
-func groupsText(h *api.Health) string {
+func groupsText(h *api.Health) string { return checkText(h, "consumer_groups", "consumer groups: ") }
+
+// noteText says that there are too few partitions for the nodes, if that is so.
+func noteText(h *api.Health) string { return checkText(h, "partitions", "note: ") }
+
+// checkText returns the summary of a check behind head, or "" if health lacks that check.
+func checkText(h *api.Health, code, head string) string {
 	var b bytes.Buffer
-	if i := slices.IndexFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == "consumer_groups" }); i >= 0 {
-		writeFolded(&b, "consumer groups: ", h.Checks[i].Summary)
+	if i := slices.IndexFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == code }); i >= 0 {
+		writeFolded(&b, head, h.Checks[i].Summary)
 	}
 	return b.String()
 }
@@ -117,8 +123,8 @@ func members(c *api.Cluster) []api.Node {
 
 func clusterText(c *api.Cluster) string {
 	nodes := members(c)
-	text := fmt.Sprintf("cluster %s, epoch %d: %d partitions, up to %d replicas of each, %s\n\n",
-		c.ClusterID, c.Epoch, c.Partitions, c.Replication, cli.Counted(len(nodes), "node"))
+	text := fmt.Sprintf("cluster %s, epoch %d: %s, up to %d replicas of each, %s\n\n",
+		c.ClusterID, c.Epoch, cli.Counted(c.Partitions, "partition"), c.Replication, cli.Counted(len(nodes), "node"))
 	text += cli.Table("NAME\tSTATE\tALIVE\tHTTP\tZONE\tWEIGHT\tREPLICAS\tLEADERS\n", nodes, func(n *api.Node) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d", n.Name, n.State, yesNo(n.Alive), n.HTTP, orDash(n.Zone), n.Weight, n.Replicas, n.Leaders)
 	})

@@ -1,0 +1,23 @@
+// Package idlenodes has the note about a cluster with too few partitions for its nodes. Health and plans share it.
+package idlenodes
+
+import (
+	"fmt"
+	"strings"
+)
+
+const advice = " To use more nodes, change the number of partitions: " +
+	"https://github.com/ringkv/ringkv/blob/main/docs/standby.md#change-the-number-of-partitions"
+
+// Note returns a note if the nodes that run and take data outnumber all replicas, and otherwise "". Some node then gets no replica,
+// whatever the weights and zones are. A node that only its weight or its zone keeps empty is the operator's choice, and gets no note.
+func Note(partitions, replicasOfEach, nodes int) string {
+	usable := partitions * replicasOfEach
+	if usable == 0 || nodes <= usable {
+		return ""
+	}
+	return fmt.Sprintf("With --partitions %d and --replicas %d, only %d of %d nodes can hold data.%s", partitions, replicasOfEach, usable, nodes, advice)
+}
+
+// IsNote reports whether one of a plan's warnings is the note.
+func IsNote(warning string) bool { return strings.HasSuffix(warning, advice) }
