@@ -5,11 +5,12 @@ export const short = x => String(Math.round(x * 10) / 10);
 export const point = (centre, r, angle) => [centre + r * Math.sin(angle), centre - r * Math.cos(angle)];
 const pair = p => `${short(p[0])} ${short(p[1])}`;
 
-// segment is the path of a part of a band, between two radii and two angles.
+// segment is the path of a part of a band, between two radii and two angles. An arc that ends where it begins is not drawn, so one of
+// more than half a circle consists of two.
 export function segment(c, r0, r1, a0, a1) {
-  const large = a1 - a0 > Math.PI ? 1 : 0;
-  return `M${pair(point(c, r1, a0))}A${short(r1)} ${short(r1)} 0 ${large} 1 ${pair(point(c, r1, a1))}`
-    + `L${pair(point(c, r0, a1))}A${short(r0)} ${short(r0)} 0 ${large} 0 ${pair(point(c, r0, a0))}Z`;
+  const halfway = a1 - a0 > Math.PI ? [(a0 + a1) / 2] : [];
+  const arc = (r, sweep, to) => [...halfway, to].map(a => `A${short(r)} ${short(r)} 0 0 ${sweep} ${pair(point(c, r, a))}`).join('');
+  return `M${pair(point(c, r1, a0))}${arc(r1, 1, a1)}L${pair(point(c, r0, a1))}${arc(r0, 0, a0)}Z`;
 }
 
 // thread is a curve from a node inside the ring to the band at an angle.

@@ -2,7 +2,7 @@
 import { h } from './dom.js';
 import { bullet, fill } from './nodes.js';
 import { panel } from './panel.js';
-import { bytes, bytesOf, num, span } from './text.js';
+import { bytes, bytesOf, num, plural, span } from './text.js';
 
 export const bar = (share, colour, label) => h('span', { class: 'bar', role: 'progressbar', 'aria-label': label || 'Copied', 'aria-valuenow': Math.round(share * 100), 'aria-valuemin': 0, 'aria-valuemax': 100 },
   h('i', { style: { width: `${Math.min(100, share * 100)}%`, ...(colour && { background: colour }) } }));
@@ -20,7 +20,7 @@ export function progress(moves, nodes) {
   const all = sum('bytes'), done = sum('bytes_done'), speed = sum('bytes_per_second'), to = receivers(list), from = leavers(list);
   return {
     to: to.length === 1 ? to[0] : '', from: from.length === 1 ? from[0] : '', share: all ? done / all : 0,
-    bar: bar(all ? done / all : 0, nodes && to.length === 1 && fill(nodes.get(to[0]))), text: all ? bytesOf(done, all) : `${list.length} partitions`,
+    bar: bar(all ? done / all : 0, nodes && to.length === 1 && fill(nodes.get(to[0]))), text: all ? bytesOf(done, all) : plural(list.length, 'partition'),
     speed: speed ? `${bytes(speed)} a second.` : '', left: speed ? (all - done) / speed : Math.max(0, ...list.map(m => m.seconds_left || 0)),
   };
 }

@@ -43,7 +43,7 @@ function sentence({ partitions, keys, transactions, clients }, mean) {
   if (stands(partition) && partitions.length > 10) return [`Partition ${num(partition.id)} gets ${share(partition)} of all requests.`, 'Spread its keys, or let reads that tolerate slightly old values use all replicas, with consistency=stale.'];
   if (isContended(contended)) return [`Transactions wait for each other at ${keyText(contended)}.`, CONTENTION];
   if (isNoisy(clients)) return [`One client causes ${percent(clients[0].share)} of the work: ${clientText(clients[0])}.`, 'If other programs are slow, look at this one first.'];
-  return ['No hot spots.', 'The load is spread evenly, and nothing is stuck.'];
+  return ['No hot spots.', partitions.length > 1 ? 'The load is spread evenly, and nothing is stuck.' : 'Nothing is stuck.'];
 }
 
 // isNoisy reports whether the first of several clients does most of a load that is worth a look.
