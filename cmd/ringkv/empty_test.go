@@ -108,7 +108,7 @@ var emptyFlags = map[string]struct {
 	},
 	"dev": {
 		args:    "--gossip-port=0", // so that no cluster starts if a flag is not refused
-		refused: "nodes dir secure restart http-port peer-port gossip-port redis-port ready-within log-level",
+		refused: "nodes partitions dir secure restart http-port peer-port gossip-port redis-port ready-within log-level",
 	},
 
 	// Commands that read.

@@ -27,7 +27,7 @@ func TestSecureDev(t *testing.T) {
 	f := &fleet.Fleet{T: t}
 	for round := range 2 {
 		var out testlog.Log
-		dev := exec.Command(fleet.Binary(t), "dev", "--secure", "--dir", dir, "--nodes", "1",
+		dev := exec.Command(fleet.Binary(t), "dev", "--secure", "--dir", dir, "--nodes", "1", "--partitions", "1",
 			"--http-port", port(ports[0]), "--peer-port", port(ports[1]), "--gossip-port", port(ports[2]), "--redis-port", port(ports[3]))
 		dev.Stdout, dev.Stderr = &out, &out
 		if err := dev.Start(); err != nil {
@@ -51,6 +51,9 @@ func TestSecureDev(t *testing.T) {
 		text := strings.Replace(string(got), string(password), "", 1) // that of "cat"
 		if err != nil || !strings.Contains(text, "\nhello\n") || !strings.Contains(text, "exactly once") || len(script) != 10 {
 			t.Errorf("round %d: %v\n%s\nprinted\n%s", round, err, strings.Join(script, "\n"), got)
+		}
+		if !strings.Contains(text, `"partitions":1,`) {
+			t.Errorf("round %d: the cluster has not one partition:\n%s", round, got)
 		}
 		if strings.Contains(text, strings.TrimSpace(string(password))) {
 			t.Error("the credential is in the process list")

@@ -178,10 +178,19 @@ func (c *Config) ownGossip() string {
 	return net.JoinHostPort(c.Advertise, port)
 }
 
+// CheckPartitions checks the value of --partitions.
+func CheckPartitions(n int) error {
+	if n < 1 || n > maxPartitions || n&(n-1) != 0 {
+		return fmt.Errorf("--partitions %d: want a power of two, 1 to %d", n, maxPartitions)
+	}
+	return nil
+}
+
 func (c *Config) checkNumbers() error {
+	if err := CheckPartitions(c.Partitions); err != nil {
+		return err
+	}
 	switch {
-	case c.Partitions < 1 || c.Partitions > maxPartitions || c.Partitions&(c.Partitions-1) != 0:
-		return fmt.Errorf("--partitions %d: want a power of two, 1 to %d", c.Partitions, maxPartitions)
 	case c.Replicas < 1 || c.Replicas > maxReplicas:
 		return fmt.Errorf("--replicas %d: want 1 to %d; with 3, one node can fail", c.Replicas, maxReplicas)
 	case c.Weight < 1 || c.Weight > maxWeight:

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,6 +22,8 @@ import (
 // devFlags are the flags of dev.
 type devFlags struct {
 	nodes                          int
+	partitions                     int
+	partitionsGiven                bool // otherwise a kept cluster with another number would warn
 	dir                            string
 	secure                         bool
 	restart                        bool
@@ -55,6 +58,7 @@ network. Both are derived from a new secret. dev prints commands that use them.`
 		Example: cli.Examples("ringkv dev", "ringkv dev --secure", "ringkv dev --nodes 5 --dir ./dev-data"),
 		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			f.partitionsGiven = cmd.Flags().Changed("partitions")
 			if err := f.check(); err != nil {
 				return cli.UsageError(cmd, err)
 			}
@@ -62,6 +66,7 @@ network. Both are derived from a new secret. dev prints commands that use them.`
 		},
 	}
 	cmd.Flags().IntVar(&f.nodes, "nodes", 3, "number of nodes")
+	cmd.Flags().IntVar(&f.partitions, "partitions", 64, "number of partitions of a new cluster, a power of two up to 4096")
 	cmd.Flags().StringVar(&f.dir, "dir", "", "data directory, which is kept (default: a temporary directory)")
 	cli.FileFlags(cmd, "dir")
 	cmd.Flags().BoolVar(&f.secure, "secure", false, "create a secret, and run the nodes with --secret-file")
@@ -78,6 +83,11 @@ network. Both are derived from a new secret. dev prints commands that use them.`
 func (f *devFlags) check() error {
 	if f.nodes < 1 || f.nodes > maxDevNodes {
 		return fmt.Errorf("--nodes %d: want 1 to %d", f.nodes, maxDevNodes)
+	}
+	if f.partitionsGiven {
+		if err := serve.CheckPartitions(f.partitions); err != nil {
+			return err
+		}
 	}
 	ports := map[string]int{"--http-port": f.httpPort, "--peer-port": f.peerPort, "--gossip-port": f.gossipPort}
 	if f.redisPort != 0 {
@@ -117,6 +127,9 @@ func (a *app) dev(ctx context.Context, f *devFlags) (err error) {
 	nodes := localcluster.Layout(f.nodes, dir, f.httpPort, f.peerPort, f.gossipPort)
 	for i := range nodes {
 		nodes[i].Flags = []string{"--log-level", f.logLevel}
+		if f.partitionsGiven {
+			nodes[i].Flags = append(nodes[i].Flags, "--partitions", strconv.Itoa(f.partitions))
+		}
 	}
 	if err := localcluster.CheckPorts(ctx, nodes); err != nil {
 		return err
