@@ -1,6 +1,7 @@
 package systemtest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -86,8 +88,8 @@ func workerCommands(t *testing.T, root string) map[string][]string {
 	}
 }
 
-func newMixedGroup(t *testing.T, nodes int) *mixedGroup {
-	f, c := fleet.StartCluster(t, nodes)
+func newMixedGroup(t *testing.T, nodes int, flags ...string) *mixedGroup {
+	f, c := fleet.StartCluster(t, nodes, flags...)
 	f.Eventually("the cluster has all features", func() bool {
 		cluster, err := c.Cluster(t.Context())
 		return err == nil && cluster.Upgrade != nil && cluster.Upgrade.Level == uint32(feature.Newest)
@@ -102,6 +104,8 @@ type mixedGroup struct {
 	rng      *rand.Rand
 	workers  []*groupWorker
 	appended int // the number of entries in all journals
+
+	successor atomic.Pointer[client.Client] // takes the appends after a switchover
 }
 
 // groupWorker is a worker of the group, through its restarts.
@@ -230,7 +234,11 @@ func (g *mixedGroup) appendOnce(journal int, text string) {
 	ctx, cancel := context.WithTimeout(g.T.Context(), fleet.Patience)
 	defer cancel()
 	txn := client.NewTxn().IdempotencyKey("append-"+text).Append(fmt.Sprintf("ledger/{%d}", journal), []byte(text))
-	for _, err := g.c.Transact(ctx, txn); err != nil; _, err = g.c.Transact(ctx, txn) {
+	for {
+		_, err := cmp.Or(g.successor.Load(), g.c).Transact(ctx, txn)
+		if err == nil {
+			return
+		}
 		if ctx.Err() != nil {
 			g.T.Errorf("append %s: %v", text, err)
 			return
@@ -308,8 +316,8 @@ func (g *mixedGroup) refusedCursors() (sum int) {
 func (g *mixedGroup) check() {
 	t := g.T
 	want, ends, entries := g.chains()
-	if len(want) != groupJournals || entries != g.appended {
-		t.Fatalf("%d journals have %d entries, want %d with %d", len(want), entries, groupJournals, g.appended)
+	if journals := min(groupJournals, (g.appended+1)/2); len(want) != journals || entries != g.appended {
+		t.Fatalf("%d journals have %d entries, want %d with %d", len(want), entries, journals, g.appended)
 	}
 	for left := groupJournals + 1; left > 0; { // it waits for as long as the workers make progress
 		before := left
@@ -333,11 +341,7 @@ func (g *mixedGroup) check() {
 	}
 	handled := 0
 	for _, w := range g.workers {
-		share := 0
-		for _, text := range g.values("share/" + w.language + "/") {
-			n, _ := strconv.Atoi(text)
-			share += n
-		}
+		share := g.handledBy(w)
 		t.Logf("the %s worker has handled %d of %d entries", w.language, share, entries)
 		if share < entries/10 {
 			t.Errorf("the %s worker has handled less than a tenth of the entries", w.language)
@@ -347,6 +351,14 @@ func (g *mixedGroup) check() {
 	if problems := g.values("at/problems/"); handled != entries || len(problems) > 0 {
 		t.Errorf("the workers have counted %d entries, want %d; the stored problems are %q", handled, entries, problems)
 	}
+}
+
+func (g *mixedGroup) handledBy(w *groupWorker) (entries int) {
+	for _, text := range g.values("share/" + w.language + "/") {
+		n, _ := strconv.Atoi(text)
+		entries += n
+	}
+	return entries
 }
 
 // chains reads the journals. It returns the end of each hash chain and the last position by name, and the number of entries.
