@@ -43,7 +43,7 @@ func TestPython(t *testing.T) {
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that it ends its nodes
 	cmd.WaitDelay = 20 * time.Second
 	cmd.Env = append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1", "TEST_BINARY="+binary,
-		"TEST_ADDRESSES="+strings.Join(freeport.ForTest(t, 20), ","))
+		"TEST_ADDRESSES="+strings.Join(freeport.ForTest(t, 30), ","))
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {

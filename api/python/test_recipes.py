@@ -19,10 +19,10 @@ RECIPES = os.path.join(HERE, "..", "..", "recipes")
 class Program:
     """A running recipe."""
 
-    def __init__(self, test: unittest.TestCase, path: str, *args: str) -> None:
+    def __init__(self, test: "TestRecipes", path: str, *args: str) -> None:
         self.output = tempfile.NamedTemporaryFile("w")
         test.addCleanup(self.output.close)
-        nodes = ",".join(testcluster.shared().addresses)
+        nodes = ",".join(test.cluster.addresses)
         self.process = subprocess.Popen(
             [sys.executable, os.path.join(RECIPES, path), *args], stdin=subprocess.PIPE, stdout=self.output, text=True,
             env={**os.environ, "PYTHONPATH": HERE, "RINGKV_NODES": nodes},
@@ -45,8 +45,10 @@ class Program:
 
 
 class TestRecipes(unittest.TestCase):
+    flags: List[str] = []
+
     def setUp(self) -> None:
-        self.cluster = testcluster.shared()
+        self.cluster = testcluster.shared(*self.flags)
         self.kv = ringkv.Client(*self.cluster.addresses, timeout=PATIENCE)
         self.addCleanup(self.kv.close)
 
@@ -165,6 +167,10 @@ class TestRecipes(unittest.TestCase):
         eventually("the last entry is handled", lambda: self.values("shipping/").get("{orders}", "").startswith("30."))
         self.assertEqual(list(self.values("parcels/").values()), ["1"] * len(numbers))
         self.assertEqual(len(self.values("outbox/{orders}/")), 1)
+
+
+class TestRecipesWithOnePartition(TestRecipes):
+    flags = ["--partitions", "1"]
 
 
 if __name__ == "__main__":

@@ -107,10 +107,10 @@ class Node:
 class Cluster:
     """Three nodes that form a cluster."""
 
-    def __init__(self) -> None:
+    def __init__(self, *flags: str) -> None:
         directory = tempfile.mkdtemp(prefix="ringkv-python-")
         atexit.register(self._remove, directory)
-        self.nodes: List[Node] = [Node(f"n{i}", directory) for i in (1, 2, 3)]
+        self.nodes: List[Node] = [Node(f"n{i}", directory, *flags) for i in (1, 2, 3)]
         for node in self.nodes:
             node.start("--expect", "3", "--join", ",".join(n.gossip for n in self.nodes))
         self.wait_ready()
@@ -139,6 +139,6 @@ class Cluster:
 
 
 @functools.lru_cache(maxsize=None)
-def shared() -> Cluster:
-    """A cluster for all tests of this process. It ends with the process."""
-    return Cluster()
+def shared(*flags: str) -> Cluster:
+    """A cluster for all tests of this process that name these flags of serve. It ends with the process."""
+    return Cluster(*flags)

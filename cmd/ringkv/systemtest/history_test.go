@@ -306,6 +306,10 @@ func transfer(ctx context.Context, f *fleet.Fleet, c *client.Client, pick func(n
 func TestSQLiteCopy(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
+	fleet.InBothShapes(t, testSQLiteCopy)
+}
+
+func testSQLiteCopy(t *testing.T) {
 	s3, rng, f := s3test.Start(t), seed.Rand(t), fleet.New(t, 4)
 	f.Extra = []string{"--partitions", "8"}
 	for i := range 3 {
@@ -345,9 +349,10 @@ func TestSQLiteCopy(t *testing.T) {
 		a.End(syscall.SIGKILL)
 	}
 	f.StartReady(3)
-	f.Eventually("each node has 6 of the 24 replicas", func() bool { // the leaders need not be even
+	f.Eventually("no node has more than its share of the replicas", func() bool { // the leaders need not be even
 		cl, err := c.Cluster(t.Context())
-		return err == nil && len(cl.Nodes) == 4 && !slices.ContainsFunc(cl.Nodes, func(n api.Node) bool { return n.Replicas != 6 })
+		share := (3*cl.Partitions + 3) / 4
+		return err == nil && len(cl.Nodes) == 4 && !slices.ContainsFunc(cl.Nodes, func(n api.Node) bool { return n.Replicas > share })
 	})
 	for _, a := range archivers {
 		a.Start()

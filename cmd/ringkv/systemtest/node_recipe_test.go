@@ -28,7 +28,7 @@ func TestNodeRecipe(t *testing.T) {
 			t.Errorf("%v\n%s", err, out)
 		}
 	})
-	fleet.InWay(t, testNodeRecipe, fleet.Secured, fleet.Today)
+	fleet.InBothShapes(t, func(t *testing.T) { fleet.InWay(t, testNodeRecipe, fleet.Secured, fleet.Today) })
 }
 
 func testNodeRecipe(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -22,6 +23,10 @@ const (
 // deadline. The books must balance in every snapshot, and each hold must end as its command was told.
 func TestHoldsKeepTheirBooks(t *testing.T) {
 	tier.Search(t)
+	fleet.InBothShapes(t, testHolds)
+}
+
+func testHolds(t *testing.T) {
 	r := startRecipes(t, "./recipes/holds")
 	for payer := range holdPayers {
 		if _, err := r.c.Put(t.Context(), fmt.Sprint("available/p", payer), fmt.Append(nil, holdFunds)); err != nil {

@@ -49,6 +49,10 @@ func startRecipes(t *testing.T, pattern string) *recipes {
 // TestRecipes runs the programs in the directory recipes as their readers would, and kills them and the nodes meanwhile.
 func TestRecipes(t *testing.T) {
 	tier.Search(t)
+	fleet.InBothShapes(t, testRecipes)
+}
+
+func testRecipes(t *testing.T) {
 	r := startRecipes(t, "./recipes/...")
 	for _, seat := range []string{"money/Ada", "money/Bob", "money/Cy"} {
 		if _, err := r.c.Put(t.Context(), seat, []byte("55")); err != nil {

@@ -3,6 +3,7 @@ package fleet
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -91,6 +92,9 @@ func (f *Fleet) Start(i int) {
 	f.T.Helper()
 	p := f.Nodes[i]
 	cmd := p.Serve(f.Extra...)
+	if slices.Contains(strings.Split(f.T.Name(), "/"), onePartition) {
+		cmd.Args = append(cmd.Args, "--partitions", "1") // the last value counts
+	}
 	cmd.Stdout, cmd.Stderr = &p.Log, &p.Log
 	if err := cmd.Start(); err != nil {
 		f.T.Fatalf("start %s: %v", p.Name, err)

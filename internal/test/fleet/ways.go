@@ -75,3 +75,13 @@ func WayOf(t *testing.T) Way {
 	}
 	return Today
 }
+
+// onePartition is the name of the subtest whose clusters have one partition.
+const onePartition = "one-partition"
+
+// InBothShapes runs a test as it is, and again with one partition in all its clusters.
+func InBothShapes(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	t.Run("many-partitions", test)
+	t.Run(onePartition, test)
+}
