@@ -129,7 +129,7 @@ var errHalted = fmt.Errorf("%w: no replica of the partition that runs can apply 
 // verifyCommand returns ErrCorrupt if a command needs a record that this leader cannot read, and no healthy replica could apply it
 // instead. The entry would halt the replica. Without it the other keys stay available.
 func (g *group) verifyCommand(data []byte) error {
-	if conf := g.rep.Conf(); g.healthy() && (len(conf.GetVoters()) > 1 || g.host.cfg.Losses == nil) {
+	if !g.verifiesCommands() {
 		return nil
 	}
 	b := g.host.cfg.Engine.Batch() // unlike a view, it fills the cache that the entry will use
@@ -143,6 +143,11 @@ func (g *group) verifyCommand(data []byte) error {
 	}
 	g.foundDamage(err)
 	return err
+}
+
+// verifiesCommands reports whether this replica, as leader, is damaged or the only voter.
+func (g *group) verifiesCommands() bool {
+	return !g.healthy() || len(g.rep.Conf().GetVoters()) <= 1 && g.host.cfg.Losses != nil
 }
 
 func hasRanges(data []byte) (found bool) {

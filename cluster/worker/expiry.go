@@ -20,10 +20,9 @@ const (
 // expire proposes to expire the keys of a group that are due. Keys expire 0.1 to 0.4 s after their deadline, plus the time of
 // the log entry, and never early. A key with a punctual TTL goes sooner if a transaction comes for it (storage/punctual.go).
 func (l *leader) expire() {
-	if !l.proposed.expire && ((l.ticks+int(l.g.id))%expireEvery == 0 || l.g.expireAll) && l.hasDue() && !l.expiryDelayed() {
-		l.proposed.expire = l.proposeMaintenance(&command.Command{
-			Kind: command.KindExpire, Clock: l.g.clockNow() - expireSlack, Limit: storage.MaxExpire,
-		})
+	r := &l.proposed.expire
+	if r.pending == 0 && ((l.ticks+int(l.g.id))%expireEvery == 0 || r.more) && l.hasDue() && !l.expiryDelayed() {
+		l.proposeRound(r, &command.Command{Kind: command.KindExpire, Clock: l.g.clockNow() - expireSlack, Limit: storage.MaxExpire})
 	}
 }
 

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
@@ -212,25 +210,14 @@ func TestIdlePartitionWritesNoEntries(t *testing.T) {
 	}
 }
 
-// followerAnswers answers the messages of node 2 to replica 1.1 like a follower, which agrees to everything except to lead.
+// followerAnswers answers the messages of node 2 until it sends no more.
 func (m *testNode) followerAnswers() {
 	m.t.Helper()
-	answers := map[raftpb.MessageType]raftpb.MessageType{
-		raftpb.MsgPreVote: raftpb.MsgPreVoteResp, raftpb.MsgVote: raftpb.MsgVoteResp,
-		raftpb.MsgApp: raftpb.MsgAppResp, raftpb.MsgHeartbeat: raftpb.MsgHeartbeatResp,
-	}
 	for len(m.sent) > 0 {
 		msgs := m.sent
 		m.sent = nil
 		for _, msg := range msgs {
-			answer, ok := answers[msg.GetType()]
-			if !ok || msg.GetTo() != uint64(leader) {
-				continue
-			}
-			m.worker.Deliver(0, &raftpb.Message{
-				Type: answer.Enum(), To: new(uint64(follower)), From: new(uint64(leader)), Term: new(msg.GetTerm()),
-				Index: new(msg.GetIndex() + uint64(len(msg.GetEntries()))), Context: msg.GetContext(),
-			})
+			m.answerAsFollower(msg)
 		}
 		m.settle()
 	}

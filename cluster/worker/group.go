@@ -44,8 +44,8 @@ type group struct {
 
 	skipped skipped
 
-	delayed   delayed
-	expireAll bool // it is in janitor.expireAgain
+	delayed    delayed
+	unfinished bool // it is in janitor.unfinished
 
 	// Ticks from which on the leadership may be transferred to a node that reaches more members, and to the preferred leader.
 	yieldNext, preferNext int

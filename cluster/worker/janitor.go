@@ -10,18 +10,69 @@ import (
 // transactions.
 type janitor struct {
 	*workerTime
-	expireAgain []*group // groups whose last expire command left keys or locks that are due
-	expired     uint64   // keys that expired in groups led by this node
-	purger      purger
+	unfinished []*group // groups in which a maintenance command has reached its limit
+	expired    uint64   // keys that expired in groups led by this node
+	purger     purger
 }
 
-// maintenanceProposals are the maintenance commands of a leader that are proposed and not applied yet. There is at most one of
-// a kind, except for expireLeases.
+const (
+	// nodeCommands is how many maintenance commands of one kind the groups of a node may have in flight together, if it has fewer groups.
+	// One command removes little, so a single one for each round trip would not keep up with the writers of a large partition.
+	nodeCommands = 64
+	// roundGrowth is the factor from a round that has left work to the next. Its surplus commands find nothing, and cost an entry each.
+	roundGrowth = 16
+)
+
+// maintenanceProposals are the maintenance commands of a leader that are proposed and not applied yet.
 type maintenanceProposals struct {
-	expire       bool // expires keys
-	purge        bool // deletes expired keys from the engine
-	gcTxns       bool // deletes records of finished transactions
-	expireLeases int  // commands that expire client locks and waits for them
+	expire       round // expires keys
+	gcTxns       round // deletes records of finished transactions, and idempotency keys
+	expireLeases round // expires client locks and waits for them
+	purges       int   // commands that delete expired keys from the engine
+}
+
+// round is some equal commands that are proposed together. Each continues where the one before has stopped. The next round begins when all
+// are applied.
+type round struct {
+	size    int
+	pending int  // commands that are not applied yet
+	more    bool // the last one that was applied has reached its limit
+}
+
+// begin returns the size of the next round.
+func (r *round) begin(limit int) int {
+	if r.more {
+		r.size = min(max(r.size, 1)*roundGrowth, limit)
+	} else {
+		r.size = 1
+	}
+	r.more = false
+	return r.size
+}
+
+// noteApplied counts a command. It returns more.
+func (r *round) noteApplied(more bool) bool {
+	r.pending = max(r.pending-1, 0) // it may be one of an earlier leader
+	r.more = more
+	return more
+}
+
+// maxCommands returns how many maintenance commands of one kind may be in flight. A leader that verifies commands has one, since it cannot
+// read ahead for the second.
+func (l *leader) maxCommands() int {
+	if l.g.verifiesCommands() {
+		return 1
+	}
+	return max(l.shared.groupCommands, 1)
+}
+
+// proposeRound begins a round of a command.
+func (l *leader) proposeRound(r *round, c *command.Command) {
+	for range r.begin(l.maxCommands()) {
+		if l.proposeMaintenance(c) {
+			r.pending++
+		}
+	}
 }
 
 // tick proposes what is due in a group.
@@ -34,56 +85,65 @@ func (j *janitor) tick(l *leader) {
 	}
 	l.hadRange = false
 	l.gcTxns()
-	l.expireLeases(1)
+	l.expireLeases()
 	l.cancelAbandoned()
 }
 
-// noteApplied is called when a leader has applied a command. If an expiry has reached its limit, the next turn proposes more.
+// noteApplied is called when a leader has applied a command. If that has reached its limit, the next turn proposes more.
 func (j *janitor) noteApplied(l *leader, res *command.Result) {
 	more := false
 	switch {
 	case res.Status == command.StatusExpired:
-		l.proposed.expire = false
-		more = len(l.g.part.Meta().ExpiryThreshold.Key) > 0
+		more = l.proposed.expire.noteApplied(len(l.g.part.Meta().ExpiryThreshold.Key) > 0)
 	case res.Status == command.StatusPurged:
-		l.proposed.purge = false
+		l.proposed.purges = max(l.proposed.purges-1, 0)
 		n, _ := l.g.part.Purgeable()
 		j.purger.backlog = max(j.purger.backlog, n)
 	case res.Status == command.StatusCollected:
-		l.proposed.gcTxns = false
+		more = l.proposed.gcTxns.noteApplied(res.Count == storage.MaxGC)
 	case res.Lease != nil && res.Lease.Kind == command.LeasesExpired:
-		l.proposed.expireLeases = max(l.proposed.expireLeases-1, 0)
-		more = res.Count == lease.MaxExpire
+		more = l.proposed.expireLeases.noteApplied(res.Count == lease.MaxExpire)
 	}
-	if more && !l.g.expireAll {
-		l.g.expireAll = true
-		j.expireAgain = append(j.expireAgain, l.g)
+	if more && !l.g.unfinished {
+		l.g.unfinished = true
+		j.unfinished = append(j.unfinished, l.g)
 	}
 }
 
-// expireRest proposes further expire commands where the last one reached its limit.
-func (j *janitor) expireRest() {
-	for _, g := range j.expireAgain {
+// continueRounds begins the next round where the last one has reached its limit.
+func (j *janitor) continueRounds() {
+	for _, g := range j.unfinished {
 		if g.lead != nil {
-			g.lead.expire()
-			g.lead.expireLeases(storage.MaxExpire / lease.MaxExpire) // as many locks as keys for each round trip
+			g.lead.continueRounds()
 		}
-		g.expireAll = false
+		g.unfinished = false
 	}
-	j.expireAgain = j.expireAgain[:0]
+	j.unfinished = j.unfinished[:0]
+}
+
+func (l *leader) continueRounds() {
+	if l.proposed.expire.more {
+		l.expire()
+	}
+	if l.proposed.gcTxns.more {
+		l.gcTxns()
+	}
+	if l.proposed.expireLeases.more {
+		l.expireLeases()
+	}
 }
 
 // busy reports whether the next turn has something to propose.
 func (j *janitor) busy(usage DiskUsage) bool {
-	return len(j.expireAgain) > 0 || j.purger.backlog > 0 && j.purgeFast(usage)
+	return len(j.unfinished) > 0 || j.purger.backlog > 0 && j.purgeFast(usage)
 }
 
-// gcTxns proposes to delete records of finished transactions that are no longer needed.
+// gcTxns proposes to delete records of finished transactions that are no longer needed, and expired idempotency keys.
 func (l *leader) gcTxns() {
 	next, ok := l.g.part.NextGC()
 	now := l.g.clockNow()
-	if !ok || l.proposed.gcTxns || next > now || !l.g.rep.Serving() {
+	if !ok || l.proposed.gcTxns.pending > 0 || next > now || !l.g.rep.Serving() {
 		return
 	}
-	l.proposed.gcTxns = l.proposeMaintenance(&command.Command{Kind: command.KindGC, Clock: now, Limit: storage.MaxGC})
+	l.proposeRound(&l.proposed.gcTxns, &command.Command{Kind: command.KindGC, Clock: now, Limit: storage.MaxGC})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/lease"
 )
@@ -119,14 +120,15 @@ func (l *leader) answerWaiter(e *command.LeaseEvent, term uint64) {
 	}
 }
 
-// expireLeases proposes to expire locks and waits whose time is over, in so many commands.
-func (l *leader) expireLeases(commands int) {
+// expireLeases proposes to expire locks and waits whose time is over.
+func (l *leader) expireLeases() {
 	next, ok := l.g.part.Leases().NextExpiry()
 	now := l.g.clockNow()
-	if !ok || l.proposed.expireLeases > 0 || now < expireSlack || next > now-expireSlack || !l.g.rep.Serving() {
+	if !ok || l.proposed.expireLeases.pending > 0 || now < expireSlack || next > now-expireSlack || !l.g.rep.Serving() {
 		return
 	}
-	for range commands {
+	const likeKeys = storage.MaxExpire / lease.MaxExpire // commands for as many locks as one has keys; the first verifies for all
+	for range l.proposed.expireLeases.begin(max(l.maxCommands(), likeKeys)) {
 		l.proposeLeaseExpiry()
 	}
 }
@@ -135,7 +137,7 @@ func (l *leader) expireLeases(commands int) {
 func (l *leader) proposeLeaseExpiry() {
 	until := max(l.g.clockNow(), expireSlack) - expireSlack
 	if l.proposeMaintenance(&command.Command{Kind: command.KindExpireLeases, Clock: until, Limit: lease.MaxExpire, Level: l.g.lockExpiryLevel()}) {
-		l.proposed.expireLeases++
+		l.proposed.expireLeases.pending++
 	}
 }
 

@@ -96,7 +96,7 @@ func (l *leader) propose(op *Op) {
 func (l *leader) proposeMaintenance(c *command.Command) bool {
 	data := command.Append(nil, c)
 	verified := c.Kind == command.KindAbort || // it must release its locks in any case
-		c.Kind == command.KindExpireLeases && l.proposed.expireLeases > 0 // with the first one of its round
+		c.Kind == command.KindExpireLeases && l.proposed.expireLeases.pending > 0 // with the first one of its round
 	if !verified && l.g.verifyCommand(data) != nil {
 		return false
 	}

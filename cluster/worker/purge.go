@@ -13,8 +13,8 @@ import (
 const (
 	purgeTime  = 180 // seconds
 	purgeFloor = 64  // minimum rate in keys per second
-	purgeStep  = 64  // keys in one entry beside requests
-	purgeIdle  = 256 // keys in one entry without requests
+	purgeStep  = 64  // keys for which an entry waits beside requests
+	purgeMost  = 256 // keys in one turn, at most
 	purgeLeast = 8   // cost of an entry, in keys
 	quietTicks = 10  // without requests until the node counts as idle
 	hurryKeys  = 256 // expired keys in a partition from which on its ranges hurry the purges
@@ -74,12 +74,12 @@ func (j *janitor) purge(groups []*group, usage DiskUsage) {
 	if p.backlog == 0 {
 		return
 	}
-	step := uint64(purgeStep)
+	p.allowance = min(p.allowance+p.rate()*passed.Seconds(), purgeMost)
 	if j.purgeFast(usage) {
-		step, p.allowance = purgeIdle, purgeIdle
-	} else {
-		p.allowance = min(p.allowance+p.rate()*passed.Seconds(), 4*purgeStep)
+		p.allowance = purgeMost
 	}
+	step := max(purgeStep, uint64(p.allowance))
+	proposed := false
 	for range groups {
 		g := groups[p.next%len(groups)]
 		n, _ := g.part.Purgeable()
@@ -90,16 +90,26 @@ func (j *janitor) purge(groups []*group, usage DiskUsage) {
 		if n > 0 && g.lead != nil && g.lead.proposePurge(n) {
 			p.allowance -= float64(max(n, purgeLeast))
 			p.backlog -= min(n, p.backlog)
+			proposed = true
 		}
 	}
-	p.backlog = 0 // everything possible is proposed; the next tick counts again
+	if !proposed {
+		p.backlog = 0 // everything possible is proposed; the next tick counts again
+	}
 }
 
 // proposePurge proposes to delete so many expired keys. It reports whether it did.
 func (l *leader) proposePurge(keys uint64) bool {
-	if l.proposed.purge || !l.g.rep.Serving() || !l.g.healthy() { // a purge reads the items
+	pending := l.proposed.purges
+	if expired, _ := l.g.part.Purgeable(); pending >= l.maxCommands() || expired <= uint64(pending)*purgeMost {
 		return false
 	}
-	l.proposed.purge = l.proposeMaintenance(&command.Command{Kind: command.KindPurge, Clock: l.g.clockNow(), Limit: uint32(keys)})
-	return l.proposed.purge
+	if !l.g.rep.Serving() || !l.g.healthy() { // a purge reads the items
+		return false
+	}
+	if !l.proposeMaintenance(&command.Command{Kind: command.KindPurge, Clock: l.g.clockNow(), Limit: uint32(keys)}) {
+		return false
+	}
+	l.proposed.purges++
+	return true
 }

@@ -13,6 +13,7 @@ func (w *Worker) Tick(now time.Duration) {
 	w.expireDelays() // a tick ends all delays, even if the caller's clock stands still
 	w.groupCommit.until = w.now
 	w.janitor.purger.backlog, w.janitor.purger.oldest = 0, 0
+	w.leaders.groupCommands = nodeCommands / max(len(w.replicas.sorted)-1, 1) // the metadata group needs none
 	w.disk.tick(w.ticks, w.replicas.sorted, w.diskUsage)
 	w.indexer.tick(w.janitor.idle(), w.diskUsage)
 	for _, g := range w.replicas.sorted {
@@ -37,7 +38,7 @@ func (w *Worker) Turn(now time.Duration) error {
 		return w.err
 	}
 	if w.diskUsage < Full {
-		w.janitor.expireRest()
+		w.janitor.continueRounds()
 		w.janitor.purge(w.replicas.sorted, w.diskUsage)
 	}
 	late := w.endDelay()

@@ -162,7 +162,7 @@ func (w *Worker) Close() {
 	for _, g := range w.replicas.sorted {
 		g.failPending()
 	}
-	w.replicas.groups, w.replicas.sorted, w.pass, w.scheduled, w.janitor.expireAgain = nil, nil, nil, nil, nil
+	w.replicas.groups, w.replicas.sorted, w.pass, w.scheduled, w.janitor.unfinished = nil, nil, nil, nil, nil
 }
 
 // forget removes a replica that is destroyed or opened again from the lists of pending work. Its part of a pass that waits for a
@@ -170,5 +170,5 @@ func (w *Worker) Close() {
 func (w *Worker) forget(g *group) {
 	w.pass = slices.DeleteFunc(w.pass, func(r groupReady) bool { return r.g == g })
 	w.scheduled, w.delayedGroups = without(w.scheduled, g), without(w.delayedGroups, g)
-	w.janitor.expireAgain = without(w.janitor.expireAgain, g)
+	w.janitor.unfinished = without(w.janitor.unfinished, g)
 }
