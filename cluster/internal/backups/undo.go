@@ -4,11 +4,17 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
+
+// maxUndos is how many log entries of an undo are in flight at most, if there are fewer partitions.
+const maxUndos = 64
 
 // errTooLateToUndo is returned once a restore can only be finished.
 var errTooLateToUndo = fmt.Errorf("%w: the restore has stored all keys, and cannot be undone; unless it is still running or has succeeded, "+
@@ -55,12 +61,33 @@ func (r *Restorer) giveUp(ctx context.Context, id uint64, partitions int) error 
 			}
 			undo.After = before
 		}
-		for {
-			if res, err := r.step(ctx, p, undo); err != nil || res.Count == 0 {
-				return err
-			}
-		}
+		return r.repeatUndo(ctx, p, undo, max(maxUndos/len(states), 1))
 	})
+}
+
+// repeatUndo repeats a step until it finds nothing to delete. Each entry goes on where the last has stopped, so it sends twice as many in each
+// round trip, up to most.
+func (r *Restorer) repeatUndo(ctx context.Context, p ring.PartitionID, undo command.Restore, most int) error {
+	for steps := 1; ; steps = min(2*steps, most) {
+		var g errgroup.Group
+		var done atomic.Bool
+		for range steps {
+			g.Go(func() error {
+				res, err := r.step(ctx, p, undo)
+				if err == nil && res.Count == 0 {
+					done.Store(true)
+				}
+				return err
+			})
+		}
+		err := g.Wait()
+		if done.Load() {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // takeBack undoes a restore that some partitions have begun and another one has refused. It returns the refusal.
