@@ -82,6 +82,7 @@ const (
 	JournalsLast Level = 16 // the import of a backup writes journals after all other keys; for older nodes the command line does that
 	PacedCopies  Level = 16 // a node reports the progress of a raft snapshot to the leader, which slows writes for it
 	SharedFsyncs Level = 16 // nodes tell each other how long an fsync takes, for the bound of admission
+	BlockRuns    Level = 16 // a backup may ask a node for several blocks in one request
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

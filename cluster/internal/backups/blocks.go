@@ -74,6 +74,25 @@ func (b *Views) readBlock(ctx context.Context, v *backupView, from backupPositio
 	}
 }
 
+// readRun executes stepRun. Long values make blocks larger, so it also stops at the bytes of as many usual ones.
+func (b *Views) readRun(ctx context.Context, v *backupView, r Request) (run []byte, err error) {
+	for range r.Blocks {
+		answer, err := b.readBlock(ctx, v, r.From, r.Last)
+		if err != nil {
+			return nil, err
+		}
+		run = codec.AppendBytes(run, answer)
+		block, err := decodeBackupBlock(answer)
+		if err != nil || block.next == nil || len(run) >= r.Blocks*backupfile.BlockBytes {
+			return run, err
+		}
+		if r.From, err = router.DecodeJSON[backupPosition](block.next); err != nil {
+			return nil, err
+		}
+	}
+	return run, nil
+}
+
 // readPart adds records of one partition to a block. It moves from past them, and reports whether that is the end of the partition.
 func (b *Views) readPart(v *backupView, part *viewPart, from *backupPosition, out *openBlock) (done bool, err error) {
 	switch {
@@ -236,6 +255,22 @@ type backupBlock struct {
 func (k *backupBlock) append(dst []byte) []byte {
 	dst = codec.AppendUvarints(dst, k.Keys, k.Bytes, k.Responses)
 	return append(codec.AppendBytes(dst, k.next), k.Compressed...)
+}
+
+// decodeBlocks returns the blocks in the answer to a step, at least one.
+func decodeBlocks(step backupStep, answer []byte) (blocks []backupBlock, err error) {
+	if step != stepRun {
+		block, err := decodeBackupBlock(answer)
+		return []backupBlock{block}, err
+	}
+	for d := codec.NewDecoder(answer); len(blocks) == 0 || len(d.Rest) > 0; {
+		block, err := decodeBackupBlock(d.Bytes()) // empty after an error, which is malformed too
+		if err != nil {
+			return nil, err
+		}
+		blocks = append(blocks, block)
+	}
+	return blocks, nil
 }
 
 func decodeBackupBlock(b []byte) (k backupBlock, err error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -33,6 +34,7 @@ func (c *Config) readsAtOnce() int {
 type copier struct {
 	*taken
 	prefix  []byte
+	run     int           // blocks in one request
 	reading chan struct{} // holds a token while a node reads a block, and for a pause after it
 	blocks  chan *backupfile.Records
 }
@@ -46,7 +48,10 @@ func (t *taken) copy(ctx context.Context, prefix []byte, w *backupfile.Writer) e
 	c := copier{taken: t, prefix: prefix, reading: make(chan struct{}, reads), blocks: make(chan *backupfile.Records)}
 	g, ctx := errgroup.WithContext(ctx)
 	var readers sync.WaitGroup
-	lanes := max(reads/len(t.shares), 1) // of each node
+	lanes := max(reads/len(t.shares), 1)    // of each node
+	if t.cfg.Level() >= feature.BlockRuns { // a partition is read in order, so with few of them each request needs more blocks
+		c.run = reads / t.state.Partitions
+	}
 	for node, led := range t.shares {
 		for lane := range slices.Chunk(led, (len(led)+lanes-1)/lanes) {
 			readers.Add(1)
@@ -78,6 +83,9 @@ func (c *copier) copyLane(ctx context.Context, node ring.NodeID, lane []worker.L
 		return c.copySingly(ctx, node, lane)
 	}
 	r := Request{ID: c.id, Step: stepBlock, From: backupPosition{Partition: lane[0].Partition}, Last: lane[len(lane)-1].Partition}
+	if c.run > 1 {
+		r.Step, r.Blocks = stepRun, c.run
+	}
 	for {
 		next, err := c.copyBlock(ctx, node, r)
 		if err != nil || next == nil {
@@ -118,7 +126,7 @@ func (c *copier) copyPartition(ctx context.Context, node ring.NodeID, p ring.Par
 	}
 }
 
-// copyBlock has a node read and compress a block. About one node works at a time, and rests for longer than it took: so processors and
+// copyBlock has a node read and compress a block, or a run of them. About one node works at a time, and rests for longer than it took: so processors and
 // disks are free for clients most of the time, and a backup gives way when they are busy. Changes do not rest: they must keep up
 // with the writers.
 func (c *copier) copyBlock(ctx context.Context, node ring.NodeID, r Request) (next []byte, err error) {
@@ -129,19 +137,23 @@ func (c *copier) copyBlock(ctx context.Context, node ring.NodeID, r Request) (ne
 	if err != nil {
 		return nil, fmt.Errorf("read partition %d from node %d: %w", r.From.Partition, node, err)
 	}
-	block, err := decodeBackupBlock(answer)
-	if err != nil || len(block.Compressed) == 0 {
-		return block.next, err
+	blocks, err := decodeBlocks(r.Step, answer)
+	if err != nil {
+		return nil, err
 	}
+	next = blocks[len(blocks)-1].next
+	blocks = slices.DeleteFunc(blocks, func(b backupBlock) bool { return len(b.Compressed) == 0 })
 	worked := time.Since(began) - c.cfg.Router.RoundTrip(node)
-	rested := time.Now().Add(min(worked*3/2, maxRest))
-	select {
-	case c.blocks <- &block.Records:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	rested := time.Now().Add(min(worked*3/2, time.Duration(len(blocks))*maxRest))
+	for i := range blocks {
+		select {
+		case c.blocks <- &blocks[i].Records:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
 	}
 	if !c.changes {
 		routine.Sleep(ctx, time.Until(rested))
 	}
-	return block.next, context.Cause(ctx)
+	return next, context.Cause(ctx)
 }

@@ -41,6 +41,9 @@ const (
 	// Since feature.Archives, in place of stepRead:
 	stepPlan  backupStep = "plan"  // → planned
 	stepBlock backupStep = "block" // a block from From on, up to the end of partition Last → backupBlock
+
+	// Since feature.BlockRuns:
+	stepRun backupStep = "run" // stepBlock up to Blocks times → the answers, each with a length prefix
 )
 
 // Request is a coordinator's request to a node, as JSON.
@@ -53,6 +56,7 @@ type Request struct {
 	Settled []backup.Settled `json:",omitempty"` // in the partition to read
 	Plan    *readPlan        `json:",omitempty"`
 	Last    ring.PartitionID `json:",omitempty"`
+	Blocks  int              `json:",omitempty"`
 	Paced   bool             `json:",omitempty"` // the hold is for changes
 	Held    time.Duration    `json:",omitempty"` // close: how long that may have held another node
 }
@@ -178,6 +182,8 @@ func (b *Views) readStep(ctx context.Context, v *backupView, r Request) ([]byte,
 		return b.plan(v, r.Plan)
 	case stepBlock:
 		return b.readBlock(ctx, v, r.From, r.Last)
+	case stepRun:
+		return b.readRun(ctx, v, r)
 	}
 	return nil, router.ErrMalformed
 }
