@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/internal/copying"
 )
 
 // damage damages the replicas of partition 0 on some nodes.
@@ -48,21 +49,21 @@ func TestWhatCountsAsACopy(t *testing.T) {
 		"a large replica is received": {
 			3, func(f *health.Facts) {
 				f.Partitions[0].Voters = []int{0, 1}
-				f.Copies = []health.Copy{{Partition: 1, Node: 1, Bytes: 1e8}, {Node: 2, Done: 4e9, Bytes: 1e10, SecondsLeft: 480}}
+				f.Copies = []copying.Copy{{Partition: 1, Node: 1, Bytes: 1e8}, {Node: 2, Done: 4e9, Bytes: 1e10, SecondsLeft: 480}}
 			},
 			[]string{"n3 has received 40 % of partition 0 (10 GB), about 8 minutes left."}, []string{"slowed", "partition 1"},
 		},
 		"a repair is installed": {
 			3, func(f *health.Facts) {
 				damage(f, 0)
-				f.Copies = []health.Copy{{Phase: health.Installing, Done: 9e9, Bytes: 1e10}}
+				f.Copies = []copying.Copy{{Phase: copying.Installing, Done: 9e9, Bytes: 1e10}}
 			},
 			[]string{"n1 has installed 90 % of partition 0 (10 GB)."}, nil,
 		},
 		"writes wait for a replay": {
 			3, func(f *health.Facts) {
 				f.Partitions[0].Behind = []int{2}
-				f.Copies = []health.Copy{{Node: 2, Phase: health.Replaying, Paced: true}}
+				f.Copies = []copying.Copy{{Node: 2, Phase: copying.Replaying, Paced: true}}
 			},
 			[]string{"n3 has a copy of partition 0, and catches up", "Writes to that partition are slowed"}, []string{"All is well"},
 		},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/consumers"
+	"github.com/ringkv/ringkv/internal/copying"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/traffic"
 )
@@ -29,7 +30,7 @@ type Facts struct {
 	UnequalReplicas *int
 	// SecondsLeft is the time until all moves have ended, 0 if it is not known.
 	SecondsLeft float64
-	Copies      []Copy
+	Copies      []copying.Copy
 }
 
 // Node is a member.

@@ -39,7 +39,7 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 		}
 		return c, []Problem{p}
 	}
-	p.Effect = join("The missing replicas are being copied"+f.timeLeft()+".", copying(f))
+	p.Effect = join("The missing replicas are being copied"+f.timeLeft()+".", copyProgress(f))
 	if full := f.behindForSpace(); len(full) > 0 {
 		p.Effect = "Missing replicas wait for disk space on " + list(f.names(full), "and") + "."
 	}
@@ -52,7 +52,7 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 
 // checkCopySpace finds nodes that refuse a copy of a replica because it does not fit. checkDisks reports those that are nearly full.
 func checkCopySpace(f *Facts) (Check, []Problem) {
-	const twice = "While it is installed, a replica needs about twice its size above the reserve."
+	const twice = "While it is installed, a replica needs up to twice its size above the reserve."
 	lacking := alike{summary: "The disks of %s lack space to receive replicas.", effect: "Transfers wait. " + twice, steps: moreSpaceOnMany()}
 	for _, i := range f.nodesWhere(func(_ int, n *Node) bool { return n.LacksForCopies > 0 && n.diskLevel() == 0 }) {
 		n := &f.Nodes[i]
@@ -97,7 +97,7 @@ func moving(f *Facts) string {
 	if len(sentences) > 3 {
 		sentences = append(sentences[:2], fmt.Sprintf("Replicas of %d more nodes move.", len(sentences)-2))
 	}
-	return join(append(sentences, copying(f))...)
+	return join(append(sentences, copyProgress(f))...)
 }
 
 // tolerance says what may fail without an effect on clients.
@@ -196,7 +196,7 @@ func checkEquality(f *Facts) (Check, []Problem) {
 			Summary: fmt.Sprintf(either(len(damaged) == 1, "The disk of %s has damaged %s.", "The disks of %s have damaged %s."),
 				names, count(replicas, "replica")),
 			Effect: join("Damaged data is not served. A healthy replica replaces it. Where there is none, requests for the lost keys fail.",
-				copying(f)),
+				copyProgress(f)),
 			Steps: []Step{
 				{Text: "Start the nodes that are down, and wait until the replicas are copied."},
 				{Text: "If it remains, don't wipe the disk of " + list(f.names(damaged), "or") + ". The only copy of other keys may be there. " +

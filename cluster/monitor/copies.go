@@ -1,21 +1,21 @@
 package monitor
 
 import (
-	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/transfer"
+	"github.com/ringkv/ringkv/internal/copying"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // copiesOf returns the copies of replicas that are under way, whatever their cause: a move, a long absence or a repair.
-func copiesOf(answers []answer) (copies []health.Copy) {
+func copiesOf(answers []answer) (copies []copying.Copy) {
 	paced := make(map[ring.PartitionID]bool)
 	for i := range answers {
 		for _, g := range answers[i].groups() {
 			paced[g.Partition] = paced[g.Partition] || g.Paced
 			for _, id := range g.Replaying {
 				if node := indexOf(answers, id); node >= 0 && answers[node].alive {
-					copies = append(copies, health.Copy{
-						Partition: int(g.Partition), Node: node, Phase: health.Replaying, Bytes: int64(g.Bytes), Paced: g.Paced,
+					copies = append(copies, copying.Copy{
+						Partition: int(g.Partition), Node: node, Phase: copying.Replaying, Bytes: int64(g.Bytes), Paced: g.Paced,
 					})
 				}
 			}
@@ -26,11 +26,11 @@ func copiesOf(answers []answer) (copies []health.Copy) {
 			continue
 		}
 		for _, c := range answers[i].report.Copies {
-			phase := health.Receiving
+			phase := copying.Receiving
 			if c.Installing {
-				phase = health.Installing
+				phase = copying.Installing
 			}
-			copies = append(copies, health.Copy{
+			copies = append(copies, copying.Copy{
 				Partition: int(c.Partition), Node: i, Phase: phase, Done: c.Bytes, Bytes: c.Total, SecondsLeft: secondsLeftOf(&c), Paced: paced[c.Partition],
 			})
 		}

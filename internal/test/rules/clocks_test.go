@@ -25,7 +25,7 @@ var wallClocks = map[string]string{
 	"cluster/internal/backups/standby.go": "the time of a standby's data, for a warning and a metric",
 	"storage/changelog/names.go":          "how long the names of changed keys stay; without them an archive copies more",
 	"internal/app/archive/cursor.go":      "a file's name, in a cursor",
-	"cluster/transfer/file.go":            "a file's name",
+	"cluster/transfer/partial.go":         "a file's name",
 	"cluster/internal/tokens/tokens.go":   "the expiry of an access token on a node without a majority",
 	"txn/service/coordinate.go":           "the age of a transaction: who waits for whom",
 	"txn/internal/arbiter/message.go":     "the same for one that has waited for its turn",

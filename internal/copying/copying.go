@@ -1,0 +1,22 @@
+// Package copying has the progress of a replica's copy, as package monitor reports it to package health. It has no logic.
+package copying
+
+// Copy is a replica that a node gets from another one.
+type Copy struct {
+	Partition   int
+	Node        int // that gets it; an index in health.Facts.Nodes
+	Phase       Phase
+	Done, Bytes int64   // of this phase, and of the whole replica
+	SecondsLeft float64 // until it is installed; 0 if that is not known
+	Paced       bool    // writes wait for it
+}
+
+// Phase is what a node does with a copy.
+type Phase uint8
+
+// The phases, in their order.
+const (
+	Receiving  Phase = iota // into a file
+	Installing              // from that file
+	Replaying               // the writes that were made meanwhile
+)
