@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"sync"
@@ -36,7 +35,6 @@ type running struct {
 	bytes, size int64
 	installing  bool
 	begun       time.Time
-	resumed     time.Time // the end of its last pause; zero before the first
 }
 
 func (p *progress) begin(group ring.PartitionID) *running {
@@ -72,13 +70,16 @@ func (p *progress) pace(r *running, bytes int64, now time.Time) time.Duration {
 	if p.rate <= 0 {
 		return 0
 	}
-	if from := cmp.Or(r.resumed, now); p.free.Before(from) { // the time that these bytes took to arrive counts
+	// The time that a piece takes to arrive counts, although its bytes are counted in several calls.
+	if from := now.Add(-min(now.Sub(r.begun), p.timeFor(pieceBytes))); p.free.Before(from) {
 		p.free = from
 	}
-	p.free = p.free.Add(time.Duration(float64(bytes) / float64(p.rate) * float64(time.Second)))
-	pause := max(p.free.Sub(now), 0)
-	r.resumed = now.Add(pause)
-	return pause
+	p.free = p.free.Add(p.timeFor(bytes))
+	return max(p.free.Sub(now), 0)
+}
+
+func (p *progress) timeFor(bytes int64) time.Duration {
+	return time.Duration(float64(bytes) / float64(p.rate) * float64(time.Second))
 }
 
 func (p *progress) setSize(r *running, size int64) {

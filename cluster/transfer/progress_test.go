@@ -1,19 +1,15 @@
 package transfer
 
 import (
+	"bytes"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
-)
 
-// The time that a piece takes to arrive is part of its pause.
-func TestPaceCountsTheTimeOfTheTransfer(t *testing.T) {
-	p, r, now := progress{rate: 1 << 20}, &running{}, time.Now()
-	now = now.Add(p.pace(r, 1<<20, now) + 300*time.Millisecond)
-	if pause := p.pace(r, 1<<20, now); pause != 700*time.Millisecond {
-		t.Errorf("1 MiB that took 300 ms waits for %v", pause)
-	}
-}
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/storage/snapshot"
+)
 
 // TestPaceIsShared shows that two snapshots together keep to the rate, and that time without a snapshot is not saved up.
 func TestPaceIsShared(t *testing.T) {
@@ -39,8 +35,38 @@ func TestPaceIsShared(t *testing.T) {
 			t.Errorf("4 MiB at 1 MiB/s took %v", took)
 		}
 		time.Sleep(time.Minute)
-		if pause := p.pace(&running{}, 1<<20, time.Now()); pause != time.Second {
+		if pause := p.pace(p.begin(1), 1<<20, time.Now()); pause != time.Second {
 			t.Errorf("after a pause, 1 MiB waits for %v", pause)
+		}
+	})
+}
+
+// A piece has several frames. The time that it takes to arrive counts for all of them.
+func TestPiecesThatArriveAtTheRateAreNotDelayed(t *testing.T) {
+	var data bytes.Buffer
+	v := filledEngine(t).View()
+	defer v.Close()
+	if err := snapshot.Write(v, testPartition, &data); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		files := newDir(t, worker.Normal)
+		files.progress.rate = pieceBytes
+		var fetching time.Duration
+		pieces := &pieceReader{fetch: func(int64) ([]byte, error) {
+			if data.Len() == 0 {
+				return nil, io.EOF
+			}
+			time.Sleep(time.Second)
+			fetching += time.Second
+			return data.Next(pieceBytes), nil
+		}}
+		begun := time.Now()
+		if _, _, err := files.receive(t.Context(), testPartition, pieces); err != nil {
+			t.Fatal(err)
+		}
+		if paused := time.Since(begun) - fetching; paused > time.Second/10 {
+			t.Errorf("paused for %v", paused)
 		}
 	})
 }
