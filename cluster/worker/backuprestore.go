@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // ErrRestoring is returned while a backup is restored into the cluster. The request had no effect.
@@ -35,17 +36,20 @@ type backupRestore struct {
 // update also waits for installations: a snapshot may bring a part of a backup.
 func (b *backupRestore) update(groups []*group) {
 	b.partial.Store(slices.ContainsFunc(groups, func(g *group) bool {
-		return g.part.Restoring() || installsPartOfBackup(g) || (g.install != nil || g.halted()) && b.partial.Load()
+		return g.part.Restoring() || installedRestore(g).Loading || (g.install != nil || g.halted()) && b.partial.Load()
 	}))
 	b.standby.Store(slices.ContainsFunc(groups, func(g *group) bool {
-		return g.part.Standby() || (g.install != nil || g.halted()) && b.standby.Load()
+		r := installedRestore(g)
+		return g.part.Standby() || r.Loading && r.Standby || (g.install != nil || g.halted()) && b.standby.Load()
 	}))
 }
 
-// installsPartOfBackup reports whether a group has begun to install the snapshot of a partition that is being restored.
-func installsPartOfBackup(g *group) bool {
-	in := cmp.Or(g.install, g.restore)
-	return in != nil && in.steps != nil && in.steps.Meta().Restore.Loading
+// installedRestore returns the restore in the snapshot that a group has begun to install; the zero Restore if there is none.
+func installedRestore(g *group) layout.Restore {
+	if in := cmp.Or(g.install, g.restore); in != nil {
+		return in.meta.Restore
+	}
+	return layout.Restore{}
 }
 
 // loadedKeys returns how many keys a group has while a backup is restored into it, and false at other times.

@@ -38,3 +38,17 @@ func TestSnapshotBeginsAndEndsASuspensionAtOnce(t *testing.T) {
 		}
 	}
 }
+
+// The node serves while it installs the snapshot again, and has no other state that tells of the standby.
+func TestStandbyIsKnownWhileAnInterruptedInstallationGoesOn(t *testing.T) {
+	n := newInstaller(t)
+	begin := &command.Command{Kind: command.KindRestore, Level: feature.Standbys, Restore: &command.Restore{Step: command.StandbyBegin, ID: 1}}
+	md, file := n.snapshotOf(0, "standby", command.Append(nil, begin), 40, 4, leader, follower, other)
+	n.deliverTo(0, follower, md, file)
+	n.must(n.turn())
+	for n.start(); n.worker.Installing() > 0; n.must(n.turn()) {
+		if !n.worker.ClientsWait() || !n.worker.Standby() {
+			t.Fatalf("clients wait: %t, standby: %t", n.worker.ClientsWait(), n.worker.Standby())
+		}
+	}
+}

@@ -41,6 +41,7 @@ type install struct {
 	file   SnapshotFile
 	reader io.ReadCloser // of file, during the steps
 	steps  *snapshot.Installer
+	meta   layout.Meta // of file; zero before the first step, unless the installation is resumed
 	wipe   wipe
 
 	resumed bool // after a crash, so nothing tells where the file came from
@@ -90,6 +91,7 @@ func (s *replicaSet) stepInstall(in *install, p ring.PartitionID) (done bool, er
 		in.steps, err = snapshot.NewInstaller(s.cfg.Engine, p, in.reader, in.file.Name())
 	}
 	if err == nil {
+		in.meta = in.steps.Meta()
 		done, err = in.steps.Step()
 		s.disk.sync.dirty = true
 	}
@@ -188,8 +190,9 @@ func (s *replicaSet) endInstall(g *group) error {
 }
 
 // interruptedInstall returns the file of an installation that a crash has interrupted, and the Meta in it. If the file is unreadable, it
-// starts to delete what the installation has left. The marker stays, so the replica opens halted.
-func (s *replicaSet) interruptedInstall(p ring.PartitionID) (SnapshotFile, layout.Meta, error) {
+// starts to delete what the installation has left. The marker stays, so the replica opens halted. It does the same unless resume is set:
+// the file of an installation that was given up may still exist.
+func (s *replicaSet) interruptedInstall(p ring.PartitionID, resume bool) (SnapshotFile, layout.Meta, error) {
 	v := s.cfg.Engine.View()
 	marker, err := layout.ReadMarker(v, p)
 	v.Close()
@@ -199,7 +202,7 @@ func (s *replicaSet) interruptedInstall(p ring.PartitionID) (SnapshotFile, layou
 	if err != nil || marker.Kind == layout.NoMarker {
 		return nil, layout.Meta{}, err
 	}
-	if marker.Kind == layout.InstallMarker {
+	if resume && marker.Kind == layout.InstallMarker {
 		file, m, err := s.openSnapshot(marker.File)
 		if err == nil {
 			return file, m, nil
@@ -235,9 +238,9 @@ func (s *replicaSet) resumeInstall(p ring.PartitionID, id replica.ID, file Snaps
 		return err
 	}
 	if s.disk.logOutdated(p, m) {
-		g.install = &install{file: file} // it takes no messages, or the leader would send another snapshot
+		g.install = &install{file: file, meta: m} // it takes no messages, or the leader would send another snapshot
 	} else {
-		g.restore = &install{file: file, resumed: true}
+		g.restore = &install{file: file, meta: m, resumed: true}
 	}
 	for p == ring.MetaPartition && s.groups[p] == g {
 		done, err := s.stepInstallOf(g)

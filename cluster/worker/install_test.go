@@ -262,3 +262,17 @@ func TestRepairWaitsOnAFullDiskWhileNoOtherNodeLeads(t *testing.T) {
 	n.run()
 	n.wantGivenUp()
 }
+
+// A file system may refuse to delete a file, for example one that copies on write and is full.
+func TestInstallationIsGivenUpEvenIfItsFileStays(t *testing.T) {
+	n := newInstaller(t)
+	n.keepsSnapshots = true
+	n.deliverSnapshot("second", 40, 4)
+	file := n.snapshots["second"]
+	file[len(file)-1]++
+	for range 20 {
+		n.must(n.turn())
+	}
+	clear(n.snapshots)
+	n.wantGivenUp()
+}

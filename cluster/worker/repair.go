@@ -100,7 +100,7 @@ func (s *replicaSet) endRestore(g *group) error {
 		return err
 	}
 	in.file.Remove()
-	s.cfg.Logger.Info("replica restored", "partition", g.id, "index", in.steps.Meta().Applied)
+	s.cfg.Logger.Info("replica restored", "partition", g.id, "index", in.meta.Applied)
 	return nil
 }
 
@@ -110,5 +110,5 @@ func (s *replicaSet) reopen(g *group) error {
 		return err
 	}
 	s.remove(g)
-	return s.openGroup(g.id)
+	return s.openGroup(g.id, false)
 }

@@ -27,13 +27,13 @@ type replicaSet struct {
 
 func (s *replicaSet) syncEngine() error { return s.disk.syncEngine(s.sorted) }
 
-// openGroup opens a replica at the start of the node.
-func (s *replicaSet) openGroup(id ring.PartitionID) error {
+// openGroup opens a replica from the disk. Only at the start of the node may it resume an installation.
+func (s *replicaSet) openGroup(id ring.PartitionID, resume bool) error {
 	state, _ := s.cfg.Log.HardState(id)
 	if state.Removed {
 		return s.resumeDeletion(id)
 	}
-	file, m, err := s.interruptedInstall(id)
+	file, m, err := s.interruptedInstall(id, resume)
 	if err != nil {
 		return err
 	}

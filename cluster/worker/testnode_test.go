@@ -42,6 +42,7 @@ type testNode struct {
 	copyEntries      uint64      // worker.Config.CopyEntries
 	segmentBytes     int64       // of the log; default 64 KiB
 	snapshots        map[string][]byte
+	keepsSnapshots   bool          // deleting their files fails
 	batchDelay       time.Duration // worker.Config.BatchDelay
 	groupCommitDelay time.Duration // worker.Config.GroupCommitDelay
 	dropMessages     bool          // the outbox drops everything
@@ -253,7 +254,13 @@ type snapshotFile struct {
 }
 
 func (s snapshotFile) Name() string { return s.name }
-func (s snapshotFile) Remove()      { delete(s.m.snapshots, s.name) }
+
+func (s snapshotFile) Remove() {
+	if !s.m.keepsSnapshots {
+		delete(s.m.snapshots, s.name)
+	}
+}
+
 func (s snapshotFile) Open() (io.ReadCloser, error) {
 	b, ok := s.m.snapshots[s.name]
 	if !ok {
