@@ -3,10 +3,12 @@ package worker
 import (
 	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -52,6 +54,9 @@ func (w *Worker) CopyProgress(p ring.PartitionID, to ring.NodeID, share float64,
 		return
 	}
 	l := g.lead
+	if _, ok := l.member(to); !ok { // a node finishes its installation even if its replica was removed
+		return
+	}
 	c := l.copies.to[to]
 	if c == nil {
 		c = &copyPace{credit: firstCredit}
@@ -80,10 +85,32 @@ func (l *leader) delayPaced(op *Op, kind command.Kind) bool {
 	if command.SpaceOf(op.Data) == command.SpaceRenewal || len(l.copies.waiting) == 0 && l.charge(op) {
 		return false
 	}
-	op.Deadline = min(cmp.Or(op.Deadline, math.MaxInt64), l.now+MaxWait)
+	op.Deadline, op.pacedUntil = l.deadline(op), l.pacedUntil(op.Data)
 	l.copies.waiting = append(l.copies.waiting, op)
 	l.copies.delayedAt = l.now
 	return true
+}
+
+// pacedUntil returns when a write goes on without credit, because its client would otherwise lose something. That is the place of a waiter
+// for a lock, which its node keeps by retries, or an ephemeral key, which ordinary puts renew. Those wait for half of the time that the key
+// has left, so writers of keys with TTLs are slowed too.
+func (l *leader) pacedUntil(data []byte) time.Duration {
+	c, err := command.Decode(data)
+	if err == nil && c.Kind == command.KindAcquireLease && c.Lease.Retried {
+		return l.now
+	}
+	if err != nil || c.Kind != command.KindPut || c.TTL == 0 {
+		return math.MaxInt64
+	}
+	v := l.g.host.cfg.Engine.View()
+	defer v.Close()
+	found, _, err := storage.Scan(v, l.g.id, storage.ScanOptions{Start: c.Key, End: slices.Concat(c.Key, []byte{0}), KeysOnly: true})
+	now := l.g.clockNow()
+	if err != nil || len(found) == 0 || found[0].ExpiresAt <= now {
+		return math.MaxInt64
+	}
+	half := min((found[0].ExpiresAt-now)/2, math.MaxInt32) // the longest TTL does not fit into a Duration
+	return l.now + time.Duration(half)*time.Millisecond
 }
 
 // charge takes the cost of a write from all copies that set the pace. It reports false if one has no credit left.
@@ -111,19 +138,23 @@ func (l *leader) releasePaced() {
 		op := l.copies.waiting[0]
 		l.copies.waiting[0] = nil
 		l.copies.waiting = l.copies.waiting[1:]
-		l.admitNow(op)
+		l.readmit(op)
 	}
 }
 
-// tickCopies follows the members' replays, forgets the copies that have ended, and fails the writes that have waited too long.
+// tickCopies follows the members' replays, forgets the copies that have ended, and ends the waits whose time is over.
 func (l *leader) tickCopies() {
 	for node, c := range l.copies.to {
-		m := l.member(node)
-		behind := !l.g.rep.KeepsUp(m)
-		l.noteReplay(c, m, behind)
-		if idle := l.now - c.progressAt; idle >= copyForgotten || idle >= copyStalled && !behind {
+		m, ok := l.member(node)
+		l.noteReplay(c, m)
+		idle := l.now - c.progressAt
+		ended := l.g.rep.KeepsUp(m) && (m.Condition == replica.Healthy || idle >= copyStalled) // a damaged member keeps up during its copy
+		if !ok || ended || idle >= copyForgotten {
 			delete(l.copies.to, node)
 		}
+	}
+	for _, op := range take(&l.copies.waiting, func(op *Op) bool { return op.pacedUntil <= l.now }) {
+		l.readmit(op)
 	}
 	for _, op := range take(&l.copies.waiting, func(op *Op) bool { return op.Deadline <= l.now }) {
 		op.finish(replica.ErrDropped)
@@ -131,10 +162,15 @@ func (l *leader) tickCopies() {
 	l.releasePaced()
 }
 
-func (l *leader) noteReplay(c *copyPace, m replica.Member, behind bool) {
+// replays reports whether a member with a copy has installed that, and gets the entries that were written meanwhile.
+func (l *leader) replays(m replica.Member) bool {
+	return m.Replicating && m.Condition == replica.Healthy && !l.g.rep.KeepsUp(m)
+}
+
+func (l *leader) noteReplay(c *copyPace, m replica.Member) {
 	before := c.replayed
 	c.replayed = 0
-	if !behind || !m.Replicating {
+	if !l.replays(m) {
 		return
 	}
 	c.replayed = m.Match
@@ -148,14 +184,14 @@ func (l *leader) noteReplay(c *copyPace, m replica.Member, behind bool) {
 	c.progressAt = l.now
 }
 
-// member returns what the leader knows of the member on a node; the zero Member if there is none.
-func (l *leader) member(node ring.NodeID) (found replica.Member) {
+// member returns what the leader knows of the member on a node, and false if there is none.
+func (l *leader) member(node ring.NodeID) (found replica.Member, ok bool) {
 	l.g.rep.Members(func(id replica.ID, m replica.Member) {
 		if id.Node() == node && m.Match >= found.Match {
-			found = m
+			found, ok = m, true
 		}
 	})
-	return found
+	return found, ok
 }
 
 // pacing reports whether a write has lately waited for a copy.

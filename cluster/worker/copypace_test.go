@@ -136,13 +136,14 @@ func TestLogIsKeptForACopy(t *testing.T) {
 func TestMemberCatchesUpAfterItsCopy(t *testing.T) {
 	m := copying(t)
 	has := m.meta(0).Applied
-	m.acknowledge(has)
 	for range 8 {
 		m.progress(0.5)
 		m.askMany(32)
 	}
 	m.askMany(8)
-	m.tickAsLeader(7)
+	m.tickAsLeader(6)
+	m.acknowledge(has)
+	m.tickAsLeader(1)
 	answers := m.askMany(100)
 	for step := range uint64(4) {
 		wantDone(t, answers, 10*int(step))
@@ -153,5 +154,87 @@ func TestMemberCatchesUpAfterItsCopy(t *testing.T) {
 	g := m.worker.GroupMembers()[0]
 	if !slices.Contains(g.Replaying, other.Node()) || !slices.Contains(g.Behind, other.Node()) {
 		t.Errorf("the report does not tell that the member replays: %+v", g)
+	}
+}
+
+// The last credit of a copy is used up when the member has caught up. Writers must not wait until the copy counts as stalled.
+func TestWritersGoOnOnceTheMemberHasCaughtUp(t *testing.T) {
+	m := copying(t)
+	answers := m.askMany(40)
+	m.acknowledge(m.log.LastIndex(0))
+	m.tickAsLeader(1)
+	wantDone(t, answers, 40)
+}
+
+// A node goes on with its installation after its replica was removed from the group.
+func TestCopyToANodeWithoutAMemberSlowsNoWriter(t *testing.T) {
+	m := copying(t)
+	m.tickAsLeader(10) // the copy of the member stalls
+	m.worker.CopyProgress(0, 9, 0, math.MaxInt64)
+	wantDone(t, m.askMany(40), 40)
+}
+
+// A damaged member stores the new entries while it fetches its copy. If it lags, it still has no copy.
+func TestDamagedMemberThatLagsDoesNotReplay(t *testing.T) {
+	m := copying(t)
+	m.worker.Deliver(0, &raftpb.Message{
+		Type: raftpb.MsgAppResp.Enum(), To: new(uint64(follower)), From: new(uint64(other)), Term: new(m.term()),
+		Index: new(m.meta(0).Applied), Vote: new(uint64(replica.Damaged)),
+	})
+	for range 4 {
+		m.progress(0.5)
+		m.askMany(32)
+	}
+	m.tickAsLeader(7)
+	if g := m.worker.GroupMembers()[0]; len(g.Replaying) > 0 {
+		t.Errorf("the report tells that the member has its copy: %+v", g)
+	}
+}
+
+// slowCopy lets ticks pass in which the copy reports progress that is worth no write.
+func (m *testNode) slowCopy(ticks int) {
+	for range ticks {
+		m.progress(0)
+		m.tickAsLeader(1)
+	}
+}
+
+// Clients renew ephemeral keys by ordinary puts.
+func TestEphemeralKeyOutlastsASlowCopy(t *testing.T) {
+	m := copying(t)
+	renew := func() *answer {
+		c := command.Command{Kind: command.KindPut, Key: []byte("ephemeral"), TTL: 2000}
+		return m.ask(&worker.Op{Kind: worker.Write, Data: command.Append(nil, &c)})
+	}
+	renew()
+	others := m.askMany(40)
+	renewed := renew()
+	m.slowCopy(25)
+	if !m.exists("ephemeral") {
+		t.Error("the key has expired while its renewal waited")
+	}
+	renewed.want(t, nil)
+	wantDone(t, others, 7)
+}
+
+// A node asks again for a waiter every few seconds. Without that the leader cancels the waiter.
+func TestWaiterKeepsItsPlaceDuringASlowCopy(t *testing.T) {
+	m := copying(t)
+	first := acquire(2, 600_000, 600_000)
+	m.ask(acquire(1, 600_000, 0))
+	m.ask(first)
+	m.askMany(40)
+	m.worker.CancelAcquire(0, first.Acquire)
+	again := acquire(2, 600_000, 600_000)
+	c, err := command.Decode(again.Data)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Lease.Retried = true
+	again.Data = command.Append(nil, &c)
+	m.ask(again)
+	m.slowCopy(80)
+	if n := m.worker.Status()[0].ClientLockWaiters; n != 1 {
+		t.Errorf("the lock has %d waiters", n)
 	}
 }

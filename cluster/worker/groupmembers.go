@@ -90,7 +90,7 @@ func (g *group) describeLed(m *GroupMembers) {
 		if member.Condition != replica.Healthy {
 			m.Damaged = append(m.Damaged, id.Node())
 		}
-		if g.lead.copies.to[id.Node()] != nil && member.Replicating && !g.rep.KeepsUp(member) {
+		if g.lead.copies.to[id.Node()] != nil && g.lead.replays(member) {
 			m.Replaying = append(m.Replaying, id.Node())
 		}
 	})

@@ -76,6 +76,7 @@ type Op struct {
 	queueEntry *lockqueue.Request // its request in the lock queue, if it ever had one
 	duplicate  *Op                // the same prepare sent again; it gets the same answer
 	proposedAt time.Duration
+	pacedUntil time.Duration // Write: when it stops waiting for a copy
 
 	queuedAt    time.Duration // when it met a conflict
 	conflictKey []byte        // the key for which it waits; nil if it waits for none
