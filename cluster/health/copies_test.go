@@ -60,6 +60,10 @@ func TestWhatCountsAsACopy(t *testing.T) {
 			},
 			[]string{"n1 has installed 90 % of partition 0 (10 GB)."}, nil,
 		},
+		"a repair goes on after a restart": {
+			3, func(f *health.Facts) { f.Partitions[0].Damaged = []int{0} },
+			[]string{"1 partition has fewer than 3 replicas"}, []string{"All is well"},
+		},
 		"writes wait for a replay": {
 			3, func(f *health.Facts) {
 				f.Partitions[0].Behind = []int{2}

@@ -9,10 +9,11 @@ import (
 // replicas are damaged, checkEquality does.
 func checkReplicas(f *Facts) (Check, []Problem) {
 	complete, short := 0, 0
+	damageReported := f.anyNode(func(g *Figures) bool { return g.DamagedReplicas > 0 }) // a repair that goes on after a restart is not
 	for i := range f.Partitions {
 		p := &f.Partitions[i]
 		complete += min(f.complete(p), f.Replicas)
-		if f.current(p) < f.Replicas && !p.abandoned() { // checkLeaders has said that nothing is copied there
+		if (f.current(p) < f.Replicas || f.complete(p) < f.Replicas && !damageReported) && !p.abandoned() { // checkLeaders has said that nothing is copied there
 			short++
 		}
 	}

@@ -38,6 +38,7 @@ func (w *Worker) Distrust(p ring.PartitionID) {
 }
 
 func (g *group) distrust() {
+	g.backlogged = false // the end of the backlog must not end this damage
 	if g.install == nil && g.healthy() {
 		g.rep.SetCondition(replica.Damaged)
 		g.handOver()
@@ -48,7 +49,7 @@ func (g *group) distrust() {
 // keys of p, or if the log does not continue the state.
 func (w *Worker) UnmarkDamaged(p ring.PartitionID) {
 	g := w.replicas.groups[p]
-	if g == nil || g.installing() || g.healthy() || g.halted() && g.storedMeta().Applied+1 < w.cfg.Log.FirstIndex(p) {
+	if g == nil || g.installing() || g.healthy() || g.backlogged || g.halted() && g.storedMeta().Applied+1 < w.cfg.Log.FirstIndex(p) {
 		return
 	}
 	if w.cfg.Losses != nil {
@@ -93,6 +94,7 @@ func (c *Config) reportDamage(p ring.PartitionID, err error) {
 
 // halt stops the state machine of a replica. raft goes on. The engine must have no writes of a half-applied entry.
 func (g *group) halt() {
+	g.backlogged = false
 	g.failPending()
 	g.part = emptyPartition(g.id)
 	g.pauseChangeLog()

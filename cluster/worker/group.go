@@ -42,7 +42,8 @@ type group struct {
 	pins   int    // calls of PinLog that are in force
 	pinned uint64 // the index after which they need the log
 
-	skipped skipped
+	skipped    skipped
+	backlogged bool // it counts as damaged only because many entries are not applied yet
 
 	delayed    delayed
 	unfinished bool // it is in janitor.unfinished

@@ -175,6 +175,7 @@ func (s *replicaSet) endInstall(g *group) error {
 	}
 	in.file.Remove()
 	g.part, g.install, g.durable = part, nil, part.Meta().Applied
+	g.backlogged = false
 	g.startChangeLog()
 	g.clock = Clock{part.Meta().Clock, s.now}
 	g.finishAll(g.rep.Installed(in.rd.Snapshot), replica.ErrOutcomeUnknown)

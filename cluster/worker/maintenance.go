@@ -8,6 +8,7 @@ import (
 
 // maintain does the periodic work of one group. Tick calls it.
 func (w *Worker) maintain(g *group) {
+	g.tickBacklog()
 	if !g.healthy() {
 		g.handOver()
 	}

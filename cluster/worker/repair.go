@@ -87,10 +87,10 @@ func (w *Worker) HealthyLearners(p ring.PartitionID) (nodes []ring.NodeID) {
 	return nodes
 }
 
-// Restoring reports whether a snapshot is being installed in a replica.
+// Restoring reports whether a snapshot is being installed in a replica, or whether a large backlog of entries is still applied after that.
 func (w *Worker) Restoring(p ring.PartitionID) bool {
 	g := w.replicas.groups[p]
-	return g != nil && g.installing()
+	return g != nil && (g.installing() || g.backlogged)
 }
 
 // endRestore opens the replica with its new state.

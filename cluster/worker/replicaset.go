@@ -97,6 +97,7 @@ func (s *replicaSet) start(
 		durable: part.Meta().Applied, // the caller has synced the engine
 	}
 	s.groups[id] = g
+	g.noteBacklog()
 	g.startChangeLog()
 	at, _ := slices.BinarySearchFunc(s.sorted, id, func(g *group, id ring.PartitionID) int { return int(g.id) - int(id) })
 	s.sorted = slices.Insert(s.sorted, at, g)

@@ -193,10 +193,13 @@ func (p *largePartition) await(done func(h *api.Health) bool) {
 	}
 }
 
-// awaitHealthy waits for three complete replicas. Other warnings do not count: the nodes share one disk, whose space a copy takes fast.
+// awaitHealthy waits for three complete replicas on nodes that answer. Other warnings do not count: the nodes share one disk, whose space
+// a copy takes fast.
 func (p *largePartition) awaitHealthy() {
 	p.await(func(h *api.Health) bool {
-		return slices.ContainsFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == "replicas" && c.Summary == "3 of 3" })
+		return !slices.ContainsFunc(h.Checks, func(c api.HealthCheck) bool {
+			return c.State != api.HealthOK && slices.Contains([]string{"nodes", "replicas", "replica_check"}, c.Code)
+		})
 	})
 }
 
