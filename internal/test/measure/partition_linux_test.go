@@ -267,12 +267,16 @@ func (p *largePartition) scrub() {
 
 // comparison counts the CPU time of a follower, whose first scrub comes later. The leader's does not, so the puts wait for both jobs.
 func (p *largePartition) comparison() {
+	p.Pause(10 * time.Second) // until the preferred leader leads; only that one leads again after its restart
 	leader, follower := p.roles()
 	p.restart(3-leader-follower, "5m")
 	p.restart(follower, "5m")
 	p.Pause(30 * time.Second) // the work that follows a start does not count
 	p.restart(leader, "1m")
-	p.await(func(*api.Health) bool { now, _ := p.roles(); return now == leader })
+	p.Eventually("the preferred leader leads again", func() bool {
+		now, _ := p.roles()
+		return now == leader
+	})
 	p.measure("comparison", []int{follower}, func() {
 		p.await(func(*api.Health) bool {
 			unequal, compared := p.metric(leader, `ringkv_replicas_unequal{partition="0"}`)
