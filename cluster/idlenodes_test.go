@@ -1,11 +1,6 @@
 package cluster
 
-import (
-	"slices"
-	"testing"
-
-	"github.com/ringkv/ringkv/internal/idlenodes"
-)
+import "testing"
 
 func TestPlanNotesTooFewPartitions(t *testing.T) {
 	t.Parallel()
@@ -13,8 +8,8 @@ func TestPlanNotesTooFewPartitions(t *testing.T) {
 		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Partitions = 1 })
 		want := func(name string, change Change, noted bool) {
 			p, err := c.nodes[0].Plan(t.Context(), change)
-			if err != nil || slices.ContainsFunc(p.Warnings, idlenodes.IsNote) != noted {
-				t.Errorf("%s: %q, %v; want a note: %v", name, p.Warnings, err, noted)
+			if err != nil || (p.Note != "") != noted {
+				t.Errorf("%s: %q, %v; want a note: %v", name, p.Note, err, noted)
 			}
 		}
 		added := []NewNode{{Name: "n4"}, {Name: "n5"}}

@@ -3619,6 +3619,7 @@ components:
               replicas: {type: integer}
               leaders: {type: integer}
         warnings: {type: array, items: {type: string}}
+        note: {type: string, description: Present if there would be too few partitions for the nodes.}
         before: {$ref: "#/components/schemas/Coupling"}
         after: {$ref: "#/components/schemas/Coupling"}
     Moves:

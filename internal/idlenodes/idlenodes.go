@@ -1,10 +1,7 @@
 // Package idlenodes has the note about a cluster with too few partitions for its nodes. Health and plans share it.
 package idlenodes
 
-import (
-	"fmt"
-	"strings"
-)
+import "fmt"
 
 const advice = " To use more nodes, change the number of partitions: " +
 	"https://github.com/ringkv/ringkv/blob/main/docs/standby.md#change-the-number-of-partitions"
@@ -18,6 +15,3 @@ func Note(partitions, replicasOfEach, nodes int) string {
 	}
 	return fmt.Sprintf("With --partitions %d and --replicas %d, only %d of %d nodes can hold data.%s", partitions, replicasOfEach, usable, nodes, advice)
 }
-
-// IsNote reports whether one of a plan's warnings is the note.
-func IsNote(warning string) bool { return strings.HasSuffix(warning, advice) }

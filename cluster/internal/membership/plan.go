@@ -39,6 +39,7 @@ type Plan struct {
 	Seconds       float64
 	Nodes         []PlannedNode // by name
 	Warnings      []string
+	Note          string // about too few partitions
 	Before, After ring.Coupling
 }
 
@@ -91,9 +92,7 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 		_, isMember := now.Node(n.ID)
 		return n.State == meta.Draining || isMember && !m.liveness.Alive(n.ID)
 	})
-	if note := idlenodes.Note(next.Partitions, next.Replicas, len(takers)); note != "" {
-		p.Warnings = append(p.Warnings, note)
-	}
+	p.Note = idlenodes.Note(next.Partitions, next.Replicas, len(takers))
 	return p, nil
 }
 

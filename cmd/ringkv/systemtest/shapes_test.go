@@ -186,7 +186,7 @@ func TestTooFewPartitions(t *testing.T) {
 	wantNote(false, "", "status")
 	wantNote(false, "", "ring")
 	wantNote(true, "note: ", "plan", "--add", "n4")
-	wantNote(true, `"warnings":["`, "plan", "--add", "n4", "--json")
+	wantNote(true, `"note":"`, "plan", "--add", "n4", "--json")
 
 	f.StartReady(3)
 	f.Eventually("all is well with four nodes", func() bool {

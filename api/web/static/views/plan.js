@@ -58,7 +58,7 @@ export function drawPlan() {
     sayPlain(plan ? title(body, plan) : 'What would a change move?', plan ? `This is a plan: nothing has changed yet. ${leastText(plan)}` : 'Add, drain or remove nodes here. Nothing changes by that.', close),
     h('div', { class: 'ringview' }, plan && figure(plan, nodes, added),
       h('div', { class: 'side' }, whatIf(changes, nodes), error && h('p', { class: 'note', role: 'alert' }, icon.warning(), h('span', {}, error)),
-        plan && [balance(plan, nodes, changes), plan.warnings?.map(w => h('p', { class: 'note' }, icon.warning(), h('span', {}, w)))], (plan || asked.old) && changes.length > 0 && carryOut(changes, plan, nodes))),
+        plan && [balance(plan, nodes, changes), plan.warnings?.map(w => h('p', { class: 'note' }, icon.warning(), h('span', {}, w))), plan.note && h('p', { class: 'note' }, plan.note)], (plan || asked.old) && changes.length > 0 && carryOut(changes, plan, nodes))),
   ];
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
-	"github.com/ringkv/ringkv/internal/idlenodes"
 )
 
 func (a *app) planCommand() *cobra.Command {
@@ -78,17 +77,21 @@ func planDetails(p *api.Plan) string {
 	text := cli.Table("NAME\tREPLICAS\tLEADERS\n", p.Nodes, func(n *api.PlannedNode) string {
 		return fmt.Sprintf("%s\t%d\t%d", output.Escape(n.Name), n.Replicas, n.Leaders)
 	})
-	for _, warning := range p.Warnings {
-		text += "\n" + warningText(warning) + "\n"
+	for _, remark := range planRemarks(p) {
+		text += "\n" + remark + "\n"
 	}
 	return text
 }
 
-func warningText(warning string) string {
-	if idlenodes.IsNote(warning) {
-		return "note: " + output.Escape(warning)
+// planRemarks returns a line for each warning, and for the note.
+func planRemarks(p *api.Plan) (lines []string) {
+	for _, warning := range p.Warnings {
+		lines = append(lines, "warning: "+output.Escape(warning))
 	}
-	return "warning: " + output.Escape(warning)
+	if p.Note != "" {
+		lines = append(lines, "note: "+output.Escape(p.Note))
+	}
+	return lines
 }
 
 // planText is a plan in a sentence.
@@ -110,7 +113,7 @@ func (a *app) showPlan(ctx context.Context, c *client.Client, r api.PlanRequest)
 		return // the change itself says why it can't be made
 	}
 	_, _ = fmt.Fprintln(a.Stderr, planText(&r, &p))
-	for _, warning := range p.Warnings {
-		_, _ = fmt.Fprintln(a.Stderr, warningText(warning))
+	for _, remark := range planRemarks(&p) {
+		_, _ = fmt.Fprintln(a.Stderr, remark)
 	}
 }
