@@ -17,14 +17,14 @@ func copyProgress(f *Facts) string {
 	if len(f.Copies) == 0 {
 		return ""
 	}
-	c := slices.MaxFunc(f.Copies, func(a, b copying.Copy) int { return cmp.Compare(a.Bytes, b.Bytes) })
+	c := slices.MaxFunc(f.Copies, func(a, b copying.Copy) int { return cmp.Compare(a.Total, b.Total) })
 	if i := slices.IndexFunc(f.Copies, func(c copying.Copy) bool { return c.Paced }); i >= 0 {
 		c = f.Copies[i]
 	}
 	if c.Paced {
 		return progressOf(f, &c) + " Writes to that partition are slowed, so that the copy can finish."
 	}
-	if c.Bytes < longCopyBytes {
+	if c.Total < longCopyBytes {
 		return ""
 	}
 	return progressOf(f, &c)
@@ -35,10 +35,14 @@ func progressOf(f *Facts, c *copying.Copy) string {
 	if c.Phase == copying.Replaying {
 		return fmt.Sprintf("%s has a copy of partition %d, and catches up with the writes since then.", name, c.Partition)
 	}
+	percent := 100 * c.Done / max(c.Total, 1)
+	if c.Phase == copying.Receiving && percent >= 99 { // the estimate omits idempotency keys, so much more may follow
+		return fmt.Sprintf("%s has received %s of partition %d.", name, size(c.Done), c.Partition)
+	}
 	left := ""
 	if c.SecondsLeft > 0 && f.SecondsLeft <= 0 { // otherwise the sentence before tells the time
 		left = ", about " + about(time.Duration(c.SecondsLeft*float64(time.Second))) + " left"
 	}
 	verb := either(c.Phase == copying.Receiving, "received", "installed")
-	return fmt.Sprintf("%s has %s %d %% of partition %d (%s)%s.", name, verb, 100*c.Done/max(c.Bytes, 1), c.Partition, size(c.Bytes), left)
+	return fmt.Sprintf("%s has %s %d %% of partition %d (%s)%s.", name, verb, percent, c.Partition, size(c.Total), left)
 }

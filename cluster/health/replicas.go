@@ -9,11 +9,13 @@ import (
 // replicas are damaged, checkEquality does.
 func checkReplicas(f *Facts) (Check, []Problem) {
 	complete, short := 0, 0
-	damageReported := f.anyNode(func(g *Figures) bool { return g.DamagedReplicas > 0 }) // a repair that goes on after a restart is not
+	// checkEquality reports damaged replicas, but not one whose repair continues after a restart. That one counts as missing here.
+	damageReported := f.anyNode(func(g *Figures) bool { return g.DamagedReplicas > 0 })
 	for i := range f.Partitions {
 		p := &f.Partitions[i]
 		complete += min(f.complete(p), f.Replicas)
-		if (f.current(p) < f.Replicas || f.complete(p) < f.Replicas && !damageReported) && !p.abandoned() { // checkLeaders has said that nothing is copied there
+		missing := f.current(p) < f.Replicas || !damageReported && f.complete(p) < f.Replicas
+		if missing && !p.abandoned() { // checkLeaders has said that nothing is copied there
 			short++
 		}
 	}
@@ -31,7 +33,7 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 	p := Problem{Code: "few_replicas", State: Warning, Summary: fmt.Sprintf("%s %s fewer than %s.", count(short, "partition"), have(short), count(f.Replicas, "replica"))}
 	taking := f.takers()
 	if missing := f.Replicas - taking; missing > 0 {
-		p.Effect = fmt.Sprintf("Only %s %s data. %s", count(taking, "node"), either(taking == 1, "takes", "take"), tolerance(f))
+		p.Effect = join(fmt.Sprintf("Only %s %s data.", count(taking, "node"), either(taking == 1, "takes", "take")), tolerance(f), copyProgress(f))
 		p.Steps = []Step{{Text: fmt.Sprintf("Start %s with --join.", either(missing == 1, "another node", fmt.Sprintf("%d more nodes", missing)))}}
 		for i := range f.Nodes {
 			if n := &f.Nodes[i]; n.Alive && n.Draining {
@@ -53,7 +55,7 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 
 // checkCopySpace finds nodes that refuse a copy of a replica because it does not fit. checkDisks reports those that are nearly full.
 func checkCopySpace(f *Facts) (Check, []Problem) {
-	const twice = "While it is installed, a replica needs up to twice its size above the reserve."
+	const twice = "While it is installed, a new replica needs about twice its size above the reserve."
 	lacking := alike{summary: "The disks of %s lack space to receive replicas.", effect: "Transfers wait. " + twice, steps: moreSpaceOnMany()}
 	for _, i := range f.nodesWhere(func(_ int, n *Node) bool { return n.LacksForCopies > 0 && n.diskLevel() == 0 }) {
 		n := &f.Nodes[i]

@@ -15,7 +15,7 @@ func copiesOf(answers []answer) (copies []copying.Copy) {
 			for _, id := range g.Replaying {
 				if node := indexOf(answers, id); node >= 0 && answers[node].alive {
 					copies = append(copies, copying.Copy{
-						Partition: int(g.Partition), Node: node, Phase: copying.Replaying, Bytes: int64(g.Bytes), Paced: g.Paced,
+						Partition: int(g.Partition), Node: node, Phase: copying.Replaying, Total: int64(g.Bytes), Paced: g.Paced,
 					})
 				}
 			}
@@ -31,7 +31,7 @@ func copiesOf(answers []answer) (copies []copying.Copy) {
 				phase = copying.Installing
 			}
 			copies = append(copies, copying.Copy{
-				Partition: int(c.Partition), Node: i, Phase: phase, Done: c.Bytes, Bytes: c.Total, SecondsLeft: secondsLeftOf(&c), Paced: paced[c.Partition],
+				Partition: int(c.Partition), Node: i, Phase: phase, Done: c.Bytes, Total: c.Total, SecondsLeft: secondsLeftOf(&c), Paced: paced[c.Partition],
 			})
 		}
 	}

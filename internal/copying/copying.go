@@ -6,7 +6,7 @@ type Copy struct {
 	Partition   int
 	Node        int // that gets it; an index in health.Facts.Nodes
 	Phase       Phase
-	Done, Bytes int64   // of this phase, and of the whole replica
+	Done, Total int64   // bytes of this phase, and of the whole replica; Total is an estimate while it is received
 	SecondsLeft float64 // until it is installed; 0 if that is not known
 	Paced       bool    // writes wait for it
 }

@@ -21,7 +21,7 @@ export function progress(moves, nodes) {
   return {
     to: to.length === 1 ? to[0] : '', from: from.length === 1 ? from[0] : '', share: all ? done / all : 0,
     bar: bar(all ? done / all : 0, nodes && to.length === 1 && fill(nodes.get(to[0]))), text: all ? bytesOf(done, all) : plural(list.length, 'partition'),
-    speed: speed ? `${bytes(speed)} a second.` : '', left: speed ? (all - done) / speed : Math.max(0, ...list.map(m => m.seconds_left || 0)),
+    speed: speed ? `${bytes(speed)} a second.` : '', left: Math.max(speed ? (all - done) / speed : 0, ...list.map(m => m.seconds_left || 0)),
   };
 }
 
