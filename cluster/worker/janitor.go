@@ -16,11 +16,12 @@ type janitor struct {
 }
 
 const (
-	// nodeCommands is how many maintenance commands of one kind the groups of a node may have in flight together, if it has fewer groups.
-	// One command removes little, so a single one for each round trip would not keep up with the writers of a large partition.
+	// nodeCommands is how many maintenance commands of one kind a node may have in flight. Its groups share them equally, and each gets at
+	// least one. One command removes little, so one for each round trip would not keep up with the writers of a large partition.
 	nodeCommands = 64
-	// roundGrowth is the factor from a round that has left work to the next. Its surplus commands find nothing, and cost an entry each.
-	roundGrowth = 16
+	// minLeaseCommands expire as many locks as one command expires keys. Every group may have that many in flight, even if its leader
+	// verifies commands: the first of them verifies for all.
+	minLeaseCommands = storage.MaxExpire / lease.MaxExpire
 )
 
 // maintenanceProposals are the maintenance commands of a leader that are proposed and not applied yet.
@@ -34,20 +35,18 @@ type maintenanceProposals struct {
 // round is some equal commands that are proposed together. Each continues where the one before has stopped. The next round begins when all
 // are applied.
 type round struct {
-	size    int
 	pending int  // commands that are not applied yet
 	more    bool // the last one that was applied has reached its limit
 }
 
-// begin returns the size of the next round.
+// begin returns the size of the next round: limit if the last round has left work, and otherwise 1. Surplus commands find nothing, and cost
+// an entry each.
 func (r *round) begin(limit int) int {
-	if r.more {
-		r.size = min(max(r.size, 1)*roundGrowth, limit)
-	} else {
-		r.size = 1
+	if !r.more {
+		return 1
 	}
 	r.more = false
-	return r.size
+	return limit
 }
 
 // noteApplied counts a command. It returns more.

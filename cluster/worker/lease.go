@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/lease"
 )
@@ -127,8 +126,7 @@ func (l *leader) expireLeases() {
 	if !ok || l.proposed.expireLeases.pending > 0 || now < expireSlack || next > now-expireSlack || !l.g.rep.Serving() {
 		return
 	}
-	const likeKeys = storage.MaxExpire / lease.MaxExpire // commands for as many locks as one has keys; the first verifies for all
-	for range l.proposed.expireLeases.begin(max(l.maxCommands(), likeKeys)) {
+	for range l.proposed.expireLeases.begin(max(l.maxCommands(), minLeaseCommands)) {
 		l.proposeLeaseExpiry()
 	}
 }

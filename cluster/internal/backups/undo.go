@@ -65,10 +65,10 @@ func (r *Restorer) giveUp(ctx context.Context, id uint64, partitions int) error 
 	})
 }
 
-// repeatUndo repeats a step until it finds nothing to delete. Each entry goes on where the last has stopped, so it sends twice as many in each
-// round trip, up to most.
-func (r *Restorer) repeatUndo(ctx context.Context, p ring.PartitionID, undo command.Restore, most int) error {
-	for steps := 1; ; steps = min(2*steps, most) {
+// repeatUndo repeats a step until it finds nothing to delete. Each entry goes on where the last has stopped, so it sends several in each round
+// trip.
+func (r *Restorer) repeatUndo(ctx context.Context, p ring.PartitionID, undo command.Restore, steps int) error {
+	for {
 		var g errgroup.Group
 		var done atomic.Bool
 		for range steps {
