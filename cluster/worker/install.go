@@ -190,28 +190,20 @@ func (s *replicaSet) endInstall(g *group) error {
 	return nil
 }
 
-// interruptedInstall returns the file of an installation that a crash has interrupted, and the Meta in it. If the file is unreadable, it
-// starts to delete what the installation has left. The marker stays, so the replica opens halted. It does the same unless resume is set:
-// the file of an installation that was given up may still exist.
-func (s *replicaSet) interruptedInstall(p ring.PartitionID, resume bool) (SnapshotFile, layout.Meta, error) {
-	v := s.cfg.Engine.View()
-	marker, err := layout.ReadMarker(v, p)
-	v.Close()
-	if errors.Is(err, engine.ErrCorrupt) {
-		return nil, layout.Meta{}, nil // the caller meets it too, and halts the replica
+// openAtStart resumes an installation that a crash has interrupted, or else calls openGroup. A running node must not resume one, because
+// the file of an installation that it has given up may still exist.
+func (s *replicaSet) openAtStart(p ring.PartitionID) error {
+	state, _ := s.cfg.Log.HardState(p)
+	marker, err := s.readMarker(p)
+	if err != nil || state.Removed || marker.Kind != layout.InstallMarker {
+		return s.openGroup(p)
 	}
-	if err != nil || marker.Kind == layout.NoMarker {
-		return nil, layout.Meta{}, err
-	}
-	if resume && marker.Kind == layout.InstallMarker {
-		file, m, err := s.openSnapshot(marker.File)
-		if err == nil {
-			return file, m, nil
-		}
+	file, m, err := s.openSnapshot(marker.File)
+	if err != nil {
 		s.cfg.Logger.Warn("the raft snapshot that was being installed is gone or unreadable", "partition", p, "err", err)
+		return s.openGroup(p)
 	}
-	s.startClearing(p)
-	return nil, layout.Meta{}, nil
+	return s.resumeInstall(p, replica.ID(state.Replica), file, m)
 }
 
 func (s *replicaSet) openSnapshot(name string) (SnapshotFile, layout.Meta, error) {

@@ -110,5 +110,5 @@ func (s *replicaSet) reopen(g *group) error {
 		return err
 	}
 	s.remove(g)
-	return s.openGroup(g.id, false)
+	return s.openGroup(g.id)
 }

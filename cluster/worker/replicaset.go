@@ -27,21 +27,28 @@ type replicaSet struct {
 
 func (s *replicaSet) syncEngine() error { return s.disk.syncEngine(s.sorted) }
 
-// openGroup opens a replica from the disk. Only at the start of the node may it resume an installation.
-func (s *replicaSet) openGroup(id ring.PartitionID, resume bool) error {
+// openGroup opens a replica from the disk. It starts to delete what an unfinished installation has left. The marker stays, so such a
+// replica opens halted.
+func (s *replicaSet) openGroup(id ring.PartitionID) error {
 	state, _ := s.cfg.Log.HardState(id)
 	if state.Removed {
 		return s.resumeDeletion(id)
 	}
-	file, m, err := s.interruptedInstall(id, resume)
-	if err != nil {
+	marker, err := s.readMarker(id)
+	if err != nil && !errors.Is(err, engine.ErrCorrupt) { // openReplica meets the damage too, and halts the replica
 		return err
 	}
-	if file != nil {
-		return s.resumeInstall(id, replica.ID(state.Replica), file, m)
+	if err == nil && marker.Kind != layout.NoMarker {
+		s.startClearing(id)
 	}
 	_, err = s.openReplica(id, replica.ID(state.Replica))
 	return err
+}
+
+func (s *replicaSet) readMarker(id ring.PartitionID) (layout.Marker, error) {
+	v := s.cfg.Engine.View()
+	defer v.Close()
+	return layout.ReadMarker(v, id)
 }
 
 // openReplica starts a replica from what the engine has of it. A damaged one starts too, since its votes and entries count.

@@ -62,7 +62,7 @@ func Open(cfg Config, now time.Duration) (_ *Worker, err error) {
 	}
 	w.replicas.forgetLogPosition()
 	for _, id := range cfg.Log.Groups() {
-		if err := w.replicas.openGroup(id, true); err != nil {
+		if err := w.replicas.openAtStart(id); err != nil {
 			return nil, err
 		}
 	}
