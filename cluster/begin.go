@@ -138,7 +138,7 @@ func (n *Node) serve(admitted *membership.Admission) error {
 		OnInDoubt: n.cfg.OnStuck, OnCheck: n.checker.Applied, Changes: n.changes,
 		Losses: upkeep.Losses{Engine: n.tables, Above: n.engine}, OnDamage: n.scrubber.Report,
 		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes, InflightBytes: n.memory.InflightBytes,
-		CopyEntries: n.memory.CopyEntries, DiskRoom: n.diskRoom,
+		CopyEntries: n.memory.CopyEntries, DiskRoom: n.space.Room,
 		Logger: n.logger, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: n.cfg.HeartbeatTicks,
 		BatchDelay: batchDelay, WatchedUntil: n.watches.WatchedUntil, GroupCommitDelay: groupCommitDelay,
 		LongestRoundTrip: n.router.LongestRoundTrip,
@@ -189,11 +189,7 @@ const (
 )
 
 func (n *Node) openSnapshot(name string) (worker.SnapshotFile, error) {
-	f, err := n.files.Resume(name)
-	if err != nil {
-		return nil, err
-	}
-	return f, nil
+	return n.files.Resume(name), nil
 }
 
 // addDataDir names the data directory in an error that asks the operator to move it away.

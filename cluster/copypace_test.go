@@ -18,38 +18,55 @@ import (
 func TestCopyFinishesBesideAFasterWriter(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	const partitionBytes, valueBytes, room = 4 << 20, 128 << 10, 32 << 20
+	const partitionBytes, room = 4 << 20, 32 << 20
 	settings := func(cfg *Config) {
-		cfg.Partitions, cfg.RaftLogBytes, cfg.CopyBytesPerSecond = 1, MinRaftLogBytes, MinCopyRate
+		cfg.Partitions, cfg.Replicas, cfg.RaftLogBytes, cfg.CopyBytesPerSecond = 1, 5, MinRaftLogBytes, MinCopyRate
 	}
-	for name, begin := range map[string]func(c *testCluster) (receiver *Node){
-		"a new replica": func(c *testCluster) *Node {
-			cfg := c.config("n3")
-			settings(&cfg)
-			cfg.Join = []string{c.nodes[0].gossip.Addr()}
-			c.fill(reserve+room, 0, 1)
-			return start(c.t, cfg)
-		},
-		"a repair": func(c *testCluster) *Node {
-			follower := 1 - c.leaderIndex(0)
-			c.fill(reserve+room, follower) // it keeps the entries in its own log
-			c.nodes[follower].scrubber.Report(0, fmt.Errorf("test: %w", engine.ErrCorrupt))
-			return c.nodes[follower]
-		},
+	limitRoom := func(c *testCluster, node int) {
+		c.fill(reserve+room, node)
+		c.must("measure", c.nodes[node].space.Measure())
+	}
+	add := func(c *testCluster) *Node {
+		cfg := c.config("new")
+		settings(&cfg)
+		cfg.Join = []string{c.nodes[0].gossip.Addr()}
+		for i := range c.nodes {
+			limitRoom(c, i)
+		}
+		return start(c.t, cfg)
+	}
+	repair := func(c *testCluster) *Node {
+		follower := (c.leaderIndex(0) + 1) % len(c.nodes)
+		limitRoom(c, follower) // it keeps the entries in its own log
+		c.nodes[follower].scrubber.Report(0, fmt.Errorf("test: %w", engine.ErrCorrupt))
+		return c.nodes[follower]
+	}
+	for name, tc := range map[string]struct {
+		nodes, valueBytes int
+		begin             func(c *testCluster) (receiver *Node)
+	}{
+		"a new replica":                    {2, 128 << 10, add},
+		"a repair":                         {2, 128 << 10, repair},
+		"a fifth replica, values of 1 MiB": {4, 1 << 20, add},
+		"a repair of one of five":          {5, 1 << 20, repair},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
-				c := newTestCluster(t, 2, settings)
+				c := newTestCluster(t, tc.nodes, settings)
 				write := func(ctx context.Context, key string) error {
-					_, _, err := c.nodes[0].Write(ctx, Write{Key: []byte(key), Value: make([]byte, valueBytes)})
+					_, _, err := c.nodes[0].Write(ctx, Write{Key: []byte(key), Value: make([]byte, tc.valueBytes)})
 					return err
 				}
-				for i := range partitionBytes / valueBytes {
+				for i := range partitionBytes / tc.valueBytes {
 					c.must("put", write(t.Context(), fmt.Sprint("cold/", i)))
 				}
-				before := c.nodes[0].snapshots.Received() + c.nodes[1].snapshots.Received()
-				receiver := begin(c)
+				before := make(map[*Node]uint64)
+				for _, n := range c.nodes {
+					before[n] = n.snapshots.Received()
+				}
+				receiver := tc.begin(c)
 				c.wait("the copy has begun", func() bool { return len(receiver.snapshots.Copies()) > 0 })
+				time.Sleep(150 * time.Millisecond) // until its first report; a real disk has room for the writes of that time
 				var written atomic.Int64
 				var writer sync.WaitGroup
 				defer writer.Wait()
@@ -60,7 +77,7 @@ func TestCopyFinishesBesideAFasterWriter(t *testing.T) {
 						if err := write(ctx, "hot"); err != nil && ctx.Err() == nil {
 							t.Errorf("put: %v", err)
 						}
-						written.Add(valueBytes)
+						written.Add(int64(tc.valueBytes))
 					}
 				})
 				told := false
@@ -78,7 +95,7 @@ func TestCopyFinishesBesideAFasterWriter(t *testing.T) {
 					moves, err := c.nodes[0].Moves(t.Context())
 					return err == nil && len(moves) == 0 && !receiver.executor.Damaged(0)
 				})
-				if got := receiver.snapshots.Received(); got > before+partitionBytes*3/2 {
+				if got := receiver.snapshots.Received() - before[receiver]; got > partitionBytes*3/2 {
 					t.Errorf("%d bytes were received for a partition of %d", got, partitionBytes)
 				}
 			})

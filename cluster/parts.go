@@ -84,7 +84,7 @@ func (n *Node) buildUpkeep() {
 	n.scrubber = scrub.New(scrub.Config{
 		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
 		Replicas: upkeep.DamageMarks{Executor: n.executor}, Logger: n.logger, Unverified: n.tables.DiskBytes() > checkedAtStart,
-		RebuildIndex: func() { n.executor.Do((*worker.Worker).RebuildIndex) }, Jobs: n.proc.Jobs, Room: n.diskRoom,
+		RebuildIndex: func() { n.executor.Do((*worker.Worker).RebuildIndex) }, Jobs: n.proc.Jobs, Room: n.space.Room,
 	})
 	n.snapshots = n.newSnapshots()
 	n.snapshots.Handle(n.peers.Handle)
@@ -181,9 +181,6 @@ func (n *Node) newSnapshots() *transfer.Service {
 		Logger:        n.logger,
 	})
 }
-
-// diskRoom returns the free bytes above the disk's reserve.
-func (n *Node) diskRoom() int64 { return n.space.FreeBytes() - n.space.Reserve() }
 
 // storedBytes returns the size of the keys and values that the engine has of p; 0 if that is not known.
 func (n *Node) storedBytes(p ring.PartitionID) int64 {

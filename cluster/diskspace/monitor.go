@@ -56,6 +56,9 @@ func (m *Monitor) FreeBytes() int64 { return m.free.Load() }
 // Reserve is how many bytes should stay free.
 func (m *Monitor) Reserve() int64 { return m.reserve }
 
+// Room returns the free bytes above the reserve. It is negative once the reserve is in use.
+func (m *Monitor) Room() int64 { return m.FreeBytes() - m.reserve }
+
 // Usage is how full the disk was at the last measurement.
 func (m *Monitor) Usage() worker.DiskUsage { return worker.DiskUsage(m.usage.Load()) }
 

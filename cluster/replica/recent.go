@@ -11,10 +11,11 @@ type recentIndex struct {
 }
 
 func (x *recentIndex) tick(last uint64) {
-	if x.ticks++; x.ticks%recentTicks == 0 {
+	x.ticks++
+	if x.ticks%recentTicks == 0 {
 		x.older, x.newer = x.newer, last
 	}
 }
 
-// KeepsUp reports whether a member gets the entries of this leader as they come.
+// KeepsUp reports whether a member is replicating, and lacks at most maxLag of the entries that this leader had 3 to 6 ticks ago.
 func (r *Replica) KeepsUp(m Member) bool { return m.Replicating && m.Match+maxLag >= r.recent.older }

@@ -26,8 +26,8 @@ type rateLimiter struct {
 	ctx  context.Context
 	rate float64 // bytes a second
 
-	// hurryBelow is the Config.Room at which the reader stops pausing: half of that when its view was opened. A view keeps all values that
-	// are overwritten meanwhile, and that of a large partition is open for an hour.
+	// hurryBelow is half of Config.Room at the time when the reader's view was opened. Below it the reader stops pausing, because the view
+	// keeps all values that are overwritten meanwhile. The view of a large partition is open for an hour.
 	hurryBelow int64
 
 	// disk is nil unless the engine counts what it reads. Keys and values say little of that: tables are compressed, and a read also

@@ -108,24 +108,16 @@ func (d *Dir) Open(name string) (File, error) {
 	return f, err
 }
 
-// Resume returns the file of an installation that a crash has interrupted. It reads only the header, because the installation verifies
-// the rest. It must not run beside Clear.
-func (d *Dir) Resume(name string) (File, error) {
+// Resume returns the file of an installation that a crash has interrupted. It does not verify the file, because the installation does. It
+// must not run beside Clear.
+func (d *Dir) Resume(name string) File {
 	f := File{path: filepath.Join(d.path, filepath.Base(name)), dir: d}
-	r, err := os.Open(f.path)
-	if err != nil {
-		return File{}, err
-	}
-	defer r.Close()
-	if _, err := snapshot.ReadMeta(r); err != nil {
-		return File{}, err
-	}
 	var p ring.PartitionID
 	if _, err := fmt.Sscanf(f.Name(), "%d-", &p); err == nil { // as create names them
 		f.running = d.progress.begin(p)
 	}
 	d.resumed = append(d.resumed, f.Name())
-	return f, nil
+	return f
 }
 
 // Clear removes all files but those of Resume.

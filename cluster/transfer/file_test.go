@@ -105,8 +105,8 @@ func TestResumedFile(t *testing.T) {
 	}
 	files := NewDir(before.path, before.usage)
 	tr := New(Config{Files: files})
-	f, err := files.Resume(received.Name())
-	if err := errors.Join(err, files.Clear()); err != nil {
+	f := files.Resume(received.Name())
+	if err := files.Clear(); err != nil {
 		t.Fatal(err)
 	}
 	r, err := f.Open()

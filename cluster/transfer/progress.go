@@ -70,7 +70,7 @@ func (p *progress) pace(r *running, bytes int64, now time.Time) time.Duration {
 	if p.rate <= 0 {
 		return 0
 	}
-	// The time that a piece takes to arrive counts, although its bytes are counted in several calls.
+	// Credit the time that one piece took to arrive. Otherwise the transfer would be slower than the rate.
 	if from := now.Add(-min(now.Sub(r.begun), p.timeFor(pieceBytes))); p.free.Before(from) {
 		p.free = from
 	}

@@ -63,15 +63,13 @@ func newSpace(disk *diskspace.Monitor) *space {
 	return &space{disk: disk, claims: make(map[string]int64), refused: make(map[ring.PartitionID]refusal)}
 }
 
-func (s *space) room() int64 { return s.disk.FreeBytes() - s.disk.Reserve() }
-
 // claim sets the claim of a file of partition p, which needs total bytes and has written some. The error is errNoRoom, and also errBusy if
 // only other claims are in the way.
 func (s *space) claim(path string, p ring.PartitionID, total, written int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.claims, path)
-	need, room := total-written, s.room()
+	need, room := total-written, s.disk.Room()
 	if need > room {
 		s.refused[p] = refusal{total, time.Now()}
 		return noRoom(total, room+written)
@@ -101,8 +99,8 @@ func (s *space) release(path string) {
 func (s *space) stillRefused(p ring.PartitionID) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r, ok := s.refused[p]; ok && time.Since(r.at) < refusalTrusted && r.bytes > s.room() {
-		return noRoom(r.bytes, s.room())
+	if r, ok := s.refused[p]; ok && time.Since(r.at) < refusalTrusted && r.bytes > s.disk.Room() {
+		return noRoom(r.bytes, s.disk.Room())
 	}
 	return nil
 }
@@ -112,7 +110,7 @@ func (t *Service) Spare() int64 {
 	s := t.cfg.Files.space
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	spare := s.room()
+	spare := s.disk.Room()
 	for _, claim := range s.claims {
 		spare -= claim
 	}
@@ -129,7 +127,7 @@ func (t *Service) Lacks() map[ring.PartitionID]int64 {
 	defer s.mu.Unlock()
 	out := make(map[ring.PartitionID]int64)
 	for p, r := range s.refused {
-		if lack := r.bytes - s.room(); lack > 0 && time.Since(r.at) < refusalKept {
+		if lack := r.bytes - s.disk.Room(); lack > 0 && time.Since(r.at) < refusalKept {
 			out[p] = lack
 		}
 	}

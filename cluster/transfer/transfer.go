@@ -1,7 +1,7 @@
 // Package transfer sends snapshots of partitions between nodes over HTTP on the peer port.
 //
 // raft asks for a snapshot when a member needs entries that are no longer in the log. The leader opens an engine view, gives it a
-// random ID and offers it. The member fetches the view in pieces of 1 MiB into a file, verifies and syncs them, and then hands
+// random ID and offers it. The member fetches the view in pieces of 1 MiB into a file, verifies and syncs the file, and then hands
 // the raft message to its worker. A member with a damaged replica fetches a snapshot in the same way.
 //
 //	PUT  /peer/v1/snapshot/{group}/{id}           leader to member; raft message in a header: 202 in progress, 204 done, 503 too many others

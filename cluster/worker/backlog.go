@@ -5,7 +5,7 @@ import "github.com/ringkv/ringkv/cluster/replica"
 // A replica stores entries while its state is replaced, and has to apply them afterwards. For a large partition that takes minutes. Its log
 // is current meanwhile, so a leader would hand over to it, and it would serve nothing. So it counts as damaged until it has caught up.
 
-// largeBacklog is the size of the unapplied entries from which that holds. A node applies so many bytes in a few seconds.
+// largeBacklog is the size of unapplied entries above which a replica counts as damaged. A node applies that in a few seconds.
 const largeBacklog = 64 << 20
 
 // noteBacklog is called when a replica starts, which it also does after its repair.

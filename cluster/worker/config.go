@@ -95,8 +95,8 @@ type Config struct {
 	// LogBytes is the approximate size of the raft log on disk, in bytes, shared by all groups. Entries kept for snapshot
 	// receivers and absent members may exceed it. Default 256 MiB.
 	LogBytes int64
-	// CopyEntries is how many entries a leader keeps for one member that receives a snapshot. Each takes 24 bytes of memory. Default
-	// 4 million.
+	// CopyEntries is about how many entries a leader keeps for one member that receives a snapshot. Each takes 24 bytes of memory.
+	// Default 4 million.
 	CopyEntries uint64
 	// DiskRoom returns the free bytes above the disk's reserve. Optional.
 	DiskRoom func() int64

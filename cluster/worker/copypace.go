@@ -12,9 +12,9 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// A member that receives a copy needs all entries that are written until it has installed that. Writers that are faster than the copy would
-// fill the disk or the memory with them, and then the copy would have to start again, for ever. So the leader has a budget for each copy,
-// and writers get it in step with the copy's progress. The budget is half of the free disk space, or Config.CopyEntries if those come first.
+// A member that receives a raft snapshot also needs every entry that is written until it has installed the snapshot. If writers outrun the
+// copy, those entries fill the disk or the memory, and the copy restarts for ever. So each copy has a budget: half of the free disk space,
+// and at most Config.CopyEntries entries. Writers earn credit from that budget in proportion to the copy's progress.
 //
 // For example, 20 GB are free and a copy takes 10 minutes. Writers get an eighth of 10 GB at once, and then up to 17 MB a second. While
 // the member replays those entries, they get half of what it replays, so it catches up.
@@ -27,8 +27,8 @@ const (
 	copyStalled = time.Second
 	// copyForgotten is how long the leader keeps the log for a copy without progress. Its node can restart in that time.
 	copyForgotten = time.Minute
-
-	defaultCopyEntries = 4_000_000
+	// pacedShown is how long after a delayed write health says that writes are slowed.
+	pacedShown = 5 * time.Second
 )
 
 // copyPace is the account of one member's copy.
@@ -46,7 +46,8 @@ type copies struct {
 	delayedAt time.Duration
 }
 
-// CopyProgress reports that a node has received or installed a further share of a snapshot of p. The shares of one snapshot add up to 1.
+// CopyProgress reports that a node has received or installed a further share of a snapshot of p. The shares of one snapshot add up to 1,
+// or to a small multiple if most of it is idempotency keys, whose size the node cannot estimate.
 // room is the node's free disk space if it stores the new entries meanwhile, as a damaged replica does; otherwise math.MaxInt64.
 func (w *Worker) CopyProgress(p ring.PartitionID, to ring.NodeID, share float64, room int64) {
 	g := w.replicas.groups[p]
@@ -74,15 +75,25 @@ func (l *leader) cost(c *copyPace, entries uint64, bytes float64) float64 {
 		room = cfg.DiskRoom()
 	}
 	budget := max(min(room, c.room)/2, leastBudget)
-	return max(bytes/float64(budget), float64(entries)/float64(cmp.Or(cfg.CopyEntries, defaultCopyEntries)))
+	return max(bytes/float64(budget), float64(entries)/float64(cmp.Or(cfg.CopyEntries, mostEntries)))
 }
 
-// delayPaced reports whether a write has to wait for a copy. Commands that end something never wait.
-func (l *leader) delayPaced(op *Op, kind command.Kind) bool {
-	if len(l.copies.to) == 0 && len(l.copies.waiting) == 0 || !startsWork(kind) && kind != command.KindRestore {
+// isPaced reports whether a command may have to wait for a copy. Commands that end or renew something never wait.
+func isPaced(data []byte) bool {
+	kind := command.KindOf(data)
+	return (startsWork(kind) || kind == command.KindRestore) && command.SpaceOf(data) != command.SpaceRenewal
+}
+
+// delayPaced charges a write to the copies, or queues it until they have credit. It reports whether it has queued the write.
+func (l *leader) delayPaced(op *Op) bool {
+	queued := len(l.copies.waiting) > 0
+	if len(l.copies.to) == 0 && !queued {
 		return false
 	}
-	if command.SpaceOf(op.Data) == command.SpaceRenewal || len(l.copies.waiting) == 0 && l.charge(op) {
+	if !isPaced(op.Data) {
+		return false
+	}
+	if !queued && l.charge(op) {
 		return false
 	}
 	op.Deadline, op.pacedUntil = l.deadline(op), l.pacedUntil(op.Data)
@@ -91,9 +102,8 @@ func (l *leader) delayPaced(op *Op, kind command.Kind) bool {
 	return true
 }
 
-// pacedUntil returns when a write goes on without credit, because its client would otherwise lose something. That is the place of a waiter
-// for a lock, which its node keeps by retries, or an ephemeral key, which ordinary puts renew. Those wait for half of the time that the key
-// has left, so writers of keys with TTLs are slowed too.
+// pacedUntil returns when a write is admitted even without credit. A retried lock request is admitted at the next tick, or its waiter would
+// lose its place. A put with a TTL waits for at most half of its key's remaining TTL, so that ephemeral keys are renewed in time.
 func (l *leader) pacedUntil(data []byte) time.Duration {
 	c, err := command.Decode(data)
 	if err == nil && c.Kind == command.KindAcquireLease && c.Lease.Retried {
@@ -196,7 +206,7 @@ func (l *leader) member(node ring.NodeID) (found replica.Member, ok bool) {
 
 // pacing reports whether a write has lately waited for a copy.
 func (l *leader) pacing() bool {
-	return len(l.copies.to) > 0 && l.copies.delayedAt > 0 && l.now-l.copies.delayedAt < 5*copyStalled
+	return len(l.copies.to) > 0 && l.copies.delayedAt > 0 && l.now-l.copies.delayedAt < pacedShown
 }
 
 // dropPaced fails the writes that wait for a copy.

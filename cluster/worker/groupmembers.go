@@ -96,7 +96,8 @@ func (g *group) describeLed(m *GroupMembers) {
 	})
 	slices.Sort(m.Damaged)
 	slices.Sort(m.Replaying)
-	m.Behind, m.Paced = append(m.Behind, m.Replaying...), g.lead.pacing()
+	m.Behind = append(m.Behind, m.Replaying...)
+	m.Paced = g.lead.pacing()
 	meta := g.part.Meta()
 	m.Keys, m.Bytes = meta.Live()
 }

@@ -11,7 +11,7 @@ func (l *leader) admit(op *Op) {
 		op.finish(replica.ErrDropped)
 		return
 	}
-	if !l.delayPaced(op, command.KindOf(op.Data)) {
+	if !l.delayPaced(op) {
 		l.admitNow(op)
 	}
 }

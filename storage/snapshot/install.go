@@ -53,9 +53,9 @@ type Installer struct {
 	stored storedRecords
 }
 
-// NewInstaller returns an Installer of the snapshot in src, which must be at its start and have passed Verify. It is verified
-// again while it is installed. file is the name that PendingInstall returns after a crash. It returns ErrSource and ErrCorrupt if
-// src is not a snapshot of this partition.
+// NewInstaller returns an Installer of the snapshot in src, which must be at its start. The Installer verifies src as it reads: a damaged
+// src fails a Step with ErrSource, and leaves the marker. file is the name that PendingInstall returns after a crash. NewInstaller returns
+// ErrSource and ErrCorrupt if src is not a snapshot of this partition.
 func NewInstaller(e engine.Engine, id ring.PartitionID, src io.Reader, file string) (*Installer, error) {
 	s, err := open(src)
 	if err == nil && (s.id != id || id == layout.IndexPartition) {

@@ -126,9 +126,9 @@ func (c *copier) copyPartition(ctx context.Context, node ring.NodeID, p ring.Par
 	}
 }
 
-// copyBlock has a node read and compress a block, or a run of them. About one node works at a time, and rests for longer than it took: so processors and
-// disks are free for clients most of the time, and a backup gives way when they are busy. Changes do not rest: they must keep up
-// with the writers.
+// copyBlock has a node read and compress a block, or a run of them. About one node works at a time, and rests for longer than it took: so
+// processors and disks are free for clients most of the time, and a backup gives way when they are busy. Changes do not rest: they must keep
+// up with the writers.
 func (c *copier) copyBlock(ctx context.Context, node ring.NodeID, r Request) (next []byte, err error) {
 	c.reading <- struct{}{}
 	defer func() { <-c.reading }()

@@ -92,7 +92,7 @@ func (s *Service) build(ctx context.Context, p ring.PartitionID, r *request) (lo
 		size += int64(len(key) + len(value) + recordOverhead)
 		return nil
 	})
-	if err == nil && s.cfg.Disk.FreeBytes()-s.cfg.Disk.Reserve() < 2*size { // for the file and for the tables
+	if err == nil && s.cfg.Disk.Room() < 2*size { // for the file and for the tables
 		err = fmt.Errorf("%w: rebuilding the partition needs %d MiB beyond --min-free-bytes; free that much", diskspace.ErrFull, 2*size>>20+1)
 	}
 	if loss = describe(m, &rebuilt, outdated); err == nil && r.Through != 0 && loss.ID != r.Shown {

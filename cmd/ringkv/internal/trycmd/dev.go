@@ -84,10 +84,8 @@ func (f *devFlags) check() error {
 	if f.nodes < 1 || f.nodes > maxDevNodes {
 		return fmt.Errorf("--nodes %d: want 1 to %d", f.nodes, maxDevNodes)
 	}
-	if f.partitionsGiven {
-		if err := serve.CheckPartitions(f.partitions); err != nil {
-			return err
-		}
+	if err := serve.CheckPartitions(f.partitions); err != nil {
+		return err
 	}
 	ports := map[string]int{"--http-port": f.httpPort, "--peer-port": f.peerPort, "--gossip-port": f.gossipPort}
 	if f.redisPort != 0 {
