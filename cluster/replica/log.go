@@ -32,7 +32,7 @@ type logView struct {
 	recentBytes int
 }
 
-// Limits of recent. Beyond maxRecent or maxRecentBytes, applied entries are removed. The last keepRecent entries stay while
+// Limits of recent. Beyond maxRecent or maxRecentBytes, committed entries are removed. The last keepRecent entries stay while
 // recent is not over maxRecentBytes, since followers are seldom further behind.
 const (
 	maxRecent      = 64
@@ -106,8 +106,8 @@ func (v *logView) appended(ents []*raftpb.Entry) {
 	}
 }
 
-// trim removes applied entries from memory if recent exceeds a limit.
-func (v *logView) trim(applied uint64) {
+// trim removes committed entries from memory if recent exceeds a limit.
+func (v *logView) trim(commit uint64) {
 	keep := keepRecent
 	if v.recentBytes > maxRecentBytes {
 		keep = 0
@@ -115,7 +115,7 @@ func (v *logView) trim(applied uint64) {
 		return
 	}
 	drop := 0
-	for drop < len(v.recent)-keep && v.first+uint64(drop) <= applied {
+	for drop < len(v.recent)-keep && v.first+uint64(drop) <= commit {
 		v.recentBytes -= len(v.recent[drop].GetData())
 		drop++
 	}

@@ -176,5 +176,5 @@ func (r *Replica) Advance(rd *Ready) {
 		r.raw.Advance(rd.raw)
 	}
 	r.noteCommitted(rd.Committed)
-	r.view.trim(r.committed.last.index) // a halted replica applies nothing
+	r.view.trim(r.hard.Commit) // not the applied index, which is far behind during and after a repair
 }
