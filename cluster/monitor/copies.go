@@ -38,14 +38,19 @@ func copiesOf(answers []answer) (copies []copying.Copy) {
 	return copies
 }
 
-// secondsLeftOf returns the time until a copy is installed, 0 if it is not known. It assumes that installing is as fast as receiving.
+// leastInstallRate is in bytes a second. --copy-bytes-per-second limits only the receiving.
+const leastInstallRate = 32 << 20
+
+// secondsLeftOf returns the time until a copy is installed, 0 if it is not known. It assumes that installing is at least as fast as
+// receiving.
 func secondsLeftOf(c *transfer.Copy) float64 {
-	if c.Bytes == 0 || c.Total == 0 {
+	if c.Bytes == 0 || c.Total == 0 || c.Millis == 0 {
 		return 0
 	}
-	left := c.Total - c.Bytes
+	rate := float64(c.Bytes) * 1000 / float64(c.Millis)
+	left := float64(c.Total-c.Bytes) / rate
 	if !c.Installing {
-		left += c.Total
+		left += float64(c.Total) / max(rate, leastInstallRate)
 	}
-	return float64(left) / float64(c.Bytes) * float64(c.Millis) / 1000
+	return left
 }
