@@ -88,7 +88,8 @@ func (s *State) Admit(a JoinRequest, alive func(ring.NodeID) bool) (*State, Node
 			continue
 		}
 		if alive(n.ID) {
-			return nil, Node{}, fmt.Errorf("%w: node %q (%s) at %s has it and is alive; choose another --name, or stop that node first if this one replaces it",
+			return nil, Node{}, fmt.Errorf("%w: node %q (%s) at %s has it and is alive; choose another --name, or stop that node first if this one "+
+				"replaces it. If this one was meant for another cluster, check --join",
 				ErrNameTaken, n.Name, n.UUID, n.HTTP)
 		}
 		n.State, n.Removing = Left, false

@@ -3,8 +3,7 @@ package idlenodes
 
 import "fmt"
 
-const advice = " To use more nodes, change the number of partitions: " +
-	"https://github.com/ringkv/ringkv/blob/main/docs/standby.md#change-the-number-of-partitions"
+const advice = " To use more nodes, switch over to more partitions: docs/standby.md#change-the-number-of-partitions"
 
 // Note returns a note if the nodes that run and take data outnumber all replicas, and otherwise "". Some node then gets no replica,
 // whatever the weights and zones are. A node that only its weight or its zone keeps empty is the operator's choice, and gets no note.

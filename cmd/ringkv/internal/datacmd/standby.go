@@ -136,7 +136,7 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 			case !planned && !yes:
 				opts.Confirm = func(p archive.Promoted) error { return a.confirmFailover(cmd.Context(), p) }
 			}
-			return a.withStandby(cmd, args[0], &f, func(ctx context.Context, cfg archive.StandbyConfig) error {
+			err := a.withStandby(cmd, args[0], &f, func(ctx context.Context, cfg archive.StandbyConfig) error {
 				p, err := archive.Promote(ctx, cfg, opts)
 				if err != nil && ctx.Err() != nil {
 					return fmt.Errorf(`%w: the promotion was interrupted. Run the command again to finish it, or "ringkv status" to see the state`, err)
@@ -146,6 +146,10 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 				}
 				return a.printPromoted(p, opts.DryRun)
 			})
+			if err != nil && opts.Planned != "" {
+				_, _ = fmt.Fprintln(a.Stderr, stillSuspended)
+			}
+			return err
 		},
 	})
 	cmd.Flags().StringVar(&opts.Planned, "planned", "", "switch over without loss: wait for the suspension with this `ID`")
@@ -156,6 +160,10 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 	f.addKeyFile(cmd)
 	return cmd
 }
+
+// stillSuspended goes with each error of a switchover, because the guide suspends the source in the same command line.
+const stillSuspended = `The source stays suspended. Run this command again. To cancel instead, check with "ringkv status" that the standby ` +
+	`is not promoted, and run "ringkv suspend --undo" at the source.`
 
 func describePromoted(p archive.Promoted) string {
 	return fmt.Sprintf("restore point %s, number %d, %v old", archive.FormatTime(p.At.Time), p.At.Number, max(time.Since(p.At.Time), 0).Round(time.Second))
