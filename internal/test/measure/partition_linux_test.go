@@ -24,7 +24,7 @@ import (
 
 var (
 	partitionMB    = flag.Int("partition-mb", 0, "size of the partition in TestLargePartition, such as 10000; 0: it does not run")
-	partitionJobs  = flag.String("partition-jobs", "backup,scrub,copy,kills,repair,comparison", "jobs of TestLargePartition, in their order")
+	partitionJobs  = flag.String("partition-jobs", "backup,scrub,comparison,copy,kills,repair,comparison", "jobs of TestLargePartition, in their order")
 	partitionPuts  = flag.Int64("partition-puts", 1000, "puts a second beside the jobs kills and repair; 0: as many as possible")
 	partitionFlags = flag.String("partition-flags", "", "further flags for the nodes of TestLargePartition")
 )
@@ -266,6 +266,7 @@ func (p *largePartition) scrub() {
 }
 
 // comparison counts the CPU time of a follower, whose first scrub comes later. The leader's does not, so the puts wait for both jobs.
+// After kills or repair it shows that the replicas are equal. Its CPU time then includes the merges that the fast writers have left.
 func (p *largePartition) comparison() {
 	p.Pause(10 * time.Second) // until the preferred leader leads; only that one leads again after its restart
 	leader, follower := p.roles()
