@@ -224,6 +224,6 @@ func (l *load) sawRestored(f *fleet.Fleet, began, end time.Duration) {
 		if err != nil {
 			f.T.Fatalf("list the restored keys: %v", err)
 		}
-		l.SawSnapshot(values, began, end)
+		l.SawRestored(values, began, end, l.trace.Now()-end)
 	}
 }

@@ -231,6 +231,7 @@ func (w *world) restore(b *backup) {
 		w.fail("the new cluster does not start: %v", err)
 		return
 	}
+	restored := w.now()
 	if err := w.restoreInto(n, b.file); err != nil {
 		w.fail("restore a backup that verifies: %v", err)
 		return
@@ -243,6 +244,6 @@ func (w *world) restore(b *backup) {
 		}
 		values[item.Key] = item.Value
 	}
-	w.load.SawSnapshot(values, b.began, b.end)
+	w.load.SawRestored(values, b.began, b.end, w.now()-restored)
 	w.add("restored backups", 1)
 }

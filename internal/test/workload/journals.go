@@ -304,18 +304,23 @@ func (j *journals) readAll(ctx context.Context, c *worker) error {
 	began := j.Now()
 	values, err := snapshotValues(ctx, c, journalPrefix)
 	if err == nil {
-		j.replayAll(values, began, j.Now(), CountReplayed)
+		j.replayAll(journal.View{Values: values, Began: began, End: j.Now()}, CountReplayed)
 	}
 	return err
 }
 
 func (j *journals) sawSnapshot(values map[string][]byte, began, end time.Duration) {
-	j.replayAll(values, began, end, CountReplayedInBackups)
+	j.sawRestored(values, began, end, 0)
 }
 
-func (j *journals) replayAll(values map[string][]byte, began, end time.Duration, count string) {
+func (j *journals) sawRestored(values map[string][]byte, began, end, aged time.Duration) {
+	j.replayAll(journal.View{Values: values, Began: began, End: end, Aged: aged}, CountReplayedInBackups)
+}
+
+// replayAll checks each book with its part of a view of all keys.
+func (j *journals) replayAll(v journal.View, count string) {
 	byBook := map[string]map[string][]byte{}
-	for key, value := range values {
+	for key, value := range v.Values {
 		if prefix, _, _ := strings.Cut(key, "{"); strings.HasPrefix(key, journalPrefix) {
 			if byBook[prefix] == nil {
 				byBook[prefix] = map[string][]byte{}
@@ -326,7 +331,8 @@ func (j *journals) replayAll(values map[string][]byte, began, end time.Duration,
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, b := range j.books {
-		j.replay(b, journal.View{Prefixes: []string{b.Prefix}, Values: byBook[b.Prefix], Began: began, End: end}, count)
+		v.Prefixes, v.Values = []string{b.Prefix}, byBook[b.Prefix]
+		j.replay(b, v, count)
 	}
 }
 

@@ -269,7 +269,16 @@ func (l *Workload) ReadAll(healthy bool, through ...*client.Client) {
 
 // SawSnapshot adds to all histories one read of all keys, at some time between began and end: a backup, for example.
 func (l *Workload) SawSnapshot(values map[string][]byte, began, end time.Duration) {
+	l.SawRestored(values, began, end, 0)
+}
+
+// SawRestored is SawSnapshot for the keys of a restored cluster, in which TTLs have run on for at most aged.
+func (l *Workload) SawRestored(values map[string][]byte, began, end, aged time.Duration) {
 	for _, p := range l.partsOf(l.started) {
+		if j, ok := p.(*journals); ok { // no other part checks the expiry of keys in a snapshot
+			j.sawRestored(values, began, end, aged)
+			continue
+		}
 		p.sawSnapshot(values, began, end)
 	}
 }

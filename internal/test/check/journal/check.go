@@ -16,7 +16,11 @@ type View struct {
 	Prefixes   []string          // it has all keys that begin with one of them
 	Values     map[string][]byte // may have other keys too
 	Began, End time.Duration
+	Aged       time.Duration // how long TTLs can have run on after End, as they do in a restored cluster
 }
+
+// expiredBy returns the time up to which TTLs can have removed entries.
+func (v *View) expiredBy() time.Duration { return v.End + v.Aged }
 
 func (v *View) covers(key string) bool {
 	return slices.ContainsFunc(v.Prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })

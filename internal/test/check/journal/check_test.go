@@ -133,6 +133,8 @@ func TestCheck(t *testing.T) {
 		"expired unseen entries": {func(x *example) { x.expire(1, 30); x.remove(x.payer, 2, 3); x.remove(x.payee, 2) }, ""},
 		"an early expiry":        {func(x *example) { x.expire(0, 51); x.remove(x.payer, 1) }, "a gap"},
 		"a gap beside a TTL":     {func(x *example) { x.expire(1, 30); x.remove(x.payer, 1) }, "a gap"},
+		"expiry after a restore": {func(x *example) { x.expire(0, 51); x.remove(x.payer, 1); x.Aged = 1 }, ""},
+		"an early one there":     {func(x *example) { x.expire(0, 52); x.remove(x.payer, 1); x.Aged = 1 }, "a gap"},
 		"more gaps than TTLs": {func(x *example) {
 			x.expire(1, 30)
 			x.remove(x.payer, 2, 3)

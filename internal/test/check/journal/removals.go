@@ -119,11 +119,11 @@ func (r *replay) skipTo(a *Account, s *state, number int64) bool {
 		trimmed := r.mayBeTrimmed(a, s.number+1, r.End)
 		t, leg := r.appenderOf(a, s.number+1)
 		switch {
-		case leg != nil && (trimmed || t.mayHaveExpired(leg, r.End)):
+		case leg != nil && (trimmed || t.mayHaveExpired(leg, r.expiredBy())):
 			s.balance += leg.Amount
 			s.last, r.gone[leg] = t.ID, true
 			continue
-		case leg != nil, !trimmed && s.expiries >= r.unplacedExpiries(a, r.End):
+		case leg != nil, !trimmed && s.expiries >= r.unplacedExpiries(a, r.expiredBy()):
 			return false
 		case !trimmed:
 			s.expiries++
@@ -137,5 +137,5 @@ func (r *replay) skipTo(a *Account, s *state, number int64) bool {
 func (r *replay) excuses(t *Transfer, leg *Leg) bool {
 	a := leg.Account
 	hasRoom := !r.covers(a.Journal) || leg.place() == 0 && r.unknownGone[a] // without the counter, the last entries leave no trace
-	return hasRoom && (t.mayHaveExpired(leg, r.End) || r.mayBeTrimmed(a, leg.place(), r.End))
+	return hasRoom && (t.mayHaveExpired(leg, r.expiredBy()) || r.mayBeTrimmed(a, leg.place(), r.End))
 }
