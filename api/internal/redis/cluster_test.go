@@ -19,12 +19,12 @@ import (
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/internal/app/wholenode"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
+	"github.com/ringkv/ringkv/internal/wholenode"
 )
 
 // testCluster is shipped nodes with their Redis ports, on a network in memory and in virtual time.

@@ -14,8 +14,8 @@ import (
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/backuplevel"
-	"github.com/ringkv/ringkv/internal/liverestore"
+	"github.com/ringkv/ringkv/internal/backup/backuplevel"
+	"github.com/ringkv/ringkv/internal/backup/liverestore"
 	"github.com/ringkv/ringkv/storage/command"
 )
 

@@ -7,7 +7,7 @@ import (
 	"math"
 
 	"github.com/ringkv/ringkv/cluster/internal/keys"
-	"github.com/ringkv/ringkv/internal/backuplevel"
+	"github.com/ringkv/ringkv/internal/backup/backuplevel"
 	"github.com/ringkv/ringkv/internal/redisformat"
 )
 

@@ -41,7 +41,7 @@ func tests() []test {
 		rapid("cluster/meta", "TestInvariantsOfChanges"),
 		rapid("cluster/readindex", "TestReadsAreLinearizable"),
 		rapid("cluster/worker/lockqueue", "TestNoDeadlock"),
-		rapid("internal/app/archive", "TestMomentsAgainstModel"),
+		rapid("internal/backup/archive", "TestMomentsAgainstModel"),
 		once("cluster/internal/keyread", "TestEveryHazardAtEveryStep"),
 		once("api/internal/redis/keyspace", "TestEveryQueueIsSerial"),
 		once("api/client", "TestFollowWithEveryPartialPage"),

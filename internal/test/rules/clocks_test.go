@@ -24,7 +24,7 @@ var wallClocks = map[string]string{
 	"cluster/internal/reports/reports.go": "the lag in a report, for a warning and a metric",
 	"cluster/internal/backups/standby.go": "the time of a standby's data, for a warning and a metric",
 	"storage/changelog/names.go":          "how long the names of changed keys stay; without them an archive copies more",
-	"internal/app/archive/cursor.go":      "a file's name, in a cursor",
+	"internal/backup/archive/cursor.go":   "a file's name, in a cursor",
 	"cluster/transfer/partial.go":         "a file's name",
 	"cluster/internal/tokens/tokens.go":   "the expiry of an access token on a node without a majority",
 	"txn/service/coordinate.go":           "the age of a transaction: who waits for whom",

@@ -12,7 +12,7 @@ var layers = []string{
 
 	// What one replica holds.
 	"storage/engine", "internal/keyrange", "internal/capability", "internal/jobs",
-	"storage/command", "internal/position", "storage/layout", "storage/locktable", "storage/change",
+	"storage/command", "internal/backup/position", "storage/layout", "storage/locktable", "storage/change",
 	"storage/internal/derived",
 	"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/datasync", "storage/filelock", "storage/raftlog",
 	"internal/machine", "storage/badgerdb", "storage/writeback", "storage/changelog",
@@ -20,9 +20,9 @@ var layers = []string{
 	// Replication, and the commit protocol.
 	"cluster/wire", "cluster/gossip", "cluster/deadline", "cluster/transport", "cluster/replica", "cluster/meta",
 	"cluster/bootstrap", "cluster/readindex", "cluster/watch", "cluster/worker/lockqueue",
-	"cluster/internal/leaders", "cluster/worker", "cluster/backup/backupfile", "internal/backuplevel", "internal/standby",
+	"cluster/internal/leaders", "cluster/worker", "cluster/backup/backupfile", "internal/backup/backuplevel", "internal/backup/standby",
 	"cluster/backup", "txn",
-	"txn/internal/line", "txn/internal/arbiter", "internal/liverestore",
+	"txn/internal/line", "txn/internal/arbiter", "internal/backup/liverestore",
 
 	// The parts of a node, and the node.
 	"cluster/datadir", "cluster/diskspace", "cluster/formation", "cluster/replicacheck", "cluster/scrub", "cluster/transfer",
@@ -38,10 +38,10 @@ var layers = []string{
 	"api/internal/batchwire", "api/client", "api/internal/redis/resp", "api/internal/redis/script", "api/internal/redis/catalog",
 	"api/internal/redis/keyspace", "api/internal/redis/command", "api/internal/redis/session", "api/internal/redis",
 	"api/server/http1", "api/server/internal/conns", "api/web", "api/server", "api/client/clienttest", "api/client/otelringkv",
-	"internal/app/clientrestore",
+	"internal/backup/clientrestore",
 
 	// Programs.
-	"internal/app/archive/target", "internal/app/archive", "internal/app/wholenode", "cmd/ringkv/demo", "cmd/ringkv/output",
+	"internal/backup/archive/target", "internal/backup/archive", "internal/wholenode", "cmd/ringkv/demo", "cmd/ringkv/output",
 	"cmd/ringkv/internal/syslimit", "cmd/ringkv/internal/units", "cmd/ringkv/process", "cmd/ringkv/internal/watchdog",
 	"cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "cmd/ringkv/internal/redissource",
 
@@ -131,8 +131,8 @@ var vendors = []vendor{
 	{"google.golang.org/protobuf", append([]string{"storage/badgerdb"}, replicators...)}, // Badger's manifest, raft's messages
 	{"github.com/hashicorp/memberlist", []string{"cluster/gossip"}},
 	{"github.com/klauspost/compress", []string{"cluster/backup/backupfile", "storage/badgerdb"}},
-	{"github.com/minio/minio-go/v7", []string{"internal/app/archive/target"}},
-	{"filippo.io/age", []string{"internal/app/archive", "internal/test/archivetest"}},
+	{"github.com/minio/minio-go/v7", []string{"internal/backup/archive/target"}},
+	{"filippo.io/age", []string{"internal/backup/archive", "internal/test/archivetest"}},
 	{"github.com/labstack/echo/v4", []string{"api/server"}},
 	{"github.com/yuin/gopher-lua", []string{"api/internal/redis/script"}},
 	{"github.com/redis/go-redis/v9", []string{"api/internal/redis", "cmd/ringkv/internal/redissource", "cmd/ringkv/systemtest"}},

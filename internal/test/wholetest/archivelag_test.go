@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/app/archive"
-	"github.com/ringkv/ringkv/internal/app/archive/target"
+	"github.com/ringkv/ringkv/internal/backup/archive"
+	"github.com/ringkv/ringkv/internal/backup/archive/target"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/tier"
 )

@@ -21,8 +21,8 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/app/archive"
-	"github.com/ringkv/ringkv/internal/app/clientrestore"
+	"github.com/ringkv/ringkv/internal/backup/archive"
+	"github.com/ringkv/ringkv/internal/backup/clientrestore"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 )

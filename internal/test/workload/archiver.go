@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/app/archive"
-	"github.com/ringkv/ringkv/internal/app/archive/target"
+	"github.com/ringkv/ringkv/internal/backup/archive"
+	"github.com/ringkv/ringkv/internal/backup/archive/target"
 )
 
 // maxMoments of a run join the histories. More would only slow their checks down.

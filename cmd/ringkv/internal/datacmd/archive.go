@@ -13,8 +13,8 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/internal/app/archive"
-	"github.com/ringkv/ringkv/internal/app/archive/target"
+	"github.com/ringkv/ringkv/internal/backup/archive"
+	"github.com/ringkv/ringkv/internal/backup/archive/target"
 )
 
 const targetHelp = `TARGET is a directory, or a bucket: s3://bucket/path?endpoint=URL&region=R.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
-	"github.com/ringkv/ringkv/internal/app/archive"
+	"github.com/ringkv/ringkv/internal/backup/archive"
 )
 
 const restorePointHelp = `T is a time with its zone, the number of a file, or latest. It selects the same

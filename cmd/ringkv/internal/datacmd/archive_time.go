@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/units"
-	"github.com/ringkv/ringkv/internal/app/archive"
+	"github.com/ringkv/ringkv/internal/backup/archive"
 )
 
 // timeForms says which forms of a time a command takes. Each value includes those before it.

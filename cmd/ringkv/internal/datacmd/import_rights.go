@@ -13,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/internal/liverestore"
+	"github.com/ringkv/ringkv/internal/backup/liverestore"
 )
 
 // checkRights returns an error unless the token may import all items. Nodes see one batch at a time, so they would refuse midway.

@@ -16,9 +16,9 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/syslimit"
-	"github.com/ringkv/ringkv/internal/app/wholenode"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/wholenode"
 )
 
 // Limits and defaults of a node. Other files use these constants, because only this file may import packages that do not compile for
