@@ -94,7 +94,7 @@ func (n *Node) Standby() *backups.Standby { return n.standby }
 // ConsumerGroups keeps the reports of consumer groups, for the server of this module.
 func (n *Node) ConsumerGroups() *reports.Groups { return n.consumers }
 
-// Restoring reports whether this node knows that a backup is being restored.
+// Restoring reports whether this node knows that a backup is being restored. Like IsStandby and Suspended, it may lag behind the leaders.
 func (n *Node) Restoring() bool { return n.executor.ClientsWait() }
 
 // IsStandby reports whether this node knows that the cluster is a standby. Then Restoring holds too.

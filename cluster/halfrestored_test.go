@@ -15,14 +15,21 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// interruptRestore restores a backup whose last byte is missing, and waits until all nodes know of the restore.
+// interruptRestore restores a backup whose last byte is missing, and waits until every replica has begun the restore.
 func (c *testCluster) interruptRestore(file []byte) {
 	c.t.Helper()
 	if _, err := c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file[:len(file)-1])); !errors.Is(err, ErrBadBackup) {
 		c.t.Fatalf("a backup that was cut off: %v", err)
 	}
 	for _, n := range c.nodes {
-		c.wait("all nodes know of the restore", n.Restoring)
+		for p := range ring.PartitionID(n.router.State().Partitions) {
+			c.wait("every replica has begun the restore", func() bool {
+				v := n.engine.View()
+				defer v.Close()
+				m, err := layout.ReadMeta(v, p)
+				return err == nil && m.Restore.Loading
+			})
+		}
 	}
 }
 
@@ -51,16 +58,6 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.interruptRestore(c.backup(""))
-		for _, n := range c.nodes { // a follower that is behind leaves its reads to the leader
-			for p := range ring.PartitionID(n.router.State().Partitions) {
-				c.wait("every replica has begun the restore", func() bool {
-					v := n.engine.View()
-					defer v.Close()
-					m, err := layout.ReadMeta(v, p)
-					return err == nil && m.Restore.Loading
-				})
-			}
-		}
 
 		// Reads at leaders and followers.
 		for i := range 120 {

@@ -84,6 +84,7 @@ func OpenPartition(r engine.Reader, id ring.PartitionID) (*Partition, error) {
 		return nil, fmt.Errorf("open partition %d: %w", id, err)
 	}
 	p.progress.applied.Store(meta.Applied)
+	p.progress.mode.Store(uint32(meta.Mode()))
 	return p, nil
 }
 
@@ -145,6 +146,7 @@ func (p *Partition) LockFilter() *locktable.Filter { return p.locks.Filter() }
 // LockFilter, and advances Progress.
 func (p *Partition) Committed() {
 	p.locks.Committed()
+	p.progress.mode.Store(uint32(p.meta.Mode()))
 	p.progress.applied.Store(p.meta.Applied)
 }
 
@@ -288,7 +290,9 @@ func (p *Partition) dispatch(b engine.Batch, c *command.Command, buf *prepareBuf
 	case command.KindAcquireLease, command.KindCancelLease, command.KindRenewLease, command.KindReleaseLease:
 		return p.leases.Apply(b, c)
 	case command.KindRestore:
-		return p.restore(b, c)
+		res, err := p.restore(b, c)
+		p.progress.mode.Store(uint32(max(p.progress.Mode(), p.meta.Mode())))
+		return res, err
 	case command.KindSuspend:
 		return p.suspend(c.Epoch), nil
 	case command.KindGiveUp:

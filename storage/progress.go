@@ -1,6 +1,10 @@
 package storage
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/ringkv/ringkv/storage/layout"
+)
 
 // Progress tells any goroutine which log entries the engine shows of a partition.
 //
@@ -10,7 +14,13 @@ import "sync/atomic"
 type Progress struct {
 	applied atomic.Uint64 // 0 once the state machine is replaced or deleted
 	logged  atomic.Uint64 // index of the last entry in the raft log
+	// mode is a layout.Mode. It changes after the engine shows the entry that changes it, except that a restore raises it earlier. So
+	// a reader that finds Serving before and after it opens a view has no part of a backup in that view.
+	mode atomic.Uint32
 }
+
+// Mode returns the mode of the partition.
+func (s *Progress) Mode() layout.Mode { return layout.Mode(s.mode.Load()) }
 
 // Reached reports whether the engine shows the entries up to index, which is not 0.
 func (s *Progress) Reached(index uint64) bool { return s.applied.Load() >= index }

@@ -9,7 +9,7 @@ import (
 
 // Standby reports whether the partition belongs to a standby: from its begin until it is promoted, or completely undone. Restoring
 // holds too.
-func (p *Partition) Standby() bool { return p.meta.Restore.Loading && p.meta.Restore.Standby }
+func (p *Partition) Standby() bool { return p.meta.Mode() == layout.Standby }
 
 // standby applies a step of a standby: see cluster/backup/DESIGN.md. A step that the state does not allow gives
 // StatusConditionFailed, and changes nothing.

@@ -1,17 +1,20 @@
 package storage
 
-import "github.com/ringkv/ringkv/storage/command"
+import (
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/layout"
+)
 
 // Suspended reports whether the partition refuses clients until an operator resumes the cluster. Transactions that have voted still end,
 // and keys and locks still expire.
-func (p *Partition) Suspended() bool { return p.meta.Suspension%2 == 1 }
+func (p *Partition) Suspended() bool { return p.meta.Mode() == layout.Suspended }
 
 // suspend applies a KindSuspend. The epoch never falls, so a late copy of a command neither ends a suspension nor brings one back. A
 // partition that is being restored cannot be suspended, because it must take the remaining steps.
 func (p *Partition) suspend(epoch uint64) command.Result {
 	res := command.Result{Status: command.StatusEpoch}
 	if p.Restoring() {
-		if epoch%2 == 1 {
+		if layout.Suspends(epoch) {
 			return command.Result{Status: command.StatusRestoring}
 		}
 		res.Count = command.RestoreLoading

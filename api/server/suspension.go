@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -24,24 +25,30 @@ var errStandby = detailed{api.ErrRestoring, "this cluster is a standby, and serv
 
 func (s *Server) isStandby() bool { return s.optional.node != nil && s.optional.node.IsStandby() }
 
-// dataRefusal returns why clients must not use keys and locks, or nil. It only saves work, and is nil at a node without replicas: the
-// partitions refuse these requests too.
-func (s *Server) dataRefusal() error {
+// dataRefusal returns why the store says that clients must not use keys and locks, or nil. A node may have that from a replica that lags,
+// so it must be confirmed by a read.
+func (s *Server) dataRefusal(ctx context.Context) (refusal error) {
 	switch {
-	case s.isStandby():
-		return errStandby
 	case s.backups != nil && s.backups.Restoring():
-		return api.ErrRestoring
+		refusal = api.ErrRestoring
 	case s.optional.suspender != nil && s.optional.suspender.Suspended():
-		return api.ErrSuspended
+		refusal = api.ErrSuspended
 	}
-	return nil
+	if refusal == nil || s.optional.node == nil {
+		return refusal
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout)
+	defer cancel()
+	if _, err := s.store.Get(ctx, []byte{0}, api.Linearizable); err == nil || errors.Is(err, api.ErrNotFound) {
+		return nil
+	}
+	return refusal
 }
 
-// unlessRefused puts dataRefusal before a handler.
+// unlessRefused puts dataRefusal before a handler whose requests no partition refuses.
 func (s *Server) unlessRefused(handle echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		if err := s.dataRefusal(); err != nil {
+		if err := s.dataRefusal(c.Request().Context()); err != nil {
 			return err
 		}
 		return handle(c)

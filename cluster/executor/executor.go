@@ -25,6 +25,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // Config is what an Executor is made of. Fields without a default are required.
@@ -85,15 +86,22 @@ func (e *Executor) Now() time.Duration { return e.loop.now() }
 // StateListener receives the states that the worker publishes of its replicas.
 func (e *Executor) StateListener() worker.StateListener { return e.reads }
 
-// ClientsWait reports whether clients must not see this node's replicas, because a backup is being restored. A reader must call it
-// after it has opened its view.
-func (e *Executor) ClientsWait() bool { return e.started.Load() && e.loop.worker.ClientsWait() }
+// Mode is that of the worker, which must not decide whether a key is refused.
+func (e *Executor) Mode() layout.Mode {
+	if !e.started.Load() {
+		return layout.Serving
+	}
+	return e.loop.worker.Mode()
+}
 
-// Standby reports whether a replica of this node belongs to a standby.
-func (e *Executor) Standby() bool { return e.started.Load() && e.loop.worker.Standby() }
+// ClientsWait reports whether Mode is Restoring or Standby.
+func (e *Executor) ClientsWait() bool { return e.Mode() >= layout.Restoring }
 
-// Suspended reports whether a replica of this node is suspended.
-func (e *Executor) Suspended() bool { return e.started.Load() && e.loop.worker.Suspended() }
+// Standby reports whether Mode is Standby.
+func (e *Executor) Standby() bool { return e.Mode() == layout.Standby }
+
+// Suspended reports whether Mode is Suspended.
+func (e *Executor) Suspended() bool { return e.Mode() == layout.Suspended }
 
 // Failed reports whether Run returned an error.
 func (e *Executor) Failed() bool { return e.loop.failed() }

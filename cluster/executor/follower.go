@@ -16,7 +16,7 @@ import (
 // partition's clock at the leader.
 //
 // It returns false if the request must go to the leader: that one did not confirm the read, this replica is behind, a transaction
-// may hold a key, or a backup is being restored.
+// may hold a key, or the replica serves no clients.
 func (e *Executor) FollowerView(ctx context.Context, p ring.PartitionID, keys ...[]byte) (v engine.View, clock command.Millis, ok bool) {
 	r := e.newRequest(p, worker.Read)
 	r.confirmOnly, r.follower = true, true

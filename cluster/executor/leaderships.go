@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/locktable"
 )
 
@@ -289,6 +290,26 @@ func (l *Leaderships) Intact() bool {
 		}
 	}
 	return true
+}
+
+// Mode returns the highest mode among the partitions that were asked for and not refused. A reader calls it after it has opened its view.
+func (l *Leaderships) Mode() (mode layout.Mode) {
+	for i := range l.replicas {
+		if r := &l.replicas[i]; r.progress.Mode() > mode && slices.Contains(l.asked, r.partition) {
+			mode = r.progress.Mode()
+		}
+	}
+	return mode
+}
+
+// LedMode returns the highest mode among the partitions that this node leads. Unlike Mode, it does not lag.
+func (e *Executor) LedMode() (mode layout.Mode) {
+	e.reads.mu.Lock()
+	defer e.reads.mu.Unlock()
+	for _, r := range e.reads.currentLed().replicas {
+		mode = max(mode, r.progress.Mode())
+	}
+	return mode
 }
 
 // Clock returns the clock of a partition that this node leads, and false for any other.

@@ -69,9 +69,6 @@ func (e *Executor) ConfirmRangeRead(ctx context.Context, p ring.PartitionID, sta
 
 // ReadLock returns who holds a client lock.
 func (e *Executor) ReadLock(ctx context.Context, p ring.PartitionID, name []byte) (l lease.Lease, err error) {
-	if e.Suspended() {
-		return l, worker.ErrSuspended
-	}
 	r := e.newRequest(p, worker.Read)
 	r.Op.LeaseName = name
 	err = e.run(ctx, r, func() { l = r.Op.Lease })
@@ -94,14 +91,8 @@ func (e *Executor) View(ctx context.Context, p ring.PartitionID, keys, names [][
 	}
 	r := e.newRequest(p, worker.Read) // the worker knows the exact locks, and delays the read
 	r.Op.Keys, r.Op.Names, r.Op.Exact, r.Op.Term = keys, names, true, term
-	if err = e.run(ctx, r, func() { v = r.Op.View }); err != nil {
-		return nil, err
-	}
-	if err := keyread.NotRestoring(e, p); err != nil && len(keys)+len(names) > 0 {
-		v.Close()
-		return nil, err
-	}
-	return v, nil
+	err = e.run(ctx, r, func() { v = r.Op.View })
+	return v, err
 }
 
 // read returns a confirmed read of this replica.
@@ -112,7 +103,7 @@ func (s *replicaState) read(p ring.PartitionID, index uint64, keys [][]byte) key
 // open returns a view if it shows the keys of r.
 func (e *Executor) open(r keyread.Read) (engine.View, bool) {
 	reads := []keyread.Read{r}
-	v := keyread.Open(e.engine, e, reads)
+	v := keyread.Open(e.engine, reads)
 	if reads[0].Err != nil {
 		v.Close()
 		return nil, false

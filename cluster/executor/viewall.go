@@ -40,7 +40,7 @@ func (e *Executor) ViewAll(ctx context.Context, reads []KeysRead, begun func()) 
 			})
 		}
 	}
-	v := keyread.Open(e.engine, e, confirmed)
+	v := keyread.Open(e.engine, confirmed)
 	for i := range reads {
 		if reads[i].Failed = confirmed[i].Err != nil; !reads[i].Failed {
 			e.samples.read(reads[i].Partition, reads[i].Keys...)

@@ -74,8 +74,9 @@ type Figures struct {
 	RefusedSince  time.Time
 	LastRefused   time.Time // zero: none in the last hour
 
-	Restoring bool // a backup is being restored, and clients must not see its replicas
-	Standby   bool `json:",omitempty"` // its replicas belong to a standby; then Restoring is false
+	// The highest mode among the partitions that it leads. At most one is set.
+	Restoring bool
+	Standby   bool `json:",omitempty"`
 	Suspended bool `json:",omitempty"`
 
 	CertificateExpiry time.Time // of HTTPS; zero: it has none that expires

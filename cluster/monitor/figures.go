@@ -7,6 +7,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 const (
@@ -24,8 +25,8 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	f := m.recorded(now.Truncate(history.Step).Round(0))
 	f.DiskFree, f.DiskReserve, f.DiskLevel = m.cfg.Disk.FreeBytes(), m.cfg.Disk.Reserve(), int(m.cfg.Disk.Usage())
 	f.DamagedReplicas, f.UnequalPartitions = m.cfg.Damaged(), m.cfg.Unequal()
-	f.Standby, f.Suspended = m.cfg.Executor.Standby(), m.cfg.Executor.Suspended()
-	f.Restoring = m.cfg.Executor.ClientsWait() && !f.Standby
+	mode := m.cfg.Executor.LedMode()
+	f.Suspended, f.Restoring, f.Standby = mode == layout.Suspended, mode == layout.Restoring, mode == layout.Standby
 	if m.cfg.MetadataBehind != nil {
 		f.MetadataBehind = m.cfg.MetadataBehind()
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // Local is what a node knows of the cluster by itself. It costs no call to another node, so every scrape of the metrics may ask.
@@ -136,10 +137,11 @@ func (m *Monitor) Local(ctx context.Context) Local {
 		return l
 	}
 	groups := m.localGroups(ctx)
-	l.Partitions, l.Replicas, l.Restoring = s.Partitions, s.Replicas, m.cfg.Executor.ClientsWait()
-	l.Archives, l.Suspended = m.archives(), m.cfg.Executor.Suspended()
-	if m.cfg.Executor.Standby() {
-		l.Standby, l.Restoring = new(m.standby()), false
+	mode := m.cfg.Executor.Mode()
+	l.Partitions, l.Replicas, l.Archives = s.Partitions, s.Replicas, m.archives()
+	l.Suspended, l.Restoring = mode == layout.Suspended, mode == layout.Restoring
+	if mode == layout.Standby {
+		l.Standby = new(m.standby())
 	}
 	up := make(map[ring.NodeID]bool)
 	for _, n := range s.Present() {

@@ -71,13 +71,13 @@ func (r *Router) Route(ctx context.Context, p ring.PartitionID, o Options, try f
 }
 
 // tryReplicas is one attempt of a stale read: it asks the nodes that may have a replica until one answers. A replica that fails, for
-// example because it is damaged, says nothing about the others. Its error is final if none of them answers.
+// example because it is damaged or has missed a promotion, says nothing about the others. Its error is final if none of them answers.
 func (r *Router) tryReplicas(ctx context.Context, p ring.PartitionID, o Options, try func(context.Context, ring.NodeID) error) (retry bool, err error) {
 	var failure error
 	err = ErrNotMember
 	for _, to := range r.staleSources(p) {
 		switch err = try(ctx, to); {
-		case err == nil, isAny(err, engine.ErrNotFound, worker.ErrRestoring, worker.ErrSuspended):
+		case err == nil, errors.Is(err, engine.ErrNotFound), to == r.Leader(p) && isAny(err, worker.ErrRestoring, worker.ErrSuspended):
 			return false, err
 		case !r.ShouldRetry(p, to, o, err) && failure == nil:
 			failure = err

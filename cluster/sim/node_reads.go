@@ -264,7 +264,7 @@ func (n *node) openRead(p ring.PartitionID, index uint64, keys [][]byte, then fu
 	reads := []keyread.Read{{Partition: p, Keys: keys, Index: index, Locks: n.lockFilters[p], Progress: n.progress[p]}}
 	n.sched.Go(func() {
 		n.letOthersRun()
-		v := keyread.Open(lateViews{n}, n.worker, reads)
+		v := keyread.Open(lateViews{n}, reads)
 		defer v.Close()
 		then(v, reads[0].Err == nil)
 	})

@@ -93,10 +93,7 @@ func (w *Worker) commitBatch() error {
 		return err
 	}
 	if len(done.restored) > 0 {
-		w.backup.noteSteps(w.replicas.sorted, done.restored)
-	}
-	if done.suspension {
-		w.updateSuspended()
+		w.backup.noteSteps(done.restored)
 	}
 	w.disk.sync.dirty = true
 	if done.confChanged {
@@ -110,6 +107,9 @@ func (w *Worker) commitBatch() error {
 	for _, g := range done.touched {
 		g.clock.observe(g.part.Meta().Clock, w.now)
 		g.part.Committed()
+	}
+	if done.suspension || len(done.restored) > 0 {
+		w.updateMode()
 	}
 	for i := range done.results {
 		r := &done.results[i]

@@ -50,10 +50,6 @@ func (w *Worker) stepMaintenance() error {
 	if err != nil {
 		return err
 	}
-	if g != nil { // the first step of an installation shows no key, so readers know in time what the snapshot brings
-		w.backup.update(w.replicas.sorted)
-		w.updateSuspended()
-	}
 	if err := w.disk.keepUp(w.replicas.sorted, w.diskUsage); err != nil {
 		return err
 	}

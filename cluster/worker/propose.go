@@ -24,7 +24,7 @@ func (l *leader) admitNow(op *Op) {
 	}
 	h, err := command.Inspect(op.Data, nil)
 	plain := isPlain(h.Kind)
-	if l.g.part.Restoring() && startsWork(h.Kind) {
+	if l.g.part.Restoring() && startsWork(h.Kind) && l.g.rep.Serving() { // a new leader may have yet to apply the end
 		op.finish(ErrRestoring)
 		return
 	}

@@ -55,6 +55,10 @@ func (g *group) locked(op *Op) bool {
 // grantRead answers a read. The engine shows exactly the state to which the lock table belongs, since no batch is applied
 // meanwhile.
 func (l *leader) grantRead(op *Op) {
+	if err := Refusal(l.g.part.Progress().Mode()); err != nil && len(op.Keys)+len(op.Names)+len(op.LeaseName) > 0 {
+		op.finish(err)
+		return
+	}
 	op.Clock = l.g.clockNow()
 	if op.Span != nil {
 		op.Locked = l.g.part.Locks().ExclusiveKeys(op.Span.Start, op.Span.End)

@@ -6,8 +6,10 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ringkv/ringkv/cluster/readindex"
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/locktable"
 )
 
@@ -51,6 +53,9 @@ func (g *group) updateState() {
 			panic(g.broken("entry %d is applied, but the commit index is %d", s.Applied, s.Commit))
 		}
 		s.Clock = g.clock
+		if !s.Serving && s.Refusal == nil && s.Progress.Mode() != layout.Serving {
+			s.Refusal = replica.ErrDropped // a new leader may have yet to apply a promotion or a resume
+		}
 		if g.halted() {
 			s.Applied = 0 // the engine may lack its last entries
 		}

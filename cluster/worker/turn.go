@@ -8,8 +8,7 @@ func (w *Worker) Tick(now time.Duration) {
 	w.ticks++
 	w.leaders.hold.endIfLate(w.now)
 	w.leaders.freezes.endLate(w.now)
-	w.backup.update(w.replicas.sorted)
-	w.updateSuspended()
+	w.updateMode()
 	w.expireDelays() // a tick ends all delays, even if the caller's clock stands still
 	w.groupCommit.until = w.now
 	w.janitor.purger.backlog, w.janitor.purger.oldest = 0, 0

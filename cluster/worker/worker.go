@@ -35,7 +35,7 @@ type Worker struct {
 	janitor   janitor
 	indexer   indexer
 	backup    backupRestore
-	suspended atomic.Bool // at least one running replica is suspended
+	mode      atomic.Uint32 // see Mode
 
 	// A pass takes the Readys of several groups through one write of the log and one engine batch.
 	pass        []groupReady // between turns it is empty, except during a group commit
@@ -68,8 +68,6 @@ func Open(cfg Config, now time.Duration) (_ *Worker, err error) {
 	}
 	w.MarkLosses()
 	w.cfg.reportLevel()
-	w.backup.update(w.replicas.sorted)
-	w.updateSuspended()
 	if err := w.readState(); err != nil {
 		return nil, err
 	}

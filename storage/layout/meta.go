@@ -156,7 +156,7 @@ type Meta struct {
 
 	Restore Restore
 
-	// Suspension is the highest epoch of a command.KindSuspend. The partition is suspended while it is odd.
+	// Suspension is the highest epoch of a command.KindSuspend. See Suspends.
 	Suspension uint64
 }
 

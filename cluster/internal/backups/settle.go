@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -26,7 +27,7 @@ const (
 
 // settle has the nodes describe their views, and finds out which transactions in doubt belong to the backup.
 func (t *taken) settle(ctx context.Context) error {
-	if t.cfg.Executor.ClientsWait() { // describe checks every view, but not on nodes of older builds
+	if t.cfg.Executor.ClientsWait() && t.cfg.Level() < feature.Standbys { // describe checks every view, but not on nodes of older builds
 		return worker.ErrRestoring
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleTime)

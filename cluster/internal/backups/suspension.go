@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // Suspend makes all partitions refuse clients, and returns the ID of the suspension. A cluster that is suspended keeps its ID.
@@ -70,7 +71,7 @@ func (r *Restorer) setSuspended(ctx context.Context, suspended bool) (uint64, er
 // the cluster. So no other cluster has its ID, and two requests at the same time choose the same one.
 func nextEpoch(cluster string, highest uint64, suspended bool) uint64 {
 	switch {
-	case (highest%2 == 1) == suspended:
+	case layout.Suspends(highest) == suspended:
 		return highest
 	case !suspended:
 		return highest + 1
@@ -81,7 +82,7 @@ func nextEpoch(cluster string, highest uint64, suspended bool) uint64 {
 
 // suspensionID returns the ID of the suspension with an epoch, "" if the epoch is none of a suspension.
 func suspensionID(epoch uint64) string {
-	if epoch%2 == 0 {
+	if !layout.Suspends(epoch) {
 		return ""
 	}
 	return strconv.FormatUint(epoch, 10)

@@ -1,18 +1,16 @@
 // Package keyread has the rule by which a node reads keys from its own replicas. After ReadIndex has confirmed a read, every reader does
 // the same, in this order:
 //
-//  1. Check that the replica has applied the confirmed index. The lock filter knows only the locks of applied entries.
+//  1. Check that the replica has applied the confirmed index, and serves clients. The lock filter knows only the locks of applied entries.
 //  2. Check that no transaction may hold a key exclusively. Its client may know its outcome already (invariant I7).
 //  3. Open a view of the engine.
-//  4. Check that the replica is still there, that no backup is being restored, and, for several keys, that no lock was taken meanwhile.
+//  4. Check that the replica is still there, that it still serves clients, and, for several keys, that no lock was taken meanwhile.
 //
 // Then the view has every write to the keys that was acknowledged before the confirmation began. What follows a failure is the caller's
 // choice: it may forward the read, or wait for the lock. The package has no goroutine, clock or network, so the simulator runs it too.
 package keyread
 
 import (
-	"slices"
-
 	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -26,12 +24,6 @@ import (
 // Engine is the storage of a node's replicas.
 type Engine interface{ View() engine.View }
 
-// Restore tells whether a replica of the node may have only a part of a backup, or is suspended.
-type Restore interface {
-	ClientsWait() bool
-	Suspended() bool
-}
-
 // Read is a confirmed read of keys in one partition, which are to be seen as of one moment.
 type Read struct {
 	Partition ring.PartitionID
@@ -43,20 +35,20 @@ type Read struct {
 	Progress *storage.Progress
 
 	// Err says why the view does not show the keys: readindex.ErrUnconfirmed if the replica is behind, worker.ErrLocked, a
-	// *replica.NotLeaderError if the replica is gone, or an error of NotRestoring. A read that has an error already is left as it is.
+	// *replica.NotLeaderError if the replica is gone, or an error of worker.Refusal. A read that has an error already is left as it is.
 	Err error
 
 	since uint64 // of the lock filter
 }
 
 // Open takes all four steps. It sets the Err of each read that the view does not show. The caller must close the view.
-func Open(e Engine, restore Restore, reads []Read) engine.View {
+func Open(e Engine, reads []Read) engine.View {
 	for i := range reads {
 		reads[i].BeforeView()
 	}
 	v := e.View()
 	for i := range reads {
-		reads[i].AfterView(restore)
+		reads[i].AfterView()
 	}
 	return v
 }
@@ -66,7 +58,7 @@ func (r *Read) BeforeView() {
 	if r.Err != nil {
 		return
 	}
-	if r.Err = Applied(r.Partition, r.Progress, r.Index); r.Err != nil {
+	if r.Err = serves(r.Partition, r.Progress, r.Index); r.Err != nil {
 		return
 	}
 	var free bool
@@ -76,14 +68,11 @@ func (r *Read) BeforeView() {
 }
 
 // AfterView takes step 4.
-func (r *Read) AfterView(restore Restore) {
+func (r *Read) AfterView() {
 	if r.Err != nil {
 		return
 	}
-	if r.Err = NotRestoring(restore, r.Partition); r.Err != nil {
-		return
-	}
-	if r.Err = Applied(r.Partition, r.Progress, r.Index); r.Err != nil {
+	if r.Err = serves(r.Partition, r.Progress, r.Index); r.Err != nil {
 		return
 	}
 	// One key needs no second look at the locks: a transaction that has locked it since step 2 began after the read.
@@ -104,17 +93,12 @@ func Applied(p ring.PartitionID, progress *storage.Progress, index uint64) error
 	return nil
 }
 
-// NotRestoring returns worker.ErrRestoring if a view that is open may show only a part of a backup. Listings and stale reads need it too. A
-// read of the metadata group goes on, since the node needs that group to finish the restore. In a suspended cluster it returns
-// worker.ErrSuspended, because another cluster may have newer values by now.
-func NotRestoring(restore Restore, partitions ...ring.PartitionID) error {
-	if restore.ClientsWait() && !slices.Contains(partitions, ring.MetaPartition) {
-		return worker.ErrRestoring
+// serves is Applied for a client's read: it also returns the refusal of the replica's mode.
+func serves(p ring.PartitionID, progress *storage.Progress, index uint64) error {
+	if err := Applied(p, progress, index); err != nil {
+		return err
 	}
-	if restore.Suspended() && !slices.Contains(partitions, ring.MetaPartition) {
-		return worker.ErrSuspended
-	}
-	return nil
+	return worker.Refusal(progress.Mode())
 }
 
 // ReplicaMeta returns the metadata of the replica of p in v, or a *replica.NotLeaderError if there is none. It takes the place of Applied

@@ -17,11 +17,10 @@ import (
 
 // node has one replica, and lets a hazard happen while a view is opened.
 type node struct {
-	t         *testing.T
-	engine    engine.Engine
-	part      *storage.Partition
-	restoring bool
-	atView    hazard
+	t      *testing.T
+	engine engine.Engine
+	part   *storage.Partition
+	atView hazard
 }
 
 type hazard func(*node)
@@ -30,9 +29,6 @@ func (n *node) View() engine.View {
 	n.atView(n)
 	return n.engine.View()
 }
-
-func (n *node) ClientsWait() bool { return n.restoring }
-func (*node) Suspended() bool     { return false }
 
 func (n *node) apply(c *command.Command) {
 	b := n.engine.Batch()
@@ -43,10 +39,16 @@ func (n *node) apply(c *command.Command) {
 	n.part.Committed()
 }
 
-func nothing(*node)   {}
-func put(n *node)     { n.apply(&command.Command{Kind: command.KindPut, Key: []byte("a")}) }
-func remove(n *node)  { n.part.Close() }
-func restore(n *node) { n.restoring = true }
+func nothing(*node)  {}
+func put(n *node)    { n.apply(&command.Command{Kind: command.KindPut, Key: []byte("a")}) }
+func remove(n *node) { n.part.Close() }
+
+func restore(n *node) { n.restoreStep(command.RestoreBegin) }
+func finish(n *node)  { n.restoreStep(command.RestoreFinish) }
+
+func (n *node) restoreStep(step command.RestoreStep) {
+	n.apply(&command.Command{Kind: command.KindRestore, Restore: &command.Restore{Step: step, ID: 1}})
+}
 
 // lock prepares a transaction that writes the key "a".
 func lock(n *node) {
@@ -82,7 +84,7 @@ func TestEveryHazardAtEveryStep(t *testing.T) {
 		{"gone meanwhile", keyread.Read{Keys: one}, nothing, remove, errGone},
 		{"follower gone meanwhile", keyread.Read{Keys: one, Index: 1}, nothing, remove, errGone},
 		{"restore begins meanwhile", keyread.Read{Keys: one}, nothing, restore, worker.ErrRestoring},
-		{"metadata during a restore", keyread.Read{Partition: ring.MetaPartition, Keys: one}, restore, nothing, nil},
+		{"restore ends meanwhile", keyread.Read{Keys: one}, restore, finish, worker.ErrRestoring},
 		{"not confirmed", keyread.Read{Keys: one, Err: replica.ErrDropped}, nothing, nothing, replica.ErrDropped},
 	} {
 		n := &node{t: t, engine: memdb.New(), atView: c.atView}
@@ -92,10 +94,10 @@ func TestEveryHazardAtEveryStep(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.part, c.read.Locks, c.read.Progress = part, part.LockFilter(), part.Progress()
-		put(n)
+		n.apply(&command.Command{Kind: command.KindDelete, Key: []byte("a")}) // a restore needs an empty partition
 		c.before(n)
 		reads := []keyread.Read{{Partition: 1}, c.read} // the first has no replica, which must not concern the second
-		keyread.Open(n, n, reads).Close()
+		keyread.Open(n, reads).Close()
 		for i, want := range []error{errGone, c.want} {
 			got := reads[i].Err
 			if _, gone := errors.AsType[*replica.NotLeaderError](got); gone {

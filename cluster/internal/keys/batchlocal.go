@@ -98,7 +98,7 @@ func (b *batch) read(ctx context.Context, groups []*executor.GroupRead) {
 		}
 	}
 	cfg, claim := &b.store.cfg, budget.Of(ctx)
-	v := keyread.Open(cfg.Engine, cfg.Executor, reads)
+	v := keyread.Open(cfg.Engine, reads)
 	defer v.Close()
 	admit := func(size int64) error { return b.admit(claim, size) }
 	for _, g := range groups {

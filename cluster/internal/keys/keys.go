@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
@@ -38,7 +37,7 @@ type Config struct {
 
 // Executor executes requests on this node's replicas. executor.Executor documents the methods.
 type Executor interface {
-	keyread.Restore
+	Suspended() bool
 	Apply(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error)
 	ApplyAsync(p ring.PartitionID, cmd []byte, within time.Duration, done func(command.Result, error)) error
 	ApplyAcquire(ctx context.Context, p ring.PartitionID, cmd []byte, waiter command.WaiterID) (command.Result, error)

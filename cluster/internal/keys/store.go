@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
@@ -213,7 +214,7 @@ func (s *Store) getStale(ctx context.Context, p ring.PartitionID, key []byte) (I
 	v := s.cfg.Engine.View()
 	defer v.Close()
 	m, err := keyread.ReplicaMeta(v, p)
-	if err := cmp.Or(keyread.NotRestoring(s.cfg.Executor, p), s.cfg.Reported(p, err)); err != nil {
+	if err := cmp.Or(s.cfg.Reported(p, err), worker.Refusal(m.Mode())); err != nil {
 		return Item{}, err
 	}
 	it, err := s.cfg.getItem(v, p, key, ClaimFor(ctx, p).Take)

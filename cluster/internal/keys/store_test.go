@@ -74,8 +74,7 @@ type viewing struct {
 
 func (viewing) Damaged(ring.PartitionID) bool { return false }
 
-func (viewing) ClientsWait() bool { return false }
-func (viewing) Suspended() bool   { return false }
+func (viewing) Suspended() bool { return false }
 
 func (viewing) Started() bool { return true }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/changelog"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // WatchSource gives the watchers of this node the changes of all partitions (watch.Cluster). It reads those of this node's replicas
@@ -187,7 +188,7 @@ func (s *WatchSource) historyLocal(ctx context.Context, _ ring.PartitionID, q wa
 	listener := s.changes.Listen()
 	defer listener.Close()
 	waited := time.After(q.Wait)
-	for !s.cfg.Executor.Suspended() {
+	for !s.cfg.Executor.Suspended() || !slices.ContainsFunc(q.Wants, s.isSuspended) {
 		if answers, err := s.answerAll(q); len(answers) > 0 || err != nil || q.Wait == 0 {
 			return answers, err
 		}
@@ -202,6 +203,17 @@ func (s *WatchSource) historyLocal(ctx context.Context, _ ring.PartitionID, q wa
 		}
 	}
 	return nil, worker.ErrSuspended
+}
+
+// isSuspended reports whether this node's replica is suspended at or after a watcher's position. One that is behind may lack a resume.
+func (s *WatchSource) isSuspended(want watch.Want) bool {
+	if s.changes.Through(want.Partition) < want.After {
+		return false
+	}
+	v := s.cfg.Engine.View()
+	defer v.Close()
+	m, err := layout.ReadMeta(v, want.Partition)
+	return err == nil && m.Mode() == layout.Suspended
 }
 
 // answerAll returns the changes that are there now, up to q.MaxBytes.

@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -61,7 +62,7 @@ func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (resp scanRespo
 	err = req.withMemory(ctx, func() error { // the confirmation holds for any later view
 		v := r.cfg.Engine.View()
 		defer v.Close()
-		if err := keyread.NotRestoring(r.cfg.Executor, req.partitions...); err != nil {
+		if err := worker.Refusal(led.Mode()); err != nil {
 			return err
 		}
 		if req.entries > 0 && !led.Intact() { // the scan of each partition finds out which one is gone

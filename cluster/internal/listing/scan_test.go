@@ -27,8 +27,7 @@ func (confirming) Locks(context.Context, *executor.Leaderships, []byte, []byte) 
 	return nil, nil
 }
 
-func (confirming) ClientsWait() bool { return false }
-func (confirming) Suspended() bool   { return false }
+func (confirming) Suspended() bool { return false }
 
 // confirmedLister is the Lister of a node that leads a large replica. Each of its reads is confirmed, and before changes the engine then.
 func confirmedLister(t *testing.T, before func(engine.Engine)) *Lister {

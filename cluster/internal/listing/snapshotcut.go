@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/internal/rangecut"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -124,7 +123,8 @@ func (h cutHost) View(partitions []ring.PartitionID) (engine.View, error) {
 
 func (h cutHost) Confirm(ctx context.Context, partitions []ring.PartitionID) error {
 	leader := verifier{lister: h.Lister}
-	return cmp.Or(leader.Confirm(ctx, partitions), keyread.NotRestoring(h.cfg.Executor))
+	err := leader.Confirm(ctx, partitions)
+	return cmp.Or(err, worker.Refusal(leader.led.Mode()))
 }
 
 func (h cutHost) Keep(id uint64, v *rangecut.View) error { return h.views.Keep(id, v) }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/internal/rangecut"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -91,7 +90,7 @@ func (r *Lister) openMarked(partitions []ring.PartitionID, resp *snapshotRespons
 		return nil, resp.skipAll(led.Refused)
 	}
 	v, resp.marks = rangeread.Open(r.cfg.Changes, partitions, r.cfg.Engine.View)
-	if err = keyread.NotRestoring(r.cfg.Executor); err == nil && !led.Intact() {
+	if err = worker.Refusal(led.Mode()); err == nil && !led.Intact() {
 		err = replica.ErrDropped
 	}
 	if err != nil {
@@ -111,7 +110,7 @@ func (r *Lister) verifyLocal(ctx context.Context, req *snapshotRequest) (resp sn
 	case errors.Is(err, rangeread.ErrChanged):
 		resp.changed, err = true, nil
 	default:
-		err = cmp.Or(keyread.NotRestoring(r.cfg.Executor), err)
+		err = cmp.Or(worker.Refusal(leader.led.Mode()), err)
 	}
 	return resp, err
 }

@@ -141,9 +141,6 @@ func (n *Node) View(context.Context, ring.PartitionID, [][]byte, [][]byte) (engi
 // Damaged returns AllDamaged.
 func (n *Node) Damaged(ring.PartitionID) bool { return n.AllDamaged }
 
-// ClientsWait reports that no backup is being restored.
-func (*Node) ClientsWait() bool { return false }
-
 // Suspended reports that the cluster is not suspended.
 func (*Node) Suspended() bool { return false }
 
