@@ -33,7 +33,7 @@ type Standby struct {
 	Applied *StandbyPoint `json:"applied,omitempty"`
 	// Applying is the restore point of a step that has begun. The cluster takes no other step, and no promotion, until it is complete.
 	Applying *StandbyPoint `json:"applying,omitempty"`
-	// AgeMs is the time since Applied by the node's clock. It is 0 after the promotion.
+	// AgeMs is the time since Applied by the node's clock, and at least the time since it was loaded. It is 0 after the promotion.
 	AgeMs int64 `json:"age_ms,omitempty"`
 	// Counts is nil in the response to a step or a promotion, in a brief response, and if the state is none or promoted.
 	Counts *StandbyCounts `json:"counts,omitempty"`

@@ -49,9 +49,8 @@ func (n *Node) archiveLags() (lags []health.Archive) {
 
 func (n *Node) standbyHealth() health.Standby {
 	notes := n.standby.Notes()
-	s := health.Standby{Loaded: !notes.Time.IsZero(), MaxLag: notes.MaxLag, Problem: notes.Problem, KeysToLoad: notes.Keys}
-	if s.Loaded {
-		s.Age = max(time.Since(notes.Time), 0)
+	return health.Standby{
+		Loaded: !notes.Time.IsZero(), Age: notes.Age(notes.Time), Ahead: max(notes.Ahead, time.Until(notes.Time)),
+		MaxLag: time.Duration(notes.MaxLagMs) * time.Millisecond, Problem: notes.Problem, KeysToLoad: notes.Keys,
 	}
-	return s
 }

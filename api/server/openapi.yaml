@@ -3183,7 +3183,7 @@ components:
           description: With `promoting`, repeat the promotion. With `undoing`, repeat the undo.
         applied: {$ref: "#/components/schemas/StandbyPoint", description: The last restore point that was loaded completely.}
         applying: {$ref: "#/components/schemas/StandbyPoint", description: The restore point of a step that has begun.}
-        age_ms: {type: integer, description: "The time since `applied`, until the promotion."}
+        age_ms: {type: integer, description: "The time since `applied`, and at least that since it was loaded, until the promotion."}
         counts:
           type: object
           required: [keys, bytes, exact]
@@ -3391,8 +3391,8 @@ components:
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
                   damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions, job_failing,
                   cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address, redis_hangups,
-                  busy_client, suspended, standby_behind and standby_failing; from 0.8.0 on also group_behind and group_stopped.
-                  Later versions may have more.
+                  busy_client, suspended, standby_behind and standby_failing; from 0.8.0 on also group_behind, group_stopped,
+                  standby_clock, standby_promoting and standby_undoing. Later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}

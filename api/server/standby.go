@@ -142,13 +142,13 @@ func (h *backupHandler) promoteStandby(c echo.Context) error {
 
 func (n node) StandbyStatus(ctx context.Context, brief bool) (api.Standby, error) {
 	if brief {
-		return standbyResult(n.Standby().Progress(ctx))
+		return n.standbyResult(n.Standby().Progress(ctx))
 	}
-	return standbyResult(n.Standby().Status(ctx))
+	return n.standbyResult(n.Standby().Status(ctx))
 }
 
 func (n node) LoadStandby(ctx context.Context, step api.StandbyStep, body io.Reader) (api.Standby, error) {
-	return standbyResult(n.Standby().Load(ctx, step.From, standby.Point(step.To), body))
+	return n.standbyResult(n.Standby().Load(ctx, step.From, standby.Point(step.To), body))
 }
 
 func (n node) ReportStandby(ctx context.Context, maxLag time.Duration, problem string) error {
@@ -162,11 +162,11 @@ func (n node) PromoteStandby(ctx context.Context, at string, p *api.Promotion) (
 	for _, t := range p.Tokens {
 		request.Tokens = append(request.Tokens, backupfile.Token(t))
 	}
-	return standbyResult(n.Standby().Promote(ctx, &request))
+	return n.standbyResult(n.Standby().Promote(ctx, &request))
 }
 
 // standbyResult converts the status and the error of a node.
-func standbyResult(s standby.Status, err error) (api.Standby, error) {
+func (n node) standbyResult(s standby.Status, err error) (api.Standby, error) {
 	switch {
 	case errors.Is(err, standby.ErrConflict):
 		return api.Standby{}, detailed{api.ErrConflict, err.Error()}
@@ -182,7 +182,7 @@ func standbyResult(s standby.Status, err error) (api.Standby, error) {
 		Counts: (*api.StandbyCounts)(s.Counts), FirstVersion: api.Version(s.FirstVersion),
 	}
 	if out.Applied != nil && s.State != standby.Promoted {
-		out.AgeMs = max(time.Since(s.Applied.Time).Milliseconds(), 0)
+		out.AgeMs = n.Standby().Notes().Age(s.Applied.Time).Milliseconds()
 	}
 	return out, nil
 }

@@ -4,12 +4,16 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/backup/standby"
 )
 
 // Standby is how far a standby has followed its archive.
 type Standby struct {
 	Loaded      bool          // it has a complete restore point
 	Age, MaxLag time.Duration // of that restore point
+	Ahead       time.Duration // how far it lay in the future when it was loaded
+	State       standby.State // at partition 0; "" if that is unknown
 	Problem     string        // what keeps failing in "ringkv standby run"; "" if nothing does
 
 	Keys       uint64 // in the partitions that have a leader
@@ -32,7 +36,27 @@ func checkStandby(f *Facts) (Check, []Problem) {
 	}
 	s := &f.Standby
 	c := Check{Code: "standby", State: OK, Summary: "its data is " + about(s.Age) + " old"}
+	switch s.State { // partition 0 is the first to end
+	case standby.Promoting, standby.Promoted:
+		return Check{"standby", Warning, "its promotion is not complete"}, []Problem{{
+			Code: "standby_promoting", State: Warning, Summary: "The promotion of the standby has begun, and is not complete.",
+			Effect: "It can't be taken back, and keys can't be used until it is complete.",
+			Steps:  []Step{{Text: `If "ringkv standby promote" has ended, run it again. Don't resume the source.`}},
+		}}
+	case standby.Undoing, standby.None:
+		return Check{"standby", Warning, "it is being given up"}, []Problem{{
+			Code: "standby_undoing", State: Warning, Summary: "The standby is being given up.", Effect: "It can't take over.",
+			Steps: []Step{{Text: `If "ringkv restore --undo" has ended, run it again.`}},
+		}}
+	}
 	var problems []Problem
+	if s.Ahead > standby.MaxClockSkew {
+		problems = append(problems, Problem{
+			Code: "standby_clock", State: Warning, Summary: fmt.Sprintf("The standby has a restore point from %s in the future.", about(s.Ahead)),
+			Effect: "Its age counts from its load, so it may be older.",
+			Steps:  []Step{{Text: "Correct the clock of the archiver, or those of the standby's nodes."}},
+		})
+	}
 	if s.Problem != "" {
 		problems = append(problems, Problem{
 			Code: "standby_failing", State: Warning, Summary: fmt.Sprintf("The standby keeps failing: %s.", s.Problem),
@@ -78,7 +102,7 @@ func checkSuspension(f *Facts) (Check, []Problem) {
 		Steps: []Step{
 			{Text: `To switch over, pass the ID that "ringkv suspend" prints to "ringkv standby promote --planned".`},
 			{Text: "If a standby was promoted, stop this cluster. Don't resume it, or both would take writes."},
-			{Text: `Otherwise "ringkv suspend --undo" resumes it.`},
+			{Text: `To cancel, stop "ringkv standby promote", check that no standby's promotion has begun, and run "ringkv suspend --undo".`},
 		},
 	}}
 }

@@ -3,6 +3,7 @@ package monitor
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/health"
@@ -104,6 +105,12 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 	f.UnequalReplicas = unequal(f.Nodes)
 	f.Standby = m.standby()
 	f.Standby.Keys = ledKeys(answers)
+	if m.cfg.StandbyStatus != nil && slices.ContainsFunc(f.Nodes, func(n health.Node) bool { return n.Figures != nil && n.Figures.Standby }) {
+		ctx, cancel := context.WithTimeout(m.cfg.Context, time.Second)
+		defer cancel()
+		status, _ := m.cfg.StandbyStatus(ctx) // other checks report a partition that does not answer
+		f.Standby.State = status.State
+	}
 	if m.cfg.ConsumerGroups != nil {
 		f.ConsumerGroups = m.cfg.ConsumerGroups()
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
@@ -123,7 +124,8 @@ func standbyMetrics(s *health.Standby) []metric.Sample {
 		metric.Flag("ringkv_standby", s != nil, "1 while this node has replicas of a standby. Otherwise the other standby metrics are 0."),
 		metric.Gauge("ringkv_standby_lag_seconds", lag, "Age of the restore point that the standby has loaded, +Inf before the first one."),
 		metric.Gauge("ringkv_standby_max_lag_seconds", maxLag, "Age beyond which the standby is behind (--max-lag)."),
-		metric.Flag("ringkv_standby_failing", s != nil && s.Problem != "", "1 while ringkv standby run reports that its work keeps failing."),
+		metric.Flag("ringkv_standby_failing", s != nil && (s.Problem != "" || s.Ahead > standby.MaxClockSkew),
+			"1 while health has the problem standby_failing or standby_clock."),
 	}
 }
 

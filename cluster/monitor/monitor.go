@@ -26,6 +26,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/consumers"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/jobs"
@@ -71,6 +72,8 @@ type Config struct {
 	CertificateExpiry func() time.Time      // of HTTPS; nil: the node has no certificate that expires
 	MetadataBehind    func() time.Duration  // see health.Figures
 	CPUThrottled      func() time.Duration  // see cluster.Config
+
+	StandbyStatus func(context.Context) (standby.Status, error) // at partition 0; it costs a log entry
 
 	WrongAddresses func() []health.WrongAddress // see health.Figures
 

@@ -78,11 +78,12 @@ const (
 	ManyAppends     Level = 15 // appends have a limit of their own; older builds count them among the 16 ranges of a transaction
 	AppendTokens    Level = 15 // tokens may have the permission to append; older nodes would refuse their appends
 
-	GroupReports Level = 16 // consumer groups report their lag for health
-	JournalsLast Level = 16 // the import of a backup writes journals after all other keys; for older nodes the command line does that
-	PacedCopies  Level = 16 // a node reports the progress of a raft snapshot to the leader, which slows writes for it
-	SharedFsyncs Level = 16 // nodes tell each other how long an fsync takes, for the bound of admission
-	BlockRuns    Level = 16 // a backup may ask a node for several blocks in one request
+	GroupReports  Level = 16 // consumer groups report their lag for health
+	JournalsLast  Level = 16 // the import of a backup writes journals after all other keys; for older nodes the command line does that
+	PacedCopies   Level = 16 // a node reports the progress of a raft snapshot to the leader, which slows writes for it
+	SharedFsyncs  Level = 16 // nodes tell each other how long an fsync takes, for the bound of admission
+	StandbyClocks Level = 16 // a standby notes how far its restore point lay in the future when it was loaded
+	BlockRuns     Level = 16 // a backup may ask a node for several blocks in one request
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

@@ -34,6 +34,7 @@ func (s *Standby) Promote(ctx context.Context, p *standby.Promotion) (standby.St
 	if p.DryRun {
 		return status, nil
 	}
+	ctx = context.WithoutCancel(ctx) // a sealed standby can neither follow nor be undone. Each step has its own time limit
 	sealed, err := s.r.step(ctx, decider, command.Restore{
 		Step: command.StandbySeal, ID: uint64(state.Version),
 		Standby: command.StandbyProgress{Applied: command.RestorePoint{Cursor: p.At}, Floor: floor},

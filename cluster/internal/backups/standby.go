@@ -295,7 +295,7 @@ func (s *Standby) runStep(ctx context.Context, l *loader, from string, to standb
 		return standby.Status{}, err
 	}
 	if from == "" {
-		s.noteOrLog(ctx, dataNote, storedNotes{Keys: file.Header.Keys})
+		s.noteOrLog(ctx, dataNote, StandbyNotes{Keys: file.Header.Keys})
 	}
 	number := command.StandbyProgress{Number: announced.Standby.Number}
 	if err := l.load(ctx, file, command.Restore{Step: command.StandbyLoad, ID: l.id, Standby: number}); err != nil {
@@ -307,6 +307,10 @@ func (s *Standby) runStep(ctx context.Context, l *loader, from string, to standb
 		return standby.Status{}, err
 	}
 	status := statusOf(completed)
-	s.noteOrLog(ctx, dataNote, storedNotes{Time: status.Applied.Time})
+	notes := StandbyNotes{Time: status.Applied.Time}
+	if s.r.cfg.Level() >= feature.StandbyClocks {
+		notes.Ahead = max(time.Until(notes.Time), 0)
+	}
+	s.noteOrLog(ctx, dataNote, notes)
 	return status, nil
 }

@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"time"
@@ -24,29 +23,25 @@ const (
 	noteTime = 2 * time.Second
 )
 
-// StandbyNotes is what every node can tell of a standby without asking another one. Only health and metrics depend on it. The
-// partitions say whether the cluster is a standby. If it is none, the notes are left over, and mean nothing.
+// StandbyNotes is what every node can tell of a standby without asking another one. Only its age, health and metrics depend on it. The
+// partitions say whether the cluster is a standby. If it is none, the notes are left over, and mean nothing. Each key stores other fields.
 type StandbyNotes struct {
-	Time    time.Time     // of the last complete restore point; zero during the first load
-	Keys    uint64        // during the first load: about how many it brings
-	MaxLag  time.Duration // beyond which the cluster warns
-	Problem string        // what keeps failing in the follower
+	Time     time.Time     `json:"time,omitzero"`        // of the last complete restore point; zero during the first load
+	Ahead    time.Duration `json:"ahead_ns,omitempty"`   // how far Time lay in the future when it was loaded
+	Keys     uint64        `json:"keys,omitempty"`       // during the first load: about how many it brings
+	MaxLagMs int64         `json:"max_lag_ms,omitempty"` // beyond which the cluster warns
+	Problem  string        `json:"problem,omitempty"`    // what keeps failing in the follower
 }
 
-// storedNotes is the value of a key. Each key has other fields.
-type storedNotes struct {
-	Time    time.Time `json:"time,omitzero"`
-	Keys    uint64    `json:"keys,omitempty"`
-	MaxLag  int64     `json:"max_lag_ms,omitempty"`
-	Problem string    `json:"problem,omitempty"`
-}
+// Age returns the age of a restore point. Its time is by the archiver's clock, so one from the future counts from its load.
+func (n StandbyNotes) Age(at time.Time) time.Duration { return max(time.Since(at)+n.Ahead, 0) }
 
 // Report stores what a follower says of its work, until the next report. Errors: ErrUpgradePending, and those of a write.
 func (s *Standby) Report(ctx context.Context, maxLag time.Duration, problem string) error {
 	if _, err := s.partitions(ctx); err != nil {
 		return err
 	}
-	return s.note(ctx, reportNote, storedNotes{MaxLag: maxLag.Milliseconds(), Problem: problem})
+	return s.note(ctx, reportNote, StandbyNotes{MaxLagMs: maxLag.Milliseconds(), Problem: problem})
 }
 
 func (s *Standby) note(ctx context.Context, key string, n any) error {
@@ -68,7 +63,7 @@ func (s *Standby) noteOrLog(ctx context.Context, key string, n any) {
 
 // Notes returns the notes in this node's replica. It leaves out those that are unreadable, which health reports by itself.
 func (s *Standby) Notes() StandbyNotes {
-	var n storedNotes
+	n := StandbyNotes{MaxLagMs: defaultStandbyLag.Milliseconds()}
 	if s.r.cfg.Member() {
 		v := s.r.cfg.View()
 		defer v.Close()
@@ -78,6 +73,5 @@ func (s *Standby) Notes() StandbyNotes {
 			}
 		}
 	}
-	maxLag := cmp.Or(time.Duration(n.MaxLag)*time.Millisecond, defaultStandbyLag)
-	return StandbyNotes{Time: n.Time, Keys: n.Keys, MaxLag: maxLag, Problem: n.Problem}
+	return n
 }

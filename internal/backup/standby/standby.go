@@ -18,6 +18,9 @@ var (
 	ErrNewerSource = errors.New("the source has a higher feature level than the standby")
 )
 
+// MaxClockSkew is how far a restore point may lie in the future without a warning.
+const MaxClockSkew = 5 * time.Second
+
 // State says whether a cluster is a standby. The HTTP API has the same texts.
 type State string
 

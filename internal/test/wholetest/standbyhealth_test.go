@@ -73,3 +73,21 @@ func TestWhatOperatorsSeeOfAStandby(t *testing.T) {
 		w.wantHealth(n, "The cluster is suspended.", "suspended")
 	})
 }
+
+func TestAgeOfARestorePointFromTheFuture(t *testing.T) {
+	restoreScript(t, 2, func(w *world) {
+		file, n := w.backupOfKeys(10)
+		step := api.StandbyStep{To: api.StandbyPoint{Cursor: "a", Time: time.Now().Add(2 * time.Hour)}}
+		_, err := n.admin.LoadStandby(w.within(time.Minute), step, bytes.NewReader(file))
+		w.must(err)
+		w.wantHealth(n, "120 minutes in the future", "standby_clock")
+		w.pass(2 * time.Minute)
+		w.wantHealth(n, "2 minutes old", "standby_clock", "standby_behind")
+		s, err := n.admin.StandbyProgress(w.within(patience))
+		w.must(err)
+		lag, failing := w.metricOf(n, "ringkv_standby_lag_seconds"), w.metricOf(n, "ringkv_standby_failing")
+		if s.AgeMs < 120_000 || lag < 120 || failing != 1 {
+			w.fail("after two minutes the age is %d ms, the lag %v s, and ringkv_standby_failing is %v", s.AgeMs, lag, failing)
+		}
+	})
+}
