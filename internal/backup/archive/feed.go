@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/backup/position"
 )
 
@@ -87,10 +89,11 @@ type point struct {
 	position   *position.Position
 	level      uint32
 	suspension string
+	manifest   *backupfile.Manifest // nil unless the file was read to its end
 }
 
 func (r *reader) point() point {
-	return point{r.file, r.Header.ID, r.position, r.Header.Level, r.Header.Suspension}
+	return point{r.file, r.Header.ID, r.position, r.Header.Level, r.Header.Suspension, nil}
 }
 
 // presence says whether the archive has the file of the feed's restore point. Only the file of a cursor can be absent.
@@ -117,13 +120,6 @@ type feed struct {
 	Query
 	emit      func(*Event) error
 	isHistory bool // Prefix is one key, and a gap is an event
-	// load, if set, replaces the events of a file, and its commit. The file then keeps its idempotency keys. deleted are the keys that
-	// its whole partitions have lost.
-	load func(ctx context.Context, v *verifiedFile, deleted [][]byte) error
-	// dropped, if set, is called for each listed file that path drops because its number is not above the feed's.
-	dropped func(File)
-	// stalled, if set, is called before each pause after a failure, since the retries may never return. It may end their context.
-	stalled func()
 
 	archive *Archive // its Catalog is the last full listing, without names; nil after a poll, which outdates it
 	ahead   []File   // sorted, without names
@@ -136,6 +132,7 @@ type feed struct {
 	doubt    doubt
 
 	follower
+	stepper
 	done, total int64 // for Progress
 }
 
@@ -181,16 +178,14 @@ func (f *feed) limit() uint64 {
 // appliesTo reports whether a file brings the state with a number forward.
 func (f File) appliesTo(number uint64) bool { return !f.Full && f.After <= number && number < f.Number }
 
-// path returns the next files to read. Each is the one with the lowest number that applies to the one before it.
+// path returns the next files to read. Each is the one with the lowest number that applies to the one before it. If there is none, a
+// standby gets the last file with its own number: that has the same keys, but a newer time and possibly other access tokens.
 func (f *feed) path() (path []File) {
 	const most = 1024 // bounds the memory of the names
 	if f.presence != present {
 		return nil
 	}
-	for len(f.ahead) > 0 && f.ahead[0].Number <= f.at.Number {
-		if f.dropped != nil {
-			f.dropped(f.ahead[0])
-		}
+	for len(f.ahead) > 0 && compareCuts(f.ahead[0], f.at.File) <= 0 {
 		f.ahead = f.ahead[1:]
 	}
 	number := f.at.Number
@@ -207,7 +202,15 @@ func (f *feed) path() (path []File) {
 			number = file.Number
 		}
 	}
-	return path
+	if len(path) > 0 || f.standby == nil {
+		return path
+	}
+	for _, file := range slices.Backward(f.ahead) { // only a promotion reads a full backup for its tokens, because that takes long
+		if file.Number == number && (!file.Full || f.promotes) && f.failed[file.named().Name] == nil {
+			return []File{file.named()}
+		}
+	}
+	return nil
 }
 
 // obstacle says why path is empty: a *GapError, a *FileError, or nil if the feed has reached the last file of changes or its limit.
@@ -226,7 +229,7 @@ func (f *feed) obstacle() error {
 	later := c != nil && len(c.files) > 0 && c.files[0].Number > f.at.Number || f.namesItsEnd()
 	beyondLimit := false
 	for _, file := range f.ahead {
-		if file.Full || f.end > 0 && file.Number > f.end {
+		if file.Full || file.Number <= f.at.Number || f.end > 0 && file.Number > f.end {
 			continue
 		}
 		later = true

@@ -21,7 +21,6 @@ type verifiedFile struct {
 	point
 	records  []byte // the selected ones, unless tooLarge
 	tooLarge bool
-	manifest *backupfile.Manifest
 
 	// Only if the file has whole partitions:
 	ring  *ring.Ring
@@ -73,7 +72,7 @@ func (f *feed) verify(r *reader, v *verifiedFile) error {
 		return err
 	}
 	keep := func(rec *command.RestoredRecord) error {
-		if !f.selects(rec) && f.load == nil {
+		if !f.selects(rec) && f.standby == nil {
 			return nil
 		}
 		if rec.Item != nil && v.isWhole(rec.Item.Key) {
@@ -117,8 +116,8 @@ func (f *feed) selects(rec *command.RestoredRecord) bool {
 // emitFile emits deletions, the records of a file, and its commit. After the first record it must not turn to another file: the next
 // commit would include records of a different restore point. So it retries this file, or ends the query.
 func (f *feed) emitFile(ctx context.Context, v *verifiedFile, deleted [][]byte) error {
-	if f.load != nil {
-		return f.load(ctx, v, deleted)
+	if f.standby != nil {
+		return f.loadFile(ctx, v, deleted)
 	}
 	emit := f.recordEmitter(v.File)
 	if err := eachDeletion(deleted, emit); err != nil {

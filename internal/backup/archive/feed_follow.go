@@ -175,20 +175,22 @@ func (f *feed) retry(ctx context.Context, attempt func() error) error {
 	}
 }
 
-// pauseAfter returns nil after a pause if the feed follows the archive, and the error may go away. Otherwise it returns the error.
+// pauseAfter returns nil after a pause if the feed follows the archive, and the error may go away. Otherwise it returns the error. A
+// standby waits here only for a file that is being copied. It retries the rest by itself, because it may be promoted meanwhile.
 func (f *feed) pauseAfter(ctx context.Context, err error) error {
-	lasting := isDueToFiles(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid)
-	if !f.Follow || ctx.Err() != nil || lasting && !errors.As(err, new(waitError)) && !f.awaitsCopy(err) {
+	if !f.Follow || ctx.Err() != nil || (isLasting(err) || f.standby != nil) && !f.awaitsCopy(err) {
 		return err
 	}
 	f.warnOfSilence(err)
-	if f.stalled != nil {
-		f.stalled()
-	}
 	if !routine.Sleep(ctx, pollEvery) {
 		return ctx.Err()
 	}
 	return nil
+}
+
+// isLasting reports whether an error of the archive stays until an operator acts.
+func isLasting(err error) bool {
+	return (isDueToFiles(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid)) && !errors.As(err, new(waitError))
 }
 
 // awaitsCopy reports whether a follower tries a damaged file again. cp and scp write under the final name, so the file may be incomplete.

@@ -23,7 +23,7 @@ func (f *feed) emitWhole(ctx context.Context, v *verifiedFile) error {
 	}
 	var deleted [][]byte
 	err := f.retry(ctx, func() (err error) {
-		deleted, err = f.deletedBy(ctx, v)
+		deleted, err = f.deletedBy(ctx, func(key []byte) bool { return v.isWhole(key) && v.keys.isNew(key, false) })
 		return err
 	})
 	if err != nil {
@@ -40,14 +40,14 @@ func (f *feed) emitWhole(ctx context.Context, v *verifiedFile) error {
 // isDueToFiles reports whether an error comes from what the archive contains or lacks, and not from an unreachable target.
 func isDueToFiles(err error) bool { return isDamage(err) || errors.Is(err, fs.ErrNotExist) }
 
-// deletedBy returns the selected keys of the feed's restore point that are in a whole partition of v, but not in v.
-func (f *feed) deletedBy(ctx context.Context, v *verifiedFile) (deleted [][]byte, err error) {
+// deletedBy returns the selected keys of the feed's restore point that are gone in a later one.
+func (f *feed) deletedBy(ctx context.Context, isGone func(key []byte) bool) (deleted [][]byte, err error) {
 	m, err := f.archive.withNames().Moment(Number(f.at.Number))
 	if err != nil {
 		return nil, err
 	}
 	collect := func(rec *command.RestoredRecord) error {
-		if f.selects(rec) && v.isWhole(rec.Item.Key) && v.keys.isNew(rec.Item.Key, false) {
+		if f.selects(rec) && isGone(rec.Item.Key) {
 			deleted = append(deleted, bytes.Clone(rec.Item.Key))
 		}
 		return nil

@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -21,22 +22,92 @@ const progressEvery = 5 * time.Second
 // noStepError says why the archive has no restore point after the standby's. One may still come.
 type noStepError struct{ error }
 
+// stepTaker is what a feed needs of a standby.
+type stepTaker interface {
+	// send takes the step from the restore point with a number to the next one. If write fails, the step may stay announced.
+	send(ctx context.Context, from uint64, to api.StandbyPoint, write bodyWriter) error
+}
+
+// bodyWriter writes the body of a step.
+type bodyWriter func(context.Context, io.Writer) error
+
+// stepper is the state with which a feed gives its restore points to a standby, as steps in place of events. A step keeps the
+// idempotency keys. The feed's restore point is always the standby's last complete one.
+type stepper struct {
+	standby   stepTaker // nil in all other feeds
+	log       *slog.Logger
+	zstd      *backupfile.Compressor
+	announced string // the cursor of a step that has begun, and must be completed first
+
+	promotes bool      // the rest is only for a promotion
+	listed   bool      // a failover has listed all folders once
+	planned  string    // the ID of the suspension that a switchover waits for
+	passed   bool      // a step has left a restore point with that ID
+	logAt    time.Time // when the switchover logs that it waits
+}
+
+func newStepFeed(s stepper, follow bool) (f *feed, err error) {
+	warn := func(err error) { s.log.Warn("archive has a problem", "error", err) }
+	f = newFeed(Query{Follow: follow, Warn: warn}, func(*Event) error { return nil })
+	f.stepper = s
+	f.zstd, err = backupfile.NewCompressor()
+	return f, err
+}
+
+// openLabel reads the archive's label, once, and returns the ID of its cluster. It lists no file.
+func (f *feed) openLabel(ctx context.Context, t Target, key *Key) (cluster string, err error) {
+	if f.archive == nil {
+		a, err := open(ctx, t, key, func(context.Context, Target) (*Catalog, error) { return new(Catalog), nil })
+		if err != nil {
+			return "", err
+		}
+		f.archive, a.Catalog = a, nil
+	}
+	return f.archive.label.Cluster, nil
+}
+
+// seek moves to the standby's restore point. It lists only the names from there on, so its time does not grow with the archive.
+func (f *feed) seek(ctx context.Context, c cursor, announced string) error {
+	f.at, f.ahead, f.announced = point{}, nil, announced
+	if c == (cursor{}) {
+		return nil
+	}
+	if err := f.resume(ctx, c); err != nil {
+		return err
+	}
+	f.newest = namePrefix(c.file)
+	if err := f.poll(ctx); err != nil || f.presence != lost {
+		return err
+	}
+	return f.relist(ctx) // it confirms the loss, so that a follower need not wait for the file
+}
+
+// isFirst reports whether the next step is the standby's first.
+func (f *feed) isFirst() bool { return f.at.Time.IsZero() }
+
+// current returns the feed's restore point, and false unless the feed has read the header of its file.
+func (f *feed) current() (point, bool) { return f.at, f.presence == present && f.at.position != nil }
+
+// contents returns the counts of the feed's restore point. It reads the file, unless it has done so before.
+func (f *feed) contents(ctx context.Context) (c Contents, err error) {
+	if f.at.manifest == nil {
+		if f.at.manifest, err = f.archive.readManifest(ctx, f.at.File); err != nil {
+			return c, lostIfMissing(err)
+		}
+	}
+	return contentsOf(f.at.File, f.at.manifest), nil
+}
+
 // advance takes the next steps, or gets past an obstacle. If there is nothing to do, it returns a noStepError.
-func (s *standby) advance(ctx context.Context) error {
-	f := s.feed
-	switch first := s.state.Applied == nil; {
-	case s.state.Applying != nil && (first || f.presence == present):
-		return s.repeat(ctx)
-	case first:
-		return s.loadFirst(ctx)
+func (f *feed) advance(ctx context.Context) error {
+	switch {
+	case f.announced != "" && (f.isFirst() || f.presence == present):
+		return f.repeat(ctx)
+	case f.isFirst():
+		return f.loadFirst(ctx)
 	}
 	if path := f.path(); len(path) > 0 {
 		return f.readFiles(ctx, path)
-	}
-	for _, file := range slices.Backward(s.renewals) {
-		if f.failed[file.Name] == nil {
-			return f.readFiles(ctx, []File{file})
-		}
 	}
 	obstacle := f.obstacle()
 	if obstacle == nil {
@@ -51,43 +122,42 @@ func (s *standby) advance(ctx context.Context) error {
 		return fmt.Errorf("%w: it lacks the standby's restore point, %s. That file was pruned, or this is a new archive",
 			ErrStandbyLost, describe(f.at.File))
 	}
-	return s.passGap(ctx, err)
+	return f.passGap(ctx, err)
 }
 
-func (s *standby) noteRenewal(file File) {
-	if compareCuts(file, s.feed.at.File) > 0 && compareCuts(file, s.lastRenewal()) > 0 && (!file.Full || s.renewsToFulls) {
-		s.renewals = append(s.renewals, file.named())
+// waitForStep waits for a file, unless the archive has ended.
+func (f *feed) waitForStep(ctx context.Context, cause error) error {
+	switch {
+	case f.end > 0:
+		return fmt.Errorf("%w, because its cluster was restored or rolled back to older data. The standby stays as it is. "+
+			`To follow the new archive, give it up with "ringkv restore --undo" first`, ErrEnded)
+	case f.isFirst():
+		f.warnOfSilence(cause)
+		routine.Sleep(ctx, f.archive.listingPause())
+		return ctx.Err()
 	}
-}
-
-// lastRenewal returns the zero File if there is none.
-func (s *standby) lastRenewal() File {
-	if len(s.renewals) == 0 {
-		return File{}
-	}
-	return s.renewals[len(s.renewals)-1]
+	return f.wait(ctx, cause)
 }
 
 // repeat completes the announced step. Until then the standby has a mix of two restore points, and takes no other step.
-func (s *standby) repeat(ctx context.Context) error {
-	f := s.feed
-	to, err := s.findAnnounced(ctx)
+func (f *feed) repeat(ctx context.Context) error {
+	to, err := f.findAnnounced(ctx)
 	if err != nil {
 		return err
 	}
-	if s.state.Applied != nil && f.presence != present { // the listing has shown a new archive
+	if !f.isFirst() && f.presence != present { // the listing has shown a new archive
 		return nil
 	}
-	if s.state.Applied != nil && (to.appliesTo(f.at.Number) || to.Number == f.at.Number) {
+	if !f.isFirst() && (to.appliesTo(f.at.Number) || to.Number == f.at.Number) {
 		if err := f.readFiles(ctx, []File{to.File}); err != nil {
 			return err
 		}
 		return lostIfMissing(f.failed[to.Name])
 	}
-	if err := s.list(ctx); err != nil {
+	if err := f.list(ctx); err != nil {
 		return err
 	}
-	defer s.logProgress("verifying the restore point")()
+	defer f.logProgress("verifying the restore point")()
 	m, err := f.archive.withNames().Moment(Number(to.Number))
 	if err == nil {
 		err = f.check(ctx, m)
@@ -95,7 +165,7 @@ func (s *standby) repeat(ctx context.Context) error {
 	if err != nil {
 		return lostIfMissing(err)
 	}
-	return s.loadAll(ctx, m, to)
+	return f.loadAll(ctx, m, to)
 }
 
 // lostIfMissing returns ErrStandbyLost for an error that says that a file is missing, and any other error as it is.
@@ -106,9 +176,8 @@ func lostIfMissing(err error) error {
 	return err
 }
 
-func (s *standby) findAnnounced(ctx context.Context) (point, error) {
-	f := s.feed
-	c, err := parseCursor(s.state.Applying.Cursor)
+func (f *feed) findAnnounced(ctx context.Context) (point, error) {
+	c, err := parseCursor(f.announced)
 	if err != nil {
 		return point{}, err
 	}
@@ -130,26 +199,26 @@ func (s *standby) findAnnounced(ctx context.Context) (point, error) {
 }
 
 // list lists all folders, unless the last listing has.
-func (s *standby) list(ctx context.Context) error {
-	if s.feed.archive.Catalog != nil {
+func (f *feed) list(ctx context.Context) error {
+	if f.archive.Catalog != nil {
 		return nil
 	}
-	return s.feed.relist(ctx)
+	return f.relist(ctx)
 }
 
-func (s *standby) loadFirst(ctx context.Context) error {
-	if err := s.feed.relist(ctx); err != nil {
+func (f *feed) loadFirst(ctx context.Context) error {
+	if err := f.relist(ctx); err != nil {
 		return err
 	}
-	if s.feed.end > 0 {
+	if f.end > 0 {
 		return fmt.Errorf(`%w, so there is nothing to follow. Name the new archive, or use "ringkv restore"`, ErrEnded)
 	}
-	return s.loadNewest(ctx, errors.New("the archive's first full backup is not complete"))
+	return f.loadNewest(ctx, errors.New("the archive's first full backup is not complete"))
 }
 
 // passGap goes to the newest restore point, in one step. cause is a *GapError, or damage to the next file.
-func (s *standby) passGap(ctx context.Context, cause error) error {
-	err := s.loadNewest(ctx, fmt.Errorf("%w. There is no restore point after it until the archiver has stored a full backup", cause))
+func (f *feed) passGap(ctx context.Context, cause error) error {
+	err := f.loadNewest(ctx, fmt.Errorf("%w. There is no restore point after it until the archiver has stored a full backup", cause))
 	if !errors.As(cause, new(*GapError)) && (errors.As(err, new(noStepError)) || errors.As(err, new(*FileError)) && isDamage(err)) {
 		return cause // it has the advice
 	}
@@ -157,12 +226,11 @@ func (s *standby) passGap(ctx context.Context, cause error) error {
 }
 
 // loadNewest loads all keys of the newest intact restore point in the last full listing, if that is after the standby's.
-func (s *standby) loadNewest(ctx context.Context, otherwise error) error {
-	f := s.feed
-	defer s.logProgress("verifying the restore point")()
+func (f *feed) loadNewest(ctx context.Context, otherwise error) error {
+	defer f.logProgress("verifying the restore point")()
 	m, err := f.findIntact(ctx, func(c *Catalog) int {
 		for i, file := range slices.Backward(c.files) {
-			if c.restorable(i) && file.Number <= f.limit() && (s.state.Applied == nil || file.Number > f.at.Number) {
+			if c.restorable(i) && file.Number <= f.limit() && (f.isFirst() || file.Number > f.at.Number) {
 				return i
 			}
 		}
@@ -178,62 +246,56 @@ func (s *standby) loadNewest(ctx context.Context, otherwise error) error {
 	if err != nil {
 		return err
 	}
-	return s.loadAll(ctx, m, to)
+	return f.loadAll(ctx, m, to)
 }
 
 // loadAll takes a step that has all keys of a checked restore point. to has the same number.
-func (s *standby) loadAll(ctx context.Context, m *Moment, to point) error {
-	f := s.feed
+func (f *feed) loadAll(ctx context.Context, m *Moment, to point) error {
 	files, stored := m.Stored()
 	var write bodyWriter = func(ctx context.Context, w io.Writer) error {
 		_, err := m.Write(ctx, w, "", f.countRead)
 		return err
 	}
-	if s.state.Applied == nil {
-		s.Logger.Info("first load begins", "restore_point", FormatTime(to.Time), "files", files, "bytes", stored)
+	if f.isFirst() {
+		f.log.Info("first load begins", "restore_point", FormatTime(to.Time), "files", files, "bytes", stored)
 	} else {
-		s.Logger.Warn("no file of changes leads to the next restore point, so all its keys are loaded",
+		f.log.Warn("no file of changes leads to the next restore point, so all its keys are loaded",
 			"from", FormatTime(f.at.Time), "restore_point", FormatTime(to.Time), "files", files, "bytes", stored)
-		deleted, err := s.deletedInGap(ctx, m, to)
+		deleted, err := f.deletedInGap(ctx, m, to)
 		if err != nil {
 			return err
 		}
-		write = s.stepWriter(to, deleted, func(ctx context.Context, out *backupWriter) (*backupfile.Manifest, error) {
+		write = f.stepWriter(to, deleted, func(ctx context.Context, out *backupWriter) (*backupfile.Manifest, error) {
 			manifest, _, err := m.archive.merge(ctx, m.chain, f.countRead, sink{out.add, out.flushIfDue})
 			return manifest, err
 		})
 	}
-	defer s.logProgress("loading the restore point")()
+	defer f.logProgress("loading the restore point")()
 	f.total = stored
-	if err := s.send(ctx, to, nil, write); err != nil {
+	if err := f.takeStep(ctx, to, write); err != nil {
 		return err
 	}
-	s.Logger.Info("the restore point is loaded", "restore_point", FormatTime(to.Time))
+	f.log.Info("the restore point is loaded", "restore_point", FormatTime(to.Time))
 	return nil
 }
 
-// deletedInGap returns the keys that the standby has, and a later restore point lacks. That one counts as a file with one whole partition.
-func (s *standby) deletedInGap(ctx context.Context, m *Moment, to point) ([][]byte, error) {
-	f := s.feed
+// deletedInGap returns the keys that the standby has, and a later restore point lacks.
+func (f *feed) deletedInGap(ctx context.Context, m *Moment, to point) ([][]byte, error) {
 	if !precedes(f.at.position, to.position) {
 		return nil, &FileError{Name: to.Name, Err: fmt.Errorf("%w (it does not follow restore point %d)", ErrForeignFile, f.at.Number)}
 	}
-	one, err := ring.New(1)
-	if err != nil {
-		return nil, err
-	}
-	v := &verifiedFile{ring: one, whole: []bool{true}, keys: newHashSet()}
-	defer s.logProgress("looking for deleted keys")()
-	err = f.merge(ctx, m, func(rec *command.RestoredRecord) error {
+	keys := newHashSet()
+	defer f.logProgress("looking for deleted keys")()
+	err := f.merge(ctx, m, func(rec *command.RestoredRecord) error {
 		if rec.Item != nil {
-			v.keys.isNew(rec.Item.Key, true)
+			keys.isNew(rec.Item.Key, true)
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	deleted, err := f.deletedBy(ctx, v)
+	deleted, err := f.deletedBy(ctx, func(key []byte) bool { return keys.isNew(key, false) })
 	if err != nil && ctx.Err() == nil && isDueToFiles(err) {
 		return nil, fmt.Errorf("%w: the keys of the standby's restore point are needed to pass a gap: %v", ErrStandbyLost, err)
 	}
@@ -241,29 +303,26 @@ func (s *standby) deletedInGap(ctx context.Context, m *Moment, to point) ([][]by
 }
 
 // loadFile takes the step of a file of changes. A file with the standby's own number changes no key.
-func (s *standby) loadFile(ctx context.Context, v *verifiedFile, deleted [][]byte) error {
-	write := s.stepWriter(v.point, deleted, func(ctx context.Context, out *backupWriter) (*backupfile.Manifest, error) {
-		if v.Number == s.feed.at.Number {
+func (f *feed) loadFile(ctx context.Context, v *verifiedFile, deleted [][]byte) error {
+	write := f.stepWriter(v.point, deleted, func(ctx context.Context, out *backupWriter) (*backupfile.Manifest, error) {
+		if v.Number == f.at.Number {
 			return v.manifest, nil
 		}
-		return v.manifest, s.feed.eachRecord(ctx, v, out.add)
+		return v.manifest, f.eachRecord(ctx, v, out.add)
 	})
-	return s.send(ctx, v.point, v.manifest, write)
+	return f.takeStep(ctx, v.point, write)
 }
-
-// bodyWriter writes the body of a step.
-type bodyWriter func(context.Context, io.Writer) error
 
 // stepWriter returns the writer of a file of changes with some deletions, and with the records that fill adds. fill returns the manifest
 // of the restore point. The nodes keep its highest version, for a promotion without the archive.
-func (s *standby) stepWriter(to point, deleted [][]byte, fill func(context.Context, *backupWriter) (*backupfile.Manifest, error)) bodyWriter {
+func (f *feed) stepWriter(to point, deleted [][]byte, fill func(context.Context, *backupWriter) (*backupfile.Manifest, error)) bodyWriter {
 	return func(ctx context.Context, w io.Writer) error {
 		h := backupfile.Header{ID: to.id, Cluster: to.position.Cluster, Created: to.Time, Level: to.level}
 		file, err := backupfile.NewChangesWriter(w, h)
 		if err != nil {
 			return err
 		}
-		out := &backupWriter{Writer: file, age: func() command.Millis { return 0 }, zstd: s.zstd, flushed: time.Now()}
+		out := &backupWriter{Writer: file, age: func() command.Millis { return 0 }, zstd: f.zstd, flushed: time.Now()}
 		if err := eachDeletion(deleted, out.add); err != nil {
 			return err
 		}
@@ -274,58 +333,31 @@ func (s *standby) stepWriter(to point, deleted [][]byte, fill func(context.Conte
 		if err := out.flush(); err != nil {
 			return err
 		}
-		_, raise := s.feed.archive.versionBase(to.Time)
+		_, raise := f.archive.versionBase(to.Time)
 		return out.Close(manifest.HighestVersion+raise, nil)
 	}
 }
 
-// send takes a step, and moves the feed. If write fails, the body lacks its manifest, so the step stays announced. manifest may be nil.
-func (s *standby) send(ctx context.Context, to point, manifest *backupfile.Manifest, write bodyWriter) error {
-	step := api.StandbyStep{From: cursorOf(s.state.Applied), To: api.StandbyPoint{Cursor: s.feed.cursorAt(to).String(), Time: to.Time}}
-	body, w := io.Pipe()
-	writing, stop := context.WithCancel(ctx)
-	written := make(chan error, 1)
-	go func() {
-		err := write(writing, w)
-		written <- err
-		w.CloseWithError(err)
-	}()
-	state, err := s.Cluster.LoadStandby(ctx, step, body)
-	stop()
-	_ = body.Close()
-	failed := <-written
-	switch {
-	case err == nil && cursorOf(state.Applied) != step.To.Cursor:
-		return errMoved
-	case err == nil:
-		s.state, s.asked, s.manifest = state, time.Now(), manifest
-		return s.moveTo(to)
-	case errors.Is(err, api.ErrNotEmpty):
-		return notEmpty(err)
-	case failed != nil && !errors.Is(failed, io.ErrClosedPipe) && !errors.Is(failed, context.Canceled):
-		err = failed // the next attempt verifies the files again
+// takeStep sends a step to the standby, and continues at its restore point.
+func (f *feed) takeStep(ctx context.Context, to point, write bodyWriter) error {
+	if err := f.standby.send(ctx, f.at.Number, api.StandbyPoint{Cursor: f.cursorAt(to).String(), Time: to.Time}, write); err != nil {
+		return err
 	}
-	return requestError{fmt.Errorf("load restore point %s: %w", describe(to.File), err)}
-}
-
-// moveTo moves the feed after a step.
-func (s *standby) moveTo(to point) error {
-	s.suspensions[to.suspension] = true
-	s.renewals = slices.DeleteFunc(s.renewals, func(file File) bool { return compareCuts(file, to.File) <= 0 })
-	if to.Number == s.feed.at.Number {
-		clear(s.feed.failed) // a renewal replaces none of these files
+	f.announced, f.passed = "", f.passed || f.at.suspension == f.planned
+	if to.Number == f.at.Number {
+		clear(f.failed) // this file replaces none of them
 	}
-	return s.feed.commit(to)
+	return f.commit(to)
 }
 
 // logProgress logs now and then how far the feed has read, until the returned function is called.
-func (s *standby) logProgress(what string) (end func()) {
-	f, logged := s.feed, time.Now()
+func (f *feed) logProgress(what string) (end func()) {
+	logged := time.Now()
 	f.done, f.total = 0, 0
 	f.Progress = func(done, total int64) {
 		if time.Since(logged) >= progressEvery {
 			logged = time.Now()
-			s.Logger.Info(what, "percent", min(100*done/max(total, 1), 100))
+			f.log.Info(what, "percent", min(100*done/max(total, 1), 100))
 		}
 	}
 	return func() { f.Progress = nil }

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"iter"
 	"log/slog"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -31,6 +29,8 @@ var (
 	ErrStandbyLost = errors.New("the standby cannot follow this archive any more")
 	// ErrNoStandby is returned when the cluster is no standby, and cannot become one.
 	ErrNoStandby = errors.New("the cluster is not a standby")
+	// ErrGivenUp is returned when an undo has given the standby up while the follower ran. It is an ErrNoStandby.
+	ErrGivenUp = fmt.Errorf("%w any more: it was given up", ErrNoStandby)
 	// ErrOtherSource is returned when the standby has the keys of another cluster than the archive's.
 	ErrOtherSource = errors.New("the archive is of another cluster than the standby's data")
 
@@ -67,28 +67,9 @@ func (e requestError) Unwrap() error { return e.error }
 type standby struct {
 	StandbyConfig
 	feed *feed // at the restore point of state.Applied, if there is one
-	zstd *backupfile.Compressor
 
 	state api.Standby // the cluster's last response
 	asked time.Time   // when that arrived
-
-	manifest *backupfile.Manifest // of the feed's file; nil if that was not read
-	// renewals are the later files with the feed's number, sorted. They have the same keys, but newer times and possibly other access
-	// tokens. Only the last intact one is loaded.
-	renewals      []File
-	renewsToFulls bool // a renewal may be a full backup, which takes long to read
-
-	suspensions map[string]bool // the IDs in the restore points that it has been at
-}
-
-func newStandby(cfg StandbyConfig, follow bool) (*standby, error) {
-	s := &standby{StandbyConfig: cfg, suspensions: map[string]bool{}}
-	warn := func(err error) { cfg.Logger.Warn("archive has a problem", "error", err) }
-	s.feed = newFeed(Query{Follow: follow, Warn: warn}, func(*Event) error { return nil })
-	s.feed.load, s.feed.dropped = s.loadFile, s.noteRenewal
-	var err error
-	s.zstd, err = backupfile.NewCompressor()
-	return s, err
 }
 
 // ask reads the state of the cluster. It asks all partitions only for counts, or to tell whether a promotion or an undo is complete.
@@ -107,75 +88,85 @@ func (s *standby) ask(ctx context.Context, counts bool) error {
 	return nil
 }
 
-// open reads the archive's label, once. It lists no file, and refuses an archive that the standby's data has not come from.
-func (s *standby) open(ctx context.Context) error {
-	f := s.feed
-	if f.archive == nil {
-		a, err := open(ctx, s.Target, s.Key, func(context.Context, Target) (*Catalog, error) { return new(Catalog), nil })
-		if err != nil {
-			return err
-		}
-		f.archive, a.Catalog = a, nil
-	}
+// open returns the ID of the archive's cluster. It refuses an archive that the standby's data has not come from.
+func (s *standby) open(ctx context.Context) (source string, err error) {
+	source, err = s.feed.openLabel(ctx, s.Target, s.Key)
 	loaded := cmp.Or(s.state.Applied, s.state.Applying)
-	if loaded == nil {
-		return nil
+	if err != nil || loaded == nil {
+		return source, err
 	}
 	c, err := parseCursor(loaded.Cursor)
 	if err != nil {
-		return fmt.Errorf("%w: another program or a newer build of ringkv has loaded it", ErrOtherSource)
+		return "", fmt.Errorf("%w: another program or a newer build of ringkv has loaded it", ErrOtherSource)
 	}
-	if c.cluster != f.archive.label.Cluster {
-		return fmt.Errorf("%w: %v is of cluster %s, and the data of cluster %s. Check TARGET and --node",
-			ErrOtherSource, s.Target, f.archive.label.Cluster, c.cluster)
+	if c.cluster != source {
+		return "", fmt.Errorf("%w: %v is of cluster %s, and the data of cluster %s. Check TARGET and --node", ErrOtherSource, s.Target, source, c.cluster)
 	}
-	return nil
+	return source, nil
 }
 
-// seek moves the feed to the standby's restore point. It lists only the names from there on, so its time does not grow with the archive.
-func (s *standby) seek(ctx context.Context) error {
-	f := s.feed
-	s.manifest, s.renewals = nil, nil
-	if s.state.Applied == nil {
+// applied returns the standby's restore point; the zero cursor if it has none, or one that open refuses.
+func (s *standby) applied() cursor {
+	c, _ := parseCursor(cursorOf(s.state.Applied))
+	return c
+}
+
+// send implements stepTaker.
+func (s *standby) send(ctx context.Context, from uint64, to api.StandbyPoint, write bodyWriter) error {
+	if from != s.applied().file.Number { // nodes only compare cursors, so they would take a step that lacks the changes in between
+		panic(fmt.Sprintf("the feed is at restore point %d, and the standby at %d", from, s.applied().file.Number))
+	}
+	step := api.StandbyStep{From: cursorOf(s.state.Applied), To: to}
+	body, w := io.Pipe()
+	writing, stop := context.WithCancel(ctx)
+	written := make(chan error, 1)
+	go func() {
+		err := write(writing, w)
+		written <- err
+		w.CloseWithError(err)
+	}()
+	state, err := s.Cluster.LoadStandby(ctx, step, body)
+	stop()
+	_ = body.Close()
+	failed := <-written
+	switch {
+	case err == nil && cursorOf(state.Applied) != to.Cursor:
+		return errMoved
+	case err == nil:
+		s.state, s.asked = state, time.Now()
 		return nil
+	case errors.Is(err, api.ErrNotEmpty):
+		return notEmpty(err)
+	case failed != nil && !errors.Is(failed, io.ErrClosedPipe) && !errors.Is(failed, context.Canceled):
+		err = failed // the next attempt verifies the files again
 	}
-	c, err := parseCursor(s.state.Applied.Cursor)
-	if err != nil {
-		return err
-	}
-	f.ahead = nil
-	if err := f.resume(ctx, c); err != nil {
-		return err
-	}
-	f.newest = namePrefix(c.file)
-	if err := f.poll(ctx); err != nil || f.presence != lost {
-		return err
-	}
-	return f.relist(ctx) // it confirms the loss, so that a follower need not wait for the file
+	return requestError{fmt.Errorf("load restore point %s: %w", FormatTime(to.Time), err)}
 }
 
 // runner is the state of RunStandby.
 type runner struct {
-	*standby
+	standby
 	maxLag   time.Duration
 	failures failureLog
 	began    bool      // the cluster was a standby during this run
-	countAt  time.Time // of the next comparison; zero before the first report
 	upToDate bool      // the standby has reached the archive's newest restore point during this run
+	countAt  time.Time // of the next comparison
+	differs  string    // the result of the last comparison
+	servedAt time.Time // of the last restore point without a suspension; zero if this run has seen none
+	reported string    // the last problem
 }
 
 // RunStandby makes an empty cluster a standby, and keeps it up to date. It returns nil when ctx ends, and after a promotion. The cluster
 // warns if its data is older than maxLag. RunStandby retries whatever fails, unless no retry can succeed: ErrStandbyLost, ErrNoStandby,
 // ErrOtherSource, ErrEnded, a damaged archive, the errors of Open, and refused credentials. It never deletes a standby's keys for that.
-func RunStandby(ctx context.Context, cfg StandbyConfig, maxLag time.Duration) error {
-	s, err := newStandby(cfg, true)
-	if err != nil {
+func RunStandby(ctx context.Context, cfg StandbyConfig, maxLag time.Duration) (err error) {
+	r := &runner{standby: standby{StandbyConfig: cfg}, maxLag: maxLag}
+	if r.feed, err = newStepFeed(stepper{standby: r, log: cfg.Logger}, true); err != nil {
 		return err
 	}
-	r := &runner{standby: s, maxLag: maxLag}
 	r.failures = failureLog{log: cfg.Logger, failed: "the standby was not updated", recovered: "the standby is updated again"}
 	for {
-		err := withoutFile(ctx, r.follow(ctx))
+		err := withoutFile(ctx, r.takeSteps(ctx))
 		pause := conflictPause
 		switch {
 		case ctx.Err() != nil:
@@ -188,7 +179,9 @@ func RunStandby(ctx context.Context, cfg StandbyConfig, maxLag time.Duration) er
 		case endsStandby(err):
 			return err
 		default:
-			r.failures.note(ctx, err)
+			if r.failures.note(ctx, err); r.isFailing() && r.problem() != r.reported {
+				_ = r.report(ctx) // the next failure retries it
+			}
 			pause = min(r.failures.pause(pollEvery), askEvery)
 		}
 		routine.Sleep(ctx, pause)
@@ -200,24 +193,7 @@ func endsStandby(err error) bool {
 	if errors.As(err, new(requestError)) {
 		return errors.Is(err, api.ErrUnauthorized) || errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrInvalid)
 	}
-	return isDueToFiles(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid)
-}
-
-// follow is takeSteps, but a promotion or an undo also ends its wait for an archive that is unreachable or gone.
-func (r *runner) follow(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	r.feed.stalled = func() {
-		if time.Since(r.asked) < askEvery {
-			return
-		}
-		r.asked = time.Now()
-		if state, err := r.Cluster.StandbyProgress(ctx); err == nil && state.State != r.state.State {
-			cancel(errMoved)
-		}
-	}
-	err := r.takeSteps(ctx)
-	return cmp.Or(context.Cause(ctx), err)
+	return isLasting(err)
 }
 
 // takeSteps reads the state of the standby, and takes steps until one fails.
@@ -225,14 +201,14 @@ func (r *runner) takeSteps(ctx context.Context) error {
 	if err := r.ask(ctx, false); err != nil {
 		return err
 	}
-	// After a promotion the archive may be gone.
-	if err := r.open(ctx); err != nil && (r.state.State != api.StandbyPromoted || errors.Is(err, ErrOtherSource)) {
+	source, err := r.open(ctx)
+	if err != nil && (r.state.State != api.StandbyPromoted || errors.Is(err, ErrOtherSource)) { // after a promotion the archive may be gone
 		return err
 	}
-	if err := r.admit(ctx); err != nil {
+	if err := r.admit(ctx, source); err != nil {
 		return err
 	}
-	if err := r.seek(ctx); err != nil {
+	if err := r.feed.seek(ctx, r.applied(), cursorOf(r.state.Applying)); err != nil {
 		return err
 	}
 	for {
@@ -240,9 +216,13 @@ func (r *runner) takeSteps(ctx context.Context) error {
 			return err
 		}
 		before := r.state.Applied
-		err := r.advance(ctx)
+		err := r.feed.advance(ctx)
 		if errors.As(err, new(noStepError)) {
-			err = r.wait(ctx, err)
+			if before != nil && !r.upToDate {
+				r.upToDate = true
+				r.Logger.Info("the standby follows the archive", "target", r.Target.String(), "restore_point", FormatTime(before.Time))
+			}
+			err = r.feed.waitForStep(ctx, err)
 		}
 		r.began = r.began || r.state.Applied != nil
 		if r.state.Applied != before {
@@ -255,7 +235,7 @@ func (r *runner) takeSteps(ctx context.Context) error {
 }
 
 // admit returns nil if the cluster takes steps.
-func (r *runner) admit(ctx context.Context) error {
+func (r *runner) admit(ctx context.Context, source string) error {
 	switch state := r.state.State; {
 	case state == api.StandbyFollowing:
 		r.began = true
@@ -265,15 +245,15 @@ func (r *runner) admit(ctx context.Context) error {
 	case state == api.StandbyPromoting:
 		return requestError{errSealed}
 	case state != api.StandbyNone:
-		return fmt.Errorf(`%w: it is being given up. Let "ringkv restore --undo" finish, or run that again`, ErrNoStandby)
+		return fmt.Errorf(`%w. Let "ringkv restore --undo" finish, or run that again`, ErrGivenUp)
 	case r.began:
-		return fmt.Errorf("%w any more: it was given up", ErrNoStandby)
+		return ErrGivenUp
 	}
 	cluster, err := r.Cluster.Cluster(ctx)
 	if err != nil {
 		return requestError{err}
 	}
-	if cluster.ClusterID == r.feed.archive.label.Cluster {
+	if cluster.ClusterID == source {
 		return fmt.Errorf("%w: it is the source of this archive. Give --node the nodes of a new cluster", ErrNoStandby)
 	}
 	// The first load is refused too, but only after a check of the archive that may take hours. So this listing may fail.
@@ -291,75 +271,73 @@ func notEmpty(refusal error) error {
 	return fmt.Errorf("%w, and cannot become one: %v\nGive --node the nodes of a new cluster without keys", ErrNoStandby, refusal)
 }
 
-// wait waits for a file, unless the archive has ended.
-func (r *runner) wait(ctx context.Context, cause error) error {
-	f := r.feed
-	if f.end > 0 {
-		return fmt.Errorf("%w, because its cluster was restored or rolled back to older data. The standby stays as it is. "+
-			`To follow the new archive, give it up with "ringkv restore --undo" first`, ErrEnded)
-	}
-	if r.state.Applied == nil {
-		f.warnOfSilence(cause)
-		routine.Sleep(ctx, f.archive.listingPause())
-		return ctx.Err()
-	}
-	if !r.upToDate {
-		r.upToDate = true
-		r.Logger.Info("the standby follows the archive", "target", r.Target.String(), "restore_point", FormatTime(f.at.Time))
-	}
-	return f.wait(ctx, cause)
-}
-
-// inspect notices a promotion while there are no steps, and compares the counts when that is due.
+// inspect notices a promotion while there are no steps, compares the counts when that is due, and keeps health informed.
 func (r *runner) inspect(ctx context.Context) error {
-	countDue := !time.Now().Before(r.countAt)
-	if !countDue && time.Since(r.asked) < askEvery {
-		return nil
+	at, found := r.feed.current()
+	if found && at.suspension == "" {
+		r.servedAt = time.Now().Add(-max(time.Since(at.Time), 0))
 	}
-	known := r.state
-	if err := r.ask(ctx, countDue); err != nil {
-		return err
+	known, countDue := r.state, !time.Now().Before(r.countAt)
+	if countDue || time.Since(r.asked) >= askEvery {
+		if err := r.ask(ctx, countDue); err != nil {
+			return err
+		}
 	}
 	if r.state.State != known.State || cursorOf(r.state.Applied) != cursorOf(known.Applied) {
 		return errMoved
 	}
-	if !countDue {
+	if countDue {
+		r.countAt = time.Now().Add(countEvery)
+	}
+	if !found && r.state.Applied != nil { // without the file, a report would only erase what an earlier follower has found
 		return nil
 	}
-	problem, compared := r.compareCounts(ctx)
-	if compared || r.countAt.IsZero() {
-		if err := r.Cluster.ReportStandby(ctx, r.maxLag, problem); err != nil {
-			return requestError{err}
-		}
+	if countDue && found && !at.Full { // a full backup takes too long to read
+		r.compareCounts(ctx)
 	}
-	r.countAt = time.Now().Add(countEvery)
+	if countDue || r.problem() != r.reported {
+		return r.report(ctx)
+	}
 	return nil
 }
 
-// compareCounts returns a problem for health if the standby has other counts than its restore point. It reads no full backup for that.
-func (r *runner) compareCounts(ctx context.Context) (problem string, compared bool) {
-	got, f := r.state.Counts, r.feed
-	if r.state.Applied == nil || got == nil || !got.Exact || f.presence != present || f.at.Full && r.manifest == nil {
-		return "", false
+// compareCounts sets differs, unless a step is under way or the file is unreadable.
+func (r *runner) compareCounts(ctx context.Context) {
+	want, err := r.feed.contents(ctx)
+	switch got := r.state.Counts; {
+	case err != nil || got == nil || !got.Exact:
+	case got.Keys == want.Keys && got.Bytes == want.Bytes:
+		r.differs = ""
+	default:
+		r.differs = fmt.Sprintf("it has %d keys of %d bytes, but the source had %d of %d", got.Keys, got.Bytes, want.Keys, want.Bytes)
 	}
-	if r.readManifest(ctx) != nil {
-		return "", false
-	}
-	want := contentsOf(f.at.File, r.manifest)
-	if got.Keys == want.Keys && got.Bytes == want.Bytes {
-		return "", true
-	}
-	problem = fmt.Sprintf("it has %d keys of %d bytes, but the source had %d of %d", got.Keys, got.Bytes, want.Keys, want.Bytes)
-	r.Logger.Error("the standby differs from its restore point", "restore_point", FormatTime(f.at.Time), "problem", problem)
-	return problem, true
 }
 
-// readManifest sets manifest, unless it is known.
-func (s *standby) readManifest(ctx context.Context) (err error) {
-	if s.manifest == nil {
-		s.manifest, err = s.feed.archive.readManifest(ctx, s.feed.at.File)
+func (r *runner) isFailing() bool {
+	return r.failures.count >= lastingAttempts && r.failures.lasted() > r.maxLag
+}
+
+// problem returns what health should warn of. The idle files of a suspended source keep the standby's age low, even if all clients have
+// moved to another site.
+func (r *runner) problem() string {
+	switch at, _ := r.feed.current(); {
+	case at.suspension != "" && time.Since(r.servedAt) > r.maxLag:
+		return "its source is suspended. If another site has taken over, this standby lacks all writes since then, and must be rebuilt from that site's archive"
+	case r.differs == "" && r.isFailing():
+		return "its follower cannot load restore points"
 	}
-	return err
+	return r.differs
+}
+
+func (r *runner) report(ctx context.Context) error {
+	problem := r.problem()
+	if err := r.Cluster.ReportStandby(ctx, r.maxLag, problem); err != nil {
+		return requestError{err}
+	}
+	if r.reported = problem; problem != "" {
+		r.Logger.Error("the standby has a problem", "problem", problem)
+	}
+	return nil
 }
 
 func cursorOf(p *api.StandbyPoint) string {

@@ -208,10 +208,11 @@ func TestPromotionAsksAndRehearses(t *testing.T) {
 
 func TestInterruptedPromotionKeepsItsRestorePoint(t *testing.T) {
 	withStandby(t, func(t *testing.T, w *world, s *standby) {
-		s.cutSeals = 1
+		s.cutSeals = 1000 // more than the command retries
 		if _, err := s.promote(archive.PromoteOptions{}); !errors.Is(err, api.ErrUnavailable) {
 			t.Fatal(err)
 		}
+		s.cutSeals = 0
 		sealed := s.status.Applied.Time
 		w.work(3)
 		s.followsFor(time.Minute)
@@ -298,8 +299,9 @@ func TestAnnouncedFileIsGone(t *testing.T) {
 	withStandby(t, func(t *testing.T, w *world, s *standby) {
 		w.work(1)
 		w.stop()
-		s.cutSteps = 1
+		s.cutSteps = 1000 // more than the command retries
 		s.promotionFails(archive.PromoteOptions{}, api.ErrUnavailable, "")
+		s.promotionFails(archive.PromoteOptions{WithoutArchive: true, Force: true}, nil, "half loaded")
 		w.remove(slices.Max(w.target.names(".changes")))
 		s.followerFails(archive.ErrStandbyLost, "partly loaded")
 		s.promotionFails(archive.PromoteOptions{Force: true}, archive.ErrStandbyLost, "partly loaded")
@@ -339,7 +341,7 @@ func TestFollowerEndsAfterAnUndo(t *testing.T) {
 		p := s.follow()
 		defer p.kill()
 		s.change(func() { s.status, s.keys = api.Standby{State: api.StandbyNone}, map[string]entry{} })
-		if w.pass(time.Minute); !errors.Is(p.exit(), archive.ErrNoStandby) || len(s.keys) > 0 {
+		if w.pass(time.Minute); !errors.Is(p.exit(), archive.ErrGivenUp) || len(s.keys) > 0 {
 			t.Errorf("the follower: %v, and the standby has %d keys", p.exit(), len(s.keys))
 		}
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/backup/archive"
+	"github.com/ringkv/ringkv/internal/backup/standby"
 )
 
 func (a *app) standbyCommand() *cobra.Command {
@@ -35,16 +36,19 @@ be at the standby's site. "ringkv restore --undo" gives a standby up.
 	return cmd
 }
 
-// withStandby calls fn with the cluster of --node, and the archive that an argument names.
-func (a *app) withStandby(cmd *cobra.Command, name string, f *archiveFlags, fn func(context.Context, archive.StandbyConfig) error) error {
-	t, key, err := a.archiveTarget(cmd, name, f)
-	if err != nil {
-		return err
+// withStandby calls fn with the cluster of --node, and with the archive that args names, if any.
+func (a *app) withStandby(cmd *cobra.Command, args []string, f *archiveFlags, fn func(context.Context, *client.Client, archive.StandbyConfig) error) (err error) {
+	cfg := archive.StandbyConfig{Logger: a.archiveLogger()}
+	if len(args) > 0 {
+		if cfg.Target, cfg.Key, err = a.archiveTarget(cmd, args[0], f); err != nil {
+			return err
+		}
 	}
 	err = a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		return fn(ctx, archive.StandbyConfig{Cluster: c, Target: t, Key: key, Logger: a.archiveLogger()})
+		cfg.Cluster = c
+		return fn(ctx, c, cfg)
 	})
-	if errors.Is(err, archive.ErrStandbyLost) {
+	if errors.Is(err, archive.ErrStandbyLost) || errors.Is(err, archive.ErrGivenUp) {
 		return &cli.CodedError{Code: cli.ExitCondition, Err: err}
 	}
 	return err
@@ -63,12 +67,13 @@ func (a *app) standbyRunCommand() *cobra.Command {
 then each new one. --node names the standby, not the source. The command needs
 the permission "admin". It continues where an earlier one has stopped, and
 retries whatever fails. The standby's health warns when its data is older than
---max-lag, or differs from the archive in the number or size of its keys.
+--max-lag, when steps have failed or the source has been suspended for that
+long, and when it differs from the archive in the number or size of its keys.
 
 The exit code is 0 after Ctrl-C, SIGTERM or a promotion. It is 1 if the cluster
 has keys of its own, or if the archive is of another cluster, is damaged or has
 ended. It is 4 if the archive no longer has the standby's restore point. The
-standby keeps its keys in all these cases.
+standby keeps its keys in all these cases. It is also 4 after "restore --undo".
 
 ` + targetHelp,
 		Example: cli.Examples("ringkv standby run /mnt/safe/ringkv --node b1:8080,b2:8080,b3:8080",
@@ -80,7 +85,7 @@ standby keeps its keys in all these cases.
 				return cli.UsageError(cmd, fmt.Errorf("--max-lag %v: must be at least 1s, and better not below that of the archiver", maxLag))
 			}
 			a.Timeouts.OnOutage = func(error) {} // the follower logs its own failures
-			return a.withStandby(cmd, args[0], &f, func(ctx context.Context, cfg archive.StandbyConfig) error {
+			return a.withStandby(cmd, args, &f, func(ctx context.Context, _ *client.Client, cfg archive.StandbyConfig) error {
 				err := archive.RunStandby(ctx, cfg, maxLag)
 				if errors.Is(err, archive.ErrStandbyLost) {
 					return fmt.Errorf("%w\n%s", err, lostAdvice)
@@ -107,8 +112,11 @@ source after that.
 
 The exit code is 4 if the standby differs from its restore point in the number
 or size of its keys, or if the archive no longer has that restore point.
---force promotes it anyway. If the archive is damaged or lost, --force promotes
-the standby as it is, possibly without the source's access tokens.
+--force promotes it anyway, even if the archive is damaged, deleted or has ended,
+and prints each check that it waives.
+
+If the archive cannot be reached, --without-archive promotes the standby as it
+is. The source's access tokens are then lost.
 
 ` + targetHelp
 
@@ -119,16 +127,20 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 		yes  bool
 	)
 	cmd := a.StreamCommand(&cobra.Command{
-		Use:   "promote TARGET",
+		Use:   "promote TARGET|--without-archive",
 		Short: "Let a standby take over",
 		Long:  promoteLong,
 		Example: cli.Examples("ringkv standby promote /mnt/safe/ringkv --node b1:8080 --dry-run", "ringkv standby promote /mnt/safe/ringkv --node b1:8080",
-			`ringkv standby promote /mnt/safe/ringkv --node b1:8080 --planned "$ID"`),
-		Args:              cli.UsageArgs(cobra.ExactArgs(1)),
+			`ringkv standby promote /mnt/safe/ringkv --node b1:8080 --planned "$ID"`, "ringkv standby promote --without-archive --node b1:8080"),
+		Args:              cli.UsageArgs(cobra.MaximumNArgs(1)),
 		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.Planned = strings.TrimSpace(opts.Planned)
 			switch planned := cmd.Flags().Changed("planned"); {
+			case opts.WithoutArchive == (len(args) > 0):
+				return cli.UsageError(cmd, errors.New("give either TARGET, or --without-archive if the archive is lost or cannot be reached"))
+			case planned && opts.WithoutArchive:
+				return cli.UsageError(cmd, errors.New("--planned excludes --without-archive: only the archive shows that no write is lost"))
 			case planned && opts.Planned == "":
 				return cli.UsageError(cmd, errors.New(`--planned needs the ID that "ringkv suspend" has printed`))
 			case planned && yes:
@@ -136,7 +148,10 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 			case !planned && !yes:
 				opts.Confirm = func(p archive.Promoted) error { return a.confirmFailover(cmd.Context(), p) }
 			}
-			err := a.withStandby(cmd, args[0], &f, func(ctx context.Context, cfg archive.StandbyConfig) error {
+			err := a.withStandby(cmd, args, &f, func(ctx context.Context, c *client.Client, cfg archive.StandbyConfig) error {
+				if opts.WithoutArchive {
+					a.warnOfStandby(ctx, c)
+				}
 				p, err := archive.Promote(ctx, cfg, opts)
 				if err != nil && ctx.Err() != nil {
 					return fmt.Errorf(`%w: the promotion was interrupted. Run the command again to finish it, or "ringkv status" to see the state`, err)
@@ -156,17 +171,35 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&yes, "yes", false, "fail over without a question: the clients of the source are stopped")
 	cmd.Flags().BoolVar(&opts.DryRun, "dry-run", false, "load the remaining restore points and make all checks, but do not promote")
 	cmd.Flags().BoolVar(&opts.Force, "force", false, "promote even if the counts of keys differ, or the archive is damaged or lost")
+	cmd.Flags().BoolVar(&opts.WithoutArchive, "without-archive", false, "promote the standby as it is, without the source's access tokens")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	f.addKeyFile(cmd)
 	return cmd
 }
 
 // stillSuspended goes with each error of a switchover, because the guide suspends the source in the same command line.
-const stillSuspended = `The source stays suspended. Run this command again. To cancel instead, check with "ringkv status" that the standby ` +
-	`is not promoted, and run "ringkv suspend --undo" at the source.`
+const stillSuspended = `The source stays suspended. Run this command again. To cancel instead, check that "ringkv status" at the standby ` +
+	`shows a standby whose promotion has not begun, and run "ringkv suspend --undo" at the source.`
+
+// warnOfStandby repeats the standby's warnings. Without the archive, only they tell of a suspended source or of differing counts.
+func (a *app) warnOfStandby(ctx context.Context, c *client.Client) {
+	health, _ := c.Health(ctx) // the promotion reports a cluster that does not answer
+	for _, p := range health.Problems {
+		if p.Code == "standby_failing" {
+			a.Warn(p.Summary)
+		}
+	}
+}
 
 func describePromoted(p archive.Promoted) string {
-	return fmt.Sprintf("restore point %s, number %d, %v old", archive.FormatTime(p.At.Time), p.At.Number, max(time.Since(p.At.Time), 0).Round(time.Second))
+	text := fmt.Sprintf("restore point %s, number %d, %v old", archive.FormatTime(p.At.Time), p.At.Number, p.Age.Round(time.Second))
+	if time.Since(p.At.Time) < p.Age-standby.MaxClockSkew {
+		text += " or more: the archiver's clock is ahead"
+	}
+	if p.Suspension != "" {
+		text += ", of a source with suspension " + p.Suspension
+	}
+	return text
 }
 
 // confirmFailover asks whether the old site has stopped. Without an answer, nothing is promoted.
@@ -187,6 +220,7 @@ func (a *app) confirmFailover(ctx context.Context, p archive.Promoted) error {
 type promotedJSON struct {
 	Time         string      `json:"time"`
 	Number       uint64      `json:"number"`
+	Suspension   string      `json:"suspension,omitempty"`
 	Promoted     bool        `json:"promoted"`
 	FirstVersion api.Version `json:"first_version,omitempty"`
 }
@@ -199,6 +233,6 @@ func (a *app) printPromoted(p archive.Promoted, dryRun bool) error {
 	} else if dryRun {
 		outcome = "dry run: the standby can be promoted, with " + keys
 	}
-	result := promotedJSON{archive.FormatTime(p.At.Time), p.At.Number, p.Already || !dryRun, p.FirstVersion}
+	result := promotedJSON{archive.FormatTime(p.At.Time), p.At.Number, p.Suspension, p.Already || !dryRun, p.FirstVersion}
 	return a.PrintResult(result, "%s\n%s\n", describePromoted(p), outcome)
 }

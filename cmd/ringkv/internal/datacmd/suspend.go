@@ -2,10 +2,12 @@ package datacmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 )
@@ -38,6 +40,9 @@ func (a *app) suspendCommand() *cobra.Command {
 					return a.undoSuspension(ctx, c, yes)
 				}
 				s, err := c.Suspend(ctx)
+				if errors.Is(err, api.ErrNoRoute) || errors.Is(err, api.ErrUpgradePending) {
+					return errors.New("only a cluster whose nodes all run ringkv 0.7.0 or later can be suspended: upgrade it, or stop its clients instead")
+				}
 				if err != nil {
 					return err
 				}

@@ -1,0 +1,125 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+// switchoverPoll replaces pollEvery while a promotion waits for a suspension.
+const switchoverPoll = 200 * time.Millisecond
+
+// reachNewest loads steps up to the newest restore point. In a switchover it waits until that carries the suspension.
+func (f *feed) reachNewest(ctx context.Context) error {
+	polledAt := f.at.Name
+	for reached := false; !reached; {
+		f.hurry()
+		err := f.advance(ctx)
+		switch idle, isIdle := errors.AsType[noStepError](err); {
+		case isIdle && f.planned != "" && f.at.Name != polledAt: // the source may have been resumed during the steps
+			polledAt, err = f.at.Name, f.poll(ctx)
+		case isIdle:
+			reached, err = f.passLastFiles(ctx, idle)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(f.ahead) > 0 && f.ahead[0].Number == f.at.Number {
+		return f.failed[f.ahead[0].named().Name] // the standby's file may have a token that this one has revoked
+	}
+	return nil
+}
+
+// hurry shortens the next wait, because neither site serves clients during a switchover. A follower would wait --max-lag for a late file.
+func (f *feed) hurry() {
+	f.pollAt = time.Now().Add(switchoverPoll)
+	if f.doubt == suspected && f.hasLaterBackup() {
+		f.listAt = time.Now()
+	}
+}
+
+// passLastFiles goes on where a follower would wait, and reports whether the standby is where it should be promoted.
+func (f *feed) passLastFiles(ctx context.Context, idle noStepError) (reached bool, err error) {
+	if f.planned == "" && !f.listed { // after a jump of the archiver's clock, only a full listing shows the newest files
+		f.listed = true
+		return false, f.list(ctx)
+	}
+	hasLaterBackup := f.hasLaterBackup()
+	if f.planned != "" {
+		arrived, err := f.hasSuspensionArrived(ctx)
+		if err != nil {
+			return false, err
+		}
+		if !arrived || f.at.suspension != f.planned && !hasLaterBackup {
+			return false, f.wait(ctx, idle)
+		}
+	}
+	if hasLaterBackup {
+		if err := f.list(ctx); err != nil {
+			return false, err
+		}
+		return false, f.loadNewest(ctx, errors.New("the archive's last full backup has vanished: run the command again"))
+	}
+	if !errors.Is(idle.error, errNoNewFile) {
+		f.log.Warn("the archive's newest files cannot be restored, so their writes are lost", "error", idle.error)
+	}
+	return true, nil
+}
+
+func (f *feed) hasLaterBackup() bool {
+	return slices.ContainsFunc(f.ahead, func(file File) bool {
+		return file.Full && f.at.Number < file.Number && file.Number <= f.limit()
+	})
+}
+
+// hasSuspensionArrived reports whether the archive's newest file carries the planned suspension.
+func (f *feed) hasSuspensionArrived(ctx context.Context) (arrived bool, err error) {
+	if f.end > 0 {
+		return false, fmt.Errorf("%w, so it cannot show that no write is lost. Check TARGET", ErrEnded)
+	}
+	newest := f.at
+	if n := len(f.ahead); n > 0 && f.ahead[n-1].Number > f.at.Number {
+		if newest, err = f.readHeader(ctx, f.ahead[n-1].named()); err != nil {
+			return false, err
+		}
+	}
+	switch {
+	case newest.suspension == f.planned:
+		return true, nil
+	case f.passed || f.at.suspension == f.planned:
+		return false, fmt.Errorf(`%w: restore point %s does not carry it. Run "ringkv suspend" there again, and give --planned the new ID`,
+			ErrResumed, describe(newest.File))
+	case time.Now().After(f.logAt):
+		f.logAt = time.Now().Add(f.maxLag / 2)
+		f.log.Info(`waiting for a restore point that carries the suspension: the archiver must run, and "ringkv suspend" must print this ID`,
+			"planned", f.planned, "newest", FormatTime(newest.Time), "newest_carries", newest.suspension)
+	}
+	return false, nil
+}
+
+// isPastEnd reports whether the feed is beyond the end of an ended archive.
+func (f *feed) isPastEnd() bool { return f.end > 0 && f.at.Number > f.end }
+
+// promotion returns what a backup of the feed's restore point would have, as Moment.Write computes it.
+func (f *feed) promotion(ctx context.Context) (api.Promotion, error) {
+	want, err := f.contents(ctx)
+	if err != nil {
+		return api.Promotion{}, err
+	}
+	later := slices.DeleteFunc(slices.Clone(f.ahead), func(file File) bool { return file.Number <= f.at.Number })
+	highest, err := f.archive.highestOf(ctx, later)
+	if err != nil {
+		return api.Promotion{}, err
+	}
+	created, raise := f.archive.versionBase(f.at.Time)
+	request := api.Promotion{Keys: want.Keys, Bytes: want.Bytes, HighestVersion: max(highest, f.at.manifest.HighestVersion) + raise, Created: created}
+	for _, t := range f.at.manifest.Tokens {
+		request.Tokens = append(request.Tokens, api.PromotionToken(t))
+	}
+	return request, nil
+}

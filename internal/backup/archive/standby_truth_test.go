@@ -1,0 +1,140 @@
+package archive_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/backup/archive"
+)
+
+// The remaining steps take a minute. Meanwhile the source is resumed, and the archive shows that for 45 s before the seal.
+func TestPlannedPromotionNoticesAResumeDuringItsSteps(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		w.work(5)
+		w.cluster.suspend("planned")
+		w.pass(w.Interval)
+		s.stepTime = 10 * time.Second
+		time.AfterFunc(10*time.Second, func() {
+			w.cluster.suspend("")
+			w.cluster.put("payment", "acknowledged", 0)
+		})
+		_, err := s.promote(archive.PromoteOptions{Planned: "planned"})
+		_, archived := w.restore(archive.When{}).keys["payment"]
+		_, promoted := s.keys["payment"]
+		if !errors.Is(err, archive.ErrResumed) {
+			t.Errorf("got %v, want ErrResumed; the standby is %s; the payment is in the archive: %t, in the standby: %t", err, s.status.State, archived, promoted)
+		}
+	})
+}
+
+// After a switchover the old source stays suspended, and its archiver goes on. All new writes are at the promoted cluster.
+func TestSecondStandbyWarnsAfterASwitchover(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, first *standby) {
+		second := w.newStandby()
+		p := second.follow()
+		defer p.kill()
+		w.cluster.suspend("planned")
+		first.promotesToLatest(archive.PromoteOptions{Planned: "planned"})
+		w.pass(time.Hour)
+		second.change(func() {
+			if age := time.Since(second.status.Applied.Time); age <= second.maxLag && second.problem == "" {
+				t.Errorf("an hour after the switchover, the second standby is %v old and has no problem", age.Round(time.Second))
+			}
+		})
+		result, err := second.promote(archive.PromoteOptions{})
+		if age := time.Since(result.At.Time); err == nil && age < time.Minute && !strings.Contains(second.log.String(), "suspen") {
+			t.Errorf("a failover promotes it as %v old, and does not name the suspension", age.Round(time.Second))
+		}
+	})
+}
+
+// The bucket is lost with the source. The help says: "If the archive is damaged or lost, --force promotes the standby as it is".
+func TestForcedPromotionWithAnUnreachableArchive(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		w.stop()
+		w.target.change(func() { w.target.unreachable = errors.New("connection refused") })
+		_, err := s.promote(archive.PromoteOptions{Force: true})
+		if s.status.State != api.StandbyPromoted && !strings.Contains(err.Error(), "as it is") {
+			t.Errorf("a complete standby is not promoted, and the error names no way out: %v", err)
+		}
+	})
+}
+
+// A node takes two steps at a time for each 512 MiB. It refuses a further one as retryable.
+func TestPromotionOutlastsARetryableRefusal(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		w.work(1)
+		s.refusal = api.ErrOverloaded
+		time.AfterFunc(time.Second, func() { s.change(func() { s.refusal = nil }) })
+		if _, err := s.promote(archive.PromoteOptions{}); err != nil {
+			t.Errorf("a refusal of one second has ended the promotion: %v", err)
+		}
+	})
+}
+
+func TestPromotionWithoutArchive(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		at := s.status.Applied.Time
+		w.work(2)
+		w.stop()
+		w.target.change(func() { w.target.unreachable = errors.New("connection refused") })
+		s.promotionFails(archive.PromoteOptions{Force: true}, nil, "--without-archive")
+		s.status.AgeMs = time.Hour.Milliseconds() // as after a step from the future
+		cfg := s.config()
+		cfg.Target = nil
+		result, err := archive.Promote(t.Context(), cfg, archive.PromoteOptions{WithoutArchive: true})
+		if err != nil || !result.At.Time.Equal(at) || result.Age != time.Hour || result.Keys != uint64(len(s.keys)) {
+			t.Errorf("got %+v, %v; want the restore point of %v with %d keys", result, err, at, len(s.keys))
+		}
+		if s.status.State != api.StandbyPromoted || !strings.Contains(s.log.String(), "access tokens are lost") {
+			t.Errorf("the standby is %s\n%s", s.status.State, &s.log)
+		}
+	})
+}
+
+// wantProblem requires that the last report has a text, or no problem if that is "".
+func (s *standby) wantProblem(when, text string) {
+	s.w.t.Helper()
+	s.change(func() {
+		if !strings.Contains(s.problem, text) || text == "" && s.problem != "" {
+			s.w.t.Errorf("%s, the problem is %q, want %q\n%s", when, s.problem, text, &s.log)
+		}
+	})
+}
+
+func TestReportFollowsTheSuspension(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		p := s.follow()
+		w.work(1)
+		w.cluster.suspend("planned")
+		w.pass(50 * time.Second)
+		s.wantProblem("during a switchover", "")
+		w.pass(15 * time.Second)
+		s.wantProblem("after --max-lag", "its source is suspended")
+		p.kill()
+		p = s.follow()
+		defer p.kill()
+		s.wantProblem("after a restart", "its source is suspended")
+		w.cluster.suspend("")
+		w.pass(5 * time.Second)
+		s.wantProblem("after a resume", "")
+	})
+}
+
+func TestReportFollowsAnUnreachableArchive(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		p := s.follow()
+		defer p.kill()
+		w.target.change(func() { w.target.unreachable = errors.New("connection refused") })
+		w.pass(50 * time.Second)
+		s.wantProblem("before --max-lag", "")
+		w.pass(30 * time.Second)
+		s.wantProblem("after --max-lag", "cannot load")
+		w.target.change(func() { w.target.unreachable = nil })
+		w.work(30)
+		s.wantProblem("after the next step", "")
+	})
+}
