@@ -1,6 +1,9 @@
 package liverestore
 
-import "context"
+import (
+	"context"
+	"fmt"
+)
 
 const (
 	batchKeys  = 16       // a transaction may have so many ranges
@@ -38,6 +41,9 @@ func (r *round) startBatches(ctx context.Context) error {
 
 // startBatch writes the keys that have no entries in the cluster either, and restores each of the others as a group.
 func (r *round) startBatch(ctx context.Context, b batch) error {
+	if len(b.items) > batchKeys { // addToBatch starts a batch as soon as it is full
+		return fmt.Errorf("%w: a batch has %d keys", errInvariant, len(b.items))
+	}
 	return r.startWorker(ctx, b.bytes, func() error {
 		done, rest := r.Batcher.WriteBatch(ctx, b.items, r.Overwrite != nil)
 		r.count(done)

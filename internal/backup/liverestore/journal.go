@@ -90,6 +90,9 @@ func (j *journal) restoreJournal(ctx context.Context, c *comparison) (bool, erro
 		j.name()
 	}
 	if !j.named || j.Overwrite != nil {
+		if err := j.checkWrites(c); err != nil {
+			return false, err
+		}
 		if reached, err := j.raiseCounter(ctx, c); !reached || err != nil {
 			return false, err
 		}

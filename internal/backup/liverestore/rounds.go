@@ -3,6 +3,7 @@ package liverestore
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"iter"
 	"strings"
@@ -229,12 +230,19 @@ func (r *restore) sharedBytes() int {
 func (r *round) readSorted(ctx context.Context, sorted *spill, maxDepth int) error {
 	var g *group
 	var begin int64 // of the entries of g
+	var previous record
 	for in := newRecordReader(sorted.section(0)); !in.done(); {
 		offset := in.offset
 		rec, err := in.next()
 		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
 		}
+		// The sorter has ordered the records, and equal ones are allowed. Any other order could split a journal into two groups, each of
+		// which would be compared without the other.
+		if compareRecords(&previous, &rec) > 0 {
+			return fmt.Errorf("%w: %q is out of order after %q", errInvariant, rec.Key, previous.Key)
+		}
+		previous = rec
 		if depth(rec.journal()) > maxDepth {
 			if err := r.later.add(rec); err != nil {
 				return err
