@@ -86,6 +86,9 @@ func (w *world) locksUnsettled() error {
 // unsettled returns nil if all members are active and up to date, every group has its placed members and leader, and no
 // transaction, lock or obsolete replica is left.
 func (w *world) unsettled() error {
+	if s := &w.suspender; s.busy {
+		return fmt.Errorf("a suspension has not ended: epoch %d was sent, and %d is confirmed", s.epoch, s.confirmed)
+	}
 	s := w.latestState()
 	if s == nil {
 		return errors.New("no node knows the cluster")

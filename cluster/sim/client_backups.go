@@ -32,6 +32,8 @@ type simBackup struct {
 	ranges datasetBackup
 	placed bool // the item existed before the attempt
 	began  time.Duration
+
+	viewedAt time.Duration // when the last view was reported
 }
 
 // backupView is a node's view of a partition.
@@ -54,8 +56,13 @@ func (w *world) startBackups() {
 	}
 	var next func()
 	next = func() {
-		if !w.clientsStopped {
-			w.backup(func() { w.after(w.randomDuration(10*time.Millisecond, 300*time.Millisecond), next) })
+		again := func() { w.after(w.randomDuration(10*time.Millisecond, 300*time.Millisecond), next) }
+		switch {
+		case w.clientsStopped:
+		case w.suspender.allSuspended(): // it takes backups itself, and the holds of two would make both void
+			again()
+		default:
+			w.backup(again)
 		}
 	}
 	w.after(w.randomDuration(time.Second, 3*time.Second), next)
@@ -186,6 +193,7 @@ func (b *simBackup) view(n *node, wk *worker.Worker, led []worker.Led) {
 			b.views[l.Partition] = &backupView{n, pid, v, l.Clock}
 		}
 		if b.asked--; b.asked == 0 && len(b.views) == b.w.cfg.Partitions {
+			b.viewedAt = b.w.now
 			b.w.after(b.w.randomDuration(0, time.Second), b.settle) // transactions go on meanwhile
 		}
 	})
@@ -312,6 +320,9 @@ func (b *simBackup) finish(settled map[ring.PartitionID][]backup.Settled) {
 	w.workload.checkSnapshot(others, b.placed)
 	b.ranges.finish(readers)
 	w.journals.checkStored(func(p ring.PartitionID) engine.Reader { return readers[p] }, b.began, &w.stats.Journals.BookBackups)
+	if err := w.suspender.recordBackup(b, readers, len(settled) > 0); err != nil {
+		w.violate("backup of a suspended cluster: %w", err)
+	}
 	w.stats.Backups++
 	b.end()
 	b.read.Commit(lists...)

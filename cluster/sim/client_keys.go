@@ -75,10 +75,7 @@ func (w *world) outgrowLog(gateway *node, p ring.PartitionID) {
 	if w.cfg.Restore && !w.clientsStarted {
 		return
 	}
-	key := ""
-	for ; key == "" || w.ring.Partition([]byte(key)) != p; w.burstKeys++ {
-		key = "burst/" + strconv.Itoa(w.burstKeys)
-	}
+	key := w.newKey(p)
 	c := &client{w: w, id: operators, seen: make(map[string]command.Version)}
 	left := 8
 	var next func(reply)
@@ -88,6 +85,14 @@ func (w *world) outgrowLog(gateway *node, p ring.PartitionID) {
 		}
 	}
 	next(reply{})
+}
+
+// newKey returns a key of a partition that no client has used.
+func (w *world) newKey(p ring.PartitionID) (key string) {
+	for ; key == "" || w.ring.Partition([]byte(key)) != p; w.burstKeys++ {
+		key = "burst/" + strconv.Itoa(w.burstKeys)
+	}
+	return key
 }
 
 // readThroughOthers reads a key through random other nodes right after a write, to find stale reads.

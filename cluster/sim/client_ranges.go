@@ -230,7 +230,7 @@ func (c *rangeClient) sendWrite(d *dataset, gateway *node, key string, then func
 		in = register.Request{Kind: register.Put, Value: op.Value, TTL: op.TTL}
 	}
 	call := d.history.Begin(c.id, sortedmap.Do(op))
-	r := &request{kind: writeKey, group: d.partitionOf(key), data: encodeWrite(key, in), attemptTimeout: plainTimeout}
+	r := &request{kind: writeKey, group: d.partitionOf(key), key: []byte(key), data: encodeWrite(key, in), attemptTimeout: plainTimeout}
 	r.refusedLate = call.Abort
 	r.done = func(rep reply) {
 		switch {

@@ -174,7 +174,7 @@ func (c *txnClient) plainPut(then func()) {
 	}
 	h, _ := l.begin(c.id, []serial.Op{serial.Read(serial.Key(key)), serial.Append(serial.Key(key), v)})
 	c.w.send(gateway, &request{
-		kind: writeKey, group: c.w.ring.Partition([]byte(key)), data: encodeWrite(key, in), attemptTimeout: plainTimeout,
+		kind: writeKey, group: c.w.ring.Partition([]byte(key)), key: []byte(key), data: encodeWrite(key, in), attemptTimeout: plainTimeout,
 		done: func(rep reply) {
 			c.finishPut(key, was.list, list, h, rep)
 			then()

@@ -33,6 +33,7 @@ type Config struct {
 	NoBackups      bool             // otherwise backups are taken beside the transactions
 	Restore        bool             // a backup is restored before the clients start
 	Standby        bool             // with Restore: the cluster is a standby instead, which takes some steps and is promoted
+	Suspensions    bool             // an operator suspends and resumes the cluster, again and again
 	AlterReplicas  bool             // values change in single replicas; checks must find and replace them
 	ChangeReplicas bool             // the number of replicas changes
 	NoMemtables    bool             // nodes write to their disks directly, without package writeback

@@ -56,7 +56,7 @@ func (g txnGroups) sendCommand(r *request, done func(reply)) {
 		if rep.outcome == answered {
 			n.probeCommand(Coordinator, r, StepReply, false)
 		}
-		done(rep)
+		w.suspender.delayReply(r, rep, done)
 		if bug.Then != nil && rep.outcome == answered {
 			g.sendUnasked(bug.Then)
 		}

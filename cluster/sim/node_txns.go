@@ -130,6 +130,7 @@ func (s *txnService) serve(c *txnCall) {
 			cancel()
 		})
 	}
+	sent := w.now
 	o, err := s.service.Transact(ctx, c.request)
 	a := w.changeAnswer(&txn.Response{Outcome: o, Err: err})
 	w.probe(s.n, Point{Actor: Coordinator, Step: StepAnswer})
@@ -137,6 +138,7 @@ func (s *txnService) serve(c *txnCall) {
 		return
 	}
 	w.txns.answered(c.record, a)
+	w.suspender.recordTxn(c.record, a, sent)
 	s.calls = slices.DeleteFunc(s.calls, func(other *txnCall) bool { return other == c })
 	c.end(a.Outcome, a.Err)
 	w.probe(s.n, Point{Actor: Coordinator, Step: StepAnswer, After: true})

@@ -53,9 +53,10 @@ type request struct {
 	w              *world
 	gateway        *node
 	gatewayPID     int // process of the gateway
+	sent           time.Duration
 	kind           requestKind
 	group          ring.PartitionID
-	key            []byte                         // of readKey
+	key            []byte                         // of readKey and writeKey
 	data           []byte                         // encoded command of writeKey, txnCommand and lockCommand
 	keys           [][]byte                       // of readKeySet
 	ignoreLocks    bool                           // see Bugs.IgnoreLocks
@@ -90,7 +91,7 @@ const (
 
 // send starts a request at a gateway.
 func (w *world) send(gateway *node, r *request) {
-	r.w, r.gateway, r.gatewayPID = w, gateway, gateway.pid
+	r.w, r.gateway, r.gatewayPID, r.sent = w, gateway, gateway.pid, w.now
 	r.deadline = cmp.Or(r.deadline, w.now+requestTimeout)
 	r.attemptTimeout = cmp.Or(r.attemptTimeout, defaultAttemptTimeout)
 	if r.kind != readKey && r.kind != readKeySet || !gateway.readAsFollower(r) {
@@ -245,6 +246,9 @@ func (r *request) receiveReply(from ring.NodeID, serial int, err error, rep repl
 	switch {
 	case err == nil:
 		r.gateway.leaders[r.group] = from
+		if r.kind == writeKey && r.group != ring.MetaPartition {
+			r.w.suspender.recordWrite(r.key, &rep.result)
+		}
 		r.finish(rep)
 	case errors.As(err, &elsewhere):
 		better := elsewhere.Leader.Node()
@@ -256,6 +260,10 @@ func (r *request) receiveReply(from ring.NodeID, serial int, err error, rep repl
 		r.retry(r.gateway.leaders[r.group])
 	case errors.Is(err, worker.ErrRestoring):
 		r.finish(reply{outcome: noEffect})
+	case errors.Is(err, worker.ErrSuspended):
+		r.w.stats.Suspensions.RefusedRequests++
+		r.w.suspender.checkRefusal(r.sent)
+		r.finish(reply{outcome: noEffect, refused: true})
 	case errors.Is(err, worker.ErrLocked):
 		r.finish(reply{outcome: noEffect, refused: true})
 	case errors.Is(err, replica.ErrOutcomeUnknown) && r.kind == writeKey:

@@ -88,6 +88,9 @@ func (w *world) startAllClients() {
 	if w.cfg.Journals {
 		w.startJournalClients()
 	}
+	if w.cfg.Suspensions {
+		w.suspender.suspendLater()
+	}
 }
 
 func (w *world) logger(n *node) *slog.Logger {

@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -22,6 +23,7 @@ func TestMain(m *testing.M) {
 	flag.Int("locks", 6, "clients that take locks; they require -txns")
 	flag.Bool("ranges", false, "most clients use ranges, and none takes locks; without it, that holds for every third seed of a series")
 	flag.Bool("journals", false, "most clients use journals; without it, every fifth seed of a series gets a second run with them")
+	flag.Bool("suspensions", false, "suspend and resume the cluster, as TestSuspensions does")
 	flag.Bool("direct", false, "nodes have no memtables, as in the oldest regression seeds")
 	flag.Bool("backups", true, "take backups beside the transactions")
 	flag.Bool("ttls", true, "let plain clients put keys with a TTL")
@@ -49,7 +51,7 @@ func configOf(t *testing.T, seed uint64) sim.Config {
 	cfg := sim.Config{
 		Seed: seed, Replicas: option[int](t, "replicas"), TxnClients: option[int](t, "txns"), LockClients: option[int](t, "locks"),
 		NoMemtables: option[bool](t, "direct"), TTLs: option[bool](t, "ttls"), NoBackups: !option[bool](t, "backups"),
-		ChangeReplicas: option[bool](t, "change-replicas") && seed%2 == 1,
+		ChangeReplicas: option[bool](t, "change-replicas") && seed%2 == 1, Suspensions: option[bool](t, "suspensions"),
 	}
 	if option[bool](t, "ranges") {
 		return withRanges(cfg)
@@ -146,9 +148,9 @@ func (s *series) run(t *testing.T, cfg sim.Config) {
 		return
 	}
 	t.Errorf("run %d; repeat with: go test ./cluster/sim -run TestSim "+
-		"-seed=%d -replicas=%d -txns=%d -locks=%d -direct=%t -ttls=%t -backups=%t -change-replicas=%t -ranges=%t -journals=%t\n%v",
+		"-seed=%d -replicas=%d -txns=%d -locks=%d -direct=%t -ttls=%t -backups=%t -change-replicas=%t -ranges=%t -journals=%t -suspensions=%t\n%v",
 		s.runs, cfg.Seed, cfg.Replicas, cfg.TxnClients, cfg.LockClients, cfg.NoMemtables, cfg.TTLs, !cfg.NoBackups, cfg.ChangeReplicas,
-		cfg.Ranges, cfg.Journals, rep.Err)
+		cfg.Ranges, cfg.Journals, cfg.Suspensions, rep.Err)
 	if option[bool](t, "test.failfast") {
 		t.FailNow()
 	}
@@ -275,6 +277,33 @@ func zeros(counts []count) (kinds []string) {
 		}
 	}
 	return kinds
+}
+
+// TestSuspensions suspends and resumes clusters under faults. It adds runs until everything has occurred during a suspension.
+func TestSuspensions(t *testing.T) {
+	tier.Long(t)
+	var s series
+	first, runs := firstSeed(t), cmp.Or(option[int](t, "seeds"), 6)
+	for s.runs < runs || s.runs < maxExtraRuns && missingInSuspensions(s.sum.Suspensions) != nil && !t.Failed() {
+		cfg := configOf(t, first+uint64(s.runs))
+		cfg.Suspensions = true
+		s.run(t, cfg)
+	}
+	t.Logf("%d runs from seed %d on: %+v", s.runs, first, s.sum.Suspensions)
+	for _, what := range missingInSuspensions(s.sum.Suspensions) {
+		t.Errorf("no suspension had %s", what)
+	}
+}
+
+func missingInSuspensions(s sim.SuspensionStats) []string {
+	return zeros([]count{
+		{"an end", s.Resumed}, {"late copies of epochs", s.LateEpochs}, {"refused requests", s.RefusedRequests},
+		{"refused transactions", s.RefusedTxns}, {"backups without the ID", s.EarlyBackups},
+		{"transactions in doubt in its restore point", s.SettledPoints}, {"acknowledgements after its restore point", s.LateWrites},
+		{"commits in auto", s.AutoCommits}, {"commits in 2pc", s.TwoPhaseCommits}, {"commits in 3pc", s.ThreePhaseCommits},
+		{"commits by a last agent", s.LastAgentCommits}, {"expired keys", s.Expired},
+		{"installs", s.Installs}, {"removed replicas", s.ReplicasRemoved},
+	})
 }
 
 // TestRestore restores a backup into a new cluster under faults. -seed repeats one run.

@@ -58,7 +58,8 @@ type Stats struct {
 	TxnStats
 	LockStats
 	RangeStats
-	Journals JournalStats
+	Journals    JournalStats
+	Suspensions SuspensionStats
 }
 
 // RangeStats counts what happened with ranges.
@@ -251,5 +252,6 @@ func (s Stats) Add(o Stats) Stats {
 	s.LockStats.add(&o.LockStats)
 	s.RangeStats.add(&o.RangeStats)
 	s.Journals.add(&o.Journals)
+	s.Suspensions.add(&o.Suspensions)
 	return s
 }

@@ -43,6 +43,7 @@ type world struct {
 	workload             txnWorkload
 	ranges               rangeWorkload
 	journals             journalWorkload
+	suspender            suspender
 	backups              uint64 // number of attempts
 	locks                lockChecker
 	checks               *replicaChecks
@@ -81,6 +82,7 @@ func newWorld(cfg Config) *world {
 	w.txns, w.workload, w.coordinatorCrashRate, w.clientDisconnectRate = newTxnRecords(w), newTxnWorkload(w), 0.03, 0.01
 	w.contended, w.ranges = w.contendedGroups, rangeWorkload{w: w}
 	w.journals = journalWorkload{w: w, transfers: make(map[*clientTxn]bookTransfer)}
+	w.suspender = suspender{w: w}
 	w.net = newNetwork(w)
 	w.memtableBytes = w.randomMemtableBytes()
 	w.deadAfter = w.randomDuration(500*time.Millisecond, 6*time.Second)
