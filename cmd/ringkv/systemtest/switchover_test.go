@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -33,15 +34,7 @@ func TestSwitchoverToMorePartitions(t *testing.T) {
 	l.require(l.enough)
 	old.awaitMoreEffects()
 
-	id, err := a.Command(old.Fleet, "suspend").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Log(a.Must(next.Fleet, "standby", "promote", a.Target, "--planned", strings.TrimSpace(string(id))))
-	l.Close()
-	closed := l.trace.Now() // a read that begins now must see every acknowledged write
-	l.sawRestored(next.Fleet, closed, closed+time.Millisecond)
-	l.check()
+	l.switchOver(a, next.Fleet)
 
 	old.successor.Store(next.c)
 	_ = old.c.Close() // ends the retries at the suspended cluster
@@ -56,6 +49,21 @@ func TestSwitchoverToMorePartitions(t *testing.T) {
 	stopAppends()
 	next.appended = old.appended
 	next.check()
+}
+
+// switchOver suspends the cluster under its load, promotes a standby, and ends the load. The standby must fit the histories of the clients.
+func (l *load) switchOver(a *fleet.Archiver, standby *fleet.Fleet) {
+	t := l.f.T
+	t.Helper()
+	id, err := a.Command(l.f, "suspend").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Log(a.Must(standby, "standby", "promote", a.Target, "--planned", strings.TrimSpace(string(id))))
+	l.Close()
+	closed := l.trace.Now() // a read that begins now must see every acknowledged write
+	l.sawRestored(standby, closed, closed+time.Millisecond)
+	l.check()
 }
 
 // keepGrowing appends entries until stop is called, which waits until all are acknowledged.
