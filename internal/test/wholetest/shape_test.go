@@ -27,6 +27,7 @@ type shape struct {
 	memory                             int64             // of each node; 0 for the default
 	changeLogBytes                     int64             // likewise
 	raftLogBytes                       int64             // of each node; 0 for the minimum
+	copyRate                           int64             // bytes a second that a node receives in raft snapshots; 0 for the default
 	weights                            map[string]uint32 // by name; the default for the others
 	thresholds                         machine.Thresholds
 	cores                              float64 // for admission; 0 for those of the process
