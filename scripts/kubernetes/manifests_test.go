@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
+	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 	policy "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -25,6 +26,7 @@ const base = "../../deploy/kubernetes"
 type manifests struct {
 	set      apps.StatefulSet
 	client   apps.Deployment // the archiver, or the standby's follower
+	promote  batch.CronJob
 	budget   policy.PodDisruptionBudget
 	services map[string]core.Service
 }
@@ -51,7 +53,10 @@ func build(t *testing.T, components ...string) *manifests {
 			t.Fatal(err)
 		}
 		var service core.Service
-		kinds := map[string]any{"apps/v1 StatefulSet": &m.set, "policy/v1 PodDisruptionBudget": &m.budget, "v1 Service": &service, "apps/v1 Deployment": &m.client}
+		kinds := map[string]any{
+			"apps/v1 StatefulSet": &m.set, "policy/v1 PodDisruptionBudget": &m.budget, "v1 Service": &service, "apps/v1 Deployment": &m.client,
+			"batch/v1 CronJob": &m.promote,
+		}
 		kind := r.GetApiVersion() + " " + r.GetKind()
 		if kinds[kind] == nil {
 			t.Fatalf("%s %s: this test does not know the kind", kind, r.GetName())

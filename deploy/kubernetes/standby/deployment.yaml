@@ -25,7 +25,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       containers:
-      # It has no probes: the cluster's health tells when the standby is behind.
+      # It has no probes: the cluster's health tells when the standby is behind, and the alert RingkvStandbyMissing if it never began.
       - name: standby
         image: ringkv
         args: [standby, run, $(STANDBY_TARGET)]

@@ -5,13 +5,25 @@
 #     --from-literal=STANDBY_TARGET='s3://bucket/path?endpoint=https://host&region=R' \
 #     --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=…
 #
-# For an encrypted archive, add --from-file=archive.key, and patch --key-file=/run/secrets/archive/archive.key into the args.
+# For an encrypted archive, add --from-file=archive.key, and the component standby-encrypted.
 #
-# To fail over, run the first command, and repeat it if it is interrupted. Then replace this component by archiver, with a new target.
+# A Job promotes, so the follower need not run. To fail over, stop the source's clients, and run:
 #
-#   kubectl exec -it deployment/ringkv-standby -- /ringkv standby promote 's3://bucket/path?endpoint=https://host&region=R'
-#   kubectl delete deployment ringkv-standby
+#   kubectl create job promote-1 --from cronjob/ringkv-promote --dry-run=client -o yaml |
+#     kubectl set env --local -f - -o yaml MODE=--yes | kubectl create -f -
+#   kubectl logs -f job/promote-1
+#
+# promote.yaml has the other variables. A failed Job is not retried: create another one, with a new name. After the promotion, replace this
+# component by archiver, with a new target, and run:
+#
+#   kubectl delete deployment/ringkv-standby cronjob/ringkv-promote
+#
+# Kubernetes restarts the follower after any exit, and it would load an emptied cluster again. So before "ringkv restore --undo", run this,
+# and wait until its pod is gone:
+#
+#   kubectl scale deployment ringkv-standby --replicas 0
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
 - deployment.yaml
+- promote.yaml

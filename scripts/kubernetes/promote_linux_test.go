@@ -1,0 +1,159 @@
+package kubernetes_test
+
+import (
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	core "k8s.io/api/core/v1"
+)
+
+// TestPromotionRunsOnlyOnRequest shows that neither "kubectl apply" nor a retry starts a promotion.
+func TestPromotionRunsOnlyOnRequest(t *testing.T) {
+	cron := build(t, "standby").promote.Spec
+	if cron.Suspend == nil || !*cron.Suspend {
+		t.Error("the CronJob is not suspended")
+	}
+	job := cron.JobTemplate.Spec
+	if job.BackoffLimit == nil || *job.BackoffLimit != 0 || job.Template.Spec.RestartPolicy != core.RestartPolicyNever {
+		t.Errorf("a failed promotion is retried: backoffLimit %v, restartPolicy %s", job.BackoffLimit, job.Template.Spec.RestartPolicy)
+	}
+}
+
+// TestPromotionIsLikeTheFollower shows that the Job has the follower's image, secrets, nodes and limits, and labels of its own.
+func TestPromotionIsLikeTheFollower(t *testing.T) {
+	m := build(t, "standby")
+	follower, job := m.client.Spec.Template, m.promote.Spec.JobTemplate.Spec.Template
+	const name = "app.kubernetes.io/name"
+	if job.Labels[name] == follower.Labels[name] || job.Labels[name] == m.set.Spec.Template.Labels[name] {
+		t.Errorf("the Job's pod has the labels %v", job.Labels)
+	}
+	job.Spec.RestartPolicy = follower.Spec.RestartPolicy
+	c, like := &job.Spec.Containers[0], follower.Spec.Containers[0]
+	c.Name, c.Args = like.Name, like.Args
+	c.Env = slices.DeleteFunc(c.Env, func(v core.EnvVar) bool { return !strings.HasPrefix(v.Name, "RINGKV_") })
+	if !reflect.DeepEqual(job.Spec, follower.Spec) {
+		t.Errorf("the Job's pod is\n%v\nand the follower's\n%v", &job.Spec, &follower.Spec)
+	}
+}
+
+// testKey is an age identity of 32 equal bytes.
+const testKey = "AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX"
+
+// TestPromotion runs the follower and the Job on an encrypted archive, with the variables of docs/standby.md. The follower has ended when
+// the Job starts.
+func TestPromotion(t *testing.T) {
+	c := newCluster(t)
+	m := build(t, "standby", "standby-encrypted")
+	follower, job := m.client.Spec.Template.Spec.Containers[0], m.promote.Spec.JobTemplate.Spec.Template.Spec.Containers[0]
+	key, target := filepath.Join(c.dir, "archive.key"), filepath.Join(c.dir, "archive")
+	if err := os.WriteFile(key, []byte(testKey), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	source := c.startSite(1)
+	source.await("", "put", "greeting", "hello")
+	source.background(source.command("archive", "run", target, "--key-file", key))
+	source.await("", "archive", "extract", target, filepath.Join(c.dir, "first.backup"), "--at", "latest", "--key-file", key)
+
+	lost := filepath.Join(c.dir, "lost")
+	for i, way := range []struct {
+		name, target string
+		set          func() map[string]string
+	}{
+		{"failover", target, func() map[string]string { return map[string]string{"MODE": "--yes"} }},
+		{"forced", t.TempDir(), func() map[string]string { return map[string]string{"MODE": "--yes", "FORCE": "true"} }},
+		{"without archive", lost, func() map[string]string { return map[string]string{"MODE": "--yes", "FROM": "--without-archive"} }},
+		{"switchover", target, func() map[string]string { return map[string]string{"MODE": "--planned=" + source.await("", "suspend")} }},
+	} {
+		standby := c.startSite(2 + i)
+		stop := standby.background(standby.container(follower, target, nil))
+		standby.await("standby: its data", "status")
+		stop()
+		if out, err := standby.container(job, target, nil).CombinedOutput(); err != nil || !strings.Contains(string(out), "dry run") {
+			t.Fatalf("the unchanged Job: %v\n%s", err, out)
+		}
+		if out, err := standby.container(job, way.target, way.set()).CombinedOutput(); err != nil || !strings.Contains(string(out), "promoted with") {
+			t.Fatalf("%s: %v\n%s", way.name, err, out)
+		}
+		standby.await("hello", "get", "greeting")
+		c.step("%s: promoted", way.name)
+	}
+}
+
+// site is a cluster of one node.
+type site struct {
+	c    *cluster
+	node string
+}
+
+func (c *cluster) startSite(host int) site {
+	addr := c.address(host)
+	s := site{c, addr + ":8080"}
+	serve := exec.Command(*binary, "serve", "--name", "n1", "--partitions", "2", "--data-dir", filepath.Join(c.dir, addr),
+		"--secret-file", filepath.Join(c.dir, "cluster.secret"), "--http", s.node, "--peer", addr+":7947", "--gossip", addr+":7946")
+	s.background(serve)
+	s.await("", "count")
+	return s
+}
+
+func (s site) command(args ...string) *exec.Cmd {
+	cmd := exec.Command(*binary, args...)
+	cmd.Env = []string{"RINGKV_NODES=" + s.node, "RINGKV_SECRET_FILE=" + filepath.Join(s.c.dir, "cluster.secret")}
+	return cmd
+}
+
+// container returns the command of a container after "kubectl set env". Its secret has target, and its volumes are the cluster's directory.
+func (s site) container(container core.Container, target string, set map[string]string) *exec.Cmd {
+	variables := map[string]string{"STANDBY_TARGET": target}
+	expand := func(text string) string {
+		for name, value := range variables {
+			text = strings.ReplaceAll(text, "$("+name+")", value)
+		}
+		for _, mount := range container.VolumeMounts {
+			text = strings.ReplaceAll(text, mount.MountPath, s.c.dir)
+		}
+		return text
+	}
+	for _, v := range container.Env {
+		variables[v.Name] = expand(v.Value)
+	}
+	maps.Copy(variables, set)
+	var args []string
+	for _, arg := range container.Args {
+		args = append(args, expand(arg))
+	}
+	return s.command(args...)
+}
+
+// background starts a command, which runs until stop or the end of the test.
+func (s site) background(cmd *exec.Cmd) (stop func()) {
+	if err := cmd.Start(); err != nil {
+		s.c.t.Fatal(err)
+	}
+	stop = func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait() // it was killed
+	}
+	s.c.t.Cleanup(stop)
+	return stop
+}
+
+// await runs a command until it succeeds and prints text, and returns its output.
+func (s site) await(text string, args ...string) string {
+	s.c.t.Helper()
+	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+		out, err := s.command(args...).CombinedOutput()
+		if err == nil && strings.Contains(string(out), text) {
+			return strings.TrimSpace(string(out))
+		}
+		if time.Now().After(deadline) {
+			s.c.t.Fatalf("ringkv %v: %v\n%s", args, err, out)
+		}
+	}
+}
