@@ -5,14 +5,14 @@
 #   curl -X PUT --data-binary hello http://127.0.0.1:8181/v1/kv/greeting
 #   docker compose exec b /ringkv status                              # repeat it until the standby is ready, and wait 5 s more
 #
-#   docker compose kill a archiver                                    # site A is lost
+#   docker compose kill a archiver-a                                  # site A is lost
 #   docker compose run --rm follower standby promote /data/archive
 #   curl http://127.0.0.1:8281/v1/kv/greeting
 #
 #   docker compose down --volumes
 #
 # The dashboards are at http://127.0.0.1:8181/ui/ and http://127.0.0.1:8281/ui/. The nodes have no secret file, so only loopback is
-# published.
+# published. Stop the follower before "ringkv restore --undo" at b, or its restart loads the archive again.
 
 x-container: &container
   image: ${RINGKV_IMAGE:-ringkv:latest}
@@ -40,7 +40,7 @@ services:
     ports: ["127.0.0.1:${RINGKV_PORT1-8181}:8080"]
     volumes: ["a:/data"]
 
-  archiver:
+  archiver-a: # docker-compose.yml has the same project name, so a service "archiver" would replace its archiver
     <<: *container
     command: [archive, run, /data/archive]
     environment:

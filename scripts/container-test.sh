@@ -295,19 +295,22 @@ test_archiver() {
 test_sites() {
 	local -x COMPOSE_FILE=docker-compose.sites.yml
 	local written=$work/sites # the cluster does not have these keys
+	local -r shared=$(comm -12 <(compose config --services | sort) \
+		<(COMPOSE_FILE=docker-compose.yml compose --profile n4 --profile archiver config --services | sort))
+	[ -z "$shared" ] || die "the sites would replace these services of docker-compose.yml: $shared"
 	compose up -d --no-build >"$work/up.log" 2>&1 || die "compose up of the sites: $(cat "$work/up.log")"
 	wait_nodes a b
 	put_some site a
 	wait_for "$deadline" "the last write in the archive" archived site/a/12
 	wait_for "$deadline" "the standby's first restore point" standby_is_ready
-	compose kill a archiver >/dev/null 2>&1
+	compose kill a archiver-a >/dev/null 2>&1
 	compose run --rm -T follower standby promote /data/archive --yes >"$work/body" 2>&1 || die "promote: $(cat "$work/body")"
 	read_all b
 	put_some promoted b
 	compose down --volumes --timeout 5 >/dev/null 2>&1
 }
 
-archived() { [[ $(docker exec "$(container archiver)" /ringkv archive changes /data/archive --initial) == *"\"$1\""* ]]; }
+archived() { [[ $(docker exec "$(container archiver-a)" /ringkv archive changes /data/archive --initial) == *"\"$1\""* ]]; }
 standby_is_ready() { [[ $(inside b status) == *'standby: its data'* ]]; }
 
 # test_secured turns security on: the containers are recreated with docker-compose.secure.yml. From then on, requests use HTTPS.
