@@ -3,6 +3,9 @@
 #   ringkv token create prometheus --monitor --secret-file cluster.secret > prometheus.token
 #   ringkv ca --secret-file cluster.secret > ca.pem
 #
+# Call the job of a standby ringkv-standby, and rename it after a promotion. Create its token at the standby: until then, the source's tokens
+# get 401 there.
+#
 # Without --secret-file on the nodes, leave out scheme, authorization and tls_config.
 global:
   evaluation_interval: 15s

@@ -281,6 +281,16 @@ groups:
           summary: The standby keeps failing. "ringkv status" says why.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
 
+      # A cluster cannot know that it should be a standby, so its job says that, with "standby" in its name. Rename the job after a promotion.
+      - alert: RingkvStandbyMissing
+        expr: max by (job) (ringkv_standby{job=~".*standby.*"}) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster of {{ $labels.job }} is no standby.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-missing
+
       - alert: RingkvJobFailing
         expr: |
           (ringkv_job_failing_seconds > 0)

@@ -250,6 +250,26 @@ tests:
               summary: The standby keeps failing. "ringkv status" says why.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
 
+  - name: a standby begins late, and is promoted; then its job is renamed
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_standby{job="ringkv-standby", instance="a"}', values: 0x7 1x9 0x7 stale}
+      - {series: 'ringkv_standby{job="ringkv-standby", instance="b"}', values: 0x25 stale} # it has no replica
+      - {series: 'ringkv_standby{job="ringkv-b", instance="a"}', values: _x26 0x10}
+      - {series: 'ringkv_standby{job="ringkv", instance="c"}', values: 0x36} # the source
+    alert_rule_test:
+      - {alertname: RingkvStandbyMissing, eval_time: 4m, exp_alerts: []}
+      - alertname: RingkvStandbyMissing
+        eval_time: 6m
+        exp_alerts: &missing
+          - exp_labels: {job: ringkv-standby, severity: warning}
+            exp_annotations:
+              summary: The cluster of ringkv-standby is no standby.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-missing
+      - {alertname: RingkvStandbyMissing, eval_time: 16m, exp_alerts: []}
+      - {alertname: RingkvStandbyMissing, eval_time: 24m, exp_alerts: *missing}
+      - {alertname: RingkvStandbyMissing, eval_time: 35m, exp_alerts: []}
+
   - name: a suspension that lasts
     interval: 1m
     input_series:

@@ -165,6 +165,7 @@ func (w *alertWatch) neglectStandby(c *client.Client) {
 		t.Fatal(err)
 	}
 	err = file.Close(0, nil)
+	w.wants("RingkvStandbyMissing")
 	_, loadErr := c.LoadStandby(t.Context(), api.StandbyStep{To: api.StandbyPoint{Cursor: "a", Time: time.Now().Add(-time.Hour)}}, &backup)
 	if err := errors.Join(err, loadErr, c.ReportStandby(t.Context(), time.Minute, "its counts differ")); err != nil {
 		t.Fatal(err)

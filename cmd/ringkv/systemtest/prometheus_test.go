@@ -42,8 +42,8 @@ func needProgram(t *testing.T, name string) {
 	}
 }
 
-// newPrometheus starts Prometheus with the deployed configuration, but for addresses, intervals and the time until an alert fires. A node
-// must run, and give out a token.
+// newPrometheus starts Prometheus with the deployed configuration, but for addresses, intervals and the time until an alert fires. The one
+// job also counts as that of a standby. A node must run, and give out a token.
 func newPrometheus(f *fleet.Fleet) *prometheus {
 	f.T.Helper()
 	dir := f.T.TempDir()
@@ -64,7 +64,7 @@ func newPrometheus(f *fleet.Fleet) *prometheus {
 			f.T.Fatal(err)
 		}
 	}
-	edited("ringkv.rules.yml", `for: .*`, "for: 0s")
+	edited("ringkv.rules.yml", `for: .*`, "for: 0s", `\.\*standby\.\*`, "ringkv")
 	edited("prometheus.yml", `(scrape|evaluation)_interval: 15s`, "${1}_interval: 1s", `targets: .*`, "targets: ["+strings.Join(targets, ", ")+"]")
 	for name, command := range map[string][]string{
 		"prometheus.token": {"token", "create", "prometheus", "--monitor"}, "ca.pem": {"ca", "--secret-file", fleet.SecretFile()},
