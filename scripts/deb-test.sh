@@ -32,17 +32,39 @@ await_restart() {
 	done
 }
 
-# follow_archive starts a second cluster, has the standby's service follow the archive into it, and promotes it.
+# await_standby NODE: until the standby has a restore point.
+await_standby() {
+	local -r end=$((SECONDS + 60))
+	until ringkv status --node "$1" 2>&1 | grep -q 'standby: its data'; do
+		[ "$SECONDS" -lt "$end" ] || die "the standby has loaded no restore point"
+		sleep 0.2
+	done
+}
+
+# undo_standby NODE: the service must end for good. While systemd waits to restart it, its state is "activating".
+undo_standby() {
+	local -r end=$((SECONDS + 30))
+	ringkv restore --undo --yes --node "$1" >/dev/null || die "the standby is not given up"
+	until systemctl is-failed --quiet ringkv-standby; do
+		[ "$SECONDS" -lt "$end" ] || die "the standby's service does not end after an undo"
+		sleep 0.2
+	done
+	[ "$(systemctl show --property ExecMainStatus --value ringkv-standby)" = 4 ] || die "after an undo, the follower's exit code is not 4"
+}
+
+# follow_archive starts a second cluster, and has the standby's service follow the archive into it. It gives the standby up, starts the
+# service again, and promotes the standby.
 follow_archive() {
-	local -r end=$((SECONDS + 60)) node=127.0.0.1:9080
+	local -r node=127.0.0.1:9080
 	systemd-run --quiet --unit site-b ringkv serve --name b --data-dir /var/lib/site-b --secret-file /etc/ringkv/cluster.secret \
 		--http "$node" --peer 127.0.0.1:9947 --gossip 127.0.0.1:9946
 	echo "RINGKV_NODES=$node" >>/etc/ringkv/standby.env
 	systemctl enable --quiet --now ringkv-standby || die "the standby's service does not start"
-	until ringkv status --node "$node" 2>&1 | grep -q 'standby: its data'; do
-		[ "$SECONDS" -lt "$end" ] || die "the standby has loaded no restore point"
-		sleep 0.2
-	done
+	await_standby "$node"
+	undo_standby "$node"
+	systemctl start ringkv-standby || die "the standby's service does not start again"
+	await_standby "$node"
+	local -r end=$((SECONDS + 60))
 	ringkv standby promote /var/lib/ringkv-archive/default --yes --node "$node" >/dev/null || die "the standby is not promoted"
 	[ "$(ringkv get first --node "$node")" = 1 ] || die "the promoted standby lacks a key"
 	until [ "$(systemctl show --property ActiveState --value ringkv-standby)" = inactive ]; do
@@ -105,7 +127,7 @@ inside() {
 
 	systemd-analyze verify ringkv-standby.service || die "systemd-analyze finds faults in the standby's unit"
 	follow_archive
-	step "followed into a second cluster by the third service, and promoted"
+	step "followed into a second cluster by the third service, given up, followed again, and promoted"
 
 	echo '# changed by the operator' >>/etc/ringkv/ringkv.yaml
 	before=$(main_pid)

@@ -123,11 +123,11 @@ type manualCluster struct {
 var devPIDs = regexp.MustCompile(`(?m)^  n\d +http\S+ +pid (\d+)`)
 
 func startManualCluster(t *testing.T) *manualCluster {
-	httpPort, redisPort := threePorts(t), threePorts(t)
+	httpPort, redisPort := portsInARow(t, 3), portsInARow(t, 3)
 	var out testlog.Log
 	dev := exec.Command(fleet.Binary(t), "dev", "--restart=false",
 		"--redis-port", strconv.Itoa(redisPort), "--http-port", strconv.Itoa(httpPort),
-		"--peer-port", strconv.Itoa(threePorts(t)), "--gossip-port", strconv.Itoa(threePorts(t)))
+		"--peer-port", strconv.Itoa(portsInARow(t, 3)), "--gossip-port", strconv.Itoa(portsInARow(t, 3)))
 	dev.Stdout, dev.Stderr = &out, &out
 	if err := dev.Start(); err != nil {
 		t.Fatal(err)
@@ -161,16 +161,21 @@ func startManualCluster(t *testing.T) *manualCluster {
 	return m
 }
 
-// threePorts returns the first of three free ports in a row.
-func threePorts(t *testing.T) int {
-	free := func(port int) bool {
+// portsInARow returns the first of n free ports in a row.
+func portsInARow(t *testing.T, n int) int {
+	isFree := func(port int) bool {
 		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		return err == nil && ln.Close() == nil
 	}
 	for {
 		_, text, _ := net.SplitHostPort(freeport.ForTest(t, 1)[0])
-		if port, _ := strconv.Atoi(text); free(port+1) && free(port+2) {
-			return port
+		first, _ := strconv.Atoi(text)
+		free := 1
+		for free < n && isFree(first+free) {
+			free++
+		}
+		if free == n {
+			return first
 		}
 	}
 }
