@@ -26,6 +26,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -57,6 +58,8 @@ func (n *Node) buildParts() (err error) {
 	n.reserved = keys.NewReservations(data)
 	n.tokens = tokens.New(data, n.store, n.lister, n.txns)
 	n.consumers = reports.NewGroups(data, n.store, n.lister, n.proc.IsMember, n.disk.Full)
+	n.buildMonitor()
+	n.buildMembership()
 	n.batches = keys.NewBatches(n.store)
 	n.locks = keys.NewLocks(data, n.incarnation.Wait)
 	n.watches = keys.NewWatchSource(data, n.changes, n.ClusterID, n.ctx.Done())
@@ -68,8 +71,6 @@ func (n *Node) buildParts() (err error) {
 	n.archives = backups.NewArchives(n.backupConfig())
 	n.restores = backups.NewRestorer(n.backupConfig())
 	n.standby = backups.NewStandby(n.restores)
-	n.buildMonitor()
-	n.buildMembership()
 	n.readiness = upkeep.NewReadiness(upkeep.ReadinessConfig{
 		Process: n.proc, Router: n.router, Executor: n.executor, Engine: n.engine, Incarnation: n.incarnation,
 		ReadState: n.clusterState.ReadState, AppliedIndex: n.watches.AppliedIndex, NotMember: n.joiner.NotMember,
@@ -122,7 +123,7 @@ func (n *Node) buildMonitor() {
 		Archives:       n.archiveLags,
 		ConsumerGroups: n.consumers.List,
 		Standby:        n.standbyHealth,
-		StandbyStatus:  n.standby.Progress,
+		StandbyStatus:  func(ctx context.Context) (standby.Status, error) { return n.standby.Progress(ctx) }, // it is built later
 		WrongAddresses: n.addressCheck.Wrong,
 		CPUThrottled:   n.cfg.CPUThrottled,
 		Jobs:           n.proc.Jobs,
