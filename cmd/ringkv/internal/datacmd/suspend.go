@@ -41,7 +41,7 @@ func (a *app) suspendCommand() *cobra.Command {
 				}
 				s, err := c.Suspend(ctx)
 				if errors.Is(err, api.ErrNoRoute) || errors.Is(err, api.ErrUpgradePending) {
-					return errors.New("only a cluster whose nodes all run ringkv 0.7.0 or later can be suspended: upgrade it, or stop its clients instead")
+					return errors.New("only a cluster at feature level 15 (ringkv 0.7.0) or above can be suspended: finish its upgrade, or stop its clients or nodes instead")
 				}
 				if err != nil {
 					return err
