@@ -13,14 +13,11 @@ import (
 // Promote lets clients use the standby. It reads no key: its cost is two log entries in each partition. It may be repeated after any
 // error, and after a success. Errors: standby.ErrConflict, standby.ErrCountsDiffer, ErrBadBackup, ErrUpgradePending, and those of a write.
 func (s *Standby) Promote(ctx context.Context, p *standby.Promotion) (standby.Status, error) {
-	partitions, err := s.partitions(ctx)
+	states, state, err := s.states(ctx)
 	if err != nil {
 		return standby.Status{}, err
 	}
-	status, state, err := s.survey(ctx, partitions)
-	if err != nil {
-		return standby.Status{}, err
-	}
+	status := statusOfAll(states, state)
 	if err := checkPromotion(status, p); err != nil {
 		return standby.Status{}, err
 	}
@@ -42,7 +39,7 @@ func (s *Standby) Promote(ctx context.Context, p *standby.Promotion) (standby.St
 	if err != nil {
 		return standby.Status{}, err
 	}
-	if err := s.finish(ctx, partitions, sealed, p); err != nil {
+	if err := s.finish(ctx, len(states), sealed, p); err != nil {
 		return standby.Status{}, err
 	}
 	status = statusOf(sealed)

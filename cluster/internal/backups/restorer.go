@@ -82,6 +82,18 @@ func (r *Restorer) awaitLevel(ctx context.Context) error {
 	return nil
 }
 
+// partitionsAt returns the number of partitions, if the cluster has a feature level.
+func (r *Restorer) partitionsAt(ctx context.Context, level feature.Level) (int, error) {
+	partitions := r.cluster.partitions()
+	if partitions == 0 {
+		return 0, router.ErrNotMember
+	}
+	if r.awaitLevel(ctx) != nil || r.cfg.Level() < level {
+		return 0, keys.ErrUpgradePending
+	}
+	return partitions, nil
+}
+
 // enter counts a restore or an import, also if it refuses it.
 func (r *Restorer) enter() error {
 	return tooMany(r.running.Add(1), r.cfg.Memory.Restores, "restores and imports")

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/cluster/internal/keys"
-	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
@@ -40,32 +38,19 @@ type Standby struct{ r *Restorer }
 // NewStandby returns the Standby of a node.
 func NewStandby(r *Restorer) *Standby { return &Standby{r} }
 
-// partitions returns the number of partitions, if the cluster can be a standby.
-func (s *Standby) partitions(ctx context.Context) (int, error) {
-	partitions := s.r.cluster.partitions()
-	if partitions == 0 {
-		return 0, router.ErrNotMember
-	}
-	if s.r.awaitLevel(ctx) != nil || s.r.cfg.Level() < feature.Standbys {
-		return 0, keys.ErrUpgradePending
-	}
-	return partitions, nil
-}
-
 // Status describes the standby, and counts its keys. It costs a log entry in each partition. Errors: ErrUpgradePending, and those of
 // a write.
 func (s *Standby) Status(ctx context.Context) (standby.Status, error) {
-	partitions, err := s.partitions(ctx)
+	states, last, err := s.states(ctx)
 	if err != nil {
 		return standby.Status{}, err
 	}
-	status, _, err := s.survey(ctx, partitions)
-	return status, err
+	return statusOfAll(states, last), nil
 }
 
 // Progress is Status without the counts, for one log entry. It asks only the decider, which is the first to be promoted or undone.
 func (s *Standby) Progress(ctx context.Context) (standby.Status, error) {
-	if _, err := s.partitions(ctx); err != nil {
+	if _, err := s.r.partitionsAt(ctx, feature.Standbys); err != nil {
 		return standby.Status{}, err
 	}
 	state, err := s.state(ctx, decider)
@@ -75,17 +60,8 @@ func (s *Standby) Progress(ctx context.Context) (standby.Status, error) {
 	return statusOf(state), nil
 }
 
-// survey returns the status of the whole cluster, and the state of the decider. It asks the decider before and after the others, to
-// tell whether a step has changed their counts.
-func (s *Standby) survey(ctx context.Context, partitions int) (standby.Status, command.Result, error) {
-	states, err := s.states(ctx, partitions)
-	if err != nil {
-		return standby.Status{}, command.Result{}, err
-	}
-	last, err := s.state(ctx, decider)
-	if err != nil {
-		return standby.Status{}, command.Result{}, err
-	}
+// statusOfAll returns what all partitions know together. The arguments are the results of states.
+func statusOfAll(states []command.Result, last command.Result) standby.Status {
 	status := statusOf(last)
 	if first := states[decider]; first.Version == last.Version && slices.ContainsFunc(states, isStandby) {
 		switch status.State { // the decider is the first to end
@@ -98,7 +74,7 @@ func (s *Standby) survey(ctx context.Context, partitions int) (standby.Status, c
 	if status.State != standby.None && status.State != standby.Promoted {
 		status.Counts = countKeys(states, last)
 	}
-	return status, last, nil
+	return status
 }
 
 func countKeys(states []command.Result, last command.Result) *standby.Counts {
@@ -118,13 +94,22 @@ func (s *Standby) state(ctx context.Context, p ring.PartitionID) (command.Result
 	return s.r.step(ctx, p, command.Restore{Step: command.StandbyState, ID: 1})
 }
 
-func (s *Standby) states(ctx context.Context, partitions int) ([]command.Result, error) {
-	states := make([]command.Result, partitions)
-	err := s.r.eachAfterDecider(ctx, partitions, func(ctx context.Context, p ring.PartitionID) (err error) {
+// states asks each partition, the decider first. It then asks the decider again, because a step or another standby may have begun
+// while the others answered.
+func (s *Standby) states(ctx context.Context) (states []command.Result, last command.Result, err error) {
+	partitions, err := s.r.partitionsAt(ctx, feature.Standbys)
+	if err != nil {
+		return nil, last, err
+	}
+	states = make([]command.Result, partitions)
+	err = s.r.eachAfterDecider(ctx, partitions, func(ctx context.Context, p ring.PartitionID) (err error) {
 		states[p], err = s.state(ctx, p)
 		return err
 	})
-	return states, err
+	if err == nil {
+		last, err = s.state(ctx, decider)
+	}
+	return states, last, err
 }
 
 // isStandby reports whether a partition with this state belongs to a standby.
@@ -185,7 +170,7 @@ func conflict(status standby.Status) error {
 // After an error the step may be announced. Then it must be repeated, with any such body. Errors: standby.ErrConflict,
 // standby.ErrNewerSource, ErrNotEmpty, ErrBadBackup, ErrUpgradePending, and those of a write.
 func (s *Standby) Load(ctx context.Context, from string, to standby.Point, body io.Reader) (standby.Status, error) {
-	partitions, err := s.partitions(ctx)
+	partitions, err := s.r.partitionsAt(ctx, feature.Standbys)
 	if err != nil {
 		return standby.Status{}, err
 	}
@@ -203,7 +188,7 @@ func (s *Standby) Load(ctx context.Context, from string, to standby.Point, body 
 	}
 	l := loader{Restorer: s.r, loaded: make([]bool, partitions)}
 	if from == "" {
-		l.id, err = s.begin(ctx, partitions)
+		l.id, err = s.begin(ctx)
 	} else {
 		l.id, err = s.id(ctx)
 	}
@@ -240,21 +225,17 @@ func (s *Standby) id(ctx context.Context) (uint64, error) {
 
 // begin makes all partitions a standby, unless they are one, and returns its ID. It takes nothing back after a refusal: meanwhile
 // another request may have loaded the only copy of the keys.
-func (s *Standby) begin(ctx context.Context, partitions int) (uint64, error) {
-	states, err := s.states(ctx, partitions)
+func (s *Standby) begin(ctx context.Context) (uint64, error) {
+	states, last, err := s.states(ctx)
 	if err != nil {
 		return 0, err
 	}
-	if !isStandby(states[decider]) { // another request may have begun since the decider has answered
-		if states[decider], err = s.state(ctx, decider); err != nil {
-			return 0, err
-		}
-	}
+	states[decider] = last
 	id, err := standbyID(states)
 	if err != nil {
 		return 0, err
 	}
-	return id, s.r.eachAfterDecider(ctx, partitions, func(ctx context.Context, p ring.PartitionID) error {
+	return id, s.r.eachAfterDecider(ctx, len(states), func(ctx context.Context, p ring.PartitionID) error {
 		res, err := s.r.step(ctx, p, command.Restore{Step: command.StandbyBegin, ID: id, After: uint64(states[p].Version)})
 		overtaken := res.Count&command.RestoreStandby != 0 && (p == decider || uint64(res.Version) == id) // by another follower
 		if !errors.Is(err, standby.ErrConflict) || overtaken || res.Count&(command.RestoreHasKeys|command.RestoreLoading) == 0 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 )
@@ -38,7 +39,7 @@ func (n StandbyNotes) Age(at time.Time) time.Duration { return max(time.Since(at
 
 // Report stores what a follower says of its work, until the next report. Errors: ErrUpgradePending, and those of a write.
 func (s *Standby) Report(ctx context.Context, maxLag time.Duration, problem string) error {
-	if _, err := s.partitions(ctx); err != nil {
+	if _, err := s.r.partitionsAt(ctx, feature.Standbys); err != nil {
 		return err
 	}
 	return s.note(ctx, reportNote, StandbyNotes{MaxLagMs: maxLag.Milliseconds(), Problem: problem})

@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -9,9 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
@@ -37,31 +33,26 @@ func (r *Restorer) Resume(ctx context.Context) error {
 // setSuspended brings all partitions to the first epoch that is at least the highest of them, and says what the caller wants. Partitions
 // without a leader do not hold up the others: an old site that returns in part must stop serving too.
 func (r *Restorer) setSuspended(ctx context.Context, suspended bool) (uint64, error) {
-	s := r.cfg.Router.State()
-	if s == nil {
-		return 0, router.ErrNotMember
+	partitions, err := r.partitionsAt(ctx, feature.Suspension)
+	if err != nil {
+		return 0, err
 	}
-	if r.awaitLevel(ctx) != nil || r.cfg.Level() < feature.Suspension {
-		return 0, keys.ErrUpgradePending
-	}
-	all := make([]ring.PartitionID, s.Partitions)
-	for p := range all {
-		all[p] = ring.PartitionID(p)
-	}
-	before := r.raiseEpochs(ctx, all, 0)
+	failures := make([]error, partitions)
+	highest, restoring := r.raiseEpochs(ctx, 0, failures)
 	switch {
-	case len(before.answered) == 0:
-		return 0, fmt.Errorf("%w: %v", router.ErrUnavailable, before.failure) // %v: a read of the epoch has no outcome
-	case suspended && before.restoring:
+	case !slices.Contains(failures, nil):
+		return 0, fmt.Errorf("%w: %v", router.ErrUnavailable, failures[0]) // %v: a read of the epoch has no outcome
+	case suspended && restoring:
 		return 0, worker.ErrRestoring
 	}
-	epoch := nextEpoch(s.ClusterID, before.highest, suspended)
-	after := r.raiseEpochs(ctx, before.answered, epoch)
-	switch missing := len(all) - len(after.answered); {
-	case missing > 0:
+	epoch := nextEpoch(r.cluster.id(), highest, suspended)
+	highest, _ = r.raiseEpochs(ctx, epoch, failures)
+	failures = slices.DeleteFunc(failures, func(err error) bool { return err == nil })
+	switch {
+	case len(failures) > 0:
 		return 0, fmt.Errorf("%w: %d of %d partitions have not confirmed the change, so retry it: %v",
-			router.ErrUnknownOutcome, missing, len(all), cmp.Or(after.failure, before.failure))
-	case after.highest > epoch:
+			router.ErrUnknownOutcome, len(failures), partitions, failures[0])
+	case highest > epoch:
 		return 0, fmt.Errorf("%w: another request has suspended or resumed the cluster meanwhile", router.ErrUnknownOutcome)
 	}
 	return epoch, nil
@@ -88,38 +79,27 @@ func suspensionID(epoch uint64) string {
 	return strconv.FormatUint(epoch, 10)
 }
 
-// epochs is what partitions have answered to a KindSuspend.
-type epochs struct {
-	answered  []ring.PartitionID
-	highest   uint64
-	restoring bool
-	failure   error // of the first partition that has not answered
-}
-
-func (r *Restorer) raiseEpochs(ctx context.Context, partitions []ring.PartitionID, epoch uint64) (e epochs) {
+// raiseEpochs sends an epoch to each partition that has no error in failures, and notes new errors there. It returns the highest epoch
+// among the answers, and whether one is of a partition that is being restored.
+func (r *Restorer) raiseEpochs(ctx context.Context, epoch uint64, failures []error) (highest uint64, restoring bool) {
 	cmd := command.Append(nil, &command.Command{Kind: command.KindSuspend, Level: feature.Suspension, Epoch: epoch})
-	results, errs := make([]command.Result, len(partitions)), make([]error, len(partitions))
-	var g errgroup.Group
-	g.SetLimit(maxSteps)
-	for i, p := range partitions {
-		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
-			defer cancel()
-			results[i], errs[i] = r.cluster.apply(ctx, p, cmd)
+	results := make([]command.Result, len(failures))
+	_ = r.each(ctx, len(failures), func(ctx context.Context, p ring.PartitionID) (err error) {
+		if failures[p] != nil {
 			return nil
-		})
-	}
-	_ = g.Wait() // errs has the errors
-	for i, p := range partitions {
-		if errs[i] != nil {
-			e.failure = cmp.Or(e.failure, fmt.Errorf("partition %d: %w", p, errs[i]))
-			continue
 		}
-		e.answered = append(e.answered, p)
-		e.highest = max(e.highest, uint64(results[i].Version))
-		e.restoring = e.restoring || results[i].Count&command.RestoreLoading != 0
+		ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
+		defer cancel()
+		if results[p], err = r.cluster.apply(ctx, p, cmd); err != nil {
+			failures[p] = fmt.Errorf("partition %d: %w", p, err)
+		}
+		return nil // an error would cancel the other partitions
+	})
+	for _, res := range results {
+		highest = max(highest, uint64(res.Version))
+		restoring = restoring || res.Count&command.RestoreLoading != 0
 	}
-	return e
+	return highest, restoring
 }
 
 // suspension returns the ID of the suspension that all views have, or "". With it, the settled views lack no acknowledged write: a
