@@ -32,15 +32,15 @@ type applied struct {
 	startTime   time.Duration
 	touched     []*group
 	results     []result // to deliver once the batch is committed
-	restored    []*group // groups with a step of restoring a backup
+	replaced    []*group // groups whose keys a restore has replaced
 	metaChanged bool     // the batch changes the metadata partition
 	confChanged bool     // the batch contains a raft configuration
-	suspension  bool     // the batch may begin or end a suspension
+	modeChanged bool     // the batch may begin or end a restore or a suspension
 }
 
 // reset keeps only the memory of the slices.
 func (d *applied) reset() {
-	*d = applied{touched: reuse(d.touched), results: reuse(d.results), restored: reuse(d.restored)}
+	*d = applied{touched: reuse(d.touched), results: reuse(d.results), replaced: reuse(d.replaced)}
 }
 
 // apply applies an entry to the state machine, or a configuration to raft. After storage.ErrBatchFull it has done nothing.
@@ -71,10 +71,7 @@ func (a *applier) collect(g *group, e *raftpb.Entry, res *command.Result) {
 	if n := len(d.touched); n == 0 || d.touched[n-1] != g {
 		d.touched = append(d.touched, g)
 	}
-	if res.Status == command.StatusRestored {
-		d.restored = append(d.restored, g)
-	}
-	d.suspension = d.suspension || res.Status == command.StatusEpoch
+	d.modeChanged = d.modeChanged || res.Status == command.StatusRestored || res.Status == command.StatusEpoch
 	d.metaChanged = d.metaChanged || g.id == ring.MetaPartition && e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0
 	tag, ours := g.rep.Applied(e.GetIndex(), e.GetTerm())
 	op, asked := tag.(*Op) // otherwise it is maintenance, or another leader's entry
@@ -131,7 +128,7 @@ func (a *applier) fail() {
 // and the applier can go on with the other groups. The group's state machine must not be used again.
 func (a *applier) abandon(g *group) {
 	d := &a.applied
-	d.touched, d.restored = without(d.touched, g), without(d.restored, g)
+	d.touched, d.replaced = without(d.touched, g), without(d.replaced, g)
 	d.results = slices.DeleteFunc(d.results, func(r result) bool {
 		if r.g == g {
 			r.giveUp()

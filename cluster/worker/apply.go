@@ -52,7 +52,7 @@ func (w *Worker) applyNext(g *group, e *raftpb.Entry) error {
 		return g.broken("entry %d is to be applied after %d (installing: %t)", e.GetIndex(), g.rep.AppliedIndex(), g.installing())
 	}
 	expired := g.part.Expirations()
-	loaded, restoring := loadedKeys(g)
+	keys, restoring := g.part.Meta().Keys, g.part.Restoring()
 	res, err := w.applier.apply(g, e)
 	if errors.Is(err, storage.ErrBatchFull) {
 		if err := w.commitBatch(); err != nil {
@@ -76,7 +76,7 @@ func (w *Worker) applyNext(g *group, e *raftpb.Entry) error {
 	w.applier.collect(g, e, &res)
 	switch res.Status {
 	case command.StatusRestored:
-		w.backup.noteStep(g, loaded, restoring)
+		w.applier.noteRestoreStep(g, keys, restoring)
 	case command.StatusChecked: // the batch must end with the entry that asks for a hash of the state
 		if err = w.commitBatch(); err == nil && w.cfg.OnCheck != nil {
 			w.cfg.OnCheck(g.id, e.GetIndex())
@@ -92,8 +92,9 @@ func (w *Worker) commitBatch() error {
 	if done == nil {
 		return err
 	}
-	if len(done.restored) > 0 {
-		w.backup.noteSteps(done.restored)
+	for _, g := range done.replaced { // the changes of a restore are not kept for watchers, so their cursors become too old
+		g.pauseChangeLog()
+		g.startChangeLog()
 	}
 	w.disk.sync.dirty = true
 	if done.confChanged {
@@ -108,7 +109,7 @@ func (w *Worker) commitBatch() error {
 		g.clock.observe(g.part.Meta().Clock, w.now)
 		g.part.Committed()
 	}
-	if done.suspension || len(done.restored) > 0 {
+	if done.modeChanged {
 		w.updateMode()
 	}
 	for i := range done.results {

@@ -34,7 +34,6 @@ type Worker struct {
 	elections elections
 	janitor   janitor
 	indexer   indexer
-	backup    backupRestore
 	mode      atomic.Uint32 // see Mode
 
 	// A pass takes the Readys of several groups through one write of the log and one engine batch.
