@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"time"
 
@@ -48,16 +47,13 @@ func (q *query) pointCursor(name string) string {
 	return cursor
 }
 
-// answerStandby responds with the result of work whose time grows with the partitions.
-func (h *backupHandler) answerStandby(c echo.Context, work func(ctx context.Context) (api.Standby, error)) error {
+// answerLong responds with the result of work whose time grows with the partitions.
+func (h *backupHandler) answerLong(c echo.Context, work func(ctx context.Context) (any, error)) error {
 	ctx, long := h.access.beginLong(c)
 	_ = long.conn.SetWriteDeadline(time.Time{})
-	status, err := work(ctx)
+	result, err := work(ctx)
 	long.allowWrite(backupStall)
-	if err := long.end(err); err != nil {
-		return err
-	}
-	return writeJSON(c, http.StatusOK, &status)
+	return reply(c, result, long.end(err))
 }
 
 // standby answers GET /v1/admin/standby.
@@ -70,7 +66,7 @@ func (h *backupHandler) standby(c echo.Context) error {
 	if q.err != nil {
 		return q.err
 	}
-	return h.answerStandby(c, func(ctx context.Context) (api.Standby, error) { return h.standbys.StandbyStatus(ctx, brief) })
+	return h.answerLong(c, func(ctx context.Context) (any, error) { return h.standbys.StandbyStatus(ctx, brief) })
 }
 
 // loadStandby answers POST /v1/admin/standby.
@@ -137,7 +133,7 @@ func (h *backupHandler) promoteStandby(c echo.Context) error {
 	if p.DryRun {
 		c.Set(auditSubjectName, "dry run")
 	}
-	return h.answerStandby(c, func(ctx context.Context) (api.Standby, error) { return h.standbys.PromoteStandby(ctx, at, &p) })
+	return h.answerLong(c, func(ctx context.Context) (any, error) { return h.standbys.PromoteStandby(ctx, at, &p) })
 }
 
 func (n node) StandbyStatus(ctx context.Context, brief bool) (api.Standby, error) {

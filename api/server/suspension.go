@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/labstack/echo/v4"
 
@@ -63,17 +62,14 @@ func (h *backupHandler) suspension(c echo.Context) error {
 	if _, err := h.parse(c, nil); err != nil {
 		return err
 	}
-	_ = http.NewResponseController(c.Response().Writer).SetWriteDeadline(time.Time{}) // the time grows with the number of partitions
-	ctx, long := h.access.beginLong(c)
-	if c.Request().Method == http.MethodDelete {
-		return reply(c, nil, long.end(h.suspender.Resume(ctx)))
-	}
-	id, err := h.suspender.Suspend(ctx)
-	if err := long.end(err); err != nil {
-		return err
-	}
-	c.Set(auditSubject, id)
-	return writeJSON(c, http.StatusOK, &api.Suspension{ID: id})
+	return h.answerLong(c, func(ctx context.Context) (any, error) {
+		if c.Request().Method == http.MethodDelete {
+			return nil, h.suspender.Resume(ctx)
+		}
+		id, err := h.suspender.Suspend(ctx)
+		c.Set(auditSubject, id)
+		return &api.Suspension{ID: id}, err
+	})
 }
 
 func (n node) Suspend(ctx context.Context) (string, error) {
