@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -175,6 +176,11 @@ func (f *feed) limit() uint64 {
 	return f.until
 }
 
+// later returns the listed files with a higher number than the feed's.
+func (f *feed) later() []File {
+	return f.ahead[sort.Search(len(f.ahead), func(i int) bool { return f.ahead[i].Number > f.at.Number }):]
+}
+
 // appliesTo reports whether a file brings the state with a number forward.
 func (f File) appliesTo(number uint64) bool { return !f.Full && f.After <= number && number < f.Number }
 
@@ -226,13 +232,13 @@ func (f *feed) obstacle() error {
 	// A later full backup alone is no gap, since the file that passes it may still come. It is one if the feed's own file was pruned, or
 	// if the query names that backup as its end.
 	c := f.archive.Catalog
-	later := c != nil && len(c.files) > 0 && c.files[0].Number > f.at.Number || f.namesItsEnd()
+	goesOn := c != nil && len(c.files) > 0 && c.files[0].Number > f.at.Number || f.namesItsEnd()
 	beyondLimit := false
-	for _, file := range f.ahead {
-		if file.Full || file.Number <= f.at.Number || f.end > 0 && file.Number > f.end {
+	for _, file := range f.later() {
+		if file.Full || f.end > 0 && file.Number > f.end {
 			continue
 		}
-		later = true
+		goesOn = true
 		if !file.appliesTo(f.at.Number) {
 			continue
 		}
@@ -241,7 +247,7 @@ func (f *feed) obstacle() error {
 		}
 		beyondLimit = beyondLimit || file.Number > f.limit()
 	}
-	if !later || beyondLimit {
+	if !goesOn || beyondLimit {
 		return nil
 	}
 	return f.gap("no file has the changes between them")
@@ -251,21 +257,15 @@ func (f *feed) obstacle() error {
 func (f *feed) namesItsEnd() bool { return !f.Follow && f.Until != (When{}) && f.until == f.limit() }
 
 // isAheadOfArchive reports whether the archive may be a copy that has not reached the cursor. A reset would go back in time.
-func (f *feed) isAheadOfArchive() bool {
-	return f.presence == awaited && (len(f.ahead) == 0 || f.ahead[len(f.ahead)-1].Number <= f.at.Number)
-}
+func (f *feed) isAheadOfArchive() bool { return f.presence == awaited && len(f.later()) == 0 }
 
 // gap returns a gap from the feed's restore point to the next file. In a new archive that may be one with a lower number.
 func (f *feed) gap(reason string) *GapError {
 	gap := &GapError{From: f.at.File, Reason: reason}
-	for _, file := range f.ahead {
-		gap.To = file
-		if file.Number > f.at.Number {
-			break
-		}
-	}
-	if len(f.ahead) > 0 {
-		gap.To = gap.To.named()
+	if later := f.later(); len(later) > 0 {
+		gap.To = later[0].named()
+	} else if len(f.ahead) > 0 {
+		gap.To = f.ahead[len(f.ahead)-1].named()
 	}
 	return gap
 }

@@ -72,9 +72,7 @@ func (f *feed) passLastFiles(ctx context.Context, idle noStepError) (reached boo
 }
 
 func (f *feed) hasLaterBackup() bool {
-	return slices.ContainsFunc(f.ahead, func(file File) bool {
-		return file.Full && f.at.Number < file.Number && file.Number <= f.limit()
-	})
+	return slices.ContainsFunc(f.later(), func(file File) bool { return file.Full && file.Number <= f.limit() })
 }
 
 // hasSuspensionArrived reports whether the archive's newest file carries the planned suspension.
@@ -83,8 +81,8 @@ func (f *feed) hasSuspensionArrived(ctx context.Context) (arrived bool, err erro
 		return false, fmt.Errorf("%w, so it cannot show that no write is lost. Check TARGET", ErrEnded)
 	}
 	newest := f.at
-	if n := len(f.ahead); n > 0 && f.ahead[n-1].Number > f.at.Number {
-		if newest, err = f.readHeader(ctx, f.ahead[n-1].named()); err != nil {
+	if later := f.later(); len(later) > 0 {
+		if newest, err = f.readHeader(ctx, later[len(later)-1].named()); err != nil {
 			return false, err
 		}
 	}
@@ -111,8 +109,7 @@ func (f *feed) promotion(ctx context.Context) (api.Promotion, error) {
 	if err != nil {
 		return api.Promotion{}, err
 	}
-	later := slices.DeleteFunc(slices.Clone(f.ahead), func(file File) bool { return file.Number <= f.at.Number })
-	highest, err := f.archive.highestOf(ctx, later)
+	highest, err := f.archive.highestOf(ctx, f.later())
 	if err != nil {
 		return api.Promotion{}, err
 	}

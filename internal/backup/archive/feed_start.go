@@ -42,8 +42,8 @@ func (f *feed) start(ctx context.Context, t Target, key *Key) error {
 		err = f.startAt(ctx, first)
 	}
 	f.noteFiles()
-	for _, file := range f.ahead {
-		if !file.Full && f.at.Number < file.Number && file.Number <= f.limit() {
+	for _, file := range f.later() {
+		if !file.Full && file.Number <= f.limit() {
 			f.total += file.Size
 		}
 	}
