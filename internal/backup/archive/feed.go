@@ -280,19 +280,22 @@ func (f *feed) overcome(ctx context.Context, obstacle error) error {
 		f.listAt = time.Now().Add(f.maxLag)
 	}
 	gap, isGap := errors.AsType[*GapError](obstacle)
+	if !isGap {
+		obstacle = fmt.Errorf("%w\nNo other file has its changes. Without a good copy, move it out of the archive, which leaves a gap", obstacle)
+	}
 	switch {
 	case f.doubt == suspected && isGap && f.waits():
 		return f.wait(ctx, gap)
 	case f.doubt == suspected:
 		return f.relist(ctx)
-	case !isGap:
-		return fmt.Errorf("%w\nNo other file has its changes. Without a good copy, move it out of the archive, which leaves a gap", obstacle)
-	case f.isHistory:
+	case f.standby != nil:
+		return f.passGap(ctx, obstacle)
+	case isGap && f.isHistory:
 		return f.skip(ctx, gap)
-	case !f.Initial || f.isAheadOfArchive():
-		return gap
+	case isGap && f.Initial && !f.isAheadOfArchive():
+		return f.resetAfter(ctx, gap)
 	}
-	return f.resetAfter(ctx, gap)
+	return obstacle
 }
 
 // finish returns the result of a query that has emitted all its restore points.

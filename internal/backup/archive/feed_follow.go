@@ -152,11 +152,8 @@ func (f *feed) adopt(c *Catalog) error {
 // noteFiles looks for new files with the feed's own number. The archiver of an idle cluster stores them.
 func (f *feed) noteFiles() {
 	for _, file := range f.ahead {
-		if file.Number != f.at.Number || f.presence != present {
-			continue
-		}
-		if name := file.named().Name; name > f.newest {
-			f.newest = name
+		if f.presence == present && file.Number == f.at.Number && file.named().Name > f.newest {
+			f.newest = file.named().Name
 			f.noteLife()
 		}
 	}

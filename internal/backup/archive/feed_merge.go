@@ -104,7 +104,7 @@ func (f *feed) emitState(ctx context.Context, m *Moment) error {
 
 // resetAfter emits the state at the first intact restore point after a gap. If there is none yet, it waits or returns the gap.
 func (f *feed) resetAfter(ctx context.Context, gap *GapError) error {
-	m, err := f.findIntact(ctx, f.firstAfterGap)
+	m, err := f.findIntact(ctx)
 	if err != nil {
 		return err
 	}
@@ -119,12 +119,12 @@ func (f *feed) resetAfter(ctx context.Context, gap *GapError) error {
 	return stuck
 }
 
-// findIntact checks the restore point that choose selects. If one of its files is damaged or gone, choose selects again without that
+// findIntact checks the restore point that afterGap selects. If one of its files is damaged or gone, it selects again without that
 // file. If it selects none, findIntact returns nil, and the last damage if there was any.
-func (f *feed) findIntact(ctx context.Context, choose func(*Catalog) int) (*Moment, error) {
+func (f *feed) findIntact(ctx context.Context) (*Moment, error) {
 	a := f.archive.withNames()
 	var damage error
-	for i := choose(a.Catalog); i != none; i = choose(a.Catalog) {
+	for i := f.afterGap(a.Catalog); i != none; i = f.afterGap(a.Catalog) {
 		m := a.moment(i)
 		m.byNumber = true
 		err := f.check(ctx, m)
@@ -143,15 +143,16 @@ func (f *feed) findIntact(ctx context.Context, choose func(*Catalog) int) (*Mome
 	return nil, damage
 }
 
-// firstAfterGap returns the first restore point after the feed's, or none. A new archive may have only lower numbers: then it is the last.
-func (f *feed) firstAfterGap(c *Catalog) int {
+// afterGap returns the first restore point after the feed's, or none. It is the newest one for a standby, and if a new archive has only
+// lower numbers.
+func (f *feed) afterGap(c *Catalog) int {
 	found := none
 	for i, file := range c.files {
 		switch {
 		case !c.restorable(i) || file.Number > f.limit():
-		case file.Number > f.at.Number:
+		case file.Number > f.at.Number && f.standby == nil:
 			return i
-		case f.presence == lost:
+		case file.Number > f.at.Number, f.presence == lost, f.isFirst():
 			found = i
 		}
 	}

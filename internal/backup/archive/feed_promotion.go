@@ -59,13 +59,12 @@ func (f *feed) passLastFiles(ctx context.Context, idle noStepError) (reached boo
 			return false, f.wait(ctx, idle)
 		}
 	}
-	if hasLaterBackup {
-		if err := f.list(ctx); err != nil {
-			return false, err
-		}
+	switch {
+	case hasLaterBackup && f.archive.Catalog == nil: // the listing may show a new archive, so advance must see it first
+		return false, f.relist(ctx)
+	case hasLaterBackup:
 		return false, f.loadNewest(ctx, errors.New("the archive's last full backup has vanished: run the command again"))
-	}
-	if !errors.Is(idle.error, errNoNewFile) {
+	case !errors.Is(idle.error, errNoNewFile):
 		f.log.Warn("the archive's newest files cannot be restored, so their writes are lost", "error", idle.error)
 	}
 	return true, nil
@@ -105,6 +104,9 @@ func (f *feed) isPastEnd() bool { return f.end > 0 && f.at.Number > f.end }
 
 // promotion returns what a backup of the feed's restore point would have, as Moment.Write computes it.
 func (f *feed) promotion(ctx context.Context) (api.Promotion, error) {
+	if _, known := f.current(); !known {
+		return api.Promotion{}, fmt.Errorf("%w: it lacks the restore point of the promotion, %s", ErrStandbyLost, describe(f.at.File))
+	}
 	want, err := f.contents(ctx)
 	if err != nil {
 		return api.Promotion{}, err

@@ -109,20 +109,10 @@ func (f *feed) advance(ctx context.Context) error {
 	if path := f.path(); len(path) > 0 {
 		return f.readFiles(ctx, path)
 	}
-	obstacle := f.obstacle()
-	if obstacle == nil {
-		return noStepError{errNoNewFile}
+	if obstacle := f.obstacle(); obstacle != nil {
+		return f.overcome(ctx, obstacle)
 	}
-	err := f.overcome(ctx, obstacle)
-	confirmed := errors.Is(err, obstacle)
-	switch {
-	case !confirmed:
-		return err
-	case f.presence != present:
-		return fmt.Errorf("%w: it lacks the standby's restore point, %s. That file was pruned, or this is a new archive",
-			ErrStandbyLost, describe(f.at.File))
-	}
-	return f.passGap(ctx, err)
+	return noStepError{errNoNewFile}
 }
 
 // waitForStep waits for a file, unless the archive has ended.
@@ -218,6 +208,10 @@ func (f *feed) loadFirst(ctx context.Context) error {
 
 // passGap goes to the newest restore point, in one step. cause is a *GapError, or damage to the next file.
 func (f *feed) passGap(ctx context.Context, cause error) error {
+	if f.presence != present {
+		return fmt.Errorf("%w: it lacks the standby's restore point, %s. That file was pruned, or this is a new archive",
+			ErrStandbyLost, describe(f.at.File))
+	}
 	err := f.loadNewest(ctx, fmt.Errorf("%w. There is no restore point after it until the archiver has stored a full backup", cause))
 	if !errors.As(cause, new(*GapError)) && (errors.As(err, new(noStepError)) || errors.As(err, new(*FileError)) && isDamage(err)) {
 		return cause // it has the advice
@@ -228,14 +222,7 @@ func (f *feed) passGap(ctx context.Context, cause error) error {
 // loadNewest loads all keys of the newest intact restore point in the last full listing, if that is after the standby's.
 func (f *feed) loadNewest(ctx context.Context, otherwise error) error {
 	defer f.logProgress("verifying the restore point")()
-	m, err := f.findIntact(ctx, func(c *Catalog) int {
-		for i, file := range slices.Backward(c.files) {
-			if c.restorable(i) && file.Number <= f.limit() && (f.isFirst() || file.Number > f.at.Number) {
-				return i
-			}
-		}
-		return none
-	})
+	m, err := f.findIntact(ctx)
 	if err != nil {
 		return err
 	}

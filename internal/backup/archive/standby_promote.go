@@ -138,7 +138,11 @@ func (p *promoter) prepare(ctx context.Context) (api.Promotion, error) {
 		return api.Promotion{}, err
 	}
 	if p.state.State != api.StandbyFollowing {
-		return p.sealed(ctx)
+		if at, known := p.feed.current(); known && p.Planned != "" && at.suspension != p.Planned {
+			return api.Promotion{}, fmt.Errorf("an earlier command has promoted restore point %s, which does not carry suspension %s, "+
+				"so writes may be lost. If it was interrupted, finish it without --planned", describe(at.File), p.Planned)
+		}
+		return p.feed.promotion(ctx)
 	}
 	if err := p.feed.reachNewest(ctx); err != nil {
 		return api.Promotion{}, err
@@ -149,18 +153,6 @@ func (p *promoter) prepare(ctx context.Context) (api.Promotion, error) {
 				"Restore the archive into a new cluster, or add --force", ErrEnded, endedName)
 		}
 		p.Logger.Warn("--force waives the end of the archive: the standby's restore point is after it, and may be torn")
-	}
-	return p.feed.promotion(ctx)
-}
-
-// sealed is prepare for a promotion that has begun.
-func (p *promoter) sealed(ctx context.Context) (api.Promotion, error) {
-	switch at, known := p.feed.current(); {
-	case !known:
-		return api.Promotion{}, fmt.Errorf("%w: it lacks the restore point of the promotion, %s", ErrStandbyLost, describe(at.File))
-	case p.Planned != "" && at.suspension != p.Planned:
-		return api.Promotion{}, fmt.Errorf("an earlier command has promoted restore point %s, which does not carry suspension %s, "+
-			"so writes may be lost. If it was interrupted, finish it without --planned", describe(at.File), p.Planned)
 	}
 	return p.feed.promotion(ctx)
 }
@@ -181,10 +173,8 @@ func (p *promoter) afterFailure(ctx context.Context, cause error) (api.Promotion
 			"So does --without-archive in place of TARGET, which never keeps the access tokens", cause, at)
 	}
 	p.Logger.Warn("--force waives the rest of the archive, and takes the standby as it is", "restore_point", at, "error", cause)
-	if _, known := p.feed.current(); known {
-		if request, err := p.feed.promotion(ctx); !isArchiveLoss(err) {
-			return request, err
-		}
+	if request, err := p.feed.promotion(ctx); !isArchiveLoss(err) {
+		return request, err
 	}
 	return p.asItIs(ctx)
 }
