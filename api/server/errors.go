@@ -186,6 +186,7 @@ func txnCause(err error) error {
 		{txn.ErrUnknownOutcome, api.ErrUnknownOutcome},
 		{txn.ErrSuspended, api.ErrSuspended},
 		{cluster.ErrSuspended, api.ErrSuspended}, // of a read, beside txn.ErrUnavailable
+		{cluster.ErrRestoring, api.ErrRestoring}, // the same
 		{txn.ErrConflict, api.ErrConflict},
 		{txn.ErrInFlight, api.ErrInFlight},
 		{txn.ErrIdempotencyKeyReused, api.ErrKeyReused},

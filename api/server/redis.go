@@ -61,7 +61,7 @@ func (s *Server) openRedis(f promauto.Factory) error {
 	s.redis = redis.New(s.ctx, redis.Config{
 		Cluster: &redisStore{
 			cfg: s.cfg, store: s.store, txns: s.txns, reader: reader, reserver: s.optional.reserver, peers: peers,
-			monitor: s.monitor,
+			refusal: s.dataRefusal, monitor: s.monitor,
 		},
 		Peers: peers, Memory: s.bodies.memory.Clients, Flush: s.redisConfig.Flush,
 		HandshakeTimeout: s.cfg.ReadHeaderTimeout, WriteTimeout: s.cfg.WriteTimeout, IdleTimeout: s.redisIdle,

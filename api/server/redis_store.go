@@ -22,7 +22,8 @@ type redisStore struct {
 	reader   itemReader
 	reserver itemReserver // may be nil
 	peers    portPeers
-	monitor  Monitor // may be nil
+	refusal  func(context.Context) error // see Server.dataRefusal
+	monitor  Monitor                     // may be nil
 }
 
 func (*redisStore) CheckKey(key []byte) error { return checkKey("key", len(key)) }
@@ -31,6 +32,9 @@ func (*redisStore) WriteMemory(n int64) int64 { return putMemory(n) }
 func (s *redisStore) Level() feature.Level    { return s.peers.Level() }
 
 func (s *redisStore) Read(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
+	if err := s.refusal(ctx); err != nil {
+		return nil, err
+	}
 	if len(keys) > 1 {
 		items, err := s.reader.ReadItems(ctx, keys)
 		return items, s.txnError(err, true)
@@ -63,12 +67,15 @@ func (s *redisStore) get(ctx context.Context, key []byte, consistency api.Consis
 }
 
 func (s *redisStore) Peek(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
+	if err := s.refusal(ctx); err != nil {
+		return nil, err
+	}
 	items, err := s.reader.ReadItemsApart(ctx, keys)
 	return items, s.txnError(err, true)
 }
 
 func (s *redisStore) Reserve(ctx context.Context, keys [][]byte) (items []txn.Item, release func()) {
-	if s.reserver != nil {
+	if s.reserver != nil && s.refusal(ctx) == nil {
 		return s.reserver.ReserveItems(ctx, keys)
 	}
 	return nil, func() {}
@@ -84,11 +91,17 @@ func (s *redisStore) DisksFull(p ring.PartitionID) bool { return s.peers.DisksFu
 func (s *redisStore) LongestRoundTrip() time.Duration { return s.peers.LongestRoundTrip() }
 
 func (s *redisStore) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
+	if err := s.refusal(ctx); err != nil {
+		return nil, err
+	}
 	out, err := s.txns.Transact(ctx, r)
 	return out, s.txnError(err, changesNothing(r))
 }
 
 func (s *redisStore) List(ctx context.Context, prefix, start []byte, limit int) (keys []keyspace.Listed, next []byte, err error) {
+	if err := s.refusal(ctx); err != nil {
+		return nil, nil, err
+	}
 	q := ListQuery{Start: start, End: prefixEnd(string(prefix)), Prefix: prefix, Limit: limit, MaxBytes: s.cfg.PageBytes, KeysOnly: true}
 	var page ListResult
 	err = budget.Of(ctx).Run(ctx, func() (err error) {

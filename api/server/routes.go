@@ -134,7 +134,7 @@ func (s *Server) addRoutes(routes []route) {
 	allow := make(map[string][]string)
 	for _, r := range routes {
 		pattern, handle := echoPattern(r.path), r.handle
-		if r.right == rightKeys && (s.optional.node == nil || r.path == api.PathWatch) { // the partitions of a node refuse the others
+		if r.right == rightKeys && s.backups != nil {
 			handle = s.unlessRefused(handle)
 		}
 		s.paths[pattern] = r.path

@@ -24,8 +24,8 @@ var errStandby = detailed{api.ErrRestoring, "this cluster is a standby, and serv
 
 func (s *Server) isStandby() bool { return s.optional.node != nil && s.optional.node.IsStandby() }
 
-// dataRefusal returns why the store says that clients must not use keys and locks, or nil. A node may have that from a replica that lags,
-// so it must be confirmed by a read.
+// dataRefusal returns why clients must not use keys and locks, or nil. It saves work, and keeps refused writes out of the raft logs. It is
+// nil at a node without replicas: the partitions refuse these requests too. A node's replica may lag, so a read must confirm the refusal.
 func (s *Server) dataRefusal(ctx context.Context) (refusal error) {
 	switch {
 	case s.backups != nil && s.backups.Restoring():
@@ -38,13 +38,16 @@ func (s *Server) dataRefusal(ctx context.Context) (refusal error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout)
 	defer cancel()
-	if _, err := s.store.Get(ctx, []byte{0}, api.Linearizable); err == nil || errors.Is(err, api.ErrNotFound) {
+	if _, err := s.store.Get(ctx, []byte{0}, api.Linearizable); !errors.Is(err, refusal) {
 		return nil
+	}
+	if s.isStandby() {
+		return errStandby
 	}
 	return refusal
 }
 
-// unlessRefused puts dataRefusal before a handler whose requests no partition refuses.
+// unlessRefused puts dataRefusal before a handler.
 func (s *Server) unlessRefused(handle echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		if err := s.dataRefusal(c.Request().Context()); err != nil {

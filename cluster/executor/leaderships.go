@@ -295,7 +295,7 @@ func (l *Leaderships) Intact() bool {
 // Mode returns the highest mode among the partitions that were asked for and not refused. A reader calls it after it has opened its view.
 func (l *Leaderships) Mode() (mode layout.Mode) {
 	for i := range l.replicas {
-		if r := &l.replicas[i]; r.progress.Mode() > mode && slices.Contains(l.asked, r.partition) {
+		if r := &l.replicas[i]; r.progress.Mode() > mode && slices.Contains(l.asked, r.partition) && !l.Refuses(r.partition) {
 			mode = r.progress.Mode()
 		}
 	}
