@@ -173,9 +173,9 @@ func (f *feed) retry(ctx context.Context, attempt func() error) error {
 }
 
 // pauseAfter returns nil after a pause if the feed follows the archive, and the error may go away. Otherwise it returns the error. A
-// standby waits here only for a file that is being copied. It retries the rest by itself, because it may be promoted meanwhile.
+// standby's follower waits here only for a file that is being copied. It retries the rest by itself, to notice a promotion meanwhile.
 func (f *feed) pauseAfter(ctx context.Context, err error) error {
-	if !f.Follow || ctx.Err() != nil || (isLasting(err) || f.standby != nil) && !f.awaitsCopy(err) {
+	if !f.Follow || ctx.Err() != nil || (isLasting(err) || f.standby != nil && !f.promotes) && !f.awaitsCopy(err) {
 		return err
 	}
 	f.warnOfSilence(err)

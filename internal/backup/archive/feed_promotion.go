@@ -16,6 +16,7 @@ const switchoverPoll = 200 * time.Millisecond
 // reachNewest loads steps up to the newest restore point. In a switchover it waits until that carries the suspension.
 func (f *feed) reachNewest(ctx context.Context) error {
 	polledAt := f.at.Name
+	f.passed = f.passed || f.at.suspension == f.planned
 	for reached := false; !reached; {
 		f.hurry()
 		err := f.advance(ctx)
@@ -88,7 +89,7 @@ func (f *feed) hasSuspensionArrived(ctx context.Context) (arrived bool, err erro
 	switch {
 	case newest.suspension == f.planned:
 		return true, nil
-	case f.passed || f.at.suspension == f.planned:
+	case f.passed:
 		return false, fmt.Errorf(`%w: restore point %s does not carry it. Run "ringkv suspend" there again, and give --planned the new ID`,
 			ErrResumed, describe(newest.File))
 	case time.Now().After(f.logAt):

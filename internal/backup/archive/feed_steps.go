@@ -42,7 +42,7 @@ type stepper struct {
 	promotes bool      // the rest is only for a promotion
 	listed   bool      // a failover has listed all folders once
 	planned  string    // the ID of the suspension that a switchover waits for
-	passed   bool      // a step has left a restore point with that ID
+	passed   bool      // the feed has been at a restore point with that ID
 	logAt    time.Time // when the switchover logs that it waits
 }
 
@@ -68,7 +68,11 @@ func (f *feed) openLabel(ctx context.Context, t Target, key *Key) (cluster strin
 
 // seek moves to the standby's restore point. It lists only the names from there on, so its time does not grow with the archive.
 func (f *feed) seek(ctx context.Context, c cursor, announced string) error {
-	f.at, f.ahead, f.announced = point{}, nil, announced
+	f.announced = announced
+	if _, known := f.current(); known && !f.promotes && f.cursorAt(f.at).String() == c.String() {
+		return nil // a failed attempt must not restart the wait for a late file
+	}
+	f.at, f.ahead = point{}, nil
 	if c == (cursor{}) {
 		return nil
 	}
@@ -330,7 +334,7 @@ func (f *feed) takeStep(ctx context.Context, to point, write bodyWriter) error {
 	if err := f.standby.send(ctx, f.at.Number, api.StandbyPoint{Cursor: f.cursorAt(to).String(), Time: to.Time}, write); err != nil {
 		return err
 	}
-	f.announced, f.passed = "", f.passed || f.at.suspension == f.planned
+	f.announced, f.passed = "", f.passed || to.suspension == f.planned
 	if to.Number == f.at.Number {
 		clear(f.failed) // this file replaces none of them
 	}

@@ -179,9 +179,8 @@ func RunStandby(ctx context.Context, cfg StandbyConfig, maxLag time.Duration) (e
 		case endsStandby(err):
 			return err
 		default:
-			if r.failures.note(ctx, err); r.isFailing() && r.problem() != r.reported {
-				_ = r.report(ctx) // the next failure retries it
-			}
+			r.failures.note(ctx, err)
+			_ = r.report(ctx, false) // the next failure retries it
 			pause = min(r.failures.pause(pollEvery), askEvery)
 		}
 		routine.Sleep(ctx, pause)
@@ -217,7 +216,8 @@ func (r *runner) takeSteps(ctx context.Context) error {
 		}
 		before := r.state.Applied
 		err := r.feed.advance(ctx)
-		if errors.As(err, new(noStepError)) {
+		idle := errors.As(err, new(noStepError))
+		if idle {
 			if before != nil && !r.upToDate {
 				r.upToDate = true
 				r.Logger.Info("the standby follows the archive", "target", r.Target.String(), "restore_point", FormatTime(before.Time))
@@ -225,7 +225,7 @@ func (r *runner) takeSteps(ctx context.Context) error {
 			err = r.feed.waitForStep(ctx, err)
 		}
 		r.began = r.began || r.state.Applied != nil
-		if r.state.Applied != before {
+		if r.state.Applied != before || idle && err == nil {
 			r.failures.note(ctx, nil)
 		}
 		if err != nil {
@@ -289,16 +289,10 @@ func (r *runner) inspect(ctx context.Context) error {
 	if countDue {
 		r.countAt = time.Now().Add(countEvery)
 	}
-	if !found && r.state.Applied != nil { // without the file, a report would only erase what an earlier follower has found
-		return nil
-	}
 	if countDue && found && !at.Full { // a full backup takes too long to read
 		r.compareCounts(ctx)
 	}
-	if countDue || r.problem() != r.reported {
-		return r.report(ctx)
-	}
-	return nil
+	return r.report(ctx, countDue)
 }
 
 // compareCounts sets differs, unless a step is under way or the file is unreadable.
@@ -313,24 +307,25 @@ func (r *runner) compareCounts(ctx context.Context) {
 	}
 }
 
-func (r *runner) isFailing() bool {
-	return r.failures.count >= lastingAttempts && r.failures.lasted() > r.maxLag
-}
-
 // problem returns what health should warn of. The idle files of a suspended source keep the standby's age low, even if all clients have
 // moved to another site.
 func (r *runner) problem() string {
 	switch at, _ := r.feed.current(); {
 	case at.suspension != "" && time.Since(r.servedAt) > r.maxLag:
 		return "its source is suspended. If another site has taken over, this standby lacks all writes since then, and must be rebuilt from that site's archive"
-	case r.differs == "" && r.isFailing():
+	case r.differs == "" && r.failures.count >= lastingAttempts && r.failures.lasted() > r.maxLag:
 		return "its follower cannot load restore points"
 	}
 	return r.differs
 }
 
-func (r *runner) report(ctx context.Context) error {
+// report tells health of the problem, if that has changed or a report is due. A follower that has not found the file of the standby's
+// restore point stays silent, because it would erase what an earlier one has reported.
+func (r *runner) report(ctx context.Context, due bool) error {
 	problem := r.problem()
+	if _, found := r.feed.current(); !found && r.state.Applied != nil || !due && problem == r.reported {
+		return nil
+	}
 	if err := r.Cluster.ReportStandby(ctx, r.maxLag, problem); err != nil {
 		return requestError{err}
 	}

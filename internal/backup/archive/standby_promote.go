@@ -60,7 +60,7 @@ func Promote(ctx context.Context, cfg StandbyConfig, opts PromoteOptions) (_ Pro
 	for conflicts := 0; ; {
 		before := p.applied()
 		result, err := p.attempt(ctx)
-		if p.applied() != before {
+		if p.applied() != before || err == nil {
 			refusals.note(ctx, nil)
 		}
 		switch {
@@ -191,7 +191,9 @@ func (p *promoter) asItIs(ctx context.Context) (api.Promotion, error) {
 		return api.Promotion{}, errors.New("a step is half loaded, so the standby has a mix of two restore points. Only the archive can complete it. " +
 			`If "ringkv standby run" is loading it, try again`)
 	}
-	p.Logger.Warn("the source's access tokens are lost without the archive, and the counts of keys are not compared: create new tokens")
+	if p.state.State != api.StandbyPromoted {
+		p.Logger.Warn("the source's access tokens are lost without the archive, and the counts of keys are not compared: create new tokens")
+	}
 	state, err := p.Cluster.Standby(ctx)
 	return api.Promotion{Keys: cmp.Or(state.Counts, new(api.StandbyCounts)).Keys, Created: p.state.Applied.Time, Force: true}, err
 }
