@@ -13,11 +13,17 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// Health judges the cluster as it is now, or was half a second ago. Error: router.ErrNotMember.
+// Health judges the cluster as it is now, or was half a second ago. It reuses no report of a standby, a restore or a suspension, because
+// operators look for their end before they resume a source. Error: router.ErrNotMember.
 func (m *Monitor) Health(ctx context.Context) (health.Report, error) {
 	if !m.cfg.Member() || m.cfg.Router.State() == nil {
 		return health.Report{}, router.ErrNotMember
 	}
+	m.mu.Lock()
+	if m.refusing {
+		m.judgedAt = time.Time{}
+	}
+	m.mu.Unlock()
 	if err := m.refresh(ctx); err != nil {
 		return health.Report{}, err
 	}
@@ -60,6 +66,9 @@ func (m *Monitor) judge() {
 	m.remember(r.Problems, now)
 	m.holders = holdersOf(f, answers, m.holders)
 	m.judged, m.judgedAt = r, time.Now()
+	m.refusing = slices.ContainsFunc(f.Nodes, func(n health.Node) bool {
+		return n.Figures != nil && (n.Figures.Standby || n.Figures.Restoring || n.Figures.Suspended)
+	})
 }
 
 // remember completes problems whose begin no fact tells, and forgets those that are over.

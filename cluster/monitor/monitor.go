@@ -94,6 +94,7 @@ type Monitor struct {
 	mu       sync.Mutex // guards what follows
 	judged   health.Report
 	judgedAt time.Time
+	refusing bool                 // judged says that clients are refused
 	holders  [][]ring.NodeID      // of the replicas of each partition, when the cluster was last judged
 	since    map[string]time.Time // problems whose begin no fact tells: when this node first saw them
 	figures  health.Figures       // those that come from the recorder

@@ -280,7 +280,6 @@ func (w *world) repeatUnrefused(ctx context.Context, name string, request func(c
 
 // requestsAt returns requests of every kind for every partition, by their names. Each makes one attempt at a node.
 func (w *world) requestsAt(n *node) map[string]func(context.Context) error {
-	began := time.Now()
 	c, keys := w.oneAttemptAt(n), w.probeKeys()
 	reads, writes := client.NewTxn(), client.NewTxn()
 	var puts []client.KeyValue
@@ -322,10 +321,9 @@ func (w *world) requestsAt(n *node) map[string]func(context.Context) error {
 			return err
 		},
 		"health": func(ctx context.Context) error {
-			mayBeOlder := time.Since(began) <= 500*time.Millisecond // a node reuses its last report for that long
 			h, err := c.Health(ctx)
 			text := strings.ReplaceAll(fmt.Sprintf("%+v", h), "docs/standby.md", "") // the advice to use more partitions links to it
-			if refusalWords.MatchString(text) && !mayBeOlder {
+			if refusalWords.MatchString(text) {
 				return fmt.Errorf("%w: %s", errHealthRefuses, text)
 			}
 			return err
