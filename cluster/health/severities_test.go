@@ -46,8 +46,9 @@ var problemOf = map[string]string{
 	"RingkvDamagedReplicas":      "damaged_replicas",
 }
 
-// onlyAlerts are alerts without a problem on the dashboard: no node answers there either, or the problem has ended.
-var onlyAlerts = []string{"RingkvNoNodeAnswers", "RingkvReplacedReplicas"}
+// onlyAlerts are alerts without a problem on the dashboard: no node answers there either, the problem has ended, or only Prometheus
+// knows what the cluster should be.
+var onlyAlerts = []string{"RingkvNoNodeAnswers", "RingkvReplacedReplicas", "RingkvStandbyMissing"}
 
 // withoutAlert are the problems that only health reports, since no metric has them. Clients do not notice the first. The consequences of
 // the second have alerts.

@@ -61,7 +61,10 @@ func checkStandby(f *Facts) (Check, []Problem) {
 		problems = append(problems, Problem{
 			Code: "standby_failing", State: Warning, Summary: fmt.Sprintf("The standby keeps failing: %s.", s.Problem),
 			Effect: "It may lack writes of its source, and a promotion may be refused.",
-			Steps:  []Step{{Text: `Fix the error in the log of "ringkv standby run", and restart it if it has exited.`}},
+			Steps: []Step{
+				{Text: `If "ringkv standby run" logs an error, fix that. Restart it if it has exited.`},
+				{Text: `To rebuild the standby, stop that command, run "ringkv restore --undo", and start it with the current archive.`},
+			},
 		})
 	}
 	follower := Step{Text: `Check that "ringkv standby run" is running, and read its log.`}

@@ -100,7 +100,8 @@ func (s *standby) open(ctx context.Context) (source string, err error) {
 		return "", fmt.Errorf("%w: another program or a newer build of ringkv has loaded it", ErrOtherSource)
 	}
 	if c.cluster != source {
-		return "", fmt.Errorf("%w: %v is of cluster %s, and the data of cluster %s. Check TARGET and --node", ErrOtherSource, s.Target, source, c.cluster)
+		return "", fmt.Errorf(`%w: %v is of cluster %s, and the data of cluster %s. Check TARGET and --node. To follow a new source, `+
+			`empty the standby with "ringkv restore --undo"`, ErrOtherSource, s.Target, source, c.cluster)
 	}
 	return source, nil
 }

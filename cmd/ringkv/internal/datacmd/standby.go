@@ -149,12 +149,12 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 				opts.Confirm = func(p archive.Promoted) error { return a.confirmFailover(cmd.Context(), p) }
 			}
 			err := a.withStandby(cmd, args, &f, func(ctx context.Context, c *client.Client, cfg archive.StandbyConfig) error {
-				if opts.WithoutArchive {
+				if opts.WithoutArchive || opts.Planned != "" {
 					a.warnOfStandby(ctx, c)
 				}
 				p, err := archive.Promote(ctx, cfg, opts)
 				if err != nil && ctx.Err() != nil {
-					return fmt.Errorf(`%w: the promotion was interrupted. Run the command again to finish it, or "ringkv status" to see the state`, err)
+					return fmt.Errorf(`%w: the promotion was interrupted. Run the command again, or "ringkv status" to see the state`, err)
 				}
 				if err != nil {
 					return err
@@ -181,7 +181,8 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 const stillSuspended = `The source stays suspended. Run this command again. To cancel instead, check that "ringkv status" at the standby ` +
 	`shows a standby whose promotion has not begun, and run "ringkv suspend --undo" at the source.`
 
-// warnOfStandby repeats the standby's warnings. Without the archive, only they tell of a suspended source or of differing counts.
+// warnOfStandby repeats the standby's warnings. Only they tell of a source that was suspended long ago, and of counts that differ
+// from a lost archive's.
 func (a *app) warnOfStandby(ctx context.Context, c *client.Client) {
 	health, _ := c.Health(ctx) // the promotion reports a cluster that does not answer
 	for _, p := range health.Problems {
@@ -212,7 +213,7 @@ func (a *app) confirmFailover(ctx context.Context, p archive.Promoted) error {
 	if err != nil || agreed {
 		return err
 	}
-	return errors.New("nothing was promoted. Stop the clients and answer yes, or give --yes. If the source still runs, " +
+	return errors.New("nothing was promoted. Stop the clients and answer yes, or give --yes. If the source still serves clients, " +
 		`"ringkv suspend" and --planned lose no write`)
 }
 
