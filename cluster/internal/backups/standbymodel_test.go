@@ -65,6 +65,7 @@ type standbyModel struct {
 type actor struct {
 	*memoryCluster
 	kill   context.CancelFunc
+	killed <-chan struct{} // a kill is the death of the node, so it also ends a promotion that outlasts its request
 	result chan error
 
 	mu      sync.Mutex // guards waiting
@@ -87,6 +88,8 @@ func (a *actor) apply(ctx context.Context, p ring.PartitionID, cmd []byte) (comm
 		return res, nil
 	case <-ctx.Done():
 		return command.Result{}, ctx.Err()
+	case <-a.killed:
+		return command.Result{}, context.Canceled
 	}
 }
 
@@ -201,7 +204,7 @@ func (m *standbyModel) start(i int) {
 		return
 	}
 	ctx, cancel := context.WithCancel(m.t.Context())
-	a := &actor{memoryCluster: m.memoryCluster, kill: cancel, result: make(chan error, 1)}
+	a := &actor{memoryCluster: m.memoryCluster, kill: cancel, killed: ctx.Done(), result: make(chan error, 1)}
 	m.actors[i] = a
 	go func() { a.result <- request(ctx, m.node(a)) }()
 	m.settle(i)
