@@ -73,7 +73,8 @@ func (s *suspender) eachPartition(work func(p ring.PartitionID, done func()), th
 	waiting := s.w.cfg.Partitions
 	for p := range ring.PartitionID(waiting) {
 		work(p, func() {
-			if waiting--; waiting == 0 {
+			waiting--
+			if waiting == 0 {
 				then()
 			}
 		})

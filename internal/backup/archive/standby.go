@@ -330,7 +330,8 @@ func (r *runner) report(ctx context.Context, due bool) error {
 	if err := r.Cluster.ReportStandby(ctx, r.maxLag, problem); err != nil {
 		return requestError{err}
 	}
-	if r.reported = problem; problem != "" {
+	r.reported = problem
+	if problem != "" {
 		r.Logger.Error("the standby has a problem", "problem", problem)
 	}
 	return nil

@@ -105,7 +105,8 @@ func TestShortOutageIsNotReportedLater(t *testing.T) {
 				defer meanwhile(w, s)()
 				polls, cfg := 0, s.config()
 				cfg.Target = ownTarget{cfg.Target, func() error {
-					if polls++; polls <= 3 {
+					polls++
+					if polls <= 3 {
 						return errors.New("connection reset")
 					}
 					return nil
@@ -152,7 +153,8 @@ func TestTimeOfTheQuestionIsNoTimeOfRetries(t *testing.T) {
 		s.followsFor(5 * time.Second)
 		requests, cfg := 0, s.config()
 		cfg.Cluster = hookedStandby{s, func() error {
-			if requests++; requests == 1 || requests == 3 {
+			requests++
+			if requests == 1 || requests == 3 {
 				return api.ErrOverloaded
 			}
 			return nil

@@ -65,7 +65,8 @@ func Promote(ctx context.Context, cfg StandbyConfig, opts PromoteOptions) (_ Pro
 		}
 		switch {
 		case errors.Is(err, api.ErrConflict) && ctx.Err() == nil:
-			if conflicts++; conflicts == conflictsToWarn {
+			conflicts++
+			if conflicts == conflictsToWarn {
 				cfg.Logger.Warn(`a follower keeps loading newer restore points: if this lasts, stop "ringkv standby run"`)
 			}
 			routine.Sleep(ctx, conflictPause)
