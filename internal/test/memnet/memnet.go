@@ -61,6 +61,13 @@ func (n *Network) SetLink(from, to netip.Addr, l Link) {
 	n.wakeAll()
 }
 
+// Link returns the way from one address to another.
+func (n *Network) Link(from, to netip.Addr) Link {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.links[route{from, to}]
+}
+
 // SetDistance adds to the round trip between two addresses, whatever their links are.
 func (n *Network) SetDistance(a, b netip.Addr, roundTrip time.Duration) {
 	n.mu.Lock()

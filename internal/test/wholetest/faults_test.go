@@ -53,6 +53,14 @@ func actions() []action {
 		{"fill-cluster", (*world).fillCluster},
 		{"expire-in-ranges", (*world).expireInRanges},
 		{"zero-sectors", (*world).zeroSectors},
+		{"regroup", (*world).regroup},
+		{loseZone, (*world).loseOneZone},
+		{"suspend", (*world).suspendOnce},
+		{limitToken, (*world).limitToken},
+		{"live-restore", (*world).restoreLive},
+		{"standby", (*world).useStandby},
+		{"stall", (*world).stall},
+		{"linger", (*world).linger},
 	}
 }
 
@@ -71,6 +79,9 @@ func (w *world) act() {
 	if w.rng.IntN(3) == 0 {
 		w.event("mend the disks")
 		w.mendDisks()
+	}
+	if w.suspended && w.rng.IntN(2) == 0 {
+		_ = w.endSuspension(w.any((*node).running)) // makeWhole asks again
 	}
 	drawn := slices.DeleteFunc(actions(), func(a action) bool { return !slices.Contains(w.shape.actions, a.name) })
 	for _, i := range w.rng.Perm(len(drawn)) {

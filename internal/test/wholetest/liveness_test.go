@@ -59,6 +59,7 @@ func (w *world) makeWhole() bool {
 	}
 	w.event("the cluster is whole")
 	w.changed, w.destroyed, w.maybeReplicas = false, false, nil
+	w.suspended, w.limited = false, false
 	for _, n := range w.nodes {
 		n.spare = nil
 	}
@@ -119,7 +120,7 @@ func (w *world) checkWishes() error {
 	if slices.Contains(w.maybeReplicas, c.Replication) {
 		w.replicas = c.Replication
 	}
-	var open error
+	open := errors.Join(w.endSuspension(at), w.endLimit(at))
 	for _, n := range w.nodes {
 		m, ok := member(c, n.name)
 		if !ok || !n.removed && n.drained == (m.State == api.NodeDraining) {
@@ -176,6 +177,7 @@ func (w *world) checkHealthy(n *node) error {
 		case p.Code == "sick_node" && strings.Contains(p.Summary, "on probation"): // which lasts minutes after relapses
 		case p.Code == "busy_client" && w.shape.cores == tinyBound:
 		case p.Code == "few_replicas" && len(w.filter((*node).takesReplicas)) < w.replicas:
+		case p.Code == "vital_zone" && !w.couldSurviveZones():
 		default:
 			return fmt.Errorf("%v reports %s: %s", n, p.Code, p.Summary)
 		}
@@ -256,6 +258,7 @@ func (w *world) checkHealthIsTrue(at *node) error {
 	if !at.running() {
 		return nil // an earlier fault has stopped it
 	}
+	_ = w.endSuspension(at) // if that fails, so do the requests below
 	h, err := at.admin.Health(w.within(patience))
 	if err != nil {
 		return err

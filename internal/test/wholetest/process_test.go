@@ -11,6 +11,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -32,6 +34,7 @@ const (
 
 // process is one run of a node, put together as "ringkv serve" does it.
 type process struct {
+	ip     netip.Addr
 	host   *memnet.Host
 	disk   *disk
 	node   atomic.Pointer[cluster.Node] // nil until it has started
@@ -43,7 +46,7 @@ type process struct {
 }
 
 func (w *world) startProcess(n *node) *process {
-	p := &process{host: w.net.Host(n.ip), disk: n.disk, trace: w.trace, ended: make(chan struct{})}
+	p := &process{ip: n.ip, host: w.net.Host(n.ip), disk: n.disk, trace: w.trace, ended: make(chan struct{})}
 	var abandoned io.Closer
 	log := w.Logger(n.name, &p.killed)
 	var logFS raftlog.FS = p.disk
@@ -176,4 +179,11 @@ func (p *process) hasEnded() bool {
 func (p *process) isMember() bool {
 	n := p.node.Load()
 	return n != nil && n.ID() != 0
+}
+
+func (p *process) runsAsMember() bool { return p.isMember() && !p.killed.Load() && !p.hasEnded() }
+
+// partOf returns a field of a process's node. Every method of cluster.Node is promised for ever, so tests get none of their own.
+func partOf[T any](p *process, field string) *T {
+	return (*T)(reflect.ValueOf(p.node.Load()).Elem().FieldByName(field).UnsafePointer())
 }

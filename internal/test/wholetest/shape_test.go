@@ -16,6 +16,7 @@ import (
 type shape struct {
 	seed                               uint64
 	nodes, replicas, zones, partitions int
+	evenZones                          bool // nodes take the zones in turn; otherwise each draws one
 	tls                                bool
 	expect                             bool // the first nodes form the cluster together; otherwise they join the first one
 	largestValue                       int
@@ -74,8 +75,8 @@ func drawShape(seed uint64, only string) shape {
 	return s
 }
 
-// drawVariants gives some shapes four replicas, uneven weights, or the engines of large nodes. It has a random stream of its own: the
-// fixed runs and the mutations name seeds for the rest of their shapes.
+// drawVariants gives some shapes four replicas, uneven weights, three even zones, or the engines of large nodes. It has a random stream
+// of its own: the fixed runs and the mutations name seeds for the rest of their shapes.
 func (s *shape) drawVariants() {
 	rng := rand.New(rand.NewPCG(s.seed, 2<<32+1754))
 	if rng.IntN(5) == 0 && s.nodes >= 4 {
@@ -89,6 +90,9 @@ func (s *shape) drawVariants() {
 		for i := range s.maxNodes() {
 			s.weights[fmt.Sprint("n", i+1)] = pick[uint32](rng, 1, 1, 2, 3, 10, 1000)
 		}
+	}
+	if slices.Contains(s.actions, loseZone) && rng.IntN(3) > 0 { // few other shapes can survive it
+		s.zones, s.evenZones, s.nodes = 3, true, max(s.nodes, 3)
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/ringkv/ringkv/internal/backup/archive"
 	"github.com/ringkv/ringkv/internal/backup/archive/target"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -40,12 +41,14 @@ func (w *world) newSite(number, nodes, partitions int) *world {
 }
 
 // operator returns a client of all nodes, as the commands have it.
-func (w *world) operator() *client.Client {
+func (w *world) operator() *client.Client { return w.clientOfAll(w.desk) }
+
+func (w *world) clientOfAll(host *memnet.Host) *client.Client {
 	var addrs []string
 	for _, n := range w.nodes {
 		addrs = append(addrs, n.http())
 	}
-	return w.newClient(w.desk, client.Config{Nodes: addrs, Direct: true, MaxAttempts: 6})
+	return w.newClient(host, client.Config{Nodes: addrs, Direct: true, MaxAttempts: 6})
 }
 
 // siteArchive is an archive in a directory.

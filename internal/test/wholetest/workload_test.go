@@ -29,7 +29,7 @@ func (w *world) workloadConfig(parts workload.Parts) workload.Config {
 	s := w.shape
 	cfg := workload.Config{
 		Trace: &w.Trace, Seed: s.seed, Parts: parts, Level: cmp.Or(w.foundingLevel, feature.Newest),
-		Connect: w.connect, DialRedis: w.redisDialer(), ArchiveDir: filepath.Join(w.scratch, "archive"), Await: w.await,
+		Connect: w.connect, DialRedis: w.redisDialer(), ArchiveDir: w.archiveDir(), ArchiveMaxLag: maxLag, Await: w.await,
 		Pause: s.pause, Latency: s.latency, Fsync: s.fsync, LargestValue: s.largestValue,
 	}
 	if s.tls {
@@ -37,6 +37,8 @@ func (w *world) workloadConfig(parts workload.Parts) workload.Config {
 	}
 	return cfg
 }
+
+func (w *world) archiveDir() string { return filepath.Join(w.scratch, "archive") }
 
 func (w *world) connect(id int, direct bool, rng *rand.Rand) *client.Client {
 	cfg := client.Config{Direct: direct, Token: w.loadToken}

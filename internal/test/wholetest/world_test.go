@@ -54,11 +54,20 @@ type world struct {
 	loadToken string    // of the workload's clients; "" for the operator's credential
 	backups   []*backup // those that succeeded
 
+	loadTokenID  string // set if the run may limit that token
+	group        *consumerGroup
+	standby      *standbySite // nil until an action starts it
+	liveRestores []*liveRestore
+	waits        int         // see mayWait
+	onStart      func(*node) // tells the oracle; nil while there is none
+
 	replicas      int   // the cluster's number; shape.replicas is the first one, and stays the flag of all nodes
 	maybeReplicas []int // the numbers that it may have after a change of unknown outcome, until it is whole
 
 	changed   bool // since the cluster was last whole, members or the number of replicas may have changed
 	destroyed bool // since then, a disk was destroyed or may have been replaced
+	suspended bool // since then, a suspension was requested
+	limited   bool // since then, a limit for loadToken was requested
 	flipped   *node
 	ruined    bool // faults may have destroyed a majority, so nothing has to work any more
 }
@@ -120,13 +129,18 @@ func (w *world) run() {
 	if !w.makeWhole() {
 		return
 	}
+	w.useLoadToken()
 	w.load = w.startWorkload(workload.All)
 	w.load.StartVolleys() // the other clients draw only a few in a short run
 	w.playFaults()
 }
 
-// playFaults plays the steps of the shape beside the workload, ends that, and checks the histories.
+// playFaults plays the steps of the shape beside the workload, a consumer group and the oracle. Then it ends these, and checks the results.
 func (w *world) playFaults() {
+	w.group = w.startConsumerGroup()
+	oracle := w.startOracle(true)
+	oracle.requireLag("the archive", maxLag, w.load.ArchiveLag)
+	oracle.requireLag("the consumer group", maxLag, func() time.Duration { return w.group.lag(oracle.ctx) })
 	for step := 0; step < w.shape.steps && !w.failed(); step++ {
 		w.rng = rand.New(rand.NewPCG(w.shape.seed, uint64(step)+2))
 		w.pass(pick(w.rng, 0, between(w.rng, 0, time.Second), between(w.rng, 0, 5*time.Second), between(w.rng, 0, 15*time.Second)))
@@ -137,9 +151,20 @@ func (w *world) playFaults() {
 	}
 	w.pass(3 * time.Second)
 	whole := !w.failed() && w.makeWhole()
+	oracle.stop()
 	w.load.Stop()
+	if whole {
+		w.checkConsumerGroup()
+		w.checkLiveRestores()
+	}
+	w.group.stop() // like the watches, its clients have the address that the restored cluster gets
 	if !w.failed() {
-		w.readEverything(whole) // it ends the watches, whose clients have the address that the restored cluster gets
+		w.readEverything(whole) // it ends the watches and the archiver
+	}
+	if w.standby != nil && !w.failed() {
+		w.standby.takeOver()
+	}
+	if !w.failed() {
 		w.checkBackups()
 	}
 	w.load.Check()
@@ -147,7 +172,12 @@ func (w *world) playFaults() {
 
 // end stops everything. synctest then fails the run if a goroutine is left.
 func (w *world) end() {
-	w.add("simulated seconds", int(w.now().Seconds()))
+	if w.elsewhere == 0 { // all sites share the trace
+		w.add("simulated seconds", int(w.now().Seconds()))
+	}
+	if w.standby != nil {
+		w.standby.end()
+	}
 	for _, c := range w.clients {
 		c.Close()
 	}
@@ -185,7 +215,7 @@ func (w *world) addNode() *node {
 	if w.shape.zones > 0 {
 		n.zone = fmt.Sprint("z", w.rng.IntN(w.shape.zones))
 	}
-	if w.shape.zones > 0 && w.large { // zones of equal size, which are the regions
+	if w.shape.zones > 0 && (w.large || w.shape.evenZones) { // in a large run they are the regions
 		n.zone = fmt.Sprint("z", (i-1)%w.shape.zones)
 	}
 	n.admin = w.newAdmin(n)
@@ -244,6 +274,9 @@ func (w *world) start(n *node) {
 		n.admin = w.newAdmin(n)
 	}
 	n.process, n.restartAt = w.startProcess(n), time.Time{}
+	if w.onStart != nil {
+		w.onStart(n)
+	}
 }
 
 // kill ends a process at this instant. A goroutine cannot be killed, so the process is cut off from the network and then stops in order,

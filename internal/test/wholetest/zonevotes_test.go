@@ -3,8 +3,8 @@
 package wholetest
 
 import (
+	"context"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -88,10 +88,9 @@ type ledGroups struct {
 	atTarget int
 }
 
-// ledBy returns the groups that a node leads. cluster.Node has no method for that.
-func (w *world) ledBy(n *node) (led ledGroups) {
-	e := (*executor.Executor)(reflect.ValueOf(n.process.node.Load()).Elem().FieldByName("executor").UnsafePointer())
-	led, _ = executor.Ask(w.t.Context(), e, func(wk *worker.Worker) (l ledGroups) {
+// led returns the groups that a member leads; none if it does not answer.
+func (p *process) led(ctx context.Context) (led ledGroups) {
+	led, _ = executor.Ask(ctx, partOf[executor.Executor](p, "executor"), func(wk *worker.Worker) (l ledGroups) {
 		for _, g := range wk.GroupMembers() {
 			if m, ok := wk.Members(g.Partition); ok {
 				l.members = append(l.members, g)
@@ -118,13 +117,13 @@ func (v *votes) sample() (settled bool) {
 	if some {
 		v.some += passed
 	}
-	members := v.w.filter(func(n *node) bool { return n.running() && n.process.isMember() && !n.process.hasEnded() })
+	members := v.w.filter(func(n *node) bool { return n.running() && n.process.runsAsMember() })
 	for _, n := range members {
 		v.zone[n.process.node.Load().ID()] = n.zone
 	}
 	atTarget := 0
 	for _, n := range members {
-		led := v.w.ledBy(n)
+		led := n.process.led(v.w.t.Context())
 		atTarget += led.atTarget
 		for _, m := range led.members {
 			v.note(m)

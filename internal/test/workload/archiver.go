@@ -2,6 +2,7 @@ package workload
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,8 @@ type archiver struct {
 	target *fillable
 	stop   func()
 
+	reported atomic.Bool // the cluster knows of the archive
+
 	mu       sync.Mutex      // guards requests
 	requests []time.Duration // when each request for a file began. One follows the header of the other
 }
@@ -41,9 +44,10 @@ func startArchiver(r *run, c *worker) *archiver {
 		r.Fail("the target of the archive: %v", err)
 		return nil
 	}
-	a := &archiver{Client: c.Client, run: r, target: &fillable{Target: dir}}
+	a := &archiver{Client: c.Client, run: r, target: &fillable{Target: dir, trace: r.Trace}}
 	cfg := archive.Config{Settings: archive.DefaultSettings(), Cluster: a, Target: a.target, Logger: r.Logger("archiver", nil), Now: time.Now}
 	cfg.Interval, cfg.FullEvery = pick(c.rng, time.Second, cfg.Interval), pick(c.rng, 30*time.Second, cfg.FullEvery, cfg.FullEvery)
+	cfg.MaxLag = cmp.Or(r.ArchiveMaxLag, cfg.MaxLag)
 	ctx, cancel := context.WithCancel(r.ctx)
 	ended := make(chan struct{})
 	a.stop = func() {
@@ -76,14 +80,45 @@ func (a *archiver) live(ctx context.Context, cfg archive.Config, rng *rand.Rand)
 // fillable is a target that can be full.
 type fillable struct {
 	archive.Target
-	full atomic.Bool
+	trace *Trace
+	full  atomic.Bool
+
+	// These are times of the trace.
+	fullUntil atomic.Int64
+	stored    atomic.Int64 // of the last file with a restore point
 }
 
 func (f *fillable) Put(ctx context.Context, name string, r io.Reader, estimate int64) error {
-	if f.full.Load() {
+	if f.full.Load() || int64(f.trace.Now()) < f.fullUntil.Load() {
 		return syscall.ENOSPC
 	}
-	return f.Target.Put(ctx, name, r, estimate)
+	err := f.Target.Put(ctx, name, r, estimate)
+	if ext := path.Ext(name); err == nil && (ext == ".backup" || ext == ".changes") {
+		f.stored.Store(int64(f.trace.Now()))
+	}
+	return err
+}
+
+// FillArchive makes the archive's target full for a time. The archiver must have started.
+func (l *Workload) FillArchive(d time.Duration) {
+	l.archiver.target.fullUntil.Store(int64(l.run.Now() + d))
+}
+
+// ArchiveLag returns the time since the archive got its last restore point, which is at least that old. It is 0 until the archiver has
+// told the cluster of the archive. Any goroutine may call it after the last call of Raise.
+func (l *Workload) ArchiveLag() time.Duration {
+	if l.archiver == nil || !l.archiver.reported.Load() {
+		return 0
+	}
+	return l.run.Now() - time.Duration(l.archiver.target.stored.Load())
+}
+
+func (a *archiver) ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error {
+	err := a.Client.ReportArchiveProblem(ctx, name, lag, maxLag, problem)
+	if err == nil {
+		a.reported.Store(true)
+	}
+	return err
 }
 
 func (a *archiver) Backup(ctx context.Context, prefix string) (io.ReadCloser, error) {

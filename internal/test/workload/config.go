@@ -47,7 +47,8 @@ type Config struct {
 	DialRedis     func(ctx context.Context, rng *rand.Rand) (net.Conn, error)
 	RedisPassword string
 	// ArchiveDir is the target of the part Archiver, which does not run without it.
-	ArchiveDir string
+	ArchiveDir    string
+	ArchiveMaxLag time.Duration // default: that of "ringkv archive run"
 	// Await repeats check until it returns nil, or until a healthy cluster must have passed it. It returns the last error.
 	Await func(check func() error) error
 

@@ -1,0 +1,120 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// maxProbed is the most partitions to which the oracle sends gets and a transaction. A listing asks all.
+const maxProbed = 16
+
+// checkRequests returns an error if a get, a listing or a transaction fails at a node that is ready. The oracle's credential has no limit.
+func (o *oracle) checkRequests(p *observed) error {
+	if !o.isReady(p) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(o.ctx, patience)
+	defer cancel()
+	keys, all := o.w.probeKeys(), client.NewTxn()
+	keys = keys[:min(len(keys), maxProbed)]
+	errs := make([]error, len(keys)+2)
+	var requests sync.WaitGroup
+	for i, key := range keys {
+		all.Put(fmt.Sprintf("oracle/%s/{%s}", p.name, key), nil)
+		requests.Go(func() { _, errs[i] = p.client.Get(ctx, key) })
+	}
+	requests.Go(func() { _, errs[len(keys)] = p.client.Count(ctx, "probe/") })
+	requests.Go(func() { _, errs[len(keys)+1] = p.client.Transact(ctx, all) })
+	requests.Wait()
+	i := slices.IndexFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, client.ErrNotFound) })
+	if i < 0 || !o.isReady(p) {
+		return nil
+	}
+	return fmt.Errorf("at %s: %w", p.name, errs[i])
+}
+
+func (o *oracle) isReady(p *observed) bool {
+	ctx, cancel := context.WithTimeout(o.ctx, patience)
+	defer cancel()
+	return p.runsAsMember() && p.node.Load().Ready(ctx) == nil
+}
+
+// domain names what fails together with a member.
+type domain func(meta.Node) string
+
+func byNode(n meta.Node) string { return n.Name }
+func byZone(n meta.Node) string { return n.Zone }
+
+// checkGroups returns an error if a cluster with three or more replicas and domains has a raft group that would not survive the loss
+// of one domain.
+func (o *oracle) checkGroups(domainOf domain) error {
+	running := map[ring.NodeID]*observed{}
+	var s *meta.State // the newest
+	for _, p := range o.members() {
+		running[p.node.Load().ID()] = p
+		if known := partOf[router.Router](p.process, "router").State(); known != nil && (s == nil || known.Epoch > s.Epoch) {
+			s = known
+		}
+	}
+	if s == nil || s.Replicas < 3 {
+		return nil
+	}
+	domains := map[string][]ring.NodeID{}
+	for _, n := range s.Present() {
+		domains[domainOf(n)] = append(domains[domainOf(n)], n.ID)
+	}
+	if len(domains) < 3 {
+		return nil
+	}
+	led := o.ledGroups(running)
+	if len(led) <= s.Partitions {
+		return fmt.Errorf("only %d of %d groups have a leader", len(led), s.Partitions+1)
+	}
+	for _, p := range slices.Sorted(maps.Keys(led)) {
+		for name, lost := range domains {
+			if !slices.ContainsFunc(led[p], func(g worker.GroupMembers) bool { return o.survives(g, lost, running) }) {
+				return fmt.Errorf("group %d needs %s: %+v", p, name, led[p][0])
+			}
+		}
+	}
+	return nil
+}
+
+// ledGroups returns the members of each group, as each node that believes to lead it knows them.
+func (o *oracle) ledGroups(running map[ring.NodeID]*observed) map[ring.PartitionID][]worker.GroupMembers {
+	led := map[ring.PartitionID][]worker.GroupMembers{}
+	for _, p := range running {
+		ctx, cancel := context.WithTimeout(o.ctx, patience)
+		for _, g := range p.led(ctx).members {
+			led[g.Partition] = append(led[g.Partition], g)
+		}
+		cancel()
+	}
+	return led
+}
+
+// survives reports whether some voter could lead a group without the lost nodes: it and a majority run, are up to date, and reach each other.
+func (o *oracle) survives(g worker.GroupMembers, lost []ring.NodeID, running map[ring.NodeID]*observed) bool {
+	left := slices.DeleteFunc(slices.Clone(g.Voters), func(id ring.NodeID) bool {
+		return running[id] == nil || slices.Contains(slices.Concat(lost, g.Behind, g.Damaged), id)
+	})
+	return slices.ContainsFunc(left, func(leader ring.NodeID) bool {
+		followers := slices.DeleteFunc(slices.Clone(left), func(id ring.NodeID) bool {
+			a, b := running[leader].ip, running[id].ip
+			return o.w.net.Link(a, b).Cut || o.w.net.Link(b, a).Cut
+		})
+		return 2*len(followers) > len(g.Voters)
+	})
+}
