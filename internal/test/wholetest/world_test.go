@@ -130,8 +130,12 @@ func (w *world) run() {
 		return
 	}
 	w.useLoadToken()
-	w.load = w.startWorkload(workload.All)
-	w.load.StartVolleys() // the other clients draw only a few in a short run
+	if *calmFlag {
+		w.load = w.startWorkload(workload.OldKeys | workload.Archiver)
+	} else {
+		w.load = w.startWorkload(workload.All)
+		w.load.StartVolleys() // the other clients draw only a few in a short run
+	}
 	w.playFaults()
 }
 
