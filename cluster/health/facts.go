@@ -108,6 +108,7 @@ type Partition struct {
 	Voters   []int // the members of its raft group whose votes count
 	Left     int   // further voters, on nodes that were replaced
 	Outgoing []int // others whose votes count as well until a change of the members has ended
+	Incoming []int // those among Voters that got their votes by that change
 	Behind   []int // those among Voters that do not have everything yet
 	Damaged  []int // members whose replicas are known to be damaged
 	Target   []int // where its replicas belong

@@ -10,7 +10,8 @@ import (
 var rules = []func(f *Facts) (Check, []Problem){
 	checkLeaders, checkRestore, checkSuspension, checkMetadata, checkAddresses, checkNodes, checkLossy, checkReplicas, checkDisks,
 	checkCopySpace, checkFsync, checkSick, checkSaturation, checkThrottling, checkBehind, checkStandby, checkWrites, checkHangUps,
-	checkEquality, checkJobs, checkArchives, checkConsumers, checkCertificates, checkVersions, checkPartitions,
+	checkEquality, checkVitalZones, checkMissingZones, checkJobs, checkArchives, checkConsumers, checkCertificates, checkVersions,
+	checkPartitions,
 }
 
 // Judge applies all rules. The worst problem comes first.
@@ -38,7 +39,7 @@ func Judge(f *Facts) Report {
 		}
 		return r
 	}
-	r.Summary, r.Effect = "All is well.", join(moving(f), tolerance(f))
+	r.Summary, r.Effect = "All is well.", join(moving(f), tolerance(f), tooFewZones(f))
 	if f.isStandby() {
 		r.Summary = "This standby is ready to take over."
 		r.Effect = join("Its data is "+about(f.Standby.Age)+" old. It serves no keys until it is promoted.", moving(f))

@@ -112,7 +112,6 @@ func tolerance(f *Facts) string {
 		spare = min(spare, n-len(f.Partitions[i].Voters)/2-1)
 	}
 	have := fmt.Sprintf("Every partition has %s", count(replicas, "replica"))
-	zones := f.zones()
 	switch {
 	case len(f.Partitions) == 0 || replicas < 1 || spare < 0:
 		return ""
@@ -120,7 +119,7 @@ func tolerance(f *Facts) string {
 		return have + ". If its node fails, its keys are unavailable."
 	case spare == 0:
 		return have + ". If any one node fails, some keys are unavailable."
-	case len(zones) > 1 && f.survivesZones(zones):
+	case f.survivesZones():
 		return fmt.Sprintf("%s in several zones. A whole zone can fail and all keys stay available.", have)
 	case spare == 1:
 		return have + ". Any one node can fail and all keys stay available."
@@ -134,34 +133,6 @@ func (f *Facts) behindForSpace() []int {
 		return n.LacksForCopies > 0 ||
 			n.diskLevel() > 1 && slices.ContainsFunc(f.Partitions, func(p Partition) bool { return slices.Contains(p.Behind, i) })
 	})
-}
-
-// zones are the zones of the nodes; nil if a node has none.
-func (f *Facts) zones() []string {
-	var zones []string
-	for i := range f.Nodes {
-		switch z := f.Nodes[i].Zone; {
-		case z == "":
-			return nil
-		case !slices.Contains(zones, z):
-			zones = append(zones, z)
-		}
-	}
-	return zones
-}
-
-// survivesZones reports whether every partition keeps its majority without any one zone.
-func (f *Facts) survivesZones(zones []string) bool {
-	for i := range f.Partitions {
-		p := &f.Partitions[i]
-		for _, z := range zones {
-			left := countIf(p.Voters, func(v int) bool { return f.isCopy(p, v) && f.Nodes[v].Zone != z })
-			if 2*left <= len(p.Voters) {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // checkEquality finds partitions whose replicas differ.

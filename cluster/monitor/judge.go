@@ -223,7 +223,8 @@ func (m *Monitor) partitions(s *meta.State, answers []answer, index map[ring.Nod
 			if !g.Leads && p.Voters != nil {
 				continue
 			}
-			p.Voters, p.Outgoing, p.Behind = indexes(g.Voters), indexes(g.Outgoing), indexes(g.Behind)
+			p.Voters, p.Behind = indexes(g.Voters), indexes(g.Behind)
+			p.Outgoing, p.Incoming = indexes(g.Outgoing), indexes(g.Incoming)
 			p.Left = countLeft(s, g.Voters)
 			if g.Leads {
 				p.Leader = i

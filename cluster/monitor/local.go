@@ -45,6 +45,8 @@ type Local struct {
 	Short      int // partitions that this node leads, and that have fewer complete replicas than they should
 
 	MetadataQuorumless bool // too few voters of the metadata group run to elect a leader
+
+	zones zoneCounts
 }
 
 // LocalMember is a member that is missed if it does not run.
@@ -93,6 +95,7 @@ func (l Local) Metrics() []metric.Sample {
 			metric.Flag("ringkv_archive_failing", a.Problem != "", "1 while the archiver reports that a part of its work keeps failing.", "archive", a.Name))
 	}
 	all = append(all, standbyMetrics(l.Standby)...)
+	all = append(all, l.zones.metrics()...)
 	return append(all,
 		metric.Flag("ringkv_suspended", l.Suspended, "1 while an operator has suspended the cluster: keys and locks cannot be used."),
 		metric.Flag("ringkv_restoring", l.Restoring,
@@ -155,6 +158,7 @@ func (m *Monitor) Local(ctx context.Context) Local {
 			l.Members = append(l.Members, LocalMember{n.Name, up[n.ID], string(m.verdict(n.ID).Cause)})
 		}
 	}
+	l.zones = countZones(s, groups, up)
 	voters := make(map[ring.PartitionID][]ring.NodeID)
 	for i := range groups {
 		g := &groups[i]

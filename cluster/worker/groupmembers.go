@@ -21,6 +21,7 @@ type GroupMembers struct {
 	Keys      uint64           `json:"k,omitempty"`
 	Bytes     uint64           `json:"s,omitempty"` // of keys and values
 
+	Incoming  []ring.NodeID `json:"incoming,omitempty"`  // those of Voters that got their votes by the change under way
 	Replaying []ring.NodeID `json:"replaying,omitempty"` // those of Behind that have a copy, and get the entries that were written meanwhile
 	Paced     bool          `json:"paced,omitempty"`     // writes wait for a copy
 
@@ -41,10 +42,8 @@ func (w *Worker) GroupMembers() []GroupMembers {
 			continue
 		}
 		m := GroupMembers{Partition: g.id, Leads: leads, Voters: nodesOf(g.rep.Conf().GetVoters())}
-		for _, id := range nodesOf(g.rep.Conf().GetVotersOutgoing()) {
-			if !slices.Contains(m.Voters, id) {
-				m.Outgoing = append(m.Outgoing, id)
-			}
+		if former := nodesOf(g.rep.Conf().GetVotersOutgoing()); len(former) > 0 {
+			m.Outgoing, m.Incoming = nodesNotIn(former, m.Voters), nodesNotIn(m.Voters, former)
 		}
 		if !g.healthy() {
 			m.Damaged = []ring.NodeID{w.cfg.Node}
@@ -80,6 +79,10 @@ func nodesOf(members []uint64) []ring.NodeID {
 		out[i] = replica.ID(id).Node()
 	}
 	return out
+}
+
+func nodesNotIn(nodes, others []ring.NodeID) []ring.NodeID {
+	return slices.DeleteFunc(slices.Clone(nodes), func(id ring.NodeID) bool { return slices.Contains(others, id) })
 }
 
 // describeLed adds what only the leader of a group knows.

@@ -108,6 +108,28 @@ groups:
             {{ range printf "max(ringkv_cluster_replicas{job=%q})" $labels.job | query }}{{ . | value }}{{ end }} replicas.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#missing-replicas
 
+      # While a node is down, its groups depend on the other zones. RingkvNodeDown reports that.
+      - alert: RingkvVitalZone
+        expr: |
+          sum by (job) (ringkv_groups_with_vital_zone) > 0
+            unless on (job) max by (job, member) (ringkv_member_up) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $value }} raft {{ if eq $value 1.0 }}group depends{{ else }}groups depend{{ end }} on one zone. "ringkv status" says why.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#groups-depend-on-one-zone
+
+      - alert: RingkvMissingZone
+        expr: max by (job) (ringkv_members_without_zone) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} {{ if eq $value 1.0 }}node has{{ else }}nodes have{{ end }} no zone, but other nodes have one."
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-has-no-zone
+
       - alert: RingkvDiskNearlyFull
         expr: |
           (ringkv_disk_free_bytes and on (job, instance) ringkv_disk_fullness > 0)

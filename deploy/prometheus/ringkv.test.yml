@@ -22,6 +22,8 @@ tests:
       - {series: 'ringkv_partitions_without_quorum{job="ringkv", instance="a"}', values: 0x600}
       - {series: 'ringkv_partitions_with_missing_replicas{job="ringkv", instance="a"}', values: 0x600}
       - {series: 'ringkv_partitions_without_space{job="ringkv", instance="a"}', values: 0x600}
+      - {series: 'ringkv_groups_with_vital_zone{job="ringkv", instance="a"}', values: 0x600}
+      - {series: 'ringkv_members_without_zone{job="ringkv", instance="a"}', values: 0x600}
       - {series: 'ringkv_disk_free_bytes{job="ringkv", instance="a"}', values: 60000000000x600} # no change
       - {series: 'ringkv_disk_free_bytes{job="ringkv", instance="b"}', values: 60000000000-1000x600} # noise
       - {series: 'ringkv_disk_reserve_bytes{job="ringkv", instance="a"}', values: 500000000x600}
@@ -427,3 +429,30 @@ tests:
               runbook_url: &unequal https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#unequal-replicas
           - exp_labels: {job: ringkv, instance: c, member: n3, severity: warning}
             exp_annotations: {summary: n3 has replaced 2 replicas that differed from the others., runbook_url: *unequal}
+
+  - name: a zone is down for 10 minutes, and one of its nodes returns without a zone
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_member_up{job="ringkv", instance="a", member="n3"}', values: '0x9 1x10'}
+      - {series: 'ringkv_groups_with_vital_zone{job="ringkv", instance="a"}', values: 9x20}
+      - {series: 'ringkv_groups_with_vital_zone{job="ringkv", instance="b"}', values: 8x20}
+      - {series: 'ringkv_members_without_zone{job="ringkv", instance="a"}', values: '0x9 1x10'}
+      - {series: 'ringkv_members_without_zone{job="ringkv", instance="b"}', values: '0x9 1x10'}
+    alert_rule_test:
+      - {alertname: RingkvVitalZone, eval_time: 9m, exp_alerts: []}
+      - {alertname: RingkvVitalZone, eval_time: 14m, exp_alerts: []}
+      - alertname: RingkvVitalZone
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: ringkv, severity: warning}
+            exp_annotations:
+              summary: 17 raft groups depend on one zone. "ringkv status" says why.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#groups-depend-on-one-zone
+      - {alertname: RingkvMissingZone, eval_time: 14m, exp_alerts: []}
+      - alertname: RingkvMissingZone
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: ringkv, severity: warning}
+            exp_annotations:
+              summary: 1 node has no zone, but other nodes have one.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-has-no-zone

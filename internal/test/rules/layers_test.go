@@ -7,7 +7,7 @@ var layers = []string{
 	"internal/codec", "internal/feature", "internal/freeport", "internal/bitflip", "internal/routine", "internal/textfile",
 	"internal/dirsync", "internal/timetext",
 	"internal/secret", "internal/certfile", "internal/mixedtls", "internal/sched", "internal/metric", "cluster/hotkeys",
-	"internal/admission", "internal/consumers", "internal/copying", "internal/idlenodes",
+	"internal/admission", "internal/consumers", "internal/copying", "internal/idlenodes", "internal/zones",
 	"internal/traffic", "internal/budget", "internal/network", "internal/redisformat", "internal/mediatype", "internal/jsondoc", "ring",
 
 	// What one replica holds.

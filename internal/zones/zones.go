@@ -1,0 +1,67 @@
+// Package zones defines when a raft group depends on one zone, for health, metrics and plans. It is pure.
+package zones
+
+import "slices"
+
+// Least is the smallest number of zones, and of replicas, with which a cluster can survive the loss of any zone.
+const Least = 3
+
+// Layout is how the members of a cluster are spread over zones. Drained and dead members count.
+type Layout struct {
+	Names   []string // sorted
+	Missing []string // names of the members without a zone; none if no member has one
+}
+
+// Of returns the Layout of members. describe returns the name and the zone of one.
+func Of[M any](members []M, describe func(*M) (name, zone string)) Layout {
+	var l Layout
+	for i := range members {
+		name, zone := describe(&members[i])
+		if zone == "" {
+			l.Missing = append(l.Missing, name)
+		} else {
+			l.Names = append(l.Names, zone)
+		}
+	}
+	if len(l.Names) == 0 {
+		return Layout{}
+	}
+	slices.Sort(l.Missing)
+	l.Names = distinct(l.Names)
+	return l
+}
+
+// Protects reports whether the operator means the cluster to survive the loss of any zone.
+func (l Layout) Protects(replicas int) bool { return len(l.Names) >= Least && replicas >= Least }
+
+// Vital returns the zones without which a group has no majority, sorted. halves are its voters: two sets in a joint configuration, of
+// which each needs a majority. locate returns the zone of a voter, and whether it runs. A voter without a zone is lost with none.
+func Vital[V any](locate func(V) (zone string, runs bool), halves ...[]V) []string {
+	var vital []string
+	for _, voters := range halves {
+		running, inZone := 0, make(map[string]int)
+		for _, v := range voters {
+			if zone, runs := locate(v); runs {
+				running++
+				inZone[zone]++
+			}
+		}
+		for zone, n := range inZone {
+			if zone != "" && 2*(running-n) <= len(voters) {
+				vital = append(vital, zone)
+			}
+		}
+	}
+	return distinct(vital)
+}
+
+// Former returns the old half of a joint configuration, given the new one and their differences. Without any, it equals voters.
+func Former[V comparable](voters, incoming, outgoing []V) []V {
+	staying := slices.DeleteFunc(slices.Clone(voters), func(v V) bool { return slices.Contains(incoming, v) })
+	return append(staying, outgoing...)
+}
+
+func distinct(names []string) []string {
+	slices.Sort(names)
+	return slices.Compact(names)
+}
