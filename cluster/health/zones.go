@@ -59,7 +59,7 @@ func (f *Facts) whyDependent(groups []*Partition, vital []string) (cause string,
 		return cause, []Step{{Text: "Don't stop nodes in zone " + list(vital, "or") + " until the replicas have arrived."}}
 	}
 	names := f.layout().Names
-	if fullest := (f.Replicas + len(names) - 1) / len(names); 2*fullest >= f.Replicas {
+	if f.layout().Unfit(f.Replicas) {
 		return fmt.Sprintf("With %d replicas in %d zones, one zone always has half of the votes.", f.Replicas, len(names)), []Step{
 			{Text: fmt.Sprintf(`Choose an odd number: "ringkv replicas %d" or "ringkv replicas %d".`, f.Replicas-1, f.Replicas+1)},
 			{Text: "Or start a node in another zone."},

@@ -34,11 +34,17 @@ func Of[M any](members []M, describe func(*M) (name, zone string)) Layout {
 // Protects reports whether the operator means the cluster to survive the loss of any zone.
 func (l Layout) Protects(replicas int) bool { return len(l.Names) >= Least && replicas >= Least }
 
-// Vital returns the zones without which a group has no majority, sorted. halves are its voters: two sets in a joint configuration, of
-// which each needs a majority. locate returns the zone of a voter, and whether it runs. A voter without a zone is lost with none.
-func Vital[V any](locate func(V) (zone string, runs bool), halves ...[]V) []string {
+// Unfit reports whether there are enough zones, but one gets half of so many replicas however they are spread: 1, 2, or 4 in 3 zones.
+func (l Layout) Unfit(replicas int) bool {
+	n := len(l.Names)
+	return n >= Least && 2*((replicas+n-1)/n) >= replicas
+}
+
+// Vital returns the zones without which one of the sets of voters has no majority, sorted. A group in a joint configuration has two
+// sets. locate returns the zone of a voter, and whether it runs. A voter without a zone is lost with none.
+func Vital[V any](locate func(V) (zone string, runs bool), sets ...[]V) []string {
 	var vital []string
-	for _, voters := range halves {
+	for _, voters := range sets {
 		running, inZone := 0, make(map[string]int)
 		for _, v := range voters {
 			if zone, runs := locate(v); runs {

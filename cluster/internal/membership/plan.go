@@ -142,6 +142,7 @@ func comparePlacements(now, next *meta.State, sizes []monitor.PartitionLoad, cop
 		p.Warnings = append(p.Warnings, fmt.Sprintf("Only %d of %d nodes would take data, so each partition has %d of %d replicas. Start another node first.",
 			taking, len(next.Present()), taking, next.Replicas))
 	}
+	p.Warnings = append(p.Warnings, zoneWarnings(now, next)...)
 	return p
 }
 

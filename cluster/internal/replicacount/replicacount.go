@@ -73,11 +73,6 @@ func (c Change) Warnings(size func(ring.PartitionID) int64) []string {
 	case n%2 == 0:
 		out = append(out, fmt.Sprintf("%d replicas tolerate no more failed nodes than %d.", n, n-1))
 	}
-	if zone, found := vitalZone(c.Next); found && c.Next.Replicas > 2 {
-		if _, before := vitalZone(c.Now); !before {
-			out = append(out, fmt.Sprintf("Some keys would be unavailable if zone %q fails. Add nodes to the other zones first.", zone))
-		}
-	}
 	for _, n := range c.Now.Present() {
 		var bytes int64
 		for _, p := range c.gains(n.ID) {
@@ -99,20 +94,6 @@ func (c Change) gains(id ring.NodeID) []ring.PartitionID {
 		}
 	}
 	return out
-}
-
-// vitalZone returns a zone without which some group has no majority.
-func vitalZone(s *meta.State) (zone string, found bool) {
-	for _, voters := range groups(s) {
-		inZone := make(map[string]int)
-		for _, id := range voters {
-			n, _ := s.Node(id.Node())
-			if inZone[n.Zone]++; 2*inZone[n.Zone] >= len(voters) {
-				return n.Zone, true
-			}
-		}
-	}
-	return "", false
 }
 
 // groups returns the voters of all partitions and of the metadata group.

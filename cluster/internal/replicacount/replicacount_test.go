@@ -86,8 +86,6 @@ func TestWarnings(t *testing.T) {
 		want     string // in the first warning; "": none
 	}{
 		{"aaaaa", 3, 5, 10, ""},
-		{"aabbc", 3, 5, 10, ""},
-		{"aaabc", 3, 5, 10, `zone "a" fails`},
 		{"aaaaa", 3, 5, 500, "n1 would receive more data"},
 		{"aaaaa", 5, 3, 500, ""},
 		{"aaaaa", 3, 4, 10, "no more failed nodes than 3"},
