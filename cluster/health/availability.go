@@ -232,16 +232,18 @@ func (f *Facts) fragile() (partitions, left int) {
 	return partitions, left
 }
 
-// rebuilding says what happens to the replicas of nodes that are down.
+// rebuilding says what happens to the replicas of nodes that are down. Only a group with a majority can replace one.
 func (f *Facts) rebuilding(down []int) string {
-	missing, moved := 0, 0
+	missing, moved, stuck := 0, 0, f.metadataLost()
 	for i := range f.Partitions {
 		p := &f.Partitions[i]
-		if short := f.Replicas - f.current(p); short > 0 {
-			missing += short
-			if f.running(p.Target) == len(p.Target) {
-				moved += short
-			}
+		short := max(f.Replicas-f.current(p), 0)
+		missing += short
+		switch {
+		case f.LostMajority(p) || p.abandoned():
+			stuck = true
+		case f.running(p.Target) == len(p.Target):
+			moved += short
 		}
 	}
 	its := either(len(down) == 1, "Its", "Their")
@@ -254,7 +256,7 @@ func (f *Facts) rebuilding(down []int) string {
 		return fmt.Sprintf("%s replicas are being rebuilt on other nodes: %s %s to come%s.", its, fmt.Sprint(moved), are(moved), f.timeLeft())
 	}
 	text := fmt.Sprintf("%s %s missing until %s back.", count(missing, "replica"), are(missing), either(len(down) == 1, "it is", "they are"))
-	if f.takers() >= f.Replicas && !f.metadataLost() {
+	if f.takers() >= f.Replicas && !stuck {
 		text += " If that takes minutes, other nodes replace them."
 	}
 	return text

@@ -59,6 +59,11 @@ func (m *Monitor) newLocalFacts() *health.Facts {
 	}
 	now := time.Now()
 	f := m.facts(s, answers, now)
+	if m.settled.Load() == s.Epoch { // then the placement names the voters of the groups elsewhere
+		for i := range f.Partitions {
+			f.Partitions[i].Assumed = false
+		}
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.local, m.localAt = f, now

@@ -86,3 +86,52 @@ func TestNodeWithoutZoneAmongZonesIsReported(t *testing.T) {
 		}
 	})
 }
+
+// Zone c has returned, but no copy has arrived there when zone a fails. A node knows the voters only of the groups that it has.
+func TestOutageWhileReplicasMoveIsDescribedTruly(t *testing.T) {
+	tier.Long(t)
+	zoneScript(t, "abcabc", 3, true, func(w *world, v *votes) {
+		away := w.nodesInZone("c")
+		for _, n := range away {
+			w.kill(n, true)
+		}
+		w.pass(2 * zoneDeadAfter)
+		for _, n := range away {
+			n.disk.free.Store(minFreeBytes + 100<<10) // holds the copies up, as large partitions would
+			w.start(n)
+		}
+		v.watchFor(10 * time.Second)
+		for _, n := range w.nodesInZone("a") {
+			w.kill(n, true)
+		}
+		w.pass(10 * time.Second)
+		h, err := away[0].admin.Health(w.within(patience))
+		w.must(err)
+		if h.Problems[0].Code != "no_quorum" {
+			w.fail("health says: %s", h.Summary)
+		}
+		for _, n := range w.nodesInZone("b") {
+			text := n.process.node.Load().Outage()
+			if !strings.HasPrefix(text, h.Summary) && !strings.HasPrefix(text, "Some partitions are unavailable because n1 and n4 are down.") {
+				w.fail("health says %q, but errors of %v say %q", h.Summary, n, text)
+			}
+		}
+	})
+}
+
+// Once a node has found all groups in their places, the placement tells it the voters of those that it does not have.
+func TestErrorsCountUnavailablePartitionsAtRest(t *testing.T) {
+	zoneScript(t, "abcabc", 3, true, func(w *world, _ *votes) {
+		at := w.nodes[2]
+		w.healthText(at)
+		for _, n := range slices.Concat(w.nodesInZone("a"), w.nodes[1:2]) {
+			w.kill(n, true)
+		}
+		w.pass(10 * time.Second)
+		h, err := at.admin.Health(w.within(patience))
+		w.must(err)
+		if text := at.process.node.Load().Outage(); !strings.HasPrefix(text, h.Summary) {
+			w.fail("health says %q, but errors say %q", h.Summary, text)
+		}
+	})
+}
