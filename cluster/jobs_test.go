@@ -174,7 +174,7 @@ func TestHealthTellsOfCopiesThatKeepFailing(t *testing.T) {
 		}
 		c.must("remove the directory for copies", os.RemoveAll(dir))
 		time.Sleep(90 * time.Second)
-		c.wantFailingJobs("while no copy arrives", "The sending of raft snapshots keeps failing on n1: other nodes do not take part.")
+		c.wantFailingJobs("while no copy arrives", "The sending of raft snapshots keeps failing on n1: n2 does not take part.")
 		c.must("make the directory", os.Mkdir(dir, 0o700))
 		time.Sleep(20 * time.Second)
 		c.wantFailingJobs("after a success")

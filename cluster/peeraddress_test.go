@@ -144,6 +144,28 @@ func TestHealthNamesAnAddressThatLeadsToAnotherNode(t *testing.T) {
 	}
 }
 
+// The stream has found the member, but later connections lead to a node that gossip does not know. So only snapshots fail.
+func TestHealthNamesAnAddressThatMisleadsSnapshots(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		m := newMachines(t)
+		var first *Node
+		m.shared = func(int) int {
+			if first.peers.Connected(2) {
+				return 3
+			}
+			return 2
+		}
+		first = m.run(m.node("first", 1))
+		m.run(m.node("other", 3))
+		m.wait("a is admitted", m.sharing("a", 2).proc.IsMember)
+		time.Sleep(10 * time.Second)
+		if p := m.wrongAddress(first); p == nil || p.Subject != "a" {
+			t.Errorf("the problem is %+v, want one about a", p)
+		}
+	})
+}
+
 func TestContainerThatAdvertisesLoopbackIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, advertised := range map[string]string{"so does the member": "127.0.0.1", "the member does not": ""} {

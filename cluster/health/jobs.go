@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/ringkv/ringkv/internal/jobs"
 )
@@ -76,6 +77,10 @@ func checkJobs(f *Facts) (Check, []Problem) {
 // jobFails returns the words for a failure. A node with a newer build may name a job or a cause that has none here.
 func jobFails(failure jobs.Failure) *alike {
 	job, cause := jobWords[failure.Job], causeWords[failure.Cause]
+	if failure.Peer != "" {
+		cause.because = ": " + strings.ReplaceAll(failure.Peer, "%", "%%") + " does not take part" // the summary is a format
+		cause.remedy = "Look at the log of " + failure.Peer + ", and check that its --advertise address leads to it and to no other machine."
+	}
 	a := &alike{
 		summary: cmp.Or(job.name, "The background job "+string(failure.Job)) + " keeps failing on %s" + cause.because + ".",
 		effect:  cmp.Or(job.effect, "Its work is not done."),

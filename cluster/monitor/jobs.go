@@ -20,7 +20,14 @@ func (m *Monitor) failingJobs() []jobs.Failure {
 	if m.peersInTrouble() {
 		explained = append(explained, jobs.Peers)
 	}
-	return m.cfg.Jobs.Failing(explained...)
+	failing := m.cfg.Jobs.Failing(explained...)
+	if s := m.cfg.Router.State(); s != nil {
+		for i := range failing {
+			peer, _ := s.Node(m.cfg.Jobs.FailedPeer(failing[i].Job))
+			failing[i].Peer = peer.Name
+		}
+	}
+	return failing
 }
 
 // peersInTrouble reports whether a member is down, or any has a disk that is nearly full.

@@ -44,7 +44,7 @@ func (j *sendJob) end(ctx context.Context, to ring.NodeID, err error) {
 	case err == nil:
 		report(nil)
 	case !isPostponed(err):
-		report(fmt.Errorf("%w: send a snapshot to node %d: %v", jobs.ErrPeers, to, err))
+		report(fmt.Errorf("%w: send a snapshot: %v", jobs.PeerError{Node: to}, err))
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -2,9 +2,11 @@ package jobs
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"syscall"
 
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -24,6 +26,17 @@ const (
 
 // ErrPeers is wrapped by the error of a job that needs other nodes, and gets no answer from them.
 var ErrPeers = errors.New("other nodes do not take part")
+
+// PeerError is ErrPeers for a single node.
+type PeerError struct{ Node ring.NodeID }
+
+func (e PeerError) Error() string { return fmt.Sprintf("node %d does not take part", e.Node) }
+func (PeerError) Unwrap() error   { return ErrPeers }
+
+func peerOf(err error) ring.NodeID {
+	e, _ := errors.AsType[PeerError](err)
+	return e.Node
+}
 
 func causeOf(err error) Cause {
 	switch {

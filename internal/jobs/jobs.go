@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/ringkv/ringkv/ring"
 )
 
 // Name names a job. Names travel between nodes and are labels of a metric: add some, and don't rename any. Each has its words in
@@ -45,6 +47,7 @@ type Failure struct {
 	Job   Name
 	Cause Cause         // of the latest attempt
 	For   time.Duration // since the first attempt that failed
+	Peer  string        `json:",omitempty"` // name of the member of FailedPeer; package monitor fills it in
 }
 
 // Board has the jobs of a node whose latest attempt has failed. It is safe for concurrent use. A nil Board records nothing.
@@ -59,6 +62,7 @@ type Board struct {
 type streak struct {
 	began   time.Time
 	cause   Cause
+	peer    ring.NodeID
 	lasting bool
 }
 
@@ -93,7 +97,7 @@ func (b *Board) record(job Name, err error) (was, is bool) {
 		s.began = time.Now()
 	}
 	is = time.Since(s.began) >= lasting
-	b.streaks[job] = streak{s.began, causeOf(err), is}
+	b.streaks[job] = streak{s.began, causeOf(err), peerOf(err), is}
 	return s.lasting, is
 }
 
@@ -110,9 +114,19 @@ func (b *Board) Failing(explained ...Cause) (failing []Failure) {
 		case slices.Contains(explained, s.cause):
 			delete(b.streaks, job)
 		case s.lasting:
-			failing = append(failing, Failure{job, s.cause, time.Since(s.began)})
+			failing = append(failing, Failure{Job: job, Cause: s.cause, For: time.Since(s.began)})
 		}
 	}
 	slices.SortFunc(failing, func(a, b Failure) int { return cmp.Compare(a.Job, b.Job) })
 	return failing
+}
+
+// FailedPeer returns the node of the PeerError with which the latest attempt of a job has failed, even the first; otherwise 0.
+func (b *Board) FailedPeer(job Name) ring.NodeID {
+	if b == nil {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.streaks[job].peer
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -111,8 +112,8 @@ func (c *AddressCheck) Watch() {
 	}
 }
 
-// suspects returns the members that have a stream to this node, while this node has none to them, or gossip has another node with their
-// address. A healthy cluster has none, and a member that is down is none: its address is free.
+// suspects returns the members that have a stream to this node, while this node has none to them, a snapshot to them has failed, or gossip
+// has another node with their address. A healthy cluster has none, and a member that is down is none: its address is free.
 func (c *AddressCheck) suspects() (suspects []meta.Node) {
 	s := c.router.State()
 	if s == nil {
@@ -124,9 +125,10 @@ func (c *AddressCheck) suspects() (suspects []meta.Node) {
 			advertisers[g.Peer] = append(advertisers[g.Peer], g.UUID)
 		}
 	}
+	failed := c.proc.Jobs.FailedPeer(jobs.Copy)
 	for _, m := range s.Present() {
 		shared := slices.ContainsFunc(advertisers[m.Peer], func(uuid [16]byte) bool { return uuid != GossipUUID(m.UUID) })
-		if c.peers.HasStreamFrom(m.ID) && (shared || !c.peers.Connected(m.ID)) {
+		if c.peers.HasStreamFrom(m.ID) && (shared || m.ID == failed || !c.peers.Connected(m.ID)) {
 			suspects = append(suspects, m)
 		}
 	}
