@@ -47,6 +47,9 @@ type Node struct {
 	LastSeen time.Time // of a node that is not alive; zero if that is not known
 	Version  string    // "" if it is not known
 
+	// Unreached has the members to which it has no connection, by their indexes in Facts.Nodes, and for how long.
+	Unreached map[int]time.Duration
+
 	// LacksForCopies is how many bytes of disk space it lacks to receive a replica that belongs on it; 0 if it has refused none.
 	LacksForCopies int64
 

@@ -8,10 +8,10 @@ import (
 // rules are all rules, the most important first. A rule returns no check if the facts are not sufficient. Judge makes a check
 // as bad as the worst problem of its rule.
 var rules = []func(f *Facts) (Check, []Problem){
-	checkLeaders, checkRestore, checkSuspension, checkMetadata, checkAddresses, checkNodes, checkLossy, checkReplicas, checkDisks,
-	checkCopySpace, checkFsync, checkSick, checkSaturation, checkThrottling, checkBehind, checkStandby, checkWrites, checkHangUps,
-	checkEquality, checkVitalZones, checkMissingZones, checkJobs, checkArchives, checkConsumers, checkCertificates, checkVersions,
-	checkPartitions,
+	checkLeaders, checkRestore, checkSuspension, checkMetadata, checkAddresses, checkNodes, checkLossy, checkConnections,
+	checkReplicas, checkDisks, checkCopySpace, checkFsync, checkSick, checkSaturation, checkThrottling, checkBehind, checkStandby,
+	checkWrites, checkHangUps, checkEquality, checkVitalZones, checkMissingZones, checkJobs, checkArchives, checkConsumers,
+	checkCertificates, checkVersions, checkPartitions,
 }
 
 // Judge applies all rules. The worst problem comes first.

@@ -90,8 +90,10 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 	f := &health.Facts{Now: now, Self: -1, Replicas: s.Replicas, Archives: m.archives()}
 	index := make(map[ring.NodeID]int, len(answers))
 	for i := range answers {
+		index[answers[i].node.ID] = i
+	}
+	for i := range answers {
 		a := &answers[i]
-		index[a.node.ID] = i
 		if a.node.ID == m.cfg.Self() {
 			f.Self = i
 		}
@@ -101,7 +103,7 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 		}
 		if a.report != nil {
 			n.Version, n.Figures = a.report.Version, a.report.Figures
-			n.LacksForCopies = lacksForCopies(s, a)
+			n.LacksForCopies, n.Unreached = lacksForCopies(s, a), unreached(a.report, index)
 		}
 		if !a.alive {
 			n.LastSeen = lastSeen(answers, a.node.ID, now)
@@ -160,6 +162,17 @@ func lacksForCopies(s *meta.State, a *answer) (most int64) {
 		}
 	}
 	return most
+}
+
+// unreached returns the members to which a node has no stream, by their indexes.
+func unreached(r *report, index map[ring.NodeID]int) map[int]time.Duration {
+	out := make(map[int]time.Duration, len(r.Missing))
+	for id, ms := range r.Missing {
+		if i, ok := index[id]; ok {
+			out[i] = time.Duration(ms) * time.Millisecond
+		}
+	}
+	return out
 }
 
 // unequal counts the partitions whose replicas differ. It returns nil if no node has compared any.

@@ -46,7 +46,8 @@ type Local struct {
 
 	MetadataQuorumless bool // too few voters of the metadata group run to elect a leader
 
-	zones zoneCounts
+	zones     zoneCounts
+	unreached int // members that run, and to which this node has no stream
 }
 
 // LocalMember is a member that is missed if it does not run.
@@ -97,6 +98,7 @@ func (l Local) Metrics() []metric.Sample {
 	all = append(all, standbyMetrics(l.Standby)...)
 	all = append(all, l.zones.metrics()...)
 	return append(all,
+		metric.Gauge("ringkv_members_unreached", l.unreached, "Members that other nodes reach, but this node does not."),
 		metric.Flag("ringkv_suspended", l.Suspended, "1 while an operator has suspended the cluster: keys and locks cannot be used."),
 		metric.Flag("ringkv_restoring", l.Restoring,
 			"1 while a backup is being restored, even after an interruption: keys and locks cannot be used."),
@@ -159,6 +161,11 @@ func (m *Monitor) Local(ctx context.Context) Local {
 		}
 	}
 	l.zones = countZones(s, groups, up)
+	for _, p := range m.cfg.Peers() {
+		if up[p.ID] && !p.Connected {
+			l.unreached++
+		}
+	}
 	voters := make(map[ring.PartitionID][]ring.NodeID)
 	for i := range groups {
 		g := &groups[i]

@@ -95,6 +95,15 @@ groups:
           summary: "{{ $labels.member }} does not answer in time."
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-does-not-answer
 
+      - alert: RingkvNoConnection
+        expr: ringkv_members_unreached > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach a node that runs."
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#two-nodes-cannot-reach-each-other
+
       - alert: RingkvFewReplicas
         expr: |
           sum by (job) (ringkv_partitions_with_missing_replicas) > 0

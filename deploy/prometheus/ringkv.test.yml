@@ -24,6 +24,7 @@ tests:
       - {series: 'ringkv_partitions_without_space{job="ringkv", instance="a"}', values: 0x600}
       - {series: 'ringkv_groups_with_vital_zone{job="ringkv", instance="a"}', values: 0x600}
       - {series: 'ringkv_members_without_zone{job="ringkv", instance="a"}', values: 0x600}
+      - {series: 'ringkv_members_unreached{job="ringkv", instance="a"}', values: 0x600}
       - {series: 'ringkv_disk_free_bytes{job="ringkv", instance="a"}', values: 60000000000x600} # no change
       - {series: 'ringkv_disk_free_bytes{job="ringkv", instance="b"}', values: 60000000000-1000x600} # noise
       - {series: 'ringkv_disk_reserve_bytes{job="ringkv", instance="a"}', values: 500000000x600}
@@ -429,6 +430,20 @@ tests:
               runbook_url: &unequal https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#unequal-replicas
           - exp_labels: {job: ringkv, instance: c, member: n3, severity: warning}
             exp_annotations: {summary: n3 has replaced 2 replicas that differed from the others., runbook_url: *unequal}
+
+  - name: a node misses another one that runs, for a moment and then for good
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_members_unreached{job="ringkv", instance="a"}', values: '1 0 0 1x5'}
+    alert_rule_test:
+      - {alertname: RingkvNoConnection, eval_time: 2m, exp_alerts: []}
+      - alertname: RingkvNoConnection
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: ringkv, instance: a, severity: warning}
+            exp_annotations:
+              summary: a cannot reach a node that runs.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#two-nodes-cannot-reach-each-other
 
   - name: a zone is down for 10 minutes, and one of its nodes returns without a zone
     interval: 1m
