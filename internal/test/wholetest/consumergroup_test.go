@@ -56,7 +56,8 @@ func handledKey(journal string) string {
 
 // startConsumerGroup starts the group in a whole cluster, and waits until health monitors it.
 func (w *world) startConsumerGroup() *consumerGroup {
-	g, rng := &consumerGroup{trace: w.trace, reader: w.operator()}, seed.New(w.shape.seed, "consumer group")
+	g := &consumerGroup{trace: w.trace, reader: w.newClient(w.desk, client.Config{Nodes: w.httpAddrs()})}
+	rng := seed.New(w.shape.seed, "consumer group")
 	for i := range 2 {
 		c := w.connect(groupHost+i, false, rng)
 		g.stopWorkers = append(g.stopWorkers, routine.Start(w.t.Context(), func(ctx context.Context) { g.work(ctx, c) }))

@@ -51,6 +51,8 @@ var fixedRuns = []struct {
 	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
 	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},
 	{"two operators and revocations", 12, "two-commands,restore-and-undo,revoke-during-cut"},
+	{"zones", 7, "lose-zone,regroup,linger"},
+	{"standby, suspension, limits and live restores", 3, "standby,stall,suspend,limit-token,live-restore"},
 }
 
 // regressions are runs that have failed in a search, with the values of -seed and -only that they have printed. They run in the long
@@ -113,6 +115,12 @@ func TestWholeNodes(t *testing.T) {
 				}
 				if passed && *crowdsFlag > 0 && total[workload.CountOrders] == 0 {
 					t.Error("no order of a crowd was acknowledged")
+				}
+				if passed && total[countHandled] == 0 {
+					t.Error("the consumer group has handled no entry")
+				}
+				if passed && strings.Contains(r.only, "standby") && (total[countPromoted] == 0 || total[countHealthy] == 0) {
+					t.Error("no standby was promoted, or the oracle has judged no healthy answer")
 				}
 				if passed {
 					checkThresholds(t, drawShape(r.seed, r.only).thresholds, total)

@@ -44,11 +44,14 @@ func (w *world) newSite(number, nodes, partitions int) *world {
 func (w *world) operator() *client.Client { return w.clientOfAll(w.desk) }
 
 func (w *world) clientOfAll(host *memnet.Host) *client.Client {
-	var addrs []string
+	return w.newClient(host, client.Config{Nodes: w.httpAddrs(), Direct: true, MaxAttempts: 6})
+}
+
+func (w *world) httpAddrs() (addrs []string) {
 	for _, n := range w.nodes {
 		addrs = append(addrs, n.http())
 	}
-	return w.newClient(host, client.Config{Nodes: addrs, Direct: true, MaxAttempts: 6})
+	return addrs
 }
 
 // siteArchive is an archive in a directory.

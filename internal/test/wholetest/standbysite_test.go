@@ -4,6 +4,7 @@ package wholetest
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync/atomic"
 	"time"
@@ -71,9 +72,20 @@ func (w *world) startStandby() bool {
 	s := &standbySite{world: w.newSite(1, nodes, partitions), archive: a}
 	s.follower = &timedFollower{Client: s.clientOfAll(w.net.Host(clientIP(followerHost)))}
 	s.startFollower()
+	if err := w.await(s.checkLoaded); err != nil {
+		w.fail("the first load of the standby: %v", err)
+	}
 	s.oracle, w.standby = s.startOracle(false), s
 	s.oracle.requireLag("the standby", maxLag, s.follower.age)
 	return true
+}
+
+func (s *standbySite) checkLoaded() error {
+	state, err := s.nodes[0].admin.StandbyProgress(s.within(patience))
+	if err == nil && state.Applied == nil {
+		return errors.New("it has no restore point")
+	}
+	return err
 }
 
 func (s *standbySite) startFollower() {
