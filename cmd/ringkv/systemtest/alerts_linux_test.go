@@ -42,6 +42,7 @@ func TestAlerts(t *testing.T) {
 	useSmallDisks(f)
 	f.OpenRedisPorts()
 	f.Extra = append(f.Extra, "--scrub-interval", "10s") // the shortest; replicas are compared as often
+	f.Extra = append(f.Extra, "--zone", "a")
 	w := alertWatch{f: f, fired: make(map[string]bool)}
 	other := make(chan error, 1)
 	otherBinary := filepath.Join(t.TempDir(), "ringkv")
@@ -65,9 +66,11 @@ func TestAlerts(t *testing.T) {
 	if err := <-other; err != nil {
 		t.Fatal(err)
 	}
-	f.Start(1)
-	f.Start(2)
+	w.startInZone(1, "b")
+	w.startInZone(2, "")
 	f.Ready(1, 2)
+	w.wants("RingkvMissingZone")
+	w.drainZone()
 	w.load(c)
 	_ = sendIncrement(t, f.Nodes[0]).Close()
 	w.wants("RingkvRedisHangUps")
@@ -312,6 +315,30 @@ func (w *alertWatch) startOther(node int, otherBinary string) (replace func(vali
 	w.f.Start(node)
 	w.f.Extra = before
 	return replace
+}
+
+func (w *alertWatch) startInZone(node int, zone string) {
+	before := w.f.Extra
+	w.f.Extra = append(before[:len(before):len(before)], "--zone", zone) // the last value counts
+	w.f.Start(node)
+	w.f.Extra = before
+}
+
+// drainZone makes n3 the third zone, and drains it until the alert fires. The command must warn of that.
+func (w *alertWatch) drainZone() {
+	f := w.f
+	f.T.Helper()
+	if err := f.Nodes[2].Stop(); err != nil {
+		f.T.Fatal(err)
+	}
+	w.startInZone(2, "c")
+	f.Ready(2)
+	f.Eventually("n3 has its zone", func() bool { return w.prometheus.firing("RingkvMissingZone") == nil })
+	if out := f.Ringkv("drain", "n3"); !strings.Contains(out, "warning: The cluster would not survive the loss of zone a or b.") {
+		f.T.Errorf("drain printed:\n%s", out)
+	}
+	w.wants("RingkvVitalZone")
+	f.Ringkv("drain", "n3", "--undo")
 }
 
 // slowDown delays the fsyncs of a node by 200 ms while it gets writes, until the alerts fire.
