@@ -19,6 +19,8 @@ type Target struct {
 	// Avoid are nodes that should not lead. A leader on one of them yields to the first voter that can lead and is on none. They
 	// should be the last of Voters.
 	Avoid []ring.NodeID
+	// Zones has the zone of each node, even of one that has left. Nodes without a zone share one, as in ring.Place.
+	Zones map[ring.NodeID]string
 }
 
 // Holds reports whether the target contains id.
@@ -79,9 +81,9 @@ const maxLag = 64
 // NextAction returns the next step from the present members towards the target. It returns the zero Action if there is none or
 // if the group has to wait.
 //
-// The steps are: add a missing replica as a learner; once the learners have caught up, make them voters and remove surplus
-// voters by one joint change; transfer the leadership. The next leader removes the old one. Every step needs a majority of the
-// present voters, so a wrong target costs work, never data.
+// The steps are: add a missing replica as a learner; change the voters (nextVoters); transfer the leadership. A leader never
+// removes itself: the next one does that. Every step needs a majority of the present voters, so a wrong target costs work,
+// never data.
 func NextAction(self ID, cs *raftpb.ConfState, members map[ID]Member, last uint64, t Target) Action {
 	if len(cs.GetVotersOutgoing()) > 0 || len(t.Voters) == 0 {
 		return Action{} // raft or Reconfigure leaves the joint configuration first
@@ -89,14 +91,21 @@ func NextAction(self ID, cs *raftpb.ConfState, members map[ID]Member, last uint6
 	r := reconfigurer{
 		self: self, cs: cs, members: members, last: last,
 		target: t.withPresentIDs(cs, func(id ID) bool { return members[id].Active }),
+		voters: make([]ID, len(cs.GetVoters())),
+	}
+	for i, id := range cs.GetVoters() {
+		r.voters[i] = ID(id)
 	}
 	if id, ok := r.missing(); ok {
 		return Action{Change: change(raftpb.ConfChangeAddLearnerNode, id)}
 	}
-	if cc := r.replaceVoters(); cc != nil {
-		return Action{Change: cc}
+	if changes := r.changesTo(r.nextVoters(self)); len(changes) > 0 {
+		return Action{Change: &raftpb.ConfChangeV2{Changes: changes}}
 	}
-	return Action{Transfer: r.transferee()}
+	if to := r.transferee(); to != 0 {
+		return Action{Transfer: to}
+	}
+	return Action{Transfer: r.interimLeader()}
 }
 
 // reconfigurer computes the next action of the leader self.
@@ -106,9 +115,10 @@ type reconfigurer struct {
 	members map[ID]Member
 	last    uint64
 	target  Target
+	voters  []ID // those of cs
 }
 
-func (r *reconfigurer) voter(id ID) bool   { return slices.Contains(r.cs.GetVoters(), uint64(id)) }
+func (r *reconfigurer) voter(id ID) bool   { return slices.Contains(r.voters, id) }
 func (r *reconfigurer) learner(id ID) bool { return slices.Contains(r.cs.GetLearners(), uint64(id)) }
 
 func (r *reconfigurer) lowDisk(id ID) bool { return slices.Contains(r.target.LowDisk, id.Node()) }
@@ -126,52 +136,23 @@ func (r *reconfigurer) missing() (ID, bool) {
 	return 0, false
 }
 
-// replaceVoters promotes learners that have caught up, and removes members outside the target. It removes old voters only when
-// all voters of the target can take over, so the group never has fewer voters than before, and only if the remaining ones have
-// a majority that has caught up.
-func (r *reconfigurer) replaceVoters() *raftpb.ConfChangeV2 {
-	cc := &raftpb.ConfChangeV2{}
-	settled := 0
-	for _, id := range r.target.Voters {
-		switch {
-		case r.voter(id):
-			settled++
-		case r.caughtUp(id):
-			settled++
-			cc.Changes = append(cc.Changes, single(raftpb.ConfChangeAddNode, id))
-		}
+// changesTo returns the changes that make next the voters, and that remove the learners outside the target. raft applies several
+// changes through a joint configuration, which needs a majority of the present voters and one of next. So it survives every failure
+// that both survive.
+func (r *reconfigurer) changesTo(next []ID) []*raftpb.ConfChangeSingle {
+	var changes []*raftpb.ConfChangeSingle
+	for _, id := range without(next, r.voters...) {
+		changes = append(changes, single(raftpb.ConfChangeAddNode, id))
 	}
-	all := settled == len(r.target.Voters) && r.remainingQuorum()
-	for _, v := range r.cs.GetVoters() {
-		if id := ID(v); all && id != r.self && !slices.Contains(r.target.Voters, id) {
-			cc.Changes = append(cc.Changes, r.demoteOrDrop(id))
-		}
+	for _, id := range without(r.voters, next...) {
+		changes = append(changes, r.demoteOrDrop(id))
 	}
 	for _, l := range r.cs.GetLearners() {
 		if !r.target.Holds(ID(l)) {
-			cc.Changes = append(cc.Changes, single(raftpb.ConfChangeRemoveNode, ID(l)))
+			changes = append(changes, single(raftpb.ConfChangeRemoveNode, ID(l)))
 		}
 	}
-	if len(cc.Changes) == 0 {
-		return nil
-	}
-	return cc
-}
-
-// remainingQuorum reports whether a majority of the remaining voters has caught up. A dead node keeps its place in the target
-// if there is no other node for it. Then the surplus voter is still needed.
-func (r *reconfigurer) remainingQuorum() bool {
-	stay := r.target.Voters
-	if !slices.Contains(stay, r.self) {
-		stay = append(slices.Clone(stay), r.self)
-	}
-	ready := 0
-	for _, id := range stay {
-		if r.caughtUp(id) {
-			ready++
-		}
-	}
-	return 2*ready > len(stay)
+	return changes
 }
 
 func (r *reconfigurer) demoteOrDrop(id ID) *raftpb.ConfChangeSingle {
@@ -202,6 +183,27 @@ func (r *reconfigurer) transferee() ID {
 		}
 	}
 	return 0
+}
+
+// interimLeader returns a voter that can take the step which this leader cannot, because it removes this leader. It returns 0 if there
+// is none. A nearly full disk is the last choice, but no obstacle: otherwise a new node could not relieve three full ones.
+//
+// For example, a1 leads a1 b1 c1, the target is a2 b2 c2, and only a2 has caught up. It can only replace a1, so b1 leads for that step.
+func (r *reconfigurer) interimLeader() ID {
+	if slices.Contains(r.target.Voters, r.self) {
+		return 0
+	}
+	var lastChoice ID
+	for _, id := range r.voters {
+		if !r.caughtUp(id) || slices.Contains(r.nextVoters(id), r.self) {
+			continue
+		}
+		if !r.lowDisk(id) && !r.avoided(id) {
+			return id
+		}
+		lastChoice = id
+	}
+	return lastChoice
 }
 
 func (r *reconfigurer) avoided(id ID) bool { return slices.Contains(r.target.Avoid, id.Node()) }

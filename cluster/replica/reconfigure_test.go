@@ -153,10 +153,14 @@ func ids(list []uint64) string {
 }
 
 // parseGroup parses arguments such as self=1.1 voters=(1.1,2.1) learners=(…) outgoing=(…) target=(…) readers=(…) lowdisk=(…)
-// any, and input lines such as "2.1 behind", "2.1 silent" or "2.1 probed".
+// any, and input lines such as "2.1 behind", "2.1 silent" or "2.1 probed". zones=abca puts nodes 1 and 4 into zone a.
 func parseGroup(t *testing.T, d *datadriven.TestData) *group {
 	g := &group{t: t, conf: &raftpb.ConfState{}, members: make(map[replica.ID]replica.Member)}
 	for _, arg := range d.CmdArgs {
+		if arg.Key == "zones" {
+			g.target.Zones = parseZones(arg.Vals[0])
+			continue
+		}
 		list := make([]replica.ID, len(arg.Vals))
 		raw := make([]uint64, len(arg.Vals))
 		for i, v := range arg.Vals {
@@ -195,6 +199,14 @@ func parseGroup(t *testing.T, d *datadriven.TestData) *group {
 		g.members[parseID(t, id)] = m
 	}
 	return g
+}
+
+func parseZones(letters string) map[ring.NodeID]string {
+	zones := make(map[ring.NodeID]string)
+	for i, zone := range letters {
+		zones[ring.NodeID(i+1)] = string(zone)
+	}
+	return zones
 }
 
 func parseID(t *testing.T, s string) replica.ID {

@@ -100,6 +100,7 @@ type placement struct {
 	lowDisk []ring.NodeID   // nodes whose disks are nearly full
 	advice  leaders.Advice
 	weights leaders.Weights
+	zones   map[ring.NodeID]string // includes nodes that have left, since a group may still count their votes
 }
 
 func (pl *placement) setState(s *meta.State) {
@@ -108,6 +109,10 @@ func (pl *placement) setState(s *meta.State) {
 		weights[n.ID] = n.Weight
 	}
 	pl.state, pl.weights = s, weights.IfUneven()
+	pl.zones = make(map[ring.NodeID]string, len(s.Nodes))
+	for _, n := range s.Nodes {
+		pl.zones[n.ID] = n.Zone
+	}
 }
 
 func (pl *placement) target(p ring.PartitionID) replica.Target {
@@ -118,7 +123,7 @@ func (pl *placement) target(p ring.PartitionID) replica.Target {
 	if p == ring.MetaPartition {
 		t = pl.state.MetaTarget()
 	}
-	t.LowDisk = pl.lowDisk
+	t.LowDisk, t.Zones = pl.lowDisk, pl.zones
 	return t
 }
 

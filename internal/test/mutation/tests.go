@@ -42,6 +42,7 @@ func tests() []test {
 		rapid("cluster/readindex", "TestReadsAreLinearizable"),
 		rapid("cluster/worker/lockqueue", "TestNoDeadlock"),
 		rapid("internal/backup/archive", "TestMomentsAgainstModel"),
+		once("cluster/replica", "TestNoStepGivesAZoneHalfOfTheVotes"),
 		once("cluster/internal/keyread", "TestEveryHazardAtEveryStep"),
 		once("api/internal/redis/keyspace", "TestEveryQueueIsSerial"),
 		once("api/client", "TestFollowWithEveryPartialPage"),
