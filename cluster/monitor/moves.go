@@ -166,8 +166,13 @@ func neededBecauseOf(g *worker.GroupMembers, target []ring.NodeID, answers []ans
 	return why
 }
 
-// describeCopy says how far the next of the missing replicas is. One that is being copied comes first.
+// describeCopy says how far the next of the missing replicas is. One that is being copied comes first. One that has arrived comes last:
+// in a group that grows, its vote may wait for another.
 func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answers []answer) {
+	arrived := without(g.Learners, g.Behind)
+	if others := without(missing, arrived); len(others) > 0 {
+		missing = others
+	}
 	for _, id := range missing {
 		i := indexOf(answers, id)
 		if i < 0 {
@@ -179,7 +184,7 @@ func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answ
 			continue
 		}
 		mv.ToNode, mv.WaitsFor = a.node.Name, ""
-		switch learner := slices.Contains(g.Learners, id); {
+		switch {
 		case copying != nil:
 			mv.describeProgress(copying)
 			return
@@ -187,7 +192,7 @@ func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answ
 			mv.Step, mv.WaitsFor = "waiting", a.node.Name+", which is down"
 		case a.report != nil && a.report.Figures != nil && a.report.Figures.DiskLevel > 0, a.report != nil && a.report.Lacks[g.Partition] > 0:
 			mv.Step, mv.WaitsFor = "waiting", "disk space on "+a.node.Name
-		case learner && !slices.Contains(g.Behind, id), slices.Contains(g.Replaying, id):
+		case slices.Contains(arrived, id), slices.Contains(g.Replaying, id):
 			mv.Step, mv.BytesDone = "catching up with new writes", mv.Bytes
 		default:
 			mv.Step, mv.WaitsFor = "waiting", "other raft snapshots to "+a.node.Name

@@ -71,3 +71,19 @@ func TestMoves(t *testing.T) {
 		}
 	}
 }
+
+// A learner that has caught up may wait for the other new replica, so the report is about that one.
+func TestMoveNamesTheReplicaThatHasNotArrived(t *testing.T) {
+	g := &worker.GroupMembers{Voters: []ring.NodeID{1, 2, 3}, Learners: []ring.NodeID{4, 5}, Behind: []ring.NodeID{5}}
+	answers := []answer{
+		{node: meta.Node{ID: 4, Name: "n4"}, alive: true, report: &report{}},
+		{node: meta.Node{ID: 5, Name: "n5"}},
+	}
+	for _, missing := range [][]ring.NodeID{{4, 5}, {5, 4}} {
+		mv := Move{Bytes: 200}
+		mv.describeCopy(g, missing, answers)
+		if mv.ToNode != "n5" || mv.WaitsFor != "n5, which is down" || mv.BytesDone != 0 {
+			t.Errorf("%v are missing: %+v", missing, mv)
+		}
+	}
+}

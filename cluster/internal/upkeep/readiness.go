@@ -180,8 +180,8 @@ func (r *Readiness) firstState() (s *meta.State, current bool) {
 	return nil, false
 }
 
-// catchUpWith waits until this node's replica of p is a voter and has applied an index of its leader. If that is 0, it asks for one. If no
-// leader answers until deadline, it does not wait for the replica.
+// catchUpWith waits until hasApplied holds for an index of the leader of p. If that is 0, it asks for one. If no leader answers until
+// deadline, it does not wait for the replica.
 func (r *Readiness) catchUpWith(p ring.PartitionID, index uint64, deadline time.Time) {
 	if index == 0 {
 		ctx, cancel := r.until(deadline)
@@ -220,7 +220,7 @@ func (r *Readiness) await(done func() bool) {
 	}
 }
 
-// hasApplied reports whether this node's replica of p votes and has applied everything up to index.
+// hasApplied reports whether this node's replica of p has applied everything up to index, and votes unless its vote depends on another node.
 func (r *Readiness) hasApplied(p ring.PartitionID, index uint64) bool {
 	v := r.Engine.View()
 	defer v.Close()
@@ -229,5 +229,27 @@ func (r *Readiness) hasApplied(p ring.PartitionID, index uint64) bool {
 		return false
 	}
 	conf, err := replica.DecodeConf(m.Conf)
-	return err == nil && slices.ContainsFunc(conf.GetVoters(), func(id uint64) bool { return replica.ID(id).Node() == r.Process.ID() })
+	if err != nil {
+		return false
+	}
+	here := func(id uint64) bool { return replica.ID(id).Node() == r.Process.ID() }
+	if slices.ContainsFunc(conf.GetVoters(), here) {
+		return true
+	}
+	s := r.Router.State()
+	return s != nil && slices.ContainsFunc(conf.GetLearners(), here) && needsSecondLearner(s, p, conf.GetVoters(), r.Process.ID())
+}
+
+// needsSecondLearner reports whether a group grows, and one more voter on a node would give that node's zone half of the votes. The leader
+// then promotes the learner only together with one of another zone, which may be dead. For example, a1 b1 c1 grow by a2 and b2 at once.
+func needsSecondLearner(s *meta.State, p ring.PartitionID, voters []uint64, node ring.NodeID) bool {
+	learner, _ := s.Node(node)
+	inZone := 0
+	for _, id := range voters {
+		n, _ := s.Node(replica.ID(id).Node())
+		if n.Zone == learner.Zone {
+			inZone++
+		}
+	}
+	return inZone > 0 && len(voters) == 2*inZone+1 && len(voters) < len(s.Placement[p])
 }
