@@ -3,11 +3,13 @@ package meta_test
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -82,5 +84,73 @@ func TestSpreadMetaVotersMovesAsFewAsNeeded(t *testing.T) {
 	slices.Reverse(s.MetaVoters)
 	if _, err := s.SpreadMetaVoters(); !errors.Is(err, meta.ErrNoChange) {
 		t.Errorf("voters that are spread: %v", err)
+	}
+}
+
+// Leaders keep a group safe only between placements that are. So every epoch must survive the loss of any zone, if its nodes allow that.
+func TestEveryPlacementSurvivesAZoneIfItCan(t *testing.T) {
+	rng := seed.Rand(t)
+	judged := 0
+	for range 40 {
+		s := inZones(t, []int{3, 3, 4, 5, 7, 9}[rng.IntN(6)], "abc")
+		for range 30 {
+			next, err := changeAtRandom(rng, s)
+			if errors.Is(err, meta.ErrNoChange) || errors.Is(err, meta.ErrLastNode) {
+				continue
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			s = next
+			if canSurviveAZone(s) {
+				wantNoVitalZone(t, s)
+				judged++
+			}
+		}
+	}
+	if judged < 200 {
+		t.Errorf("only %d placements could survive a zone", judged)
+	}
+}
+
+// changeAtRandom admits a node, drains one, or regroups. Some nodes have no zone.
+func changeAtRandom(rng *rand.Rand, s *meta.State) (*meta.State, error) {
+	switch rng.IntN(5) {
+	case 0:
+		return s.Drain(s.Nodes[rng.IntN(len(s.Nodes))].ID)
+	case 1:
+		return s.Regroup()
+	}
+	name := fmt.Sprint("n", len(s.Nodes)+1)
+	zone := []string{"a", "b", "c", "a", "b", "c", ""}[rng.IntN(7)]
+	next, _, err := s.Admit(meta.JoinRequest{UUID: name, Name: name, Zone: zone, Weight: 1 + rng.Uint32N(4)}, always)
+	return next, err
+}
+
+// canSurviveAZone reports whether the replicas of a group fit on the nodes with fewer than half in each zone.
+func canSurviveAZone(s *meta.State) bool {
+	nodes := slices.DeleteFunc(s.Present(), func(n meta.Node) bool { return n.State == meta.Draining })
+	replicas := min(s.Replicas, len(nodes))
+	inZone, fit := make(map[string]int), 0
+	for _, n := range nodes {
+		inZone[n.Zone]++
+		if 2*inZone[n.Zone] < replicas {
+			fit++
+		}
+	}
+	return fit >= replicas
+}
+
+func wantNoVitalZone(t *testing.T, s *meta.State) {
+	t.Helper()
+	for _, voters := range slices.Concat(s.Placement, [][]replica.ID{s.MetaVoters}) {
+		inZone := make(map[string]int)
+		for _, id := range voters {
+			n, _ := s.Node(id.Node())
+			inZone[n.Zone]++
+			if 2*inZone[n.Zone] >= len(voters) {
+				t.Fatalf("zone %q has half of %v, on the nodes %+v", n.Zone, voters, s.Nodes)
+			}
+		}
 	}
 }
