@@ -158,9 +158,14 @@ func (s *State) Activate(id ring.NodeID) (*State, error) {
 	})
 }
 
-// SetDown marks a node as down or up. The replicas of a node that is down are placed on other nodes.
+// SetDown marks a node as down or up. The replicas of a node that is down are placed on other nodes. Once it is up, it gets the
+// same partitions again.
 func (s *State) SetDown(id ring.NodeID, down bool) (*State, error) {
-	return s.change(id, (*State).updatePlacement, func(n *Node) bool {
+	place := (*State).placeAsBefore
+	if down {
+		place = func(c *State) (*State, error) { return c.placeWithout(id) }
+	}
+	return s.change(id, place, func(n *Node) bool {
 		ok := n.Down != down
 		n.Down = down
 		return ok
@@ -181,7 +186,7 @@ func (s *State) Remove(id ring.NodeID) (*State, error) {
 func (s *State) drain(id ring.NodeID, remove bool) (*State, error) {
 	placeOnOthers := func(c *State) (*State, error) {
 		if slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.acceptsReplicas() && !n.Down }) {
-			return c.updatePlacement()
+			return c.placeWithout(id)
 		}
 		n, _ := c.Node(id)
 		return nil, fmt.Errorf("node %s: %w", n.Name, ErrLastNode)
@@ -193,9 +198,9 @@ func (s *State) drain(id ring.NodeID, remove bool) (*State, error) {
 	})
 }
 
-// Undrain cancels Drain and Remove. The node gets replicas again, like one that has just joined.
+// Undrain cancels Drain and Remove. The node gets the same partitions again, and is joining until it has them.
 func (s *State) Undrain(id ring.NodeID) (*State, error) {
-	return s.change(id, (*State).updatePlacement, func(n *Node) bool {
+	return s.change(id, (*State).placeAsBefore, func(n *Node) bool {
 		drained := n.State == Draining
 		n.State, n.Removing = Joining, false
 		return drained

@@ -12,10 +12,19 @@ import (
 // keep their IDs; new ones get the new epoch.
 func (s *State) updatePlacement() (*State, error) { return s.placeBy(ring.Place) }
 
-// placeBy is updatePlacement with ring.Place or ring.Regroup.
-func (s *State) placeBy(place func(q, n int, members []ring.Member, prev ring.Placement) (ring.Placement, error)) (*State, error) {
+// placer is ring.Place or ring.Regroup.
+type placer func(q, n int, members []ring.Member, prev ring.Placement) (ring.Placement, error)
+
+// placeBy is updatePlacement with any placer.
+func (s *State) placeBy(place placer) (*State, error) {
+	s.trimFormer(func(own, absent bool) bool { return own && absent }) // a return must not undo this change
+	return s.placeFrom(place, s.ringPlacement())
+}
+
+// placeFrom raises the epoch, and places all replicas as near to start as possible.
+func (s *State) placeFrom(place placer, start ring.Placement) (*State, error) {
 	s.Epoch++
-	next, err := place(s.Partitions, s.Replicas, s.ringMembers(), s.ringPlacement())
+	next, err := place(s.Partitions, s.Replicas, s.ringMembers(), start)
 	if err != nil {
 		return nil, fmt.Errorf("place replicas: %w", err)
 	}

@@ -77,6 +77,11 @@ type State struct {
 	Placement  [][]replica.ID `json:"placement"`  // by partition; the first replica is the preferred leader
 	MetaVoters []replica.ID   `json:"meta_voters"`
 
+	// Former lists, by partition, the nodes that get it back when members that are down or draining return. It is nil while there are no
+	// such members. It begins with the placement from before the first of them; after any other change of the placement it has only
+	// those members. It only saves copies, so it may be dropped. Since feature.FormerPlacements.
+	Former [][]ring.NodeID `json:"former,omitempty"`
+
 	// FirstLevel is set only while a cluster forms: the highest feature level that all founders understand, 0 if one has not told. The
 	// metadata group does not store it. Released builds drop it, and all founders must store the same bytes.
 	FirstLevel feature.Level `json:"first_level,omitempty"`
@@ -104,6 +109,9 @@ func Decode(b []byte) (*State, error) {
 	}
 	if s.Partitions < 1 || len(s.Placement) != s.Partitions {
 		return nil, fmt.Errorf("decode cluster state: %d partitions but %d placements", s.Partitions, len(s.Placement))
+	}
+	if s.Former != nil && len(s.Former) != s.Partitions {
+		return nil, fmt.Errorf("decode cluster state: %d partitions but %d former placements", s.Partitions, len(s.Former))
 	}
 	return s, nil
 }
@@ -183,5 +191,6 @@ func (s *State) clone() *State {
 	c.Nodes = slices.Clone(s.Nodes)
 	c.Placement = slices.Clone(s.Placement)
 	c.MetaVoters = slices.Clone(s.MetaVoters)
+	c.Former = slices.Clone(s.Former)
 	return &c
 }

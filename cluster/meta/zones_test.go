@@ -13,14 +13,18 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// inZones returns a new cluster with a node for each letter, which is its zone.
-func inZones(t *testing.T, replicas int, zones string) *meta.State {
-	t.Helper()
-	var nodes []meta.Node
+// nodesInZones returns a node for each letter, which is its zone.
+func nodesInZones(zones string) (nodes []meta.Node) {
 	for i, z := range zones {
 		nodes = append(nodes, meta.Node{Name: fmt.Sprint("n", i+1), UUID: fmt.Sprint(i), Zone: string(z), Weight: 1})
 	}
-	s, err := meta.Bootstrap("c", 8, replicas, nodes...)
+	return nodes
+}
+
+// inZones returns a new cluster of nodesInZones.
+func inZones(t *testing.T, replicas int, zones string) *meta.State {
+	t.Helper()
+	s, err := meta.Bootstrap("c", 8, replicas, nodesInZones(zones)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,11 @@ func (w *Worker) TransferLeadership(p ring.PartitionID) bool {
 // reports whether it did.
 func (e *elections) transferAway(g *group) bool {
 	if (len(e.placement.advice.Sick) > 0 || e.placement.weights != nil) && g.rep.Leading() {
+		voters := g.rep.Conf().GetVoters()
 		for _, id := range e.placement.rankedTarget(g.id).Voters {
+			if i := slices.Index(nodesOf(voters), id.Node()); i >= 0 {
+				id = replica.ID(voters[i]) // a voter keeps its ID if it loses its place and gets it back
+			}
 			if id != g.rep.ID() && !e.placement.advice.IsSick(id.Node()) && g.rep.TransferLeadershipTo(id) {
 				return true
 			}

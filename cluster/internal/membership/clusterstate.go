@@ -123,6 +123,11 @@ func (c *ClusterState) changeUpgrade(ctx context.Context, fn func(*meta.Upgrade)
 }
 
 func (c *ClusterState) write(ctx context.Context, s *meta.State, version command.Version) (done bool, err error) {
+	if c.level() < feature.FormerPlacements {
+		older := *s
+		older.Former = nil
+		s = &older
+	}
 	return c.replace(ctx, "cluster state", meta.Key, s.Encode, version)
 }
 
