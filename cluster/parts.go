@@ -119,6 +119,7 @@ func (n *Node) buildMonitor() {
 		Alive: n.liveness.Alive, LowDisk: n.disk.LowDiskNodes, Peers: n.peers.Peers, Copies: n.snapshots.Copies, Received: n.snapshots.Received,
 		DataBytes: n.engine.DiskBytes, Damaged: func() int { return n.scrubber.Stats().Damaged }, Unequal: n.unequalPartitions,
 		Lacks:          n.snapshots.Lacks,
+		View:           n.engine.View,
 		MetadataBehind: n.tokens.Behind,
 		Archives:       n.archiveLags,
 		ConsumerGroups: n.consumers.List,

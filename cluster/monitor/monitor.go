@@ -33,6 +33,7 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 const (
@@ -77,6 +78,8 @@ type Config struct {
 
 	WrongAddresses func() []health.WrongAddress // see health.Figures
 
+	View func() engine.View // nil: the size of a partition is that of its keys and values
+
 	Traffic *traffic.Board // nil: reports have no clients
 
 	Jobs  *jobs.Board
@@ -88,6 +91,7 @@ type Monitor struct {
 	cfg     Config
 	method  router.Method[query, report]
 	flights singleflight.Group
+	sizer   sizer
 
 	settled atomic.Uint32 // epoch of a placement that all groups were found to match
 
@@ -137,7 +141,8 @@ func (m *Monitor) Run() {
 type query struct {
 	Health bool      `json:"health,omitempty"` // asks for the groups, copies and figures
 	Load   bool      `json:"load,omitempty"`
-	End    time.Time `json:"end,omitzero"` // of the last of Steps
+	Sizes  bool      `json:"sizes,omitempty"` // asks for those of all groups that the node leads
+	End    time.Time `json:"end,omitzero"`    // of the last of Steps
 	Steps  int       `json:"steps,omitempty"`
 }
 
@@ -153,6 +158,7 @@ type report struct {
 	Missing map[ring.NodeID]int64 `json:"missing,omitempty"` // nodes without a stream to this one, and for how many milliseconds
 
 	Lacks map[ring.PartitionID]int64 `json:"lacks,omitempty"` // see Config.Lacks
+	Sizes map[ring.PartitionID]size  `json:"sizes,omitempty"` // see reportSizes; released builds leave it out
 
 	Samples   []*history.Sample `json:"samples,omitempty"` // of the steps in question, null for those that are not known
 	DiskFree  int64             `json:"disk_free,omitempty"`
@@ -177,7 +183,8 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 	if !q.Health {
 		return r, nil
 	}
-	if s := m.cfg.Router.State(); s != nil {
+	s := m.cfg.Router.State()
+	if s != nil {
 		r.Epoch = s.Epoch
 	}
 	groups, err := executor.Ask(ctx, m.cfg.Executor, (*worker.Worker).GroupMembers)
@@ -185,6 +192,9 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 		return report{}, err
 	}
 	r.Groups, r.Copies, r.Figures, r.Missing = groups, m.cfg.Copies(), m.nodeFigures(time.Now()), make(map[ring.NodeID]int64)
+	if s != nil {
+		r.Sizes = m.reportSizes(s, groups, q.Sizes)
+	}
 	if m.cfg.Lacks != nil {
 		r.Lacks = m.cfg.Lacks()
 	}

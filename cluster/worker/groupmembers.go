@@ -25,7 +25,7 @@ type GroupMembers struct {
 	Replaying []ring.NodeID `json:"replaying,omitempty"` // those of Behind that have a copy, and get the entries that were written meanwhile
 	Paced     bool          `json:"paced,omitempty"`     // writes wait for a copy
 
-	// Of a group that this node leads, after AddContention:
+	// Of a group that this node leads; Locks and Txns only after AddContention:
 	Locks     []WaitingLock `json:"locks,omitempty"`      // that clients wait for
 	HeldLocks int           `json:"held_locks,omitempty"` // client locks with a holder
 	Txns      []OpenTxn     `json:"txns,omitempty"`
@@ -103,6 +103,7 @@ func (g *group) describeLed(m *GroupMembers) {
 	m.Paced = g.lead.pacing()
 	meta := g.part.Meta()
 	m.Keys, m.Bytes = meta.Live()
+	m.HeldLocks, _ = g.part.Leases().Count()
 }
 
 // behind lists the members that raft still probes or sends a snapshot to. Whether a member was active lately says nothing here: raft

@@ -67,7 +67,6 @@ func (w *Worker) AddContention(members []GroupMembers) {
 		m := &members[i]
 		if g := w.replicas.groups[m.Partition]; m.Leads && g.lead != nil {
 			m.Locks, m.Txns = g.waitingLocks(), g.lead.openTxns()
-			m.HeldLocks, _ = g.part.Leases().Count()
 		}
 	}
 }

@@ -76,7 +76,7 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 	if err != nil {
 		return Plan{}, err
 	}
-	hot, err := m.monitor.Hot(ctx)
+	hot, err := m.monitor.Sizes(ctx)
 	if err != nil {
 		return Plan{}, err
 	}

@@ -63,7 +63,7 @@ func (m *Members) planRegroup(ctx context.Context, now *meta.State, copyRate int
 		return nil, Plan{}, fmt.Errorf(`%w: replicas of %d of %d partitions are moving. Regroup once they have arrived; `+
 			`"ringkv status --watch" shows the progress`, ErrChangeUnderWay, len(moves), now.Partitions)
 	}
-	hot, err := m.monitor.Hot(ctx)
+	hot, err := m.monitor.Sizes(ctx)
 	if err != nil {
 		return nil, Plan{}, err
 	}
