@@ -210,6 +210,14 @@ func (c *conn) send(data []byte) {
 	c.peer.in = append(c.peer.in, segment{data, time.Now().Add(d), n.links[r].Cut})
 	c.peer.unread += len(data)
 	c.sent += len(data)
+	n.carried[r] += len(data)
+}
+
+// Carried returns how many bytes were ever written to streams from one address to another.
+func (n *Network) Carried(from, to netip.Addr) int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.carried[route{from, to}]
 }
 
 // Sent returns how many bytes the host has written to the streams that are open.

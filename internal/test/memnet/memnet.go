@@ -41,6 +41,7 @@ type Network struct {
 	apart    map[route]time.Duration // one way; see SetDistance
 	hosts    map[netip.Addr]*Host    // the latest for each address
 	conns    map[*conn]bool          // those that are not closed
+	carried  map[route]int           // bytes of streams
 	lastPort uint16
 	packets  int // that were sent
 }
@@ -50,6 +51,7 @@ func New(seed uint64, latency time.Duration) *Network {
 	return &Network{
 		latency: latency, rng: rand.New(rand.NewPCG(seed, 0)),
 		links: map[route]Link{}, apart: map[route]time.Duration{}, hosts: map[netip.Addr]*Host{}, conns: map[*conn]bool{},
+		carried: map[route]int{},
 	}
 }
 
