@@ -23,6 +23,7 @@ const (
 	// All partitions share clusterSamples records of each kind. The errors of many partitions cancel out.
 	clusterSamples = 8192
 	leastSamples   = 64
+	mostSamples    = 1024
 )
 
 // size is all that a replica stores, as storage.EstimateSize finds it. It travels as JSON.
@@ -87,7 +88,7 @@ type hidden struct {
 func (m *Monitor) reportSizes(s *meta.State, groups []worker.GroupMembers, all bool) map[ring.PartitionID]size {
 	var wanted []*worker.GroupMembers
 	for i := range groups {
-		if g := &groups[i]; g.Leads && int(g.Partition) < s.Partitions && (all || mayBeCopied(s, g)) {
+		if g := &groups[i]; g.Leads && int(g.Partition) < s.Partitions && (all || m.mayBeCopied(s, g)) {
 			wanted = append(wanted, g)
 		}
 	}
@@ -100,12 +101,12 @@ func (m *Monitor) reportSizes(s *meta.State, groups []worker.GroupMembers, all b
 	}
 	v := m.cfg.View()
 	defer v.Close()
-	m.sizer.refresh(v, wanted, max(clusterSamples/s.Partitions, leastSamples), maxAge)
+	m.sizer.refresh(v, wanted, min(max(clusterSamples/s.Partitions, leastSamples), mostSamples), maxAge)
 	return m.sizer.sizes(wanted)
 }
 
-func mayBeCopied(s *meta.State, g *worker.GroupMembers) bool {
-	return len(g.Behind) > 0 || len(g.Damaged) > 0 || isMoving(s, g)
+func (m *Monitor) mayBeCopied(s *meta.State, g *worker.GroupMembers) bool {
+	return slices.ContainsFunc(g.Behind, m.cfg.Alive) || len(g.Damaged) > 0 || isMoving(s, g)
 }
 
 // refresh measures those groups whose last measurement is at least maxAge old, the oldest first, until measureFor has passed.
