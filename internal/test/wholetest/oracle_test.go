@@ -48,8 +48,10 @@ type fault struct {
 	since    time.Duration
 	reported bool // health has had a problem after oracleGrace
 
-	// An answer without a problem after oracleGrace convicts health only if a later check finds the condition still false.
-	denial   string
+	// A denial is an answer without a problem after oracleGrace. The condition may have been true just then, between two checks. So the
+	// oracle asks that node again, and convicts health if a check after the second denial still finds the condition false.
+	denials  int
+	denial   string // the last one
 	deniedAt time.Duration
 }
 
@@ -75,12 +77,7 @@ func (w *world) startOracle(servesKeys bool) *oracle {
 	}
 	o.require(condition{kind: "groups survive the loss of a node"}, nil, func() error { return o.checkGroups(byNode) })
 	o.require(condition{kind: "groups survive the loss of a zone"}, nil, func() error { return o.checkGroups(byZone) })
-	rng := seed.New(w.shape.seed, "oracle")
-	o.running.Go(func() {
-		for routine.Sleep(o.ctx, oracleInterval) {
-			o.ask(rng)
-		}
-	})
+	o.running.Go(func() { o.keepAsking(seed.New(w.shape.seed, "oracle")) })
 	return o
 }
 
@@ -148,26 +145,38 @@ func (o *oracle) note(c condition, began time.Duration, err error) {
 		return
 	case f == nil:
 		o.faults[c] = &fault{since: o.now()}
-	case f.denial != "" && began >= f.deniedAt:
+	case f.denials > 1 && began >= f.deniedAt:
 		o.fail("health is silent, although %q has been false for %v: %v. At %.1f %s", c.kind, (f.deniedAt - f.since).Round(time.Second), err,
 			f.deniedAt.Seconds(), f.denial)
 	}
 	o.line("oracle: %q is false: %.300v", c.kind, err)
 }
 
-// ask asks some member for health, and holds the answer against the conditions that have been false for long enough.
-func (o *oracle) ask(rng *rand.Rand) {
-	members := o.members()
-	if len(members) == 0 {
-		return
+// keepAsking asks random members for health, and the same one again after a denial.
+func (o *oracle) keepAsking(rng *rand.Rand) {
+	var at *observed
+	denied := false
+	for routine.Sleep(o.ctx, oracleInterval) {
+		members := o.members()
+		if len(members) == 0 {
+			continue
+		}
+		if !denied {
+			at = pick(rng, members...)
+		}
+		denied = o.ask(at)
 	}
-	at, asked := pick(rng, members...), o.now()
+}
+
+// ask holds an answer of health against the conditions that have been false for long enough. It reports whether that is a denial.
+func (o *oracle) ask(at *observed) (denied bool) {
+	asked := o.now()
 	ctx, cancel := context.WithTimeout(o.ctx, patience)
 	defer cancel()
 	h, err := at.client.Health(ctx)
 	if err != nil {
 		o.add("oracle: questions without an answer", 1)
-		return
+		return false
 	}
 	o.line("oracle: %s says %s: %s", at.name, h.State, h.Summary)
 	healthy := h.State == api.HealthOK
@@ -181,11 +190,14 @@ func (o *oracle) ask(rng *rand.Rand) {
 	for c, f := range o.faults {
 		switch {
 		case asked < f.since+oracleGrace:
-		case healthy && f.denial == "":
+		case healthy && f.denials < 2:
+			f.denials++
 			f.denial, f.deniedAt = fmt.Sprintf("%s said: %s %s", at.name, h.Summary, h.Effect), o.now()
+			denied = true
 		case !healthy && !f.reported:
 			f.reported = true
 			o.add(fmt.Sprintf("oracle: lasting faults with a problem in health, against %q", c.kind), 1)
 		}
 	}
+	return denied
 }
