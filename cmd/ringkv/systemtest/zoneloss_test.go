@@ -35,12 +35,13 @@ func TestZoneIsKilledWhileReplicasMove(t *testing.T) {
 	for _, step := range []struct {
 		join []int // none: regroup
 		kill string
+		half bool // the kill waits for a half moved partition. In the other steps too few move twice to rely on that
 	}{
-		{[]int{4, 3}, "a"},
-		{[]int{5}, "c"},
-		{[]int{8, 6}, "a"},
-		{[]int{7}, "b"},
-		{nil, "a"},
+		{[]int{4, 3}, fastZone, true},
+		{[]int{5}, "c", false},
+		{[]int{8, 6}, fastZone, false},
+		{[]int{7}, "b", false},
+		{nil, fastZone, true},
 	} {
 		before := z.placement()
 		if step.join == nil {
@@ -49,7 +50,10 @@ func TestZoneIsKilledWhileReplicasMove(t *testing.T) {
 		for _, i := range step.join {
 			z.join(i)
 		}
-		moving := z.awaitCopies(before, step.kill)
+		if step.half && step.join != nil {
+			z.Ready(step.join[len(step.join)-1]) // the new node of the fast zone has its votes
+		}
+		moving := z.awaitCopies(before, step.half)
 		t.Logf("killing zone %s of %d nodes while %d partitions move", step.kill, len(z.members), moving)
 		z.loseZone(step.kill)
 		z.awaitEndOfMoves()
@@ -142,29 +146,28 @@ func (z *zonedCluster) placement() []api.Partition {
 	return ring.Partitions
 }
 
-// awaitCopies waits until a slow copy is in its second half, and returns the number of partitions that move. If the fast zone is to be
-// killed, it must have all its new replicas, and one of their partitions must still lack a replica in another zone.
-func (z *zonedCluster) awaitCopies(before []api.Partition, kill string) int {
+// awaitCopies waits until a copy is under way, and returns the number of partitions that move. With half, a partition with a new
+// replica in the fast zone must still lack one in another zone.
+func (z *zonedCluster) awaitCopies(before []api.Partition, half bool) int {
 	copying := func(m api.Move) bool {
-		return m.BytesPerSecond > 0 && m.BytesDone >= m.Bytes/2 && m.BytesDone < m.Bytes
+		return m.BytesPerSecond > 0 && m.BytesDone < m.Bytes
 	}
-	toFastZone := func(m api.Move) bool { return m.ToNode != "" && z.zoneOf(m.ToNode) == fastZone }
 	halfMoved := func(m api.Move) bool {
 		arrived := func(name string) bool {
 			return z.zoneOf(name) == fastZone && slices.Contains(m.From, name) && !slices.Contains(before[m.Partition].Replicas, name)
 		}
-		return m.ToNode != "" && m.BytesDone < m.Bytes && slices.ContainsFunc(m.To, arrived)
+		return m.ToNode != "" && z.zoneOf(m.ToNode) != fastZone && m.BytesDone < m.Bytes && slices.ContainsFunc(m.To, arrived)
 	}
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); z.Pause(50 * time.Millisecond) {
 		moves, err := z.client.Moves(z.T.Context())
 		if err != nil || !slices.ContainsFunc(moves, copying) {
 			continue
 		}
-		if kill != fastZone || !slices.ContainsFunc(moves, toFastZone) && slices.ContainsFunc(moves, halfMoved) {
+		if !half || slices.ContainsFunc(moves, halfMoved) {
 			return len(moves)
 		}
 	}
-	z.T.Fatalf("no replicas were on the move for the kill of zone %s", kill)
+	z.T.Fatal("the moves never reached the point at which the zone is to be killed")
 	return 0
 }
 
