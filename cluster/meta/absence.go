@@ -51,8 +51,24 @@ func (s *State) placeAsBefore() (*State, error) {
 			r.add(c.partition, c.node)
 		}
 	}
+	for p, nodes := range r.start.Replicas {
+		s.keepLeader(p, nodes)
+	}
 	s.trimFormer(func(own, absent bool) bool { return own || absent })
 	return s.placeFrom(ring.Place, r.start)
+}
+
+// keepLeader puts the present leader of a partition first among nodes, unless the former one is known and first. ring.Place takes the
+// first node for the leader, and the order of the claims would change most leaders of the cluster.
+func (s *State) keepLeader(p int, nodes []ring.NodeID) {
+	i := slices.Index(nodes, s.Placement[p][0].Node())
+	if i <= 0 {
+		return
+	}
+	known := s.Former != nil && len(s.Former[p]) >= len(s.Placement[p]) // a trimmed list may begin with any node
+	if !known || nodes[0] != s.Former[p][0] {
+		nodes[0], nodes[i] = nodes[i], nodes[0]
+	}
 }
 
 // trimFormer keeps some nodes of each partition in Former, and drops it if nobody is absent. own is false for a node that only stood in.

@@ -143,6 +143,41 @@ func TestZoneReturnsAfterAChangeOfMembers(t *testing.T) {
 	}
 }
 
+// After a join, and below feature.FormerPlacements, the former leaders are not known. A return must then not shuffle the present ones.
+func TestReturnKeepsTheLeadersOfOtherNodes(t *testing.T) {
+	const returning = 3
+	for name, forget := range map[string]func(*absences){
+		"a node has joined": func(a *absences) {
+			s, _, err := a.s.Admit(meta.JoinRequest{UUID: "new", Name: "new", Zone: "a", Weight: 1}, nil)
+			a.adopt(s, err)
+		},
+		"the former placement was dropped": func(a *absences) { a.s.Former = nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newAbsences(t, 1024, 3, "abc")
+			for i := range 27 { // the replicas of a grown cluster differ in age
+				name := fmt.Sprint("joined", i)
+				s, _, err := a.s.Admit(meta.JoinRequest{UUID: name, Name: name, Zone: string("abc"[i%3]), Weight: 1}, nil)
+				a.adopt(s, err)
+			}
+			a.setDown(true, returning)
+			forget(a)
+			before := a.s
+			a.setDown(false, returning)
+			changed := 0
+			for p, ids := range a.s.Placement {
+				if ids[0] != before.Placement[p][0] {
+					changed++
+				}
+			}
+			share := a.s.Partitions / len(a.s.Nodes)
+			if changed > 3*share {
+				t.Errorf("%d leaders have changed, and the node needs %d", changed, share)
+			}
+		})
+	}
+}
+
 func TestDecodeRefusesAShortFormerPlacement(t *testing.T) {
 	if _, err := meta.Decode([]byte(`{"partitions":2,"placement":[[],[]],"former":[[1]]}`)); err == nil {
 		t.Error("no error")
