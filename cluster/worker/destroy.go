@@ -24,11 +24,20 @@ type GCCandidate struct {
 func (w *Worker) GCCandidates() []GCCandidate {
 	var out []GCCandidate
 	for _, g := range w.replicas.sorted {
-		if w.placement.state != nil && !g.installing() && !g.rep.Leading() && !w.placement.target(g.id).Holds(g.rep.ID()) {
+		if w.placement.state != nil && !g.installing() && !g.rep.Leading() && !g.hasPlace() {
 			out = append(out, GCCandidate{Partition: g.id, Replica: g.rep.ID()})
 		}
 	}
 	return out
+}
+
+// hasPlace reports whether the placement has this replica, or the group has kept it instead of a newer one on this node (see
+// replica.NextAction). A voter that was removed without noticing also has its own ID among the voters. But no leader addresses it, so it
+// campaigns after an election timeout and forgets its leader. A damaged one may never campaign.
+func (g *group) hasPlace() bool {
+	id, t := g.rep.ID(), g.host.placement.target(g.id)
+	follows := g.healthy() && g.rep.Leader() != 0 && slices.Contains(g.rep.Conf().GetVoters(), uint64(id))
+	return t.Holds(id) || follows && replica.IsOn(t.Voters, id.Node())
 }
 
 // DestroyReplica destroys the replica with this ID, if it exists. The caller must know from the group's leader that the replica

@@ -1,6 +1,7 @@
 package worker_test
 
 import (
+	"slices"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -32,6 +33,30 @@ func TestNotNeeded(t *testing.T) {
 	m.reconfigure(ring.MetaPartition, 22, &raftpb.ConfChangeV2{})
 	if !m.worker.NotNeeded() {
 		t.Error("a learner of the metadata group is needed")
+	}
+}
+
+// A node has lost its place and got it back, so the placement has a newer ID than its voter. While a leader addresses that voter, the group
+// has kept it. Otherwise the group may have removed it, and it must make way for the new one.
+func TestKeptVoterIsNoCandidateForGC(t *testing.T) {
+	const electionTicks = 10
+	isCandidate := func(m *testNode) bool {
+		return slices.Contains(m.worker.GCCandidates(), worker.GCCandidate{Partition: 0, Replica: follower})
+	}
+	m := newSurvivor(t, follower, electionTicks)
+	m.setPlacement(follower, leader, replica.MakeID(follower.Node(), follower.Epoch()+1), other)
+	if isCandidate(m) {
+		t.Error("the node would ask its leader for ever whether to destroy a voter")
+	}
+	m.campaignTicks(2*electionTicks + 1)
+	if !isCandidate(m) {
+		t.Error("a voter that no leader addresses would stay for ever")
+	}
+
+	m = newSurvivor(t, follower, electionTicks)
+	m.setPlacement(follower, leader, newMember, other)
+	if !isCandidate(m) {
+		t.Error("a voter whose node has no place is no candidate")
 	}
 }
 
