@@ -65,9 +65,11 @@ func (f *Facts) partitionsWhere(match func(*Partition) bool) (out []*Partition) 
 	return out
 }
 
-// down are the nodes that do not run and are missed: those that are removed, or were drained, are not.
+// down are the nodes that do not run and are missed: those that are removed, or were drained of all votes, are not.
 func (f *Facts) down() []int {
-	return f.nodesWhere(func(i int, n *Node) bool { return !n.Alive && !n.Removing && (!n.Draining || f.replicasOn(i) > 0) })
+	return f.nodesWhere(func(i int, n *Node) bool {
+		return !n.Alive && !n.Removing && (!n.Draining || f.replicasOn(i) > 0 || f.Metadata.votes(i))
+	})
 }
 
 // takers is the number of nodes that run and take data.

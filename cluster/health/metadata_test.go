@@ -36,3 +36,45 @@ func TestMetadataWithoutMajorityIsAnOutage(t *testing.T) {
 		t.Errorf("clients are told: %s", got)
 	}
 }
+
+// Every partition has three complete replicas, but the loss of one node would stop a group.
+func TestOneNodeCouldStopAGroup(t *testing.T) {
+	const (
+		metadata  = "few_replicas: The metadata group has fewer than 3 replicas."
+		partition = "few_replicas: The loss of one node would stop 1 of 8 partitions."
+	)
+	for name, c := range map[string]struct {
+		change func(f *health.Facts)
+		want   string
+	}{
+		"the metadata group has two voters": {func(f *health.Facts) { f.Metadata.Voters = []int{0, 1} }, metadata},
+		"one of its voters is behind":       {func(f *health.Facts) { f.Metadata.Behind = []int{2} }, metadata},
+		"one of its voters is dead and removed": {func(f *health.Facts) {
+			f.Metadata.Voters = []int{0, 1, 3}
+			stop(f, 3)
+			f.Nodes[3].Draining, f.Nodes[3].Removing = true, true
+		}, metadata},
+		"one of its voters is drained and stopped": {func(f *health.Facts) {
+			f.Metadata.Voters = []int{0, 1, 3}
+			stop(f, 3)
+			f.Nodes[3].Draining = true
+		}, "node_down: n4 is down. All keys are available and no data is lost."},
+		"a fourth voter is dead and removed": {func(f *health.Facts) {
+			f.Partitions[0].Voters = []int{0, 1, 2, 3}
+			stop(f, 3)
+			f.Nodes[3].Draining, f.Nodes[3].Removing = true, true
+		}, partition},
+		"a fourth voter has left": {func(f *health.Facts) { f.Partitions[0].Left = 1 }, partition},
+		"a fourth voter runs":     {func(f *health.Facts) { f.Partitions[0].Voters = []int{0, 1, 2, 3} }, ""},
+	} {
+		f := inZones("----", 0, 1, 2)
+		c.change(f)
+		var got []string
+		for _, p := range health.Judge(f).Problems {
+			got = append(got, p.Code+": "+p.Summary)
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

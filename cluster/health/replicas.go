@@ -23,12 +23,14 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 	if slices.ContainsFunc(f.Partitions, func(p Partition) bool { return len(p.Damaged) > 0 && f.complete(&p) < f.Replicas }) {
 		c.State = Warning
 	}
-	if short == 0 {
-		return c, nil
+	if short > 0 {
+		c.State = Warning
 	}
-	c.State = Warning
 	if len(f.down())+len(f.silent()) > 0 {
 		return c, nil
+	}
+	if short == 0 {
+		return c, f.weakGroups()
 	}
 	p := Problem{Code: "few_replicas", State: Warning, Summary: fmt.Sprintf("%s %s fewer than %s.", count(short, "partition"), have(short), count(f.Replicas, "replica"))}
 	taking := f.takers()
@@ -51,6 +53,24 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 	}
 	p.Steps = []Step{{Text: "Don't stop a node until they are complete."}}
 	return c, []Problem{p}
+}
+
+// weakGroups finds groups that tolerate too few failures although no partition lacks a replica. A voter on a node that was removed
+// raises the majority without helping to reach it: with three running voters of four, all three are needed.
+func (f *Facts) weakGroups() []Problem {
+	needAll := f.partitionsWhere(func(p *Partition) bool { return !p.abandoned() && 2*(f.current(p)-1) <= len(p.Voters)+p.Left })
+	p := Problem{Code: "few_replicas", State: Warning, Steps: []Step{{Text: "Don't stop a node until this problem clears."}}}
+	switch {
+	case f.Replicas > 2 && len(needAll) > 0:
+		p.Summary = fmt.Sprintf("The loss of one node would stop %s.", f.describeGroups(needAll))
+		p.Effect = "Voters that are behind or on removed nodes count toward the majority until they are replaced."
+	case len(f.Metadata.Voters) > 0 && !f.metadataLost() && f.current(&f.Metadata) < f.Replicas:
+		p.Summary = fmt.Sprintf("The metadata group has fewer than %s.", count(f.Replicas, "replica"))
+		p.Effect = "If it loses its majority, nodes can't be added, removed or replaced."
+	default:
+		return nil
+	}
+	return []Problem{p}
 }
 
 // checkCopySpace finds nodes that refuse a copy of a replica because it does not fit. checkDisks reports those that are nearly full.

@@ -46,7 +46,7 @@ func TestZones(t *testing.T) {
 		},
 		{"a node is down", inZones("abcabc", 0, 1, 2), func(f *health.Facts) { stop(f, 2) }, "node_down"},
 		{"no majority", inZones("abcabc", 0, 1, 3), func(f *health.Facts) { stop(f, 0, 3) }, "no_quorum no_metadata_quorum node_down"},
-		{"a voter of the metadata group lacks writes", inZones("abc", 0, 1, 2), func(f *health.Facts) { f.Metadata.Behind = []int{2} }, anyNode},
+		{"a voter of the metadata group lacks writes", inZones("abc", 0, 1, 2), func(f *health.Facts) { f.Metadata.Behind = []int{2} }, "few_replicas"},
 		{
 			"replicas are copied", inZones("abcabc", 0, 1, 2),
 			func(f *health.Facts) {
@@ -77,7 +77,7 @@ func TestZones(t *testing.T) {
 		},
 		{
 			"a voter has left", inZones("abcabc", 0, 1, 2), func(f *health.Facts) { f.Partitions[0].Left = 1 },
-			"vital_zone: 1 raft group depends on zone a, b or c. The loss of zone a would stop 1 of 8 partitions. " +
+			"few_replicas vital_zone: 1 raft group depends on zone a, b or c. The loss of zone a would stop 1 of 8 partitions. " +
 				"The loss of zone b would stop 1 of 8 partitions. The loss of zone c would stop 1 of 8 partitions. " +
 				"Their replicas are still being copied. Don't stop nodes in zone a, b or c until the replicas have arrived.",
 		},
