@@ -118,6 +118,7 @@ type Monitor struct {
 func New(cfg Config) *Monitor {
 	m := &Monitor{cfg: cfg, since: make(map[string]time.Time)}
 	cfg.Router.SetMajority(m.HasMajority)
+	cfg.Router.SetSick(func(id ring.NodeID) bool { return m.verdict(id).Node == id })
 	m.method = router.RegisterJSON(cfg.Router, router.NumberReport, m.report)
 	return m
 }

@@ -72,9 +72,7 @@ const (
 
 	NumberCopyProgress Number = 49 // progress of a raft snapshot that the caller receives, as JSON → nothing; since level 16
 
-	NumberReplicaIndex Number = 50 // nothing → index that the node's replica has applied, u64, unconfirmed; since level 16
-
-	maxNumber = NumberReplicaIndex
+	maxNumber = NumberCopyProgress
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

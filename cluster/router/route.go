@@ -27,6 +27,9 @@ const (
 // time out. But gossip can be wrong for a moment, or the nodes just restart.
 const patience = 800 * time.Millisecond
 
+// zoneDetour is by how much the round trip to a replica in this node's zone may exceed that to the leader.
+const zoneDetour = 2 * time.Millisecond
+
 // Options say how a request is routed.
 type Options struct {
 	Repeatable bool // retry also if an earlier attempt may have had an effect: reads, and commands that may be applied twice
@@ -102,15 +105,49 @@ func (r *Router) staleSources(p ring.PartitionID) []ring.NodeID {
 			nodes = append(nodes, id)
 		}
 	}
+	leader := r.Leader(p)
 	if slices.Contains(placed, r.self()) {
 		add(r.self())
+	} else {
+		add(r.replicaInZone(placed, leader))
 	}
-	add(r.Leader(p))
+	add(leader)
 	for _, id := range placed {
 		add(id)
 	}
 	add(r.self())
 	return nodes
+}
+
+// replicaInZone returns one of placed that is in this node's zone, since traffic between zones costs time and money. It returns 0 if the
+// leader is in that zone too, or if no such node is fit to answer.
+func (r *Router) replicaInZone(placed []ring.NodeID, leader ring.NodeID) ring.NodeID {
+	s := r.State()
+	if s == nil {
+		return 0
+	}
+	self, _ := s.Node(r.self())
+	inZone := func(id ring.NodeID) bool {
+		n, _ := s.Node(id)
+		return n.Zone == self.Zone
+	}
+	if self.Zone == "" || inZone(leader) {
+		return 0
+	}
+	for _, id := range placed {
+		if inZone(id) && r.canStandIn(id, leader) {
+			return id
+		}
+	}
+	return 0
+}
+
+// canStandIn reports whether a node would answer a stale read about as well as the leader. Without a stream to the leader it gets no writes.
+func (r *Router) canStandIn(id, leader ring.NodeID) bool {
+	if !r.peers.Connected(id) || r.isSick != nil && r.isSick(id) {
+		return false
+	}
+	return leader == 0 || slices.Contains(r.reach.load()[id], leader) && r.RoundTrip(id) <= r.RoundTrip(leader)+zoneDetour
 }
 
 func (r *Router) lostMajority(p ring.PartitionID) bool {

@@ -44,6 +44,7 @@ type Router struct {
 	reach       *reach
 	roundTrips  roundTrips
 	hasMajority func(ring.PartitionID) bool // see SetMajority; nil: every partition has one
+	isSick      func(ring.NodeID) bool      // see SetSick; nil: no node is
 	handlers    [maxNumber + 1]Handler
 	async       [maxNumber + 1]AsyncHandler
 }
@@ -67,6 +68,10 @@ func (r *Router) Connect(peers *transport.Transport) { r.peers = peers }
 // SetMajority sets a function that reports whether enough replicas of a partition run to elect a leader. It must be called before requests
 // are sent.
 func (r *Router) SetMajority(has func(ring.PartitionID) bool) { r.hasMajority = has }
+
+// SetSick sets a function that reports whether a node is sick, so that stale reads do not prefer it. It must be called before requests
+// are sent.
+func (r *Router) SetSick(is func(ring.NodeID) bool) { r.isSick = is }
 
 // Handler answers another node's request. body is what follows the partition.
 type Handler func(ctx context.Context, from ring.NodeID, p ring.PartitionID, body []byte) ([]byte, error)

@@ -86,7 +86,6 @@ const (
 	BlockRuns     Level = 16 // a backup may ask a node for several blocks in one request
 
 	FormerPlacements Level = 16 // the cluster state notes the partitions of members that are down or draining
-	ZoneReads        Level = 16 // a stale get may name the log index that the replica must have applied
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

@@ -55,30 +55,17 @@ func byValue[T any](appendTo func(dst []byte, v *T) []byte) func(T) []byte {
 type getRequest struct {
 	key   []byte
 	stale bool
-	floor uint64 // of a stale read: the replica must have applied this index. Since feature.ZoneReads
 }
 
-// staleWithFloor is the first byte of a getRequest with a floor.
-const staleWithFloor = 2
-
-// encodeGet encodes a byte, 1 for a stale read, or staleWithFloor and the floor. Then comes the key, to the end.
+// encodeGet encodes a byte, 1 for a stale read, and the key to the end.
 func encodeGet(p ring.PartitionID, r getRequest) []byte {
 	b := router.AppendPartition(make([]byte, 0, 3+len(r.key)), p)
-	if r.floor > 0 {
-		return append(binary.AppendUvarint(append(b, staleWithFloor), r.floor), r.key...)
-	}
 	return append(append(b, codec.BoolByte(r.stale)), r.key...)
 }
 
 func decodeGet(b []byte) (getRequest, error) {
 	d := codec.NewDecoder(b)
-	kind := d.Byte()
-	r := getRequest{stale: kind == 1 || kind == staleWithFloor}
-	if kind == staleWithFloor {
-		r.floor = d.Uvarint()
-	}
-	r.key = d.Next(len(d.Rest))
-	return Decoded(&d, r)
+	return Decoded(&d, getRequest{stale: d.Byte() == 1, key: d.Next(max(len(b)-1, 0))})
 }
 
 func encodeItem(it Item) []byte {

@@ -64,7 +64,6 @@ func (w *Write) command(prefix ...byte) []byte {
 type Store struct {
 	cfg    Config
 	get    router.Method[getRequest, Item]
-	zone   *zoneReads
 	pauses *rangeread.Pauses
 }
 
@@ -72,7 +71,6 @@ type Store struct {
 func NewStore(cfg Config) *Store {
 	s := &Store{cfg: cfg, pauses: rangeread.NewPauses(sched.System{})}
 	s.get = router.Register(cfg.Router, router.NumberGet, encodeGet, decodeGet, encodeItem, decodeItem, s.getLocal)
-	s.zone = s.newZoneReads()
 	// A command of another node is applied without a copy, and writeAt sends one without this method.
 	router.Register(cfg.Router, router.NumberWrite, nil, router.DecodeBytes, router.EncodeResult, nil, s.ApplyLocal)
 	return s
@@ -115,14 +113,8 @@ func (s *Store) GetFrom(ctx context.Context, p ring.PartitionID, key []byte, sta
 			return item, err
 		}
 	}
-	if stale && p != ring.MetaPartition {
-		if item, ok, err := s.getInZone(ctx, p, key); ok {
-			item.Key, item.Partition = key, p
-			return item, router.ReadError(err)
-		}
-	}
 	o := router.Options{Repeatable: true, Stale: stale}
-	item, err := router.Read(ctx, s.cfg.Router, &s.get, p, o, getRequest{key: key, stale: stale}, func(it Item) error {
+	item, err := router.Read(ctx, s.cfg.Router, &s.get, p, o, getRequest{key, stale}, func(it Item) error {
 		return ClaimFor(ctx, p).Take(int64(len(it.Value)))
 	})
 	item.Key, item.Partition = key, p
@@ -204,7 +196,7 @@ func (s *Store) GetAsFollower(ctx context.Context, p ring.PartitionID, key []byt
 
 func (s *Store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) (Item, error) {
 	if r.stale {
-		return s.getStale(ctx, p, r.key, r.floor)
+		return s.getStale(ctx, p, r.key)
 	}
 	v, err := s.cfg.Executor.View(ctx, p, [][]byte{r.key}, nil)
 	if err != nil {
@@ -215,7 +207,7 @@ func (s *Store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 	return s.cfg.LeaderItem(v, &it, p), err
 }
 
-func (s *Store) getStale(ctx context.Context, p ring.PartitionID, key []byte, floor uint64) (Item, error) {
+func (s *Store) getStale(ctx context.Context, p ring.PartitionID, key []byte) (Item, error) {
 	if err := s.refuseStale(p); err != nil {
 		return Item{}, err
 	}
@@ -224,9 +216,6 @@ func (s *Store) getStale(ctx context.Context, p ring.PartitionID, key []byte, fl
 	m, err := keyread.ReplicaMeta(v, p)
 	if err := cmp.Or(s.cfg.Reported(p, err), worker.Refusal(m.Mode())); err != nil {
 		return Item{}, err
-	}
-	if m.Applied < floor {
-		return Item{}, replica.ErrDropped
 	}
 	it, err := s.cfg.getItem(v, p, key, ClaimFor(ctx, p).Take)
 	return NewItem(it, p, m.Clock), err

@@ -45,7 +45,7 @@ func TestReadOfRemovedReplica(t *testing.T) {
 			s := largeStore(t)
 			change(s.cfg.Engine.(engine.Engine))
 			for _, key := range []string{"absent", "k63"} { // while a damaged replica is replaced, it shows overwritten values
-				if it, err := s.getStale(t.Context(), testPartition, []byte(key), 0); !errors.As(err, &notLeader) {
+				if it, err := s.getStale(t.Context(), testPartition, []byte(key)); !errors.As(err, &notLeader) {
 					t.Errorf("stale get of %s: %d bytes, %v", key, len(it.Value), err)
 				}
 			}
@@ -56,11 +56,11 @@ func TestReadOfRemovedReplica(t *testing.T) {
 func TestReadOfReplica(t *testing.T) {
 	s := largeStore(t)
 	for _, stale := range []bool{false, true} {
-		it, err := s.getLocal(t.Context(), testPartition, getRequest{key: []byte("k1"), stale: stale})
+		it, err := s.getLocal(t.Context(), testPartition, getRequest{[]byte("k1"), stale})
 		if err != nil || len(it.Value) != fakenode.LargeValue {
 			t.Errorf("get, stale %t: %d bytes, %v", stale, len(it.Value), err)
 		}
-		if _, err := s.getLocal(t.Context(), testPartition, getRequest{key: []byte("absent"), stale: stale}); !errors.Is(err, engine.ErrNotFound) {
+		if _, err := s.getLocal(t.Context(), testPartition, getRequest{[]byte("absent"), stale}); !errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("get, stale %t: %v", stale, err)
 		}
 	}
@@ -106,7 +106,7 @@ func TestEveryReadReportsDamage(t *testing.T) {
 	s, x, ctx := &Store{cfg: cfg}, &Txns{cfg: cfg}, t.Context()
 	for name, read := range map[string]func(){
 		"get at the leader":  func() { _, _ = s.getLocal(ctx, testPartition, getRequest{key: key}) },
-		"stale get":          func() { _, _ = s.getStale(ctx, testPartition, key, 0) },
+		"stale get":          func() { _, _ = s.getStale(ctx, testPartition, key) },
 		"get at a follower":  func() { _, _, _ = s.GetAsFollower(ctx, testPartition, key) },
 		"keys at the leader": func() { _, _ = x.readKeysLocal(ctx, testPartition, readKeysRequest{keys: keys}) },
 		"keys at a follower": func() { _, _, _ = x.ReadKeysAsFollower(ctx, testPartition, keys) },
@@ -129,7 +129,7 @@ func TestStaleReadsOfADamagedReplica(t *testing.T) {
 	}{{0, 2, true, true}, {0, 2, false, false}, {0, 1, true, false}, {ring.MetaPartition, 2, true, false}} {
 		n.AllDamaged = c.damaged
 		n.Router.Learn(c.p, c.leader, uint64(i+2))
-		if _, err := NewStore(configOf(n)).getStale(t.Context(), c.p, []byte("absent"), 0); errors.Is(err, replica.ErrDropped) != c.refused {
+		if _, err := NewStore(configOf(n)).getStale(t.Context(), c.p, []byte("absent")); errors.Is(err, replica.ErrDropped) != c.refused {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

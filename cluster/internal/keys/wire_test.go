@@ -23,8 +23,7 @@ func TestEncodingsStayTheSame(t *testing.T) {
 		got  []byte
 		want string
 	}{
-		"get":             {encodeGet(258, getRequest{[]byte("k"), true, 0}), "0102016b"},
-		"get with floor":  {encodeGet(258, getRequest{[]byte("k"), true, 300}), "010202ac026b"},
+		"get":             {encodeGet(258, getRequest{[]byte("k"), true}), "0102016b"},
 		"item":            {encodeItem(item), "ac02e80707016b01740176"},
 		"partitions":      {encodePartitions(0, []ring.PartitionID{1, 258}), "00000200010102"},
 		"keys to read":    {encodeReadKeys(258, readKeysRequest{[][]byte{[]byte("k")}, [][]byte{[]byte("l")}}), "010201016b016c"},

@@ -79,12 +79,13 @@ func TestTrafficBetweenZones(t *testing.T) {
 	})
 }
 
-// The replica in the reader's zone fails. Stale gets must still return the leader's value, and not wait for that replica again and again.
+// The replica in the reader's zone fails. Once the cluster has noticed, stale gets must return the leader's value without waiting for it.
 func TestStaleGetAvoidsAFailingReplicaInItsZone(t *testing.T) {
 	tier.Long(t)
 	for name, fault := range map[string]func(w *world, reader, near *node){
 		"killed":      func(w *world, _, near *node) { w.kill(near, false) },
 		"powered off": func(w *world, _, near *node) { w.kill(near, true) },
+		"sick":        func(_ *world, _, near *node) { near.disk.fsync.Store(int64(400 * time.Millisecond)) },
 		"slow": func(w *world, reader, near *node) {
 			w.setLinks([]*node{near}, []*node{reader}, memnet.Link{Delay: 200 * time.Millisecond})
 		},
@@ -103,6 +104,10 @@ func TestStaleGetAvoidsAFailingReplicaInItsZone(t *testing.T) {
 				put("old")
 				w.pass(time.Second)
 				fault(w, reader, near)
+				for range 50 { // only fsyncs reveal a slow disk
+					w.pass(200 * time.Millisecond)
+					put("old")
+				}
 				put("new")
 				began := w.now()
 				const gets = 20
@@ -131,4 +136,23 @@ func (w *world) keyReadAt(reader, near *node) string {
 			return key
 		}
 	}
+}
+
+// A client that reads many partitions rarely reads one twice in a second. Even its first get must not wait for another zone.
+func TestStaleGetWaitsForNoOtherZone(t *testing.T) {
+	const oneWay = 50 * time.Millisecond
+	zoneScript(t, "aabc", 3, true, func(w *world, _ *votes) {
+		reader, near := w.nodes[0], w.nodes[1]
+		key := w.keyReadAt(reader, near)
+		_, err := reader.admin.Put(w.within(patience), key, make([]byte, 1<<20))
+		w.must(err)
+		w.setLinks(w.nodes[2:], w.nodes[:2], memnet.Link{Delay: oneWay})
+		w.pass(2 * time.Second)
+		began := w.now()
+		_, err = reader.admin.Get(w.within(patience), key, client.Stale())
+		w.must(err)
+		if took := w.now() - began; took >= oneWay {
+			w.fail("the get took %v", took)
+		}
+	})
 }
