@@ -79,7 +79,7 @@ type Move struct {
 	WaitsFor       string  `json:"waits_for,omitempty"`  // why nothing happens; "" if something does
 	ToNode         string  `json:"to_node,omitempty"`    // gets the next replica; "" if all are there, and an old one is being removed
 	BytesDone      int64   `json:"bytes_done,omitempty"` // of Bytes
-	Bytes          int64   `json:"bytes,omitempty"`      // estimate of all that the partition stores
+	Bytes          int64   `json:"bytes,omitempty"`      // of the partition's keys and values
 	BytesPerSecond int64   `json:"bytes_per_second,omitempty"`
 	SecondsLeft    float64 `json:"seconds_left,omitempty"` // until ToNode has the data
 }

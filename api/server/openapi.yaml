@@ -3641,7 +3641,7 @@ components:
         waits_for: {type: string, description: "Why nothing happens. Missing if something does."}
         to_node: {type: string, description: Gets the next replica. Missing while an old one is being removed.}
         bytes_done: {type: integer}
-        bytes: {type: integer, description: "An estimate of all that the partition stores, including idempotency keys."}
+        bytes: {type: integer, description: Of the partition's keys and values.}
         bytes_per_second: {type: integer}
         seconds_left: {type: number, description: Until to_node has the data. Missing if it is not known.}
     Ring:

@@ -15,7 +15,7 @@ func copiesOf(answers []answer) (copies []copying.Copy) {
 			for _, id := range g.Replaying {
 				if node := indexOf(answers, id); node >= 0 && answers[node].alive {
 					copies = append(copies, copying.Copy{
-						Partition: int(g.Partition), Node: node, Phase: copying.Replaying, Total: int64(answers[i].sizeOf(&g).Bytes), Paced: g.Paced,
+						Partition: int(g.Partition), Node: node, Phase: copying.Replaying, Total: int64(g.Bytes), Paced: g.Paced,
 					})
 				}
 			}
@@ -25,26 +25,17 @@ func copiesOf(answers []answer) (copies []copying.Copy) {
 		if answers[i].report == nil {
 			continue
 		}
-		for _, reported := range answers[i].report.Copies {
-			c := withTotal(reported, answers)
+		for _, c := range answers[i].report.Copies {
 			phase := copying.Receiving
 			if c.Installing {
 				phase = copying.Installing
 			}
 			copies = append(copies, copying.Copy{
-				Partition: int(c.Partition), Node: i, Phase: phase, Done: c.Bytes, Total: c.Total, SecondsLeft: secondsLeftOf(c), Paced: paced[c.Partition],
+				Partition: int(c.Partition), Node: i, Phase: phase, Done: c.Bytes, Total: c.Total, SecondsLeft: secondsLeftOf(&c), Paced: paced[c.Partition],
 			})
 		}
 	}
 	return copies
-}
-
-// withTotal corrects the total of a copy that is being received. Its receiver knows only the size of the keys and values.
-func withTotal(c transfer.Copy, answers []answer) *transfer.Copy {
-	if c.Total > 0 && !c.Installing {
-		c.Total = max(c.Total, copiedBytes(answers, c.Partition))
-	}
-	return &c
 }
 
 // leastInstallRate is in bytes a second. --copy-bytes-per-second limits only the receiving.

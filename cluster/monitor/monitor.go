@@ -91,7 +91,6 @@ type Monitor struct {
 	cfg     Config
 	method  router.Method[query, report]
 	flights singleflight.Group
-	sizer   sizer
 
 	settled atomic.Uint32 // epoch of a placement that all groups were found to match
 
@@ -142,7 +141,7 @@ func (m *Monitor) Run() {
 type query struct {
 	Health bool      `json:"health,omitempty"` // asks for the groups, copies and figures
 	Load   bool      `json:"load,omitempty"`
-	Sizes  bool      `json:"sizes,omitempty"` // asks for those of all groups that the node leads
+	Sizes  bool      `json:"sizes,omitempty"` // with Health: see countStored; released builds ignore it
 	End    time.Time `json:"end,omitzero"`    // of the last of Steps
 	Steps  int       `json:"steps,omitempty"`
 }
@@ -159,7 +158,6 @@ type report struct {
 	Missing map[ring.NodeID]int64 `json:"missing,omitempty"` // nodes without a stream to this one, and for how many milliseconds
 
 	Lacks map[ring.PartitionID]int64 `json:"lacks,omitempty"` // see Config.Lacks
-	Sizes map[ring.PartitionID]size  `json:"sizes,omitempty"` // see reportSizes; released builds leave it out
 
 	Samples   []*history.Sample `json:"samples,omitempty"` // of the steps in question, null for those that are not known
 	DiskFree  int64             `json:"disk_free,omitempty"`
@@ -193,8 +191,10 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 		return report{}, err
 	}
 	r.Groups, r.Copies, r.Figures, r.Missing = groups, m.cfg.Copies(), m.nodeFigures(time.Now()), make(map[ring.NodeID]int64)
-	if s != nil {
-		r.Sizes = m.reportSizes(s, groups, q.Sizes)
+	if q.Sizes && s != nil && m.cfg.View != nil {
+		v := m.cfg.View()
+		defer v.Close()
+		countStored(v, r.Groups, s.Partitions)
 	}
 	if m.cfg.Lacks != nil {
 		r.Lacks = m.cfg.Lacks()

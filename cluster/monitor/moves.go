@@ -23,7 +23,7 @@ type Move struct {
 	WaitsFor       string // why nothing happens; "" if something does
 	ToNode         string // that gets the next replica; "" if all are there, and an old one is being removed
 	BytesDone      int64
-	Bytes          int64 // of all that the partition stores, estimated; 0 if it is not known
+	Bytes          int64 // of the partition's keys and values; 0 if it is not known
 	BytesPerSecond int64
 	SecondsLeft    float64 // until ToNode has the data; 0 if it is not known
 }
@@ -113,8 +113,10 @@ func movesOf(s *meta.State, answers []answer) []Move {
 	var out []Move
 	for i := range answers {
 		for _, g := range answers[i].groups() {
-			if g.Leads && int(g.Partition) < len(s.Placement) && isMoving(s, &g) {
-				out = append(out, moveOf(s, &g, answers[i].sizeOf(&g), answers))
+			if g.Leads && int(g.Partition) < len(s.Placement) {
+				if mv, moves := moveOf(s, &g, answers); moves {
+					out = append(out, mv)
+				}
 			}
 		}
 	}
@@ -122,26 +124,23 @@ func movesOf(s *meta.State, answers []answer) []Move {
 	return slices.CompactFunc(out, func(a, b Move) bool { return a.Partition == b.Partition }) // during a change of leaders
 }
 
-// isMoving reports whether a group differs from the placement.
-func isMoving(s *meta.State, g *worker.GroupMembers) bool {
-	target := replica.Nodes(s.Placement[g.Partition])
-	return len(without(target, g.Voters)) > 0 || len(g.Voters)+len(g.Outgoing)+len(g.Learners) != len(target) || g.Joint
-}
-
-// moveOf reports what a group lacks until it matches the placement.
-func moveOf(s *meta.State, g *worker.GroupMembers, stored size, answers []answer) Move {
+// moveOf reports what a group lacks until it matches the placement, and whether it lacks anything.
+func moveOf(s *meta.State, g *worker.GroupMembers, answers []answer) (Move, bool) {
 	target, current := replica.Nodes(s.Placement[g.Partition]), slices.Concat(g.Voters, g.Outgoing, g.Learners)
 	missing := without(target, g.Voters)
-	mv := Move{Partition: g.Partition, From: names(s, current), To: names(s, target), Bytes: int64(stored.Bytes)}
+	if len(missing) == 0 && len(current) == len(target) && !g.Joint {
+		return Move{}, false
+	}
+	mv := Move{Partition: g.Partition, From: names(s, current), To: names(s, target), Bytes: int64(g.Bytes)}
 	if len(missing) == 0 {
 		mv.Step, mv.BytesDone = "removing the old replica", mv.Bytes
 		if why := neededBecauseOf(g, target, answers); why != "" {
 			mv.Step, mv.WaitsFor = "waiting", why
 		}
-		return mv
+		return mv, true
 	}
 	mv.describeCopy(g, missing, answers)
-	return mv
+	return mv, true
 }
 
 // neededBecauseOf says why a group can't do without its old replicas: too few of the others run and have everything. It returns "" if it can.
@@ -187,7 +186,7 @@ func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answ
 		mv.ToNode, mv.WaitsFor = a.node.Name, ""
 		switch {
 		case copying != nil:
-			mv.describeProgress(withTotal(*copying, answers))
+			mv.describeProgress(copying)
 			return
 		case !a.alive:
 			mv.Step, mv.WaitsFor = "waiting", a.node.Name+", which is down"

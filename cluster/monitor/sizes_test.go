@@ -20,25 +20,27 @@ func (r coldReader) Get(key []byte) ([]byte, error) {
 	return r.Reader.Get(key)
 }
 
-// The partitions have 100 and 300 bytes of expired keys.
-func TestReportsOnAColdDiskMeasureInTurn(t *testing.T) {
+// Partitions 0 and 1 have 100 and 300 bytes of expired keys. The record of partition 2 is damaged.
+func TestPartitionsThatAreNotMeasuredGetTheMean(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := memdb.New().Batch()
 		defer b.Discard()
-		var groups []*worker.GroupMembers
-		for p, bytes := range []uint64{100, 300} {
-			id := ring.PartitionID(p)
-			groups = append(groups, &worker.GroupMembers{Partition: id})
-			if err := b.Set(layout.MetaKey(id, layout.MetaRecord), layout.AppendMeta(nil, &layout.Meta{Bytes: bytes})); err != nil {
+		for p, record := range [][]byte{layout.AppendMeta(nil, &layout.Meta{Bytes: 100}), layout.AppendMeta(nil, &layout.Meta{Bytes: 300}), {0xff}} {
+			if err := b.Set(layout.MetaKey(ring.PartitionID(p), layout.MetaRecord), record); err != nil {
 				t.Fatal(err)
 			}
 		}
-		var z sizer
-		for report, want := range [][2]uint64{{100, 100}, {100, 300}} {
-			z.refresh(coldReader{b}, groups, leastSamples, 0)
-			sizes := z.sizes(groups)
-			if got := [2]uint64{sizes[0].Bytes, sizes[1].Bytes}; got != want {
-				t.Errorf("report %d: sizes %v, want %v", report, got, want)
+		for disk, c := range map[string]struct {
+			reader engine.Reader
+			want   [3]uint64
+		}{
+			"warm": {b, [3]uint64{100, 300, 200}},
+			"cold": {coldReader{b}, [3]uint64{100, 100, 100}},
+		} {
+			groups := []worker.GroupMembers{{Partition: 0, Leads: true}, {Partition: 1, Leads: true}, {Partition: 2, Leads: true}}
+			countStored(c.reader, groups, len(groups))
+			if got := [3]uint64{groups[0].Bytes, groups[1].Bytes, groups[2].Bytes}; got != c.want {
+				t.Errorf("%s disk: sizes %v, want %v", disk, got, c.want)
 			}
 		}
 	})
