@@ -103,7 +103,7 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 		}
 		if a.report != nil {
 			n.Version, n.Figures = a.report.Version, a.report.Figures
-			n.LacksForCopies, n.Unreached = lacksForCopies(s, a), unreached(a.report, index)
+			n.LacksForCopies, n.Unreached = lacksForCopies(s, a), unreached(a.report, answers, index)
 		}
 		if !a.alive {
 			n.LastSeen = lastSeen(answers, a.node.ID, now)
@@ -164,12 +164,17 @@ func lacksForCopies(s *meta.State, a *answer) (most int64) {
 	return most
 }
 
-// unreached returns the members to which a node has no stream, by their indexes.
-func unreached(r *report, index map[ring.NodeID]int) map[int]time.Duration {
+// unreached returns the members to which a node has no stream, by their indexes. The time before a member's start does not count.
+func unreached(r *report, answers []answer, index map[ring.NodeID]int) map[int]time.Duration {
 	out := make(map[int]time.Duration, len(r.Missing))
 	for id, ms := range r.Missing {
-		if i, ok := index[id]; ok {
-			out[i] = time.Duration(ms) * time.Millisecond
+		i, ok := index[id]
+		if !ok {
+			continue
+		}
+		out[i] = time.Duration(ms) * time.Millisecond
+		if other := answers[i].report; other != nil && other.Uptime > 0 {
+			out[i] = min(out[i], other.Uptime)
 		}
 	}
 	return out

@@ -91,6 +91,7 @@ type Monitor struct {
 	cfg     Config
 	method  router.Method[query, report]
 	flights singleflight.Group
+	started time.Time
 
 	settled atomic.Uint32 // epoch of a placement that all groups were found to match
 
@@ -115,7 +116,7 @@ type Monitor struct {
 
 // New returns a Monitor, and has the router answer other nodes. Run must run.
 func New(cfg Config) *Monitor {
-	m := &Monitor{cfg: cfg, since: make(map[string]time.Time)}
+	m := &Monitor{cfg: cfg, started: time.Now(), since: make(map[string]time.Time)}
 	cfg.Router.SetMajority(m.HasMajority)
 	cfg.Router.SetSick(func(id ring.NodeID) bool { return m.verdict(id).Node == id })
 	m.method = router.RegisterJSON(cfg.Router, router.NumberReport, m.report)
@@ -156,6 +157,7 @@ type report struct {
 	Load    []float64             `json:"load,omitempty"`   // requests a second of each partition, at this node
 	Hot     *hotSpots             `json:"hot,omitempty"`
 	Missing map[ring.NodeID]int64 `json:"missing,omitempty"` // nodes without a stream to this one, and for how many milliseconds
+	Uptime  time.Duration         `json:"uptime,omitempty"`  // released builds leave it out
 
 	Lacks map[ring.PartitionID]int64 `json:"lacks,omitempty"` // see Config.Lacks
 
@@ -169,7 +171,7 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 	if q.Steps < 0 || q.Steps > history.Steps {
 		return report{}, router.ErrMalformed
 	}
-	r := report{Version: m.cfg.Version}
+	r := report{Version: m.cfg.Version, Uptime: time.Since(m.started)}
 	if q.Steps > 0 {
 		r.Samples = m.cfg.Recorder.Until(q.End, q.Steps)
 		r.DiskFree, r.DataBytes = m.cfg.Disk.FreeBytes(), m.cfg.DataBytes()
