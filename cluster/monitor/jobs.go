@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/jobs"
 )
 
@@ -21,7 +22,7 @@ func (m *Monitor) failingJobs() []jobs.Failure {
 		explained = append(explained, jobs.Peers)
 	}
 	failing := m.cfg.Jobs.Failing(explained...)
-	if s := m.cfg.Router.State(); s != nil {
+	if s := m.cfg.Router.State(); s != nil && m.hasLevel(feature.FullerReports) {
 		for i := range failing {
 			peer, _ := s.Node(m.cfg.Jobs.FailedPeer(failing[i].Job))
 			failing[i].Peer = peer.Name

@@ -142,7 +142,7 @@ func (m *Monitor) Run() {
 type query struct {
 	Health bool      `json:"health,omitempty"` // asks for the groups, copies and figures
 	Load   bool      `json:"load,omitempty"`
-	Sizes  bool      `json:"sizes,omitempty"` // with Health: see countStored; released builds ignore it
+	Sizes  bool      `json:"sizes,omitempty"` // with Health: see countStored; since feature.FullerReports
 	End    time.Time `json:"end,omitzero"`    // of the last of Steps
 	Steps  int       `json:"steps,omitempty"`
 }
@@ -157,7 +157,7 @@ type report struct {
 	Load    []float64             `json:"load,omitempty"`   // requests a second of each partition, at this node
 	Hot     *hotSpots             `json:"hot,omitempty"`
 	Missing map[ring.NodeID]int64 `json:"missing,omitempty"` // nodes without a stream to this one, and for how many milliseconds
-	Uptime  time.Duration         `json:"uptime,omitempty"`  // released builds leave it out
+	Uptime  time.Duration         `json:"uptime,omitempty"`  // since feature.FullerReports
 
 	Lacks map[ring.PartitionID]int64 `json:"lacks,omitempty"` // see Config.Lacks
 
@@ -171,7 +171,10 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 	if q.Steps < 0 || q.Steps > history.Steps {
 		return report{}, router.ErrMalformed
 	}
-	r := report{Version: m.cfg.Version, Uptime: time.Since(m.started)}
+	r := report{Version: m.cfg.Version}
+	if m.hasLevel(feature.FullerReports) {
+		r.Uptime = time.Since(m.started)
+	}
 	if q.Steps > 0 {
 		r.Samples = m.cfg.Recorder.Until(q.End, q.Steps)
 		r.DiskFree, r.DataBytes = m.cfg.Disk.FreeBytes(), m.cfg.DataBytes()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -21,15 +22,15 @@ const (
 	mostSamples    = 1024
 )
 
-// Sizes returns what a copy of each partition carries. That is more than the keys and values that Hot counts, except where a released
-// build leads. Only Partitions and Silent are set. Error: router.ErrNotMember.
+// Sizes returns what a copy of each partition carries. That is more than the keys and values that Hot counts, from
+// feature.FullerReports on. Only Partitions and Silent are set. Error: router.ErrNotMember.
 func (m *Monitor) Sizes(ctx context.Context) (Hot, error) {
 	s := m.cfg.Router.State()
 	if !m.cfg.Member() || s == nil {
 		return Hot{}, router.ErrNotMember
 	}
 	h := Hot{Partitions: make([]PartitionLoad, s.Partitions)}
-	for _, a := range m.ask(ctx, s, query{Health: true, Sizes: true}) {
+	for _, a := range m.ask(ctx, s, query{Health: true, Sizes: m.hasLevel(feature.FullerReports)}) {
 		if a.report == nil {
 			h.Silent = append(h.Silent, a.node.Name)
 		}

@@ -86,6 +86,7 @@ const (
 	BlockRuns     Level = 16 // a backup may ask a node for several blocks in one request
 
 	FormerPlacements Level = 16 // the cluster state notes the partitions of members that are down or draining
+	FullerReports    Level = 16 // a node reports its uptime, the member for which a job fails, and all that its replicas store
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.
