@@ -205,6 +205,9 @@ func (f *Facts) nodesDown(down []int) Problem {
 		return p // checkMetadata or checkLeaders has said that they are needed
 	}
 	spare := slices.DeleteFunc(slices.Clone(down), func(i int) bool { return slices.Contains(needed, i) })
+	if len(spare) > 0 {
+		p.Steps = append(p.Steps, f.replaceZones()...)
+	}
 	for _, i := range spare[:min(len(spare), maxNames)] {
 		name := f.Nodes[i].Name
 		p.Steps = append(p.Steps, Step{Text: fmt.Sprintf("If %s won't come back, remove it.", either(one, "it", name)), Action: "remove " + name})

@@ -89,6 +89,19 @@ func (f *Facts) whyUnused(zone string) (cause string, steps []Step) {
 	return fmt.Sprintf("All nodes of zone %s are drained or leaving.", zone), steps
 }
 
+// replaceZones is what to do before nodes that are down are removed, if too few zones have a running node. The removal alone
+// would end all warnings, and the protection too.
+func (f *Facts) replaceZones() []Step {
+	layout := f.layout()
+	kept := slices.DeleteFunc(slices.Clone(layout.Names), func(zone string) bool {
+		return !slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Zone == zone && n.Alive && !n.Draining })
+	})
+	if !layout.Protects(f.Replicas) || len(kept) >= zones.Least {
+		return nil
+	}
+	return []Step{{Text: "Before you remove a node, start one in a third zone. Otherwise the cluster survives no further loss of a zone."}}
+}
+
 // survivesZones reports whether every group keeps a majority of complete replicas without any one zone.
 func (f *Facts) survivesZones() bool {
 	layout := f.layout()

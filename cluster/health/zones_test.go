@@ -1,6 +1,7 @@
 package health_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -117,6 +118,18 @@ func TestZones(t *testing.T) {
 				t.Errorf("\n got %s\nwant %s", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestRemovalOfADeadZoneComesAfterItsReplacement(t *testing.T) {
+	for letters, want := range map[string]bool{"abcab": true, "abcabc": false, "abcd": false, "abb": false} {
+		f := inZones(letters, 0, 1, 2)
+		stop(f, 2)
+		steps := fmt.Sprint(health.Judge(f).Problems[0].Steps)
+		before, _, removes := strings.Cut(steps, "remove n3")
+		if got := strings.Contains(before, "start one in a third zone"); got != want || !removes {
+			t.Errorf("n3 of the zones %s is down: %s", letters, steps)
+		}
 	}
 }
 

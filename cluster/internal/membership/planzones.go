@@ -22,11 +22,26 @@ func zoneWarnings(now, next *meta.State) (warnings []string) {
 	if len(vital) == 0 || !layoutOf(now.Present()).Protects(now.Replicas) && !after.Protects(next.Replicas) {
 		return warnings
 	}
-	remedy := "Add nodes to other zones first."
-	if layoutOf(next.Present()).Unfit(next.Replicas) {
-		remedy = fmt.Sprintf("That takes an odd number of replicas, at least %d.", zones.Least)
+	if len(vital) > 2 {
+		last := len(vital) - 1
+		vital = []string{strings.Join(vital[:last], ", "), vital[last]}
 	}
-	return append(warnings, fmt.Sprintf("The cluster would not survive the loss of zone %s. %s", strings.Join(vital, " or "), remedy))
+	return append(warnings, fmt.Sprintf("The cluster would not survive the loss of zone %s. %s", strings.Join(vital, " or "), zoneRemedy(next)))
+}
+
+// zoneRemedy says how a cluster whose placement depends on a zone can come to survive any.
+func zoneRemedy(s *meta.State) string {
+	members := s.Present()
+	layout := layoutOf(members)
+	if layout.Unfit(s.Replicas) {
+		return fmt.Sprintf("That takes an odd number of replicas, at least %d.", zones.Least)
+	}
+	for _, zone := range layout.Names {
+		if !slices.ContainsFunc(members, func(n meta.Node) bool { return n.Zone == zone && n.State != meta.Draining && !n.Down }) {
+			return fmt.Sprintf("To keep that protection, start a node in zone %s or in a new zone.", zone)
+		}
+	}
+	return "To get that protection, start more nodes in the zones that have the fewest."
 }
 
 func layoutOf(members []meta.Node) zones.Layout {

@@ -12,7 +12,8 @@ import (
 func TestPlansWarnOfZones(t *testing.T) {
 	const (
 		loss  = "The cluster would not survive the loss of zone "
-		nodes = ". Add nodes to other zones first."
+		nodes = ". To keep that protection, start a node in zone c or in a new zone."
+		more  = ". To get that protection, start more nodes in the zones that have the fewest."
 		odd   = ". That takes an odd number of replicas, at least 3."
 	)
 	add := func(zone string) []meta.JoinRequest {
@@ -30,9 +31,9 @@ func TestPlansWarnOfZones(t *testing.T) {
 		{"the last node of a zone is replaced", "aabc", meta.Change{Add: add("c"), Remove: []string{"n4"}}, ""},
 		{"one of four zones is removed", "abcd", meta.Change{Remove: []string{"n4"}}, ""},
 		{"five replicas", "aabbc", meta.Change{Replicas: 5}, ""},
-		{"five replicas on unequal zones", "aaabc", meta.Change{Replicas: 5}, loss + "a" + nodes},
+		{"five replicas on unequal zones", "aaabc", meta.Change{Replicas: 5}, loss + "a" + more},
 		{"four replicas", "aabc", meta.Change{Replicas: 4}, loss + "a" + odd},
-		{"two replicas", "abc", meta.Change{Replicas: 2}, loss + "a or b or c" + odd},
+		{"two replicas", "abc", meta.Change{Replicas: 2}, loss + "a, b or c" + odd},
 		{"two zones", "abab", meta.Change{Drain: []string{"n4"}}, ""},
 		{"no zones", "----", meta.Change{Add: add(""), Drain: []string{"n4"}}, ""},
 		{"a node without a zone is removed", "abc-", meta.Change{Remove: []string{"n4"}}, ""},
