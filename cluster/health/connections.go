@@ -16,7 +16,7 @@ func checkConnections(f *Facts) (Check, []Problem) {
 	var pairs [][2]int
 	var longest time.Duration
 	for from := range f.Nodes {
-		unreached := f.Nodes[from].Unreached
+		unreached := f.Unreached[from]
 		for _, to := range slices.Sorted(maps.Keys(unreached)) {
 			if f.Nodes[to].Answers && unreached[to] > unreachedLimit && !slices.Contains(pairs, [2]int{to, from}) {
 				pairs = append(pairs, [2]int{from, to})

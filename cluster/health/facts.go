@@ -31,6 +31,8 @@ type Facts struct {
 	// SecondsLeft is the time until all moves have ended, 0 if it is not known.
 	SecondsLeft float64
 	Copies      []copying.Copy
+	// Unreached says for how long a node has had no connection to another one. Both keys are indexes in Nodes.
+	Unreached map[int]map[int]time.Duration
 }
 
 // Node is a member.
@@ -46,9 +48,6 @@ type Node struct {
 	Answers  bool      // it answered just now
 	LastSeen time.Time // of a node that is not alive; zero if that is not known
 	Version  string    // "" if it is not known
-
-	// Unreached has the members to which it has no connection, by their indexes in Facts.Nodes, and for how long.
-	Unreached map[int]time.Duration
 
 	// LacksForCopies is how many bytes of disk space it lacks to receive a replica that belongs on it; 0 if it has refused none.
 	LacksForCopies int64

@@ -87,7 +87,7 @@ func (m *Monitor) remember(problems []health.Problem, now time.Time) {
 
 // facts puts together what the nodes have answered.
 func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.Facts {
-	f := &health.Facts{Now: now, Self: -1, Replicas: s.Replicas, Archives: m.archives()}
+	f := &health.Facts{Now: now, Self: -1, Replicas: s.Replicas, Archives: m.archives(), Unreached: make(map[int]map[int]time.Duration)}
 	index := make(map[ring.NodeID]int, len(answers))
 	for i := range answers {
 		index[answers[i].node.ID] = i
@@ -103,7 +103,7 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 		}
 		if a.report != nil {
 			n.Version, n.Figures = a.report.Version, a.report.Figures
-			n.LacksForCopies, n.Unreached = lacksForCopies(s, a), unreached(a.report, answers, index)
+			n.LacksForCopies, f.Unreached[i] = lacksForCopies(s, a), unreached(a.report, answers, index)
 		}
 		if !a.alive {
 			n.LastSeen = lastSeen(answers, a.node.ID, now)
