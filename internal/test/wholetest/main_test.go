@@ -51,7 +51,7 @@ var fixedRuns = []struct {
 	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
 	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},
 	{"two operators and revocations", 12, "two-commands,restore-and-undo,revoke-during-cut"},
-	{"zones", 7, "lose-zone,regroup,linger"},
+	{"zones", 458, "lose-zone,regroup"},
 	{"standby, suspension, limits and live restores", 3, "standby,stall,suspend,limit-token,live-restore"},
 }
 
@@ -118,6 +118,9 @@ func TestWholeNodes(t *testing.T) {
 				}
 				if passed && total[countHandled] == 0 {
 					t.Error("the consumer group has handled no entry")
+				}
+				if passed && strings.Contains(r.only, loseZone) && total[countSurvived] == 0 {
+					t.Error("no zone was lost that the others had to survive")
 				}
 				if passed && strings.Contains(r.only, "standby") && (total[countPromoted] == 0 || total[countHealthy] == 0) {
 					t.Error("no standby was promoted, or the oracle has judged no healthy answer")

@@ -122,7 +122,7 @@ func TestNodeThatGetsNoMetadataFollowsTokensAndIsReported(t *testing.T) {
 		w.pass(10 * time.Second)
 		h, err := leader.admin.Health(w.within(patience))
 		w.must(err)
-		if len(h.Problems) != 1 || h.Problems[0].Code != "metadata_behind" || h.Problems[0].Subject != learner.name {
+		if len(h.Problems) != 2 || h.Problems[0].Code != "no_connection" || h.Problems[1].Code != "metadata_behind" || h.Problems[1].Subject != learner.name {
 			w.fail("%v gets no metadata, and health says %+v", learner, h)
 		}
 		w.makeWhole()

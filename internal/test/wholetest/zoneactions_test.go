@@ -11,7 +11,10 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 )
 
-const loseZone = "lose-zone"
+const (
+	loseZone      = "lose-zone"
+	countSurvived = "lost zones that the others had to survive"
+)
 
 // regroup asks for a regroup. Faults make the cluster refuse, so half the time a node joins and they end first.
 func (w *world) regroup() bool {
@@ -58,7 +61,7 @@ func (w *world) loseOneZone() bool {
 	if !protected {
 		return true
 	}
-	w.add("lost zones that the others had to survive", 1)
+	w.add(countSurvived, 1)
 	for _, n := range w.sample(slices.DeleteFunc(others, func(n *node) bool { return !n.running() || !n.process.isMember() })) {
 		if err := w.await(func() error { return w.probe(n) }); err != nil && !w.failed() {
 			w.fail("only zone %s is lost, but after %v: %v", zone, bound, err)
