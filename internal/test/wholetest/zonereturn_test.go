@@ -52,7 +52,7 @@ func TestZoneThatReturnsKeepsItsReplicas(t *testing.T) {
 func (w *world) replicaIDs() map[ring.PartitionID][]replica.ID {
 	ids := make(map[ring.PartitionID][]replica.ID)
 	for _, n := range w.filter((*node).running) {
-		e := (*executor.Executor)(reflect.ValueOf(n.process.node.Load()).Elem().FieldByName("executor").UnsafePointer())
+		e := partOf[executor.Executor](n.process, "executor")
 		w.must(e.Wait(w.within(patience), func(wk *worker.Worker) {
 			for p := range ring.PartitionID(zonePartitions) {
 				if m, ok := wk.Members(p); ok {
@@ -67,11 +67,12 @@ func (w *world) replicaIDs() map[ring.PartitionID][]replica.ID {
 // Each case ends with the members of its start. So the replicas and their leaders must be where they were, and the cluster regrouped. A
 // replica with a new ID was copied.
 func TestPlacementReturnsWithItsNodes(t *testing.T) {
-	tier.Long(t)
-	holdCopiesUp := func(nodes []*node) {
+	tier.Search(t)
+	holdCopiesUp := func(w *world, nodes []*node) {
 		for _, n := range nodes {
 			n.disk.free.Store(minFreeBytes + 100<<10)
 		}
+		w.pass(5 * time.Second) // until they have measured that
 	}
 	oneByOne := func(w *world) {
 		for _, n := range w.nodesInZone("c") {
@@ -90,16 +91,16 @@ func TestPlacementReturnsWithItsNodes(t *testing.T) {
 		absence     func(*world)
 	}{
 		{"no copy has arrived", 0, 0, func(w *world) {
-			holdCopiesUp(w.nodes)
+			holdCopiesUp(w, w.nodes)
 			oneByOne(w)
 		}},
 		{"some copies have arrived", 1, zonePartitions - 1, func(w *world) {
-			holdCopiesUp(w.filter(func(n *node) bool { return n.zone != "a" }))
+			holdCopiesUp(w, w.filter(func(n *node) bool { return n.zone != "a" }))
 			oneByOne(w)
 		}},
 		{"all copies have arrived", zonePartitions, zonePartitions, oneByOne},
 		{"a drain is undone", 0, 0, func(w *world) {
-			holdCopiesUp(w.nodes)
+			holdCopiesUp(w, w.nodes)
 			n := w.nodes[2]
 			w.drainNode(n)
 			w.pass(5 * time.Second)
