@@ -1,7 +1,9 @@
 package systemtest
 
 import (
+	"bufio"
 	"bytes"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -71,8 +73,10 @@ func TestAlerts(t *testing.T) {
 	f.Ready(1, 2)
 	w.wants("RingkvMissingZone")
 	w.drainZone()
+	w.refuseConnections()
 	w.load(c)
-	_ = sendIncrement(t, f.Nodes[0]).Close()
+	// Without the last message of TLS: after an early reply, that would look like a client which has read everything.
+	_ = sendIncrement(t, f.Nodes[0]).(*tls.Conn).NetConn().Close()
 	w.wants("RingkvRedisHangUps")
 	w.alter(f.Nodes[2])
 	f.Start(2)
@@ -322,6 +326,31 @@ func (w *alertWatch) startInZone(node int, zone string) {
 	w.f.Extra = append(before[:len(before):len(before)], "--zone", zone) // the last value counts
 	w.f.Start(node)
 	w.f.Extra = before
+}
+
+// refuseConnections restarts n3 while n1 can open no connection. n2 reaches both.
+func (w *alertWatch) refuseConnections() {
+	f := w.f
+	f.T.Helper()
+	tracer := exec.Command("strace", "-f", "-o", "/dev/null", "-e", "trace=connect", "-e", "inject=connect:error=ECONNREFUSED",
+		"-p", strconv.Itoa(f.Nodes[0].PID()))
+	messages, err := tracer.StderrPipe()
+	if err := errors.Join(err, tracer.Start()); err != nil {
+		f.T.Fatal(err)
+	}
+	defer func() {
+		_ = tracer.Process.Signal(syscall.SIGTERM) // it lets the node go on
+		_ = tracer.Wait()
+	}()
+	if line, _ := bufio.NewReader(messages).ReadString('\n'); !strings.Contains(line, "attached") {
+		f.T.Fatalf("strace: %s", line)
+	}
+	if err := f.Nodes[2].Stop(); err != nil {
+		f.T.Fatal(err)
+	}
+	w.startInZone(2, "c")
+	f.Ready(2)
+	w.wants("RingkvNoConnection")
 }
 
 // drainZone makes n3 the third zone, and drains it until the alert fires. The command must warn of that.
