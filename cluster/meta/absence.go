@@ -128,7 +128,7 @@ func byRank(claims []claim) []claim {
 type room struct {
 	start     ring.Placement
 	replicas  int                    // of a partition
-	zoneLimit int                    // most replicas of a partition in one zone
+	zoneLimit int                    // maximum number of replicas of a partition in one zone
 	zones     map[ring.NodeID]string // of the members that take replicas
 	left      map[ring.NodeID]int    // replicas that a node lacks of its share
 }

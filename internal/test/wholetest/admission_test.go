@@ -279,7 +279,7 @@ func TestOperatorLimitsAFlood(t *testing.T) {
 // The checked workload runs under all faults, while only a few requests fit into a node and the clients' token has a limit. Its checks
 // convict a refused write that has had an effect, and checkMemory a share that has leaked.
 func TestWorkloadWithATinyBoundAndALimit(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	for n := range seed.Series(t, 2) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			s := drawShape(n, "")

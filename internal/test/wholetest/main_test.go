@@ -33,7 +33,7 @@ var (
 	failuresFlag = flag.Int("failures", 10, "stop after so many runs have failed")
 	largeFlag    = flag.Bool("large", false, "with -seed, -runs or -for, draw large shapes, and judge their progress too")
 	crowdsFlag   = flag.Int("crowds", 4, "one in so many actions meets a crowd on hot keys; 0: none")
-	calmFlag     = flag.Bool("calm", false, "only reads and the archiver load the cluster, so runs are cheap, and few refused writes warn")
+	readsFlag    = flag.Bool("reads-only", false, "only reads and the archiver load the cluster, so runs are cheap, and few refused writes warn")
 	keepFlag     = flag.Bool("keep", false, "keep the trace of a run that passes")
 )
 
@@ -177,7 +177,7 @@ func hunt(t *testing.T) {
 func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bool) {
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWholeNodes$", "-test.timeout=0",
 		fmt.Sprint("-seed=", seed), "-only="+only, fmt.Sprint("-keep=", *keepFlag), fmt.Sprint("-large=", *largeFlag), fmt.Sprint("-crowds=", *crowdsFlag),
-		fmt.Sprint("-calm=", *calmFlag))
+		fmt.Sprint("-reads-only=", *readsFlag))
 	scratch := scratchDir(t)
 	defer os.RemoveAll(scratch)
 	child.Env = append(os.Environ(), scratchVariable+"="+scratch)
@@ -196,8 +196,8 @@ func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bo
 		}
 	}
 	if err != nil {
-		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/test/wholetest -seed %d -only=%s -large=%t -crowds=%d -calm=%t\n%s",
-			seed, err, seed, only, *largeFlag, *crowdsFlag, *calmFlag, &report)
+		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/test/wholetest -seed %d -only=%s -large=%t -crowds=%d -reads-only=%t\n%s",
+			seed, err, seed, only, *largeFlag, *crowdsFlag, *readsFlag, &report)
 	}
 	return err == nil
 }

@@ -104,7 +104,7 @@ func (o *oracle) members() []*observed {
 }
 
 // require checks a condition again and again, until the oracle stops or until is closed. check returns why the condition is false. It
-// returns nil if the condition is true, and also if the run does not know.
+// returns nil if the condition is true or if the run cannot tell.
 func (o *oracle) require(c condition, until <-chan struct{}, check func() error) {
 	o.running.Go(func() {
 		for {

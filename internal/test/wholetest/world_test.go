@@ -130,7 +130,7 @@ func (w *world) run() {
 		return
 	}
 	w.useLoadToken()
-	if *calmFlag {
+	if *readsFlag {
 		w.load = w.startWorkload(workload.OldKeys | workload.Archiver)
 	} else {
 		w.load = w.startWorkload(workload.All)

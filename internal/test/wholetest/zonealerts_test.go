@@ -12,7 +12,7 @@ import (
 
 // The changes follow each other, so that an alert fires even if only several of them together outlast its "for".
 func TestRoutineChangesRaiseNoAlert(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	s := newScrapes(t)
 	zoneScript(t, "abcabc", 3, true, func(w *world, v *votes) {
 		observe := func() {
