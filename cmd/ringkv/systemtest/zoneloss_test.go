@@ -31,7 +31,8 @@ const (
 func TestZoneIsKilledWhileReplicasMove(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
-	z := startZonedCluster(t)
+	z := newZonedCluster(t)
+	z.form()
 	for _, step := range []struct {
 		join []int // none: regroup
 		kill string
@@ -55,7 +56,38 @@ func TestZoneIsKilledWhileReplicasMove(t *testing.T) {
 		}
 		moving := z.awaitCopies(before, step.half)
 		t.Logf("killing zone %s of %d nodes while %d partitions move", step.kill, len(z.members), moving)
-		z.loseZone(step.kill)
+		z.restart(z.loseZone(step.kill))
+		z.awaitEndOfMoves()
+	}
+	z.wantAcknowledged(z.client)
+}
+
+// TestZonesReturnDuringAnUpgrade kills each zone of a cluster in which zone b still runs the latest release. The other zones must serve
+// every partition and take over the replicas. When the zone returns, it must get a replica of every partition again.
+func TestZonesReturnDuringAnUpgrade(t *testing.T) {
+	tier.Search(t)
+	t.Parallel()
+	z := newZonedCluster(t, "--dead-after", "10s")
+	z.Use(fleet.Released(t), 0, 1, 2, 4)
+	z.form()
+	for _, i := range []int{0, 2} {
+		if err := z.Nodes[i].Stop(); err != nil {
+			t.Fatal(err)
+		}
+		z.Use(fleet.Binary(t), i)
+		z.start(i)
+		z.Ready(i)
+	}
+	for _, i := range []int{3, 4, 5} {
+		z.join(i)
+	}
+	z.awaitEndOfMoves()
+	for _, zone := range []string{"a", "b", "c"} {
+		z.awaitReplicasIn(zone, 1)
+		lost := z.loseZone(zone)
+		z.awaitReplicasIn(zone, 0)
+		z.restart(lost)
+		z.awaitReplicasIn(zone, 1)
 		z.awaitEndOfMoves()
 	}
 	z.wantAcknowledged(z.client)
@@ -65,6 +97,7 @@ func TestZoneIsKilledWhileReplicasMove(t *testing.T) {
 type zonedCluster struct {
 	*fleet.Fleet
 	client  *client.Client
+	flags   []string // of every node
 	members []int    // the nodes that have been started
 	keys    []string // one of each partition
 
@@ -78,9 +111,13 @@ func (z *zonedCluster) zoneOf(name string) string {
 	return zoneOfNode(slices.IndexFunc(z.Nodes, func(n *fleet.Node) bool { return n.Name == name }))
 }
 
-// startZonedCluster starts the first three nodes and the writer, and fills the partitions.
-func startZonedCluster(t *testing.T) *zonedCluster {
-	z := &zonedCluster{Fleet: fleet.New(t, 9), keys: fleet.KeysWithPrefix(t, "k", zonedPartitions)}
+func newZonedCluster(t *testing.T, flags ...string) *zonedCluster {
+	return &zonedCluster{Fleet: fleet.New(t, 9), flags: flags, keys: fleet.KeysWithPrefix(t, "k", zonedPartitions)}
+}
+
+// form starts the first three nodes and the writer, and fills the partitions.
+func (z *zonedCluster) form() {
+	t := z.T
 	z.client = connect(z.Fleet, client.Config{Nodes: z.Addrs()[:3]})
 	for i := range 3 {
 		z.join(i)
@@ -99,7 +136,6 @@ func startZonedCluster(t *testing.T) *zonedCluster {
 	var writer sync.WaitGroup
 	writer.Go(z.write)
 	t.Cleanup(writer.Wait)
-	return z
 }
 
 // write puts new keys until the test ends. A put may fail when its node is killed.
@@ -121,7 +157,7 @@ func (z *zonedCluster) put(ctx context.Context, c *client.Client, key string) er
 }
 
 func (z *zonedCluster) start(i int) {
-	z.Extra = []string{"--partitions", fmt.Sprint(zonedPartitions), "--zone", zoneOfNode(i)}
+	z.Extra = append([]string{"--partitions", fmt.Sprint(zonedPartitions), "--zone", zoneOfNode(i)}, z.flags...)
 	if zoneOfNode(i) != fastZone {
 		z.Extra = append(z.Extra, "--copy-bytes-per-second", "1MiB")
 	}
@@ -179,9 +215,20 @@ func (z *zonedCluster) awaitEndOfMoves() {
 	})
 }
 
-// loseZone kills a zone, checks the others, and starts it again.
-func (z *zonedCluster) loseZone(zone string) {
-	var lost []int
+// awaitReplicasIn waits until every partition has three replicas, of which n are in the zone.
+func (z *zonedCluster) awaitReplicasIn(zone string, n int) {
+	differs := func(p api.Partition) bool {
+		inZone := slices.DeleteFunc(slices.Clone(p.Replicas), func(name string) bool { return z.zoneOf(name) != zone })
+		return len(p.Replicas) != 3 || len(inZone) != n
+	}
+	z.Eventually(fmt.Sprintf("zone %s has %d replicas of every partition", zone, n), func() bool {
+		ring, err := z.client.Ring(z.T.Context())
+		return err == nil && len(ring.Partitions) == zonedPartitions && !slices.ContainsFunc(ring.Partitions, differs)
+	})
+}
+
+// loseZone kills a zone, checks the others, and returns the nodes that it has killed.
+func (z *zonedCluster) loseZone(zone string) (lost []int) {
 	var survivors []string
 	for _, i := range z.members {
 		if zoneOfNode(i) != zone {
@@ -194,7 +241,11 @@ func (z *zonedCluster) loseZone(zone string) {
 	c := connect(z.Fleet, client.Config{Nodes: survivors, Direct: true})
 	z.wantAllPartitions(c, zone)
 	z.wantAcknowledged(c)
-	for _, i := range lost {
+	return lost
+}
+
+func (z *zonedCluster) restart(nodes []int) {
+	for _, i := range nodes {
 		z.start(i)
 	}
 }
