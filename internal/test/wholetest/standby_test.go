@@ -93,14 +93,15 @@ func TestFailoverAfterKillsAndLateLoads(t *testing.T) {
 		standby := w.newSite(1, 3, 4)
 		defer standby.end()
 		c := standby.operator()
-		interrupted := 0
-		for delay := time.Duration(0); delay < 50*time.Millisecond; delay += 3 * time.Millisecond {
+		interrupted, loaded := 0, false
+		for delay := time.Duration(0); !loaded && !w.failed(); delay += 3 * time.Millisecond {
 			s := standby.interrupt(delay, func(ctx context.Context, c archive.StandbyCluster) {
 				w.must(archive.RunStandby(ctx, a.config(standby, c), time.Minute))
 			})
 			if s.Applying != nil {
 				interrupted++
 			}
+			loaded = s.Applied != nil
 		}
 
 		slow := &lateCluster{Client: standby.operator(), delay: 9 * time.Second}
@@ -131,6 +132,7 @@ func TestFailoverAfterKillsAndLateLoads(t *testing.T) {
 		w.event("%d steps were interrupted, and %d came late. Interrupted promotions have left %v", interrupted, slow.late.Load(), states)
 		if interrupted == 0 || slow.late.Load() == 0 || states[api.StandbyPromoting] == 0 {
 			w.fail("one of these faults has not occurred")
+			return
 		}
 		standby.equalsExtract(a)
 		standby.becomesWholeWithAnArchive()
