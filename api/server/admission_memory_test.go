@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/test/testnet"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // uploadWithALimit has callers of a new token with a limit put values of so many bytes, until stop is called.
@@ -80,6 +81,7 @@ func TestSmallBodiesLeaveOthersTheirQuota(t *testing.T) {
 }
 
 func TestSeveralLimitedUploadersLeaveMemoryToOthers(t *testing.T) {
+	tier.Long(t)
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startSecuredNodeWith(t, withOperator(), 512<<20)
 		shop := n.createToken(0)
