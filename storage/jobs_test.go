@@ -59,7 +59,7 @@ func (r *replica) fillWithRecordsThatEnd(first, n uint64, clock command.Millis) 
 	}
 }
 
-// The commands that remove what is over read and write as docs/architecture.md says: only the records that are due, and no value.
+// The commands that remove what is over read and write as docs/inside-a-node.md says: only the records that are due, and no value.
 func TestRemovalsTouchOnlyWhatIsDue(t *testing.T) {
 	const due, later, day = 20, 200, storage.IdempotencyTTL
 	r := newReplica(t, 0)

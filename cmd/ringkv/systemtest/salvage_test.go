@@ -20,7 +20,7 @@ import (
 )
 
 // TestSalvageDrill kills all nodes while clients transfer money, and loses all directories but one. That one is salvaged and restored
-// into a new cluster. docs/disaster.md describes the drill.
+// into a new cluster. docs/contributing.md describes the drill.
 func TestSalvageDrill(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
