@@ -49,7 +49,7 @@ func (w *world) crossingOf(clients netip.Addr, request func(key string) error) i
 	return max(busy-before-int(idle), 0) / (each * w.shape.partitions)
 }
 
-// With -v it prints the figures of docs/performance.md.
+// With -v it prints the figures of docs/benchmarks.md.
 func TestTrafficBetweenZones(t *testing.T) {
 	tier.Long(t)
 	zoneScript(t, "abcabcabc", 3, true, func(w *world, _ *votes) {

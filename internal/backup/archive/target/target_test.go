@@ -269,7 +269,7 @@ func TestColonsInPaths(t *testing.T) {
 	}
 }
 
-// The sizes are those of "Limits" in docs/archive.md.
+// The sizes are those of "Requests" in ../DESIGN.md.
 func TestPartsOfTheManual(t *testing.T) {
 	const largestPart, podMemory = 5 << 30, 512 << 20
 	if fits, exceeds := partSize(32000<<30), partSize(32000<<30+1); fits > largestPart || exceeds <= largestPart {
