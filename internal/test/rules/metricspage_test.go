@@ -75,7 +75,7 @@ func declaredMetrics(t *testing.T) map[string]string {
 			return err
 		}
 		for node := range ast.Preorder(file) {
-			if m := metricOf(node); strings.HasPrefix(m.name, "ringkv_") && m.help != "" {
+			if m := metricOf(file, node); strings.HasPrefix(m.name, "ringkv_") && m.help != "" {
 				rows[m.name] = fmt.Sprintf("| `%s` | %s | %s | %s |\n", m.name, m.kind, strings.Join(m.labels, ", "), m.help)
 			}
 		}
@@ -95,7 +95,7 @@ type declaredMetric struct {
 var metricConstructor = regexp.MustCompile(`^(?:New)?(Counter|Gauge|Flag|Histogram)(?:Vec)?$`)
 
 // metricOf recognizes the constructors of internal/metric and of Prometheus. For any other node it returns the zero value.
-func metricOf(node ast.Node) (m declaredMetric) {
+func metricOf(file *ast.File, node ast.Node) (m declaredMetric) {
 	call, ok := node.(*ast.CallExpr)
 	if !ok || len(call.Args) == 0 {
 		return m
@@ -111,7 +111,7 @@ func metricOf(node ast.Node) (m declaredMetric) {
 	if options, ok := call.Args[0].(*ast.CompositeLit); ok { // NewCounterVec(CounterOpts{Name, Help}, labels)
 		m.name, m.help = stringField(options, "Name"), stringField(options, "Help")
 		for _, labels := range call.Args[1:] {
-			m.labels = stringsIn(labels)
+			m.labels = stringsIn(valueOf(file, labels))
 		}
 	} else if len(call.Args) >= 3 { // Counter(name, value, help, label, value, …)
 		m.name, m.help = strings.Join(stringsIn(call.Args[0]), ""), strings.Join(stringsIn(call.Args[2]), "")
@@ -120,6 +120,21 @@ func metricOf(node ast.Node) (m declaredMetric) {
 		}
 	}
 	return m
+}
+
+// valueOf returns what the file last assigns to a variable before this use of it. It returns any other expression unchanged.
+func valueOf(file *ast.File, use ast.Expr) ast.Expr {
+	variable, ok := use.(*ast.Ident)
+	if !ok {
+		return use
+	}
+	value := use
+	for node := range ast.Preorder(file) {
+		if a, ok := node.(*ast.AssignStmt); ok && a.End() < use.Pos() && fmt.Sprint(a.Lhs[0]) == variable.Name {
+			value = a.Rhs[0]
+		}
+	}
+	return value
 }
 
 func stringField(literal *ast.CompositeLit, name string) string {
