@@ -390,7 +390,7 @@ class GroupEntry(Entry):
 
     @property
     def id(self) -> str:
-        """Such as "ledger/{7}@42.311". An outside receiver can drop duplicates by it, but not by number: a restore reuses numbers."""
+        """Such as "ledger/{7}@42.311". Outside receivers need a business id instead: an entry that is sent again gets another id."""
         return f"{self.journal}@{self.position}"
 
 
@@ -1324,7 +1324,7 @@ class Client:
 
         The writes of handle commit together with the group's position, on the condition of the old one. So each entry takes effect
         exactly once, in the order of its journal. handle may run more than once for an entry, as in run_transaction: give outside
-        receivers entry.id. Consecutive entries may share one tx, and the hook gets a call for each transaction.
+        receivers a business id. Consecutive entries may share one tx, and the hook gets a call for each transaction.
 
         If handle raises an Exception, its journal waits, and retries with pauses that grow to a minute. If entries were trimmed or
         replaced, the journal stops until "ringkv journal resume". All other journals go on. on_problem gets the reason, one call at a
