@@ -1,0 +1,153 @@
+// Parcels that are found by number, by depot and state, and by customer. Scans arrive late and twice, and deadlines escalate.
+//
+//	go run ./recipes/parcels create DE1 c7 HAM 2027-03-03T18:00:00Z       # for customer c7, at depot HAM, with a deadline
+//	go run ./recipes/parcels scan DE1 s1 sorted BRE 2027-03-01T09:00:00Z  # scan s1 says sorted, loaded or delivered
+//	go run ./recipes/parcels show DE1
+//	go run ./recipes/parcels depot BRE sorted         # the parcel that has waited longest comes first
+//	go run ./recipes/parcels customer c7              # the newest comes first
+//	go run ./recipes/parcels notify                   # notifies of each event until Ctrl-C; several may run
+//	go run ./recipes/parcels sweep 90                 # escalates, and removes delivered parcels after 90 days; several may run
+//	go run ./recipes/parcels fill parcels-by-depot    # corrects an index while the others run; "check" only reads
+//
+// docs/indexes.md explains the indexes, and how to add one to indexKeys in parcel.go. Retention waits for "notify", which must see each event.
+//
+// A command exits with 3 if it is refused, or if an index is wrong. After any other error, run it again.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/recipes/parcels/internal/index"
+)
+
+const usage = `usage: parcels create NUMBER CUSTOMER DEPOT DEADLINE | scan NUMBER ID STATE DEPOT TIME | show NUMBER | depot DEPOT STATE |
+	customer CUSTOMER | notify | sweep DAYS | fill INDEX | check INDEX`
+
+func main() {
+	cfg, err := client.ConfigFromEnv()
+	if err != nil {
+		log.Fatal(err)
+	}
+	c, err := client.New(cfg)
+	if err != nil {
+		log.Fatal(err)
+	}
+	err = run(context.Background(), newCarrier(c), os.Stdout, os.Args[1:])
+	if errors.Is(err, errRefused) || errors.Is(err, client.ErrConditionFailed) {
+		log.Print(err)
+		os.Exit(3)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context, s carrier, out io.Writer, args []string) error {
+	if slices.ContainsFunc(args, func(arg string) bool { return arg == "" || !utf8.ValidString(arg) }) { // JSON would change other bytes
+		return fmt.Errorf("%w: an argument is empty, or not in UTF-8", errRefused)
+	}
+	is := func(command string, arguments int) bool { return len(args) == 1+arguments && args[0] == command }
+	show := func(p *parcel) { _ = json.NewEncoder(out).Encode(p) }
+	switch {
+	case is("create", 4):
+		deadline, err := parseTime(args[4])
+		if err != nil {
+			return err
+		}
+		return s.create(ctx, args[1], args[2], args[3], deadline)
+	case is("scan", 5):
+		at, err := parseTime(args[5])
+		if err != nil {
+			return err
+		}
+		return s.scan(ctx, args[1], args[2], args[3], args[4], at)
+	case is("show", 1):
+		return showParcel(ctx, s, args[1], show)
+	case is("depot", 2):
+		return s.each(ctx, client.ListOptions{Prefix: index.Key("parcels-by-depot", args[1], args[2])}, show)
+	case is("customer", 1):
+		return s.each(ctx, client.ListOptions{Prefix: index.Key("parcels-by-customer", args[1]), Reverse: true}, show)
+	case is("notify", 0):
+		return notify(ctx, s, out)
+	case is("sweep", 1):
+		return sweepForEver(ctx, s, args[1])
+	case is("fill", 1), is("check", 1):
+		return fill(ctx, s, out, args[1], args[0] == "check")
+	}
+	return fmt.Errorf("%w: %s", errRefused, usage)
+}
+
+func parseTime(text string) (time.Time, error) {
+	t, err := time.Parse("2006-01-02T15:04:05Z", text)
+	if err != nil {
+		return t, fmt.Errorf("%w: the time is %q: write it in UTC, as in 2027-03-01T09:00:00Z", errRefused, text)
+	}
+	return t.Truncate(time.Second), nil
+}
+
+func showParcel(ctx context.Context, s carrier, number string, show func(*parcel)) error {
+	var found *parcel
+	err := s.change(ctx, number, func(_ *client.Tx, p *parcel) error {
+		if p == nil {
+			return fmt.Errorf("%w: there is no parcel %q", errRefused, number)
+		}
+		found = p
+		return nil
+	})
+	if err == nil {
+		show(found)
+	}
+	return err
+}
+
+// notify handles events until ctx ends. A line may be printed twice, so its receiver drops duplicates by the number and the id.
+// The count is part of the transaction, and so is exact.
+func notify(ctx context.Context, s carrier, out io.Writer) error {
+	group := client.Group{Journals: journals, Positions: positions}
+	return s.c.Consume(ctx, group, func(_ context.Context, tx *client.Tx, entry client.GroupEntry) error {
+		var e event
+		if err := json.Unmarshal(entry.Value, &e); err != nil {
+			return err
+		}
+		tx.Add("parcel-notices/"+e.Kind, 1)
+		_, err := fmt.Fprintf(out, "%s\t%s\t%s\n", e.Number, e.ID, e.Kind)
+		return err
+	})
+}
+
+// sweepForEver needs no lock and keeps no state: what has failed is still in the index.
+func sweepForEver(ctx context.Context, s carrier, retention string) error {
+	days, err := strconv.ParseUint(retention, 10, 16)
+	if err != nil {
+		return fmt.Errorf("%w: the retention is %q: give 0 to 65535 days", errRefused, retention)
+	}
+	for ; ctx.Err() == nil; time.Sleep(time.Second) {
+		if err := s.sweep(ctx, time.Now(), time.Duration(days)*24*time.Hour); err != nil {
+			log.Print(err)
+		}
+	}
+	return ctx.Err()
+}
+
+// fill prints the size of the index, which shows a misspelled name.
+func fill(ctx context.Context, s carrier, out io.Writer, name string, checkOnly bool) error {
+	if err := s.parcels.Fill(ctx, s.c, name, checkOnly); err != nil {
+		return err
+	}
+	keys, err := s.c.Count(ctx, index.Key(name))
+	if err == nil {
+		fmt.Fprintf(out, "%s matches the parcels; keys: %d\n", name, keys)
+	}
+	return err
+}
