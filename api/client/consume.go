@@ -32,7 +32,7 @@ const (
 //
 // The writes of fn through tx commit together with the group's position, on the condition of the old position. So each entry takes effect
 // exactly once, in the order of its journal. fn may run more than once for an entry, as the function of Txn may: give outside receivers
-// GroupEntry.ID. Consecutive entries may share one tx. fn is called concurrently for different journals.
+// a business id. Consecutive entries may share one tx. fn is called concurrently for different journals.
 //
 // If fn fails or panics, its journal waits, and retries with pauses that grow to a minute. If entries were trimmed or replaced, the journal
 // stops until "ringkv journal resume" or Resume. All other journals go on, and nothing is skipped. Group.OnProblem and Journals give

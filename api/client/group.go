@@ -74,8 +74,8 @@ type GroupEntry struct {
 	Name    string // Journal without Group.Journals, such as "{7}"
 }
 
-// ID identifies the entry, as in "ledger/{7}@42.311". A receiver outside the cluster can drop duplicates by it. The number alone does not
-// suffice, because a restore uses the numbers of lost entries again.
+// ID identifies the entry, as in "ledger/{7}@42.311". A receiver outside the cluster should drop duplicates by a business id instead:
+// a request that is sent again after a failover creates an entry with another ID.
 func (e GroupEntry) ID() string { return e.Journal + "@" + e.Position.String() }
 
 // ProblemKind says why a group does not advance in a journal.

@@ -65,7 +65,7 @@ func (l Local) Metrics() []metric.Sample {
 			"Always 1. member is the name of this node, empty before it is a member.", "member", l.Name, "version", l.Version),
 		metric.Gauge("ringkv_disk_reserve_bytes", l.Reserve, "Disk space to leave free (--min-free-bytes)."),
 		metric.Gauge("ringkv_copies_running", l.Copies, "Replicas that this node is receiving from other nodes."),
-		metric.Counter("ringkv_copied_bytes_total", l.Received, "Received bytes of such replicas."),
+		metric.Counter("ringkv_copied_bytes_total", l.Received, "Bytes of replicas that this node has received from other nodes."),
 		metric.Gauge("ringkv_cpu_throttled_ratio", l.ThrottledShare,
 			"Share of the last 10 s in whose periods a CPU quota of this node's cgroup, or of one above it, has run out."),
 	}

@@ -58,7 +58,7 @@ func (g *GroupStatus) Metrics() []metric.Sample {
 		metric.Gauge("ringkv_partition_lag_entries", g.Lag,
 			"On a leader: entries that its slowest replica lacks; on other replicas: entries that they have not applied.", "partition", id),
 		metric.Gauge("ringkv_partition_keys", g.Keys, "Keys that exist and have not expired.", "partition", id),
-		metric.Gauge("ringkv_partition_bytes", g.Bytes, "Size of these keys and their values in bytes.", "partition", id),
+		metric.Gauge("ringkv_partition_bytes", g.Bytes, "Bytes of the live keys and their values.", "partition", id),
 		metric.Gauge("ringkv_partition_unpurged_keys", g.Expired, "Expired keys that are not deleted from disk yet.", "partition", id),
 	}
 }
