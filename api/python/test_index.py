@@ -40,7 +40,7 @@ def table_with(*indexes: str) -> index.Table:
         if "label" in indexes and r["label"]:
             yield index.key("label", r["label"])
 
-    return index.Table("records/", keys)
+    return index.Table("records/", indexes, keys)
 
 
 def record(id: str, label: str = "", city: str = "a") -> index.Record:
@@ -111,19 +111,37 @@ class TestTable(WithCluster):
             for id, label in zip("ab", labels):
                 self.save(table, record(id, label))
         before = self.dump()
-        with self.assertRaisesRegex(ringkv.ConditionFailedError, "index/label/[xy]/"):
+        with self.assertRaisesRegex(ringkv.ConditionFailedError, "index/label/[xy]/ is stale"):
             table_with("label").fill(self.kv, "label", check_only=True)
         self.assertEqual(self.dump(), before)
         table_with("label").fill(self.kv, "label")
         self.assertEqual(self.dump("index/label/"), [("x/", "records/{b}"), ("y/", "records/{a}")])
 
     def test_fill_touches_only_its_index_and_table(self) -> None:
-        self.save(index.Table("others/", table_with("city").keys), record("o"))
+        self.save(index.Table("others/", ["city"], table_with("city").keys), record("o"))
         self.save(table_with("score", "label"), record("a", "x"))
         before = self.dump()
-        for name in ("", "city", "lab", "label/"):
-            table_with().fill(self.kv, name)
+        for name in ("", "label", "scroe", index.key("score")):
+            self.assertRaises(ringkv.InvalidRequestError, table_with("score").fill, self.kv, name)
+        for prefix in ("", "rec", "others/"):
+            index.Table(prefix, ["label"], lambda _: []).fill(self.kv, "label")
+        self.assertEqual(table_with("city").page(self.kv, index.key("city")).records, [])
         self.assertEqual(self.dump(), before)
+
+    def test_fill_reaches_all_records(self) -> None:
+        self.kv.put_many({"records/" + index.tag(str(i)): json.dumps(record(str(i))) for i in range(501)})  # more than one batch
+        table_with("city").fill(self.kv, "city")
+        self.assertEqual(self.kv.count("index/"), 501)
+
+    def test_ignored_bad_arguments_write_nothing(self) -> None:
+        def ignore(tx: ringkv.Tx) -> None:
+            for note in ("\ud83d", float("nan"), b"bytes"):
+                self.assertRaises((TypeError, ValueError), table_with("city").save, tx, "a", {**record("a"), "note": note})
+            self.assertRaises(TypeError, index.Table("records/", ["x"], lambda _: index.key("x")).save, tx, "a", {})
+
+        self.kv.run_transaction(ignore)
+        self.assertEqual(self.dump(), [])
+        self.assertRaises(ValueError, table_with("city").page, self.kv, index.key("city"), limit=0)
 
     def test_page_omits_records_that_have_changed_since_the_listing(self) -> None:
         table = table_with("city")

@@ -5,7 +5,7 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime, timezone
-from typing import Any, Callable, Dict, Iterable, List, NamedTuple, Optional, Union
+from typing import Any, Callable, Dict, Iterable, List, NamedTuple, Optional, Sequence, Union
 from urllib.parse import quote_plus
 
 import ringkv
@@ -15,7 +15,7 @@ Field = Union[str, int, datetime]
 
 
 def key(index: str, *fields: Field) -> str:
-    """Returns the start of an index key. Numbers and times sort by value."""
+    """Returns the start of an index key. Numbers and times sort by value, but text does not."""
     return "index/" + "".join(_encode(field) + "/" for field in (index, *fields))
 
 
@@ -46,6 +46,7 @@ class Table:
     """One kind of record. The value of an index key is the key of its record, which is prefix + tag(id)."""
 
     prefix: str  # a folder that contains only these records, such as "parcels/"
+    indexes: Sequence[str]  # the names of its indexes
     keys: Callable[[Record], Iterable[str]]  # a record's index keys: key(…) + tag(id), or key(…) alone in a unique index
 
     def get(self, tx: ringkv.Tx, id: str) -> Optional[Record]:
@@ -55,8 +56,8 @@ class Table:
 
     def save(self, tx: ringkv.Tx, id: str, record: Record) -> None:
         """Stores a record with its index keys. A duplicate raises ringkv.ConditionFailedError, and writes nothing."""
-        stored = json.loads(json.dumps(record, allow_nan=False))  # as readers will see it
-        self._replace_keys(tx, id, list(self.keys(stored)))
+        stored = json.loads(json.dumps(record, allow_nan=False, ensure_ascii=False).encode())  # as readers will see it
+        self._replace_keys(tx, id, self._keys(stored))
         tx.put_json(self.prefix + tag(id), stored)
 
     def delete(self, tx: ringkv.Tx, id: str) -> None:
@@ -66,22 +67,26 @@ class Table:
 
     def page(self, kv: ringkv.Client, prefix: str, *, start: str = "", end: str = "", limit: int = 50, reverse: bool = False) -> Page:
         """Returns the records of the first index keys with a prefix, from start (inclusive) to end (exclusive)."""
+        if limit < 1:
+            raise ValueError(f"the limit of a page is {limit}: pass 1 or more")
         listed = list(kv.list(prefix, start=start, end=end, limit=limit, reverse=reverse))
         items = kv.get_many([entry.text for entry in listed])
         # A record may have changed since the listing.
-        records = [item.json() for entry, item in zip(listed, items) if item and entry.key in self._keys_of(item)]
+        records = [item.json() for entry, item in zip(listed, items) if item and self._owns(entry) and entry.key in self._keys_of(item)]
         if len(listed) < limit:
             return Page(records, "")
         return Page(records, listed[-1].key if reverse else listed[-1].key + "\0")
 
     def fill(self, kv: ringkv.Client, index: str, *, check_only: bool = False) -> None:
         """Corrects an index while clients write. It raises ringkv.ConditionFailedError at a duplicate, or with check_only at any wrong key."""
+        if index not in list(self.indexes):  # an outdated program would take all keys of a new index for stale
+            raise ringkv.InvalidRequestError(f"this program has no index {index!r}, only {self.indexes!r}")
 
         def correct(owner: str, keys: List[str]) -> None:
             kv.run_transaction(lambda tx: _update(tx, owner, keys, self._keys_of(tx.get(owner)), check_only))
 
         def remove_if_stale(entry: ringkv.Item) -> None:
-            if entry.text.startswith(self.prefix):
+            if self._owns(entry):
                 correct(entry.text, [entry.key])
 
         def add_missing(item: ringkv.Item) -> None:
@@ -98,12 +103,21 @@ class Table:
         old = self._keys_of(tx.get(owner))
         _update(tx, owner, sorted(set(old) ^ set(keys)), keys, check_only=False)
 
+    def _owns(self, entry: ringkv.Item) -> bool:
+        return entry.text.startswith(self.prefix + "{")
+
     def _keys_of(self, item: Optional[ringkv.Item]) -> List[str]:
-        return list(self.keys(item.json())) if item else []
+        return self._keys(item.json()) if item else []
+
+    def _keys(self, record: Record) -> List[str]:
+        keys = self.keys(record)
+        if isinstance(keys, str):
+            raise TypeError(f"the function for the keys of {self.prefix} has returned a single key: return a list")
+        return list(keys)
 
 
 def _update(tx: ringkv.Tx, owner: str, keys: List[str], wanted: List[str], check_only: bool) -> None:
-    """Lets those of keys that are in wanted point to the record owner, and deletes the others unless another record owns them."""
+    """Corrects keys for the record owner: it puts those that are in wanted, and deletes the others unless another record owns them."""
     owners = {k: item.text if item else None for k, item in zip(keys, tx.get_many(keys))}
     for k, found in owners.items():
         if k in wanted and found not in (None, owner):
@@ -112,7 +126,7 @@ def _update(tx: ringkv.Tx, owner: str, keys: List[str], wanted: List[str], check
         if (k in wanted) == (found == owner):
             continue
         if check_only:
-            raise ringkv.ConditionFailedError(f"the key {k} is missing or stale: fill its index")
+            raise ringkv.ConditionFailedError(f"{k} is {'missing' if k in wanted else 'stale'}: fill its index")
         if k in wanted:
             tx.put(k, owner)
         else:

@@ -9,7 +9,7 @@
 //	go run ./recipes/parcels sweep 90                 # escalates, and removes delivered parcels after 90 days; several may run
 //	go run ./recipes/parcels fill parcels-by-depot    # corrects an index while the others run; "check" only reads
 //
-// docs/indexes.md explains the indexes, and how to add one to indexKeys in parcel.go. Retention waits for "notify", which must see each event.
+// docs/indexes.md explains the indexes, and how to add one to parcelTable in parcel.go. Retention waits for "notify", which must see each event.
 //
 // A command exits with 3 if it is refused, or if an index is wrong. After any other error, run it again.
 package main
@@ -44,7 +44,7 @@ func main() {
 		log.Fatal(err)
 	}
 	err = run(context.Background(), newCarrier(c), os.Stdout, os.Args[1:])
-	if errors.Is(err, errRefused) || errors.Is(err, client.ErrConditionFailed) {
+	if errors.Is(err, errRefused) || errors.Is(err, client.ErrInvalid) || errors.Is(err, client.ErrConditionFailed) {
 		log.Print(err)
 		os.Exit(3)
 	}
@@ -90,7 +90,7 @@ func run(ctx context.Context, s carrier, out io.Writer, args []string) error {
 
 func parseTime(text string) (time.Time, error) {
 	t, err := time.Parse("2006-01-02T15:04:05Z", text)
-	if err != nil {
+	if err != nil || t.Year() < 1 { // Python has no year 0
 		return t, fmt.Errorf("%w: the time is %q: write it in UTC, as in 2027-03-01T09:00:00Z", errRefused, text)
 	}
 	return t.Truncate(time.Second), nil
@@ -120,7 +120,7 @@ func notify(ctx context.Context, s carrier, out io.Writer) error {
 		if err := json.Unmarshal(entry.Value, &e); err != nil {
 			return err
 		}
-		tx.Add("parcel-notices/"+e.Kind, 1)
+		tx.Add(notices+e.Kind, 1)
 		_, err := fmt.Fprintf(out, "%s\t%s\t%s\n", e.Number, e.ID, e.Kind)
 		return err
 	})
@@ -140,7 +140,6 @@ func sweepForEver(ctx context.Context, s carrier, retention string) error {
 	return ctx.Err()
 }
 
-// fill prints the size of the index, which shows a misspelled name.
 func fill(ctx context.Context, s carrier, out io.Writer, name string, checkOnly bool) error {
 	if err := s.parcels.Fill(ctx, s.c, name, checkOnly); err != nil {
 		return err

@@ -91,7 +91,7 @@ func (d *depot) notifyUntil(kind, count string) {
 	stopped := make(chan error)
 	go func() { stopped <- notify(ctx, d.carrier, io.Discard) }()
 	(&fleet.Fleet{T: d.t}).Eventually("the events are handled", func() bool {
-		item, _ := d.c.Get(ctx, "parcel-notices/"+kind)
+		item, _ := d.c.Get(ctx, notices+kind)
 		return string(item.Value) == count
 	})
 	stop()
@@ -130,7 +130,8 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	d.do("!"+delivery, "!show DE/1", "!create DE/1 c7 HAM tomorrow", "!create  c7 HAM 2999-01-01T00:00:00Z",
 		"!create \xff c7 HAM 2999-01-01T00:00:00Z", "!sweep -1", "!sweep", "!fill ", "!")
 	d.wantKeys("", 0)
-	d.do(creation, "!scan DE/1 s1 created HAM 2001-01-01T08:00:00Z", "!scan DE/1 s1 sorted HAM 2001-01-01T08:00:00+01:00")
+	d.do(creation, "!scan DE/1 s1 created HAM 2001-01-01T08:00:00Z", "!scan DE/1 s1 sorted HAM 2001-01-01T08:00:00+01:00",
+		"!scan DE/1 s1 sorted HAM 0000-01-01T08:00:00Z")
 	d.wantKeys("parcel-events/{DE%2F1}/", 1)
 }
 
@@ -182,6 +183,9 @@ func TestRetentionRemovesParcelWithItsJournal(t *testing.T) {
 	// A sweeper has deleted the journal and has died. Then a late scan arrives.
 	if _, err := d.c.DeleteJournal(t.Context(), "parcel-events/{DE%2F1}", client.DeleteJournalOptions{Positions: []string{positions}}); err != nil {
 		t.Fatal(err)
+	}
+	if err := d.remove(t.Context(), "DE/1", time.Now().Add(-time.Hour)); err != nil { // a slow sweeper has listed an older parcel of this number
+		t.Error(err)
 	}
 	d.do(delivery, "scan DE/1 s1 sorted HAM 2001-01-01T08:00:00Z")
 	d.sweepAt(tomorrow, 0)

@@ -14,10 +14,11 @@ import (
 // errRefused is returned when the arguments or the state of the parcel forbid a request. It has changed nothing.
 var errRefused = errors.New("refused")
 
-// The folders beside the records. Their keys end with the parcel's tag.
+// The folders beside the records.
 const (
 	journals  = "parcel-events/"
-	positions = "parcel-notifier/" // of the consumer group
+	notices   = "parcel-notices/{all}/" // hot counters that change together need one tag
+	positions = "parcel-notifier/"      // of the consumer group
 )
 
 const (
@@ -39,7 +40,11 @@ type parcel struct {
 	Scans     []string  `json:"scans"` // the ids of all its scans
 }
 
-// indexKeys must return the same keys as index_keys in parcels.py.
+// parcelTable must have the same indexes and keys as PARCELS in parcels.py.
+func parcelTable() index.Table[parcel] {
+	return index.Table[parcel]{Prefix: "parcels/", Indexes: []string{"parcels-by-depot", "parcels-by-customer", "parcels-by-timer"}, Keys: indexKeys}
+}
+
 func indexKeys(p *parcel) []string {
 	tag := index.Tag(p.Number)
 	keys := []string{
@@ -70,7 +75,7 @@ type carrier struct {
 }
 
 func newCarrier(c *client.Client) carrier {
-	return carrier{c, index.Table[parcel]{Prefix: "parcels/", Keys: indexKeys}}
+	return carrier{c, parcelTable()}
 }
 
 // change calls fn in a transaction with the stored parcel, or with nil if there is none.
@@ -156,7 +161,7 @@ func (s carrier) each(ctx context.Context, opts client.ListOptions, fn func(*par
 	}
 }
 
-// sweep escalates the overdue parcels, and removes delivered ones whose last event is older than retention. A failure delays no other.
+// sweep escalates the overdue parcels, and removes delivered ones whose last event is older than retention. If one change fails, it goes on.
 func (s carrier) sweep(ctx context.Context, at time.Time, retention time.Duration) error {
 	var failures []error
 	fire := func(timer string, due time.Time, fn func(ctx context.Context, number string, due time.Time) error) error {

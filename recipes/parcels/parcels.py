@@ -9,7 +9,7 @@
     python3 parcels.py sweep 90                 # escalates, and removes delivered parcels after 90 days; several may run
     python3 parcels.py fill parcels-by-depot    # corrects an index while the others run; "check" only reads
 
-docs/indexes.md explains the indexes, and how to add one to index_keys. Retention waits for "notify", which must see each event.
+docs/indexes.md explains the indexes, and how to add one to PARCELS. Retention waits for "notify", which must see each event.
 
 A command exits with 3 if it is refused, or if an index is wrong. After any other error, run it again.
 """
@@ -25,8 +25,9 @@ from typing import Callable, Dict, Iterator, List, Tuple
 import index
 import ringkv
 
-# The folders beside the records. Their keys end with the parcel's tag.
+# The folders beside the records.
 JOURNALS = "parcel-events/"
+NOTICES = "parcel-notices/{all}/"  # hot counters that change together need one tag
 POSITIONS = "parcel-notifier/"  # of the consumer group
 
 TIME = "%Y-%m-%dT%H:%M:%SZ"  # whole seconds in UTC, which Go reads too
@@ -46,7 +47,6 @@ def parse_time(text: str) -> datetime:
 
 
 def index_keys(p: index.Record) -> List[str]:
-    """Must return the same keys as indexKeys in parcel.go."""
     tag = index.tag(p["number"])
     keys = [
         index.key("parcels-by-depot", p["depot"], p["state"], parse_time(p["since"])) + tag,
@@ -59,7 +59,8 @@ def index_keys(p: index.Record) -> List[str]:
     return keys
 
 
-PARCELS = index.Table("parcels/", index_keys)
+# It must have the same indexes and keys as parcelTable in parcel.go.
+PARCELS = index.Table("parcels/", ["parcels-by-depot", "parcels-by-customer", "parcels-by-timer"], index_keys)
 
 
 def save(tx: ringkv.Tx, p: index.Record, *, id: str, kind: str, depot: str, at: str) -> None:
@@ -152,7 +153,7 @@ def remove(kv: ringkv.Client, number: str, due: datetime) -> None:
 
 
 def sweep(kv: ringkv.Client, at: datetime, retention: timedelta) -> None:
-    """Escalates the overdue parcels, and removes delivered ones whose last event is older than retention. A failure delays no other."""
+    """Escalates the overdue parcels, and removes delivered ones whose last event is older than retention. If one change fails, it goes on."""
     for timer, due, fire in (("escalate", at, escalate), ("remove", at - retention, remove)):
         for p in each(kv, index.key("parcels-by-timer", timer), end=index.key("parcels-by-timer", timer, due)):
             try:
@@ -176,12 +177,11 @@ def sweep_for_ever(kv: ringkv.Client, days: str) -> None:
 def notify(tx: ringkv.Tx, entry: ringkv.GroupEntry) -> None:
     """A line may be printed twice, so its receiver drops duplicates by the number and the id. The count in the transaction is exact."""
     event = entry.json()
-    tx.add("parcel-notices/" + event["kind"], 1)
+    tx.add(NOTICES + event["kind"], 1)
     print(f"{event['number']}\t{event['id']}\t{event['kind']}\n", end="", flush=True)  # one write, because threads share the output
 
 
 def fill(kv: ringkv.Client, name: str, check_only: bool = False) -> None:
-    """Prints the size of the index, which shows a misspelled name."""
     PARCELS.fill(kv, name, check_only=check_only)
     print(f"{name} matches the parcels; keys: {kv.count(index.key(name))}")
 
@@ -218,6 +218,6 @@ if __name__ == "__main__":
     with ringkv.Client() as client:
         try:
             run(client, *sys.argv[1:])
-        except (Refused, ringkv.ConditionFailedError) as refusal:
+        except (Refused, ringkv.InvalidRequestError, ringkv.ConditionFailedError) as refusal:
             print(refusal, file=sys.stderr)
             sys.exit(3)

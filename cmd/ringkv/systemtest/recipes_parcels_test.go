@@ -132,7 +132,7 @@ func (r *recipes) auditParcels(parcels int) {
 		r.eventually(fmt.Sprintf("%s has %d keys", prefix, want), func() bool { return len(r.values(prefix)) == want })
 	}
 	for kind, want := range notices {
-		r.eventually(fmt.Sprintf("%d events %s are notified", want, kind), func() bool { return r.number("parcel-notices/"+kind) == want })
+		r.eventually(fmt.Sprintf("%d events %s are notified", want, kind), func() bool { return r.number("parcel-notices/{all}/"+kind) == want })
 	}
 	for _, program := range parcelPrograms {
 		r.checkParcelIndexes(program)

@@ -18,13 +18,13 @@ import (
 
 // Table describes one kind of record. The value of an index key is the key of its record, which is Prefix + Tag(id).
 type Table[R any] struct {
-	Prefix string                   // a folder that contains only these records, such as "parcels/"
-	Keys   func(record *R) []string // its index keys: Key(…) + Tag(id), or Key(…) alone in a unique index
+	Prefix  string                   // a folder that contains only these records, such as "parcels/"
+	Indexes []string                 // the names of its indexes
+	Keys    func(record *R) []string // its index keys: Key(…) + Tag(id), or Key(…) alone in a unique index
 }
 
-// Key returns the start of an index key. A field must be a string, an int64 or a time.Time. Numbers and times sort by value.
-func Key(index string, fields ...any) string {
-	key := "index/" + url.QueryEscape(index) + "/"
+// Key returns the start of an index key. A field must be a string, an int64 or a time.Time. Numbers and times sort by value, but text does not.
+func Key(index string, fields ...any) (key string) {
 	for _, field := range fields {
 		switch v := field.(type) {
 		case string:
@@ -32,10 +32,10 @@ func Key(index string, fields ...any) string {
 		case time.Time:
 			key += v.UTC().Format("2006-01-02T15:04:05.000000Z/")
 		default: // a digit for the sign, then the other 63 bits
-			key += fmt.Sprintf("%d%019d/", 1+v.(int64)>>63, v.(int64)&(1<<63-1))
+			key += fmt.Sprintf("%d%019d/", 1+(v.(int64)>>63), v.(int64)&(1<<63-1))
 		}
 	}
-	return key
+	return "index/" + url.QueryEscape(index) + "/" + key
 }
 
 // Tag returns the end of a record's keys, which keeps them in one partition.
@@ -63,8 +63,7 @@ func (t Table[R]) Save(ctx context.Context, tx *client.Tx, id string, record *R)
 	return err
 }
 
-// Page returns the records of the index keys that opts selects by Prefix, Start, End, Limit and Reverse. A page may be short, or even empty.
-// Until next is "", continue with it as Start, or in reverse as End.
+// Page returns the records of the index keys that opts selects, or fewer. Until next is "", continue with it as Start, or in reverse as End.
 func (t Table[R]) Page(ctx context.Context, c *client.Client, opts client.ListOptions) (records []*R, next string, _ error) {
 	var listed, owners []string
 	for item, err := range c.List(ctx, opts) {
@@ -78,11 +77,11 @@ func (t Table[R]) Page(ctx context.Context, c *client.Client, opts client.ListOp
 	for i, item := range items {
 		if record, keys, err := t.decode(item.Value, nil); err != nil {
 			return nil, "", fmt.Errorf("read %s: %w", owners[i], err)
-		} else if slices.Contains(keys, listed[i]) { // the record may have changed since the listing
+		} else if slices.Contains(keys, listed[i]) && strings.HasPrefix(owners[i], t.Prefix+"{") { // it may have changed since the listing
 			records = append(records, record)
 		}
 	}
-	if err != nil || opts.Limit == 0 || len(listed) < opts.Limit {
+	if err != nil || opts.Limit <= 0 || len(listed) < opts.Limit {
 		return records, "", err
 	} else if opts.Reverse {
 		return records, listed[len(listed)-1], nil
@@ -90,25 +89,28 @@ func (t Table[R]) Page(ctx context.Context, c *client.Client, opts client.ListOp
 	return records, listed[len(listed)-1] + "\x00", nil
 }
 
-// Fill corrects an index while clients write. It stops with client.ErrConditionFailed at a duplicate, or with checkOnly at any wrong key.
-func (t Table[R]) Fill(ctx context.Context, c *client.Client, index string, checkOnly bool) (err error) {
-	for _, prefix := range []string{Key(index), t.Prefix + "{"} { // stale keys go first, because they would count as duplicates
+// Fill corrects an index while clients write. It returns client.ErrConditionFailed for a duplicate, or with checkOnly for any wrong key.
+func (t Table[R]) Fill(ctx context.Context, c *client.Client, name string, checkOnly bool) (err error) {
+	if !slices.Contains(t.Indexes, name) { // an outdated program would take all keys of a new index for stale
+		return fmt.Errorf("%w: this program has no index %q, only %q", client.ErrInvalid, name, t.Indexes)
+	}
+	for _, prefix := range []string{Key(name), t.Prefix + "{"} { // stale keys go first, because they would count as duplicates
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(32)
 		for item, err := range c.List(ctx, client.ListOptions{Prefix: prefix}) {
-			owner, keys := string(item.Value), []string{item.Key}
-			if prefix != Key(index) {
-				owner = item.Key
+			ref, keys := string(item.Value), []string{item.Key} // ref is the key of their record
+			if prefix != Key(name) {
+				ref = item.Key
 				_, keys, err = t.decode(item.Value, err)
 			}
-			keys = slices.DeleteFunc(keys, func(k string) bool { return !strings.HasPrefix(k, Key(index)) || !strings.HasPrefix(owner, t.Prefix) })
+			keys = slices.DeleteFunc(keys, func(k string) bool { return !strings.HasPrefix(k, Key(name)) || !strings.HasPrefix(ref, t.Prefix+"{") })
 			if err != nil {
 				return cmp.Or(group.Wait(), fmt.Errorf("read %s: %w", cmp.Or(item.Key, prefix), err))
 			}
 			group.Go(func() error {
 				return c.Txn(ctx, func(tx *client.Tx) error {
-					_, wanted, err := t.decode(tx.Get(ctx, owner))
-					return cmp.Or(err, update(ctx, tx, owner, keys, wanted, checkOnly))
+					_, wanted, err := t.decode(tx.Get(ctx, ref))
+					return cmp.Or(err, update(ctx, tx, ref, keys, wanted, checkOnly))
 				})
 			})
 		}
@@ -117,7 +119,7 @@ func (t Table[R]) Fill(ctx context.Context, c *client.Client, index string, chec
 	return err
 }
 
-// update lets those of keys that are in wanted point to the record owner, and deletes the others unless another record owns them.
+// update corrects keys for the record owner: it puts those that are in wanted, and deletes the others unless another record owns them.
 func update(ctx context.Context, tx *client.Tx, owner string, keys, wanted []string, checkOnly bool) error {
 	owners, err := tx.GetAll(ctx, keys...)
 	for i, found := range owners {
@@ -129,7 +131,7 @@ func update(ctx context.Context, tx *client.Tx, owner string, keys, wanted []str
 		switch want := slices.Contains(wanted, keys[i]); {
 		case want == (string(found) == owner):
 		case checkOnly:
-			return fmt.Errorf("%w: the key %s is missing or stale: fill its index", client.ErrConditionFailed, keys[i])
+			return fmt.Errorf("%w: %s is %s: fill its index", client.ErrConditionFailed, keys[i], map[bool]string{true: "missing", false: "stale"}[want])
 		case want:
 			tx.Put(keys[i], []byte(owner))
 		default:
@@ -140,9 +142,7 @@ func update(ctx context.Context, tx *client.Tx, owner string, keys, wanted []str
 }
 
 func (t Table[R]) decode(value []byte, err error) (record *R, keys []string, _ error) {
-	if value != nil && err == nil {
-		err = json.Unmarshal(value, &record)
-	}
+	err = cmp.Or(err, json.Unmarshal([]byte(cmp.Or(string(value), "null")), &record)) // an absent key is a nil record
 	if record == nil || err != nil {
 		return nil, nil, err
 	}

@@ -27,7 +27,7 @@ type record struct {
 
 // tableWith returns the table of a program that knows these indexes. Only "label" is unique.
 func tableWith(indexes ...string) index.Table[record] {
-	return index.Table[record]{Prefix: "records/", Keys: func(r *record) (keys []string) {
+	return index.Table[record]{Prefix: "records/", Indexes: indexes, Keys: func(r *record) (keys []string) {
 		for _, name := range indexes {
 			switch {
 			case name == "city":
@@ -168,7 +168,7 @@ func TestCheckNamesAWrongKeyAndWritesNothing(t *testing.T) {
 			}
 			before := dump(t, c, "")
 			err := tableWith("label").Fill(t.Context(), c, "label", true)
-			if !errors.Is(err, client.ErrConditionFailed) || !strings.Contains(err.Error(), "index/label/x/") || dump(t, c, "") != before {
+			if !errors.Is(err, client.ErrConditionFailed) || !strings.Contains(err.Error(), "index/label/x/ is "+name) || dump(t, c, "") != before {
 				t.Errorf("got %v, and %s", err, dump(t, c, ""))
 			}
 		})
@@ -181,14 +181,50 @@ func TestFillTouchesOnlyItsIndexAndTable(t *testing.T) {
 	must(t, save(t, c, other, "o", &record{ID: "o"}))
 	must(t, save(t, c, tableWith("score", "label"), "a", &record{ID: "a", Label: "x"}))
 	before := dump(t, c, "")
-	for _, name := range []string{"", "city", "lab", "label/"} {
-		must(t, tableWith().Fill(t.Context(), c, name, false))
+	for _, name := range []string{"", "label", "scroe", index.Key("score")} {
+		if err := tableWith("score").Fill(t.Context(), c, name, false); !errors.Is(err, client.ErrInvalid) {
+			t.Errorf("the unknown index %q got %v", name, err)
+		}
+	}
+	for _, prefix := range []string{"", "rec", "others/"} {
+		keyless := index.Table[record]{Prefix: prefix, Indexes: []string{"label"}, Keys: func(*record) []string { return nil }}
+		must(t, keyless.Fill(t.Context(), c, "label", false))
+	}
+	if page, _, err := tableWith("city").Page(t.Context(), c, client.ListOptions{Prefix: index.Key("city")}); len(page) > 0 || err != nil {
+		t.Errorf("a page has %q of another table: %v", idsOf(page), err)
 	}
 	if after := dump(t, c, ""); after != before {
 		t.Errorf("%s\nbecame\n%s", before, after)
 	}
-	must(t, tableWith().Fill(t.Context(), c, "label", false))
-	wantLabels(t, c, "")
+}
+
+// Each request of a page, a save or a fill fails in turn. No call may then report success.
+func TestFailedRequestIsAnError(t *testing.T) {
+	nodes, table := nodesInMemory(t), tableWith("label")
+	must(t, save(t, newClient(t, nodes, nil), table, "a", &record{ID: "a", Label: "x"}))
+	page := func(c *client.Client) error {
+		_, _, err := table.Page(t.Context(), c, client.ListOptions{Prefix: index.Key("label"), Limit: -1})
+		return err
+	}
+	change := func(c *client.Client) error { return save(t, c, table, "a", &record{ID: "a", Label: "y"}) }
+	fill := func(c *client.Client) error { return table.Fill(t.Context(), c, "label", false) }
+	for op, calls := range map[string][]func(*client.Client) error{
+		"list": {page, fill}, "get many": {page}, "txn get": {change, fill}, "txn get all": {change, fill},
+	} {
+		c := newClient(t, nodes, func(ctx context.Context, call *client.Call) (context.Context, func()) {
+			ctx, cancel := context.WithCancel(ctx)
+			if call.Op == op {
+				cancel()
+			}
+			return ctx, cancel
+		})
+		for i, call := range calls {
+			if err := call(c); !errors.Is(err, context.Canceled) {
+				t.Errorf("call %d got %v after a failed %q", i, err, op)
+			}
+		}
+		wantLabels(t, newClient(t, nodes, nil), "x/=records/{a}")
+	}
 }
 
 func TestDamagedRecordIsAnError(t *testing.T) {
