@@ -1,0 +1,64 @@
+#!/usr/bin/env bash
+# Usage: scripts/performance.sh DIR [PART...]
+#
+# Measures this checkout for docs/performance.md, with five rounds of each load. It writes the output of each part to DIR/PART.txt, and
+# draws the page's two pictures into DIR. The page has the medians. All parts take about two hours, and need Linux, root, the package
+# redis-server, and a machine on which nothing else runs.
+#
+# Parts: etcd postgres nodes orders hotkeys redis latency indexes consumers standby partition
+set -euo pipefail
+
+readonly rounds=5
+readonly all_parts=(etcd postgres nodes orders hotkeys redis latency indexes consumers standby partition)
+
+compare() { scripts/compare-etcd.sh "$@" --rounds "$rounds"; }
+measure() { go test ./internal/test/measure -v -timeout 0 "$@"; }
+
+part_etcd() { compare goals --seconds 4 --rows put,get,transfer,add,write16,event; }
+part_postgres() { compare shop --seconds 4; }
+part_nodes() { compare scale --seconds 2 --nodes 3,6,9 --plot "$dir/scale.svg"; }
+part_orders() { compare orders --seconds 2 --plot "$dir/orders.svg"; }
+part_hotkeys() { compare hotkeys --seconds 4 --rows hot,idempotent-hot,order,idempotent-order; }
+part_redis() { scripts/compare-redis.sh --rounds "$rounds" --requests 15000; }
+part_indexes() { go test ./recipes/parcels -v -timeout 0 -count 1 -run TestCostOfIndexes -parcels 1000000; } # it has five rounds
+part_standby() { measure -count "$rounds" -run 'TestStandby$' -standby-keys 1000000; }
+
+part_latency() {
+	local round
+	for ((round = 0; round < rounds; round++)); do
+		go run ./cmd/ringkv bench put get txn-add --local --clients 1 --keys 500
+	done
+	LONG_TESTS=1 go test ./cmd/ringkv/systemtest -v -count "$rounds" -run 'TestFailover$'
+}
+
+part_consumers() {
+	measure -count "$rounds" -run 'DrainSpeed|KeepsUp|IdleGroup' -drain-entries 50000 -append-rate 1500 -idle-journals 100000
+}
+
+part_partition() {
+	local jobs='' round
+	for ((round = 0; round < rounds; round++)); do
+		jobs+=,backup,scrub,comparison,copy
+	done
+	measure -count 1 -run TestLargePartition -partition-mb 3000 -partition-jobs "${jobs#,}"
+}
+
+if [[ ${1:--} == -* ]]; then
+	sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0" >&2
+	exit 2
+fi
+mkdir -p "$1"
+dir=$(realpath "$1")
+shift
+[ $# -gt 0 ] || set -- "${all_parts[@]}"
+for part; do
+	[[ " ${all_parts[*]} " == *" $part "* ]] || { echo "unknown part $part: want one of ${all_parts[*]}" >&2 && exit 2; }
+done
+cd "$(dirname "$0")/.."
+export GOFLAGS=-trimpath
+trap '[ $? = 0 ] || echo "part $part has failed: see $dir/$part.txt" >&2' EXIT
+for part; do
+	printf '%5d s  %s\n' "$SECONDS" "$part"
+	git describe --always --dirty >"$dir/$part.txt"
+	"part_$part" >>"$dir/$part.txt" 2>&1
+done
