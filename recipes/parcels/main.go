@@ -58,7 +58,7 @@ func run(ctx context.Context, s carrier, out io.Writer, args []string) error {
 		return fmt.Errorf("%w: an argument is empty, or not in UTF-8", errRefused)
 	}
 	is := func(command string, arguments int) bool { return len(args) == 1+arguments && args[0] == command }
-	show := func(p *parcel) { _ = json.NewEncoder(out).Encode(p) }
+	show := func(p *parcel) error { return json.NewEncoder(out).Encode(p) }
 	switch {
 	case is("create", 4):
 		deadline, err := parseTime(args[4])
@@ -96,7 +96,7 @@ func parseTime(text string) (time.Time, error) {
 	return t.Truncate(time.Second), nil
 }
 
-func showParcel(ctx context.Context, s carrier, number string, show func(*parcel)) error {
+func showParcel(ctx context.Context, s carrier, number string, show func(*parcel) error) error {
 	var found *parcel
 	err := s.change(ctx, number, func(_ *client.Tx, p *parcel) error {
 		if p == nil {
@@ -105,10 +105,10 @@ func showParcel(ctx context.Context, s carrier, number string, show func(*parcel
 		found = p
 		return nil
 	})
-	if err == nil {
-		show(found)
+	if err != nil {
+		return err
 	}
-	return err
+	return show(found)
 }
 
 // notify handles events until ctx ends. A line may be printed twice, so its receiver drops duplicates by the number and the id.

@@ -135,6 +135,18 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	d.wantKeys("parcel-events/{DE%2F1}/", 1)
 }
 
+func TestLostOutputIsAnError(t *testing.T) {
+	d := newDepot(t)
+	d.do(creation)
+	reader, out := io.Pipe()
+	_ = reader.Close()
+	for _, command := range []string{"show DE/1", "depot HAM created", "customer c7"} {
+		if err := run(t.Context(), d.carrier, out, strings.Fields(command)); !errors.Is(err, io.ErrClosedPipe) {
+			t.Errorf("%s: got %v", command, err)
+		}
+	}
+}
+
 func TestQueriesPageInBothDirections(t *testing.T) {
 	const parcels = 51 // one more than a page
 	d := newDepot(t)

@@ -139,8 +139,8 @@ func (s carrier) scan(ctx context.Context, number, id, state, depot string, at t
 	})
 }
 
-// each calls fn for the parcels that opts selects, page by page.
-func (s carrier) each(ctx context.Context, opts client.ListOptions, fn func(*parcel)) error {
+// each calls fn for the parcels that opts selects, page by page, until fn fails.
+func (s carrier) each(ctx context.Context, opts client.ListOptions, fn func(*parcel) error) error {
 	opts.Limit = 50
 	for {
 		page, next, err := s.parcels.Page(ctx, s.c, opts)
@@ -148,7 +148,9 @@ func (s carrier) each(ctx context.Context, opts client.ListOptions, fn func(*par
 			return err
 		}
 		for _, p := range page {
-			fn(p)
+			if err := fn(p); err != nil {
+				return err
+			}
 		}
 		switch {
 		case next == "":
@@ -166,10 +168,11 @@ func (s carrier) sweep(ctx context.Context, at time.Time, retention time.Duratio
 	var failures []error
 	fire := func(timer string, due time.Time, fn func(ctx context.Context, number string, due time.Time) error) error {
 		opts := client.ListOptions{Prefix: index.Key("parcels-by-timer", timer), End: index.Key("parcels-by-timer", timer, due)}
-		return s.each(ctx, opts, func(p *parcel) {
+		return s.each(ctx, opts, func(p *parcel) error {
 			if err := fn(ctx, p.Number, due); err != nil {
 				failures = append(failures, err)
 			}
+			return nil
 		})
 	}
 	escalateErr := fire("escalate", at, s.escalate)
