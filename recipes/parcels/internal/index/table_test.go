@@ -3,6 +3,7 @@ package index_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/recipes/parcels/internal/index"
 )
 
@@ -265,6 +267,23 @@ func TestPageOmitsRecordsThatHaveChangedSinceTheListing(t *testing.T) {
 			t.Fatalf("got %q, next %q and %v, want %s", idsOf(page), next, err, want)
 		}
 		opts.Start = next
+	}
+}
+
+// The records of the page exceed what one batch may read.
+func TestRecordsOfAMebibyte(t *testing.T) {
+	tier.Search(t)
+	const records = 40
+	_, c := fleet.StartCluster(t, 2, "--replicas", "2")
+	for i := range records {
+		id := fmt.Sprint(i)
+		must(t, save(t, c, tableWith(), id, &record{ID: id, City: "Oslo", Label: strings.Repeat("x", 1<<20-200)}))
+	}
+	table := tableWith("city")
+	must(t, table.Fill(t.Context(), c, "city", false))
+	page, next, err := table.Page(t.Context(), c, client.ListOptions{Prefix: index.Key("city", "Oslo"), Limit: 50})
+	if len(page) != records || next != "" || err != nil {
+		t.Errorf("got %d records, next %q and %v", len(page), next, err)
 	}
 }
 
