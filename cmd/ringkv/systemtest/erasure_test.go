@@ -248,8 +248,9 @@ func (e *erasure) emptyEachNode() {
 	spare := e.Nodes[len(e.old)]
 	e.join(len(e.old))
 	for i, node := range e.old {
-		e.shell(e.commandOfGuide("ringkv remove "), "name="+node.Name, "dir="+node.Dir)
+		e.shell(e.commandOfGuide("ringkv remove "), "name="+node.Name)
 		<-node.Exited()
+		e.shell(e.commandOfGuide("rm -r "), "dir="+node.Dir)
 		node.Join = spare.Gossip
 		e.join(i)
 	}
