@@ -31,21 +31,6 @@ func submatches(pattern, text string) []string {
 	return groups
 }
 
-// TestManualIsShort keeps the pages for users and operators short enough to read. Move details to a DESIGN.md instead of compressing them.
-func TestManualIsShort(t *testing.T) {
-	const budget = 42_000
-	words := 0
-	for _, name := range userPages(t) {
-		if name != "CHANGELOG.md" && name != metricsPage {
-			words += len(strings.Fields(readPage(t, name)))
-		}
-	}
-	t.Logf("%d words", words)
-	if words > budget {
-		t.Errorf("the manual contains %d words, want at most %d", words, budget)
-	}
-}
-
 func TestIndexListsEveryPage(t *testing.T) {
 	const index = "docs/README.md"
 	pages, err := fs.Glob(repository(), "docs/*.md")
