@@ -6,7 +6,7 @@ package feature
 type Level uint32
 
 // Newest is the highest level that this build understands. A release raises it by at most one.
-const Newest Level = 16
+const Newest Level = 17
 
 // The levels from which on nodes understand a feature. CHANGELOG.md lists the levels for users.
 const (
@@ -87,6 +87,9 @@ const (
 
 	FormerPlacements Level = 16 // the cluster state notes the partitions of members that are down or draining
 	FullerReports    Level = 16 // a node reports its uptime, the member for which a job fails, and all that its replicas store
+
+	Goodbyes       Level = 17 // a node that stops tells each caller which of its calls it has not handled
+	ReportedCopies Level = 17 // a leader reports the members that receive a raft snapshot
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

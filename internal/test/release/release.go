@@ -9,7 +9,7 @@ const (
 	V040   = "9239a88a" // 0.4.0, the last one without sorted sets, numbered databases and batches of transactions
 	V060   = "ad9cd391" // 0.6.0, the last one that restores journals as ordinary keys
 	V070   = "737f11c0" // 0.7.0, the last one without reports of consumer groups
-	Latest = "737f11c0"
+	Latest = "09748b19"
 )
 
 // Feature levels of releases.
@@ -19,5 +19,5 @@ const (
 
 	// LatestLevel is that of Latest, from which most users upgrade. TestUpgrade checks that no release has a higher one. It equals
 	// feature.Newest until the next release changes a format, so a test that needs a lower level must not rely on it.
-	LatestLevel feature.Level = 15
+	LatestLevel feature.Level = 16
 )
