@@ -3,11 +3,13 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
+	"github.com/ringkv/ringkv/cluster/formation"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
 	"github.com/ringkv/ringkv/cluster/meta"
@@ -18,7 +20,7 @@ import (
 
 // begin starts the worker if this node is a member or forms a cluster alone. Then it answers other nodes and starts the periodic work.
 func (n *Node) begin() error {
-	if !n.proc.Identity().Member() && len(n.cfg.Join) == 0 && n.cfg.Expect == 0 {
+	if !n.proc.Identity().Member() && n.cfg.formsAlone() && !n.isInvited() {
 		if err := n.formAlone(); err != nil {
 			return err
 		}
@@ -57,10 +59,25 @@ func (n *Node) begin() error {
 	return nil
 }
 
+// isInvited listens for a cluster that has a member with this node's name and address. On a loopback address it does not, so that
+// tests and trials on one machine start at once.
+func (n *Node) isInvited() bool {
+	if host, _, _ := net.SplitHostPort(n.peerAddr()); host == "localhost" || net.ParseIP(host).IsLoopback() {
+		return false
+	}
+	n.peers.Start()
+	time.Sleep(formation.InvitationDelay)
+	return n.invitations.Cluster() != ""
+}
+
 // control has this node join or form a cluster if it is no member, and then does a member's periodic work.
 func (n *Node) control() {
 	if !n.proc.IsMember() {
-		if err := n.join(); err != nil {
+		become := n.join
+		if n.cfg.formsAlone() {
+			become = n.formAloneLater
+		}
+		if err := become(); err != nil {
 			n.proc.Fail(err)
 		}
 	}
@@ -97,6 +114,20 @@ func (n *Node) join() error {
 		n.tasks.Go(func() { n.upgrades.RaiseToFounders(formed) })
 	}
 	return nil
+}
+
+// formAloneLater forms a cluster of one when no other cluster invites this node any more.
+func (n *Node) formAloneLater() error {
+	if !n.joiner.AwaitNoInvitation(n.ctx) {
+		return nil // the node stops
+	}
+	if err := n.formAlone(); err != nil {
+		return err
+	}
+	if err := n.gossip.UpdateMeta(); err != nil {
+		return err
+	}
+	return n.serve(nil)
 }
 
 // formAlone makes this node a cluster of one.

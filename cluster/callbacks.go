@@ -58,6 +58,15 @@ func (n *Node) streamIdentity() transport.Identity {
 	return transport.Identity{Cluster: id.ClusterID, Node: id.Node}
 }
 
+// invite returns the name of the member that this node dials, if it knows it, and this node's gossip address.
+func (n *Node) invite(to ring.NodeID) (name, gossip string) {
+	if s := n.router.State(); s != nil {
+		m, _ := s.Node(to)
+		name = m.Name
+	}
+	return name, n.gossipAddr()
+}
+
 func (n *Node) onStreamRefused(id ring.NodeID)          { n.duplicates.StreamRefused(id) }
 func (n *Node) onHigherLevel(level feature.Level) error { return n.upgrades.Adopt(level) }
 

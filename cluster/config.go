@@ -109,6 +109,8 @@ type Config struct {
 	freeBytes func(dir string) (int64, error) // measures the disk. Default: datasync.FreeBytes.
 	// dial connects to other nodes. Default: that of package transport. Tests inject faults here.
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// lookupHost resolves the names in peer addresses for the check of addresses. Default: that of net.DefaultResolver.
+	lookupHost membership.LookupHost
 	// checkBytes is badgerdb.Config.CheckBytes. Default: checkedAtStart.
 	checkBytes int64
 	// stallTimeout is transport.Config.StallTimeout. Default 30 s.
@@ -116,6 +118,9 @@ type Config struct {
 	// readEngine wraps the engine for readers of keys. Tests let something happen just before a view opens. Default: no wrapper.
 	readEngine func(executor.Engine) executor.Engine
 }
+
+// formsAlone reports whether a node with an empty data directory forms a cluster of one.
+func (c Config) formsAlone() bool { return len(c.Join) == 0 && c.Expect == 0 }
 
 func (c Config) withDefaults() Config {
 	c.given.partitions, c.given.replicas = c.Partitions, c.Replicas
@@ -140,6 +145,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.dial == nil && network.SocketsOf(parts.Network) != nil {
 		c.dial = network.Dialer(parts.Network, net.Dialer{})
+	}
+	if c.lookupHost == nil {
+		c.lookupHost = net.DefaultResolver.LookupHost
 	}
 	if c.readEngine == nil {
 		c.readEngine = func(e executor.Engine) executor.Engine { return e }

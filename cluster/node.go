@@ -69,10 +69,11 @@ type Node struct {
 	log     *raftlog.Log
 	changes *changelog.Log
 
-	peers      *transport.Transport
-	duplicates *membership.Duplicates
-	gossip     *gossip.Gossip
-	formation  *formation.Formation
+	invitations *membership.Invitations
+	peers       *transport.Transport
+	duplicates  *membership.Duplicates
+	gossip      *gossip.Gossip
+	formation   *formation.Formation
 
 	disk        *upkeep.DiskGuard
 	compactor   *upkeep.Compactor

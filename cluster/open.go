@@ -103,6 +103,7 @@ func (n *Node) openPeers() error {
 	if err != nil {
 		return fmt.Errorf("listen for other nodes (--peer): %w", err)
 	}
+	n.invitations = membership.NewInvitations(n.cfg.Name)
 	n.peers, err = transport.New(transport.Config{
 		TLS: n.cfg.PeerTLS, AcceptPlain: n.cfg.AcceptPlain, SendPlain: n.cfg.SendPlain,
 		Identity:        n.streamIdentity,
@@ -115,6 +116,8 @@ func (n *Node) openPeers() error {
 		OnLeaders:       n.router.LearnAnnounced,
 		OnPeer:          n.onPeer,
 		OnDuplicateNode: n.onStreamRefused,
+		Invite:          n.invite,
+		OnInvitation:    n.invitations.Note,
 		Adopt:           n.onHigherLevel,
 		Logger:          n.logger,
 		Dial:            n.cfg.dial,

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -39,7 +40,8 @@ func (n *Node) buildParts() (err error) {
 	n.formation, err = formation.New(formation.Config{
 		DataDir: n.cfg.DataDir, StartTime: n.startTime,
 		Name: n.cfg.Name, Expect: n.cfg.Expect, Join: n.cfg.Join, Partitions: n.cfg.Partitions, Replicas: n.cfg.Replicas,
-		Identity: n.proc.Identity, JoinRequest: n.joinRequest, Members: n.gossip.Members, GossipAddr: n.gossip.Addr, OwnAddr: n.gossipAddr,
+		Identity: n.proc.Identity, JoinRequest: n.joinRequest, GossipAddr: n.gossip.Addr, OwnAddr: n.gossipAddr,
+		Members: n.gossip.Joinable, InvitedTo: n.invitations.Cluster,
 		Client: n.peers.Client(), Fail: n.proc.Fail, Logger: n.logger, Level: machine.PartsOf(n.cfg.Machine).FoundingLevel,
 	}, n.proc.Identity().Member())
 	if err != nil {
@@ -104,7 +106,7 @@ func (n *Node) buildUpkeep() {
 
 func (n *Node) buildMonitor() {
 	n.liveness = membership.NewLiveness(n.proc, n.router, n.peers, n.gossip)
-	n.addressCheck = membership.NewAddressCheck(n.proc, n.router, n.peers, n.gossip, n.duplicates)
+	n.addressCheck = membership.NewAddressCheck(n.proc, n.router, n.peers, n.gossip, n.duplicates, n.cfg.lookupHost)
 	n.balancer = balancer.New(balancer.Config{
 		Self: n.proc.ID, Now: n.executor.Now, Router: n.router, Peers: n.peers, Alive: n.liveness.Alive, LowDisk: n.disk.LowDiskNodes,
 		Advise: func(a leaders.Advice) {
@@ -141,7 +143,7 @@ func (n *Node) buildMembership() {
 	n.groups = membership.NewGroups(n.router, n.executor, n.monitor)
 	n.members = membership.NewMembers(n.proc, n.router, n.clusterState, n.liveness, n.monitor, n.groups, n.upgrades)
 	n.joiner = membership.NewJoiner(membership.JoinerConfig{
-		Process: n.proc, Peers: n.peers, Gossip: n.gossip, Formation: n.formation, Request: n.joinRequest,
+		Process: n.proc, Peers: n.peers, Gossip: n.gossip, Formation: n.formation, Invitations: n.invitations, Request: n.joinRequest,
 		Join: n.cfg.Join, Expect: n.cfg.Expect, ForceReplace: n.cfg.ForceReplace,
 	})
 	admitter := membership.NewAdmitter(n.router, n.peers, n.clusterState, n.liveness, n.monitor, n.groups, n.addressCheck)
@@ -214,12 +216,11 @@ func (n *Node) viewToCopy(ctx context.Context, p ring.PartitionID) (engine.View,
 	return v, nil
 }
 
-// addrOf returns the address of a member's peer port: that of the stream to it, which follows a node that moves.
+// addrOf returns the address of a member's peer port: that of the stream to it, which follows a node that moves. While there is a stream,
+// that is an IP address, because the member's name may lead to other machines too.
 func (n *Node) addrOf(id ring.NodeID) (string, error) {
-	for _, p := range n.peers.Peers() {
-		if p.ID == id {
-			return p.Addr, nil
-		}
+	if p, ok := n.peers.Peer(id); ok {
+		return cmp.Or(p.Resolved, p.Addr), nil
 	}
 	if s := n.router.State(); s != nil {
 		if m, ok := s.Node(id); ok {

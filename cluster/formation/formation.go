@@ -29,7 +29,7 @@ const (
 	replyTimeout = 2 * time.Second
 )
 
-// Config is what a Formation needs of its node. Zero is valid only for Join.
+// Config is what a Formation needs of its node. Zero is valid only for Join and InvitedTo.
 type Config struct {
 	DataDir   string
 	StartTime time.Time // of the node
@@ -43,7 +43,8 @@ type Config struct {
 
 	Identity    func() *datadir.Identity
 	JoinRequest func() meta.JoinRequest // how this node introduces itself
-	Members     func() []gossip.Member  // as gossip knows them
+	Members     func() []gossip.Member  // those that Join leads to: see gossip.Gossip.Joinable
+	InvitedTo   func() string           // the ID of a cluster that has a member with this node's name and address, or ""
 	GossipAddr  func() string           // IP address and port that this node's gossip listens on
 	OwnAddr     func() string           // the same as Join would name it
 	Client      *http.Client            // for the peer ports of other nodes
@@ -99,7 +100,8 @@ func (f *Formation) publish() {
 // Abstain has this node answer proposals without voting, because it is a member or forms no cluster with others.
 func (f *Formation) Abstain() { f.node.Store(&bootstrap.Node{JoinRequest: f.cfg.JoinRequest()}) }
 
-// KnownCluster is the ID of the cluster that this node belongs to, or of one that it could join; "" if it knows none.
+// KnownCluster is the ID of the cluster that this node belongs to, of one that it could join, or of one that invites it; "" if it knows
+// none.
 func (f *Formation) KnownCluster() string {
 	if id := f.cfg.Identity(); id.Member() {
 		return id.ClusterID
@@ -109,17 +111,27 @@ func (f *Formation) KnownCluster() string {
 			return uuid.UUID(m.Cluster).String()
 		}
 	}
+	if f.cfg.InvitedTo != nil {
+		return f.cfg.InvitedTo()
+	}
 	return ""
 }
 
 // own is the cluster that was formed with this node as one of the first members, nil if there is none.
 func (f *Formation) own() *meta.State {
-	if s := f.formed.Load(); s != nil {
-		if _, ok := s.Member(f.cfg.Identity().UUID); ok {
-			return s
-		}
+	if s := f.formed.Load(); f.isMemberOf(s) {
+		return s
 	}
 	return nil
+}
+
+// isMemberOf reports whether s, which may be nil, has this node.
+func (f *Formation) isMemberOf(s *meta.State) bool {
+	if s == nil {
+		return false
+	}
+	_, ok := s.Member(f.cfg.Identity().UUID)
+	return ok
 }
 
 // Handle registers the requests of other nodes.

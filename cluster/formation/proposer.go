@@ -16,6 +16,10 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 )
 
+// InvitationDelay is how long empty nodes listen for an invitation before they form a cluster (see transport.Invitation). It covers the
+// longest pause between two dials of a member, and a lost SYN.
+const InvitationDelay = 2500 * time.Millisecond
+
 const (
 	// turnDelay is how much longer a node waits before it proposes than the node with the next lower UUID: two proposals at once
 	// hinder each other.
@@ -108,7 +112,7 @@ func (f *Formation) mayPropose(me *bootstrap.Node) bool {
 	if p.enough.IsZero() {
 		p.enough = now
 	}
-	wait := time.Duration(lower) * turnDelay
+	wait := InvitationDelay + time.Duration(lower)*turnDelay
 	if len(names) < len(me.Settings.Join) {
 		wait += othersDelay
 	}
@@ -120,7 +124,7 @@ func (f *Formation) uuid() uuid.UUID {
 	return id
 }
 
-// others are the other nodes that gossip believes to be alive.
+// others are the other nodes that Join leads to, and that gossip believes to be alive.
 func (f *Formation) others() []gossip.Member {
 	own := f.uuid()
 	return slices.DeleteFunc(f.cfg.Members(), func(m gossip.Member) bool {
@@ -164,7 +168,7 @@ func checkPeerAddresses(replies []bootstrap.Reply) error {
 // askFormed asks whether the cluster that other nodes belong to was formed with this node as one of the first members.
 func (f *Formation) askFormed(ctx context.Context) {
 	for _, r := range f.askAll(ctx, bootstrap.Request{Step: bootstrap.Query, Name: f.cfg.Name}) {
-		if r.Formed {
+		if r.Formed && f.isMemberOf(r.State) {
 			_, _ = f.vote(ctx, bootstrap.Request{Step: bootstrap.Formed, State: r.State}) // the next step asks again
 			return
 		}

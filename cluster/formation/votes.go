@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/cluster/datadir"
@@ -62,6 +63,10 @@ func (f *Formation) vote(ctx context.Context, q bootstrap.Request) (reply bootst
 	me := f.node.Load()
 	if me == nil {
 		return reply, errNotReady
+	}
+	// A node that has recorded a cluster never votes again. So it records none that nodes with another --join have formed without it.
+	if q.Step == bootstrap.Formed && !f.isMemberOf(q.State) && !slices.Equal(q.Settings.Join, me.Settings.Join) {
+		q.Step = bootstrap.Query
 	}
 	cluster := f.KnownCluster()
 	err = f.changeRecord(ctx, func(r bootstrap.Record) (next bootstrap.Record, changed bool) {

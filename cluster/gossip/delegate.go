@@ -21,9 +21,16 @@ func (d delegate) NodeMeta(int) []byte {
 	return d.g.encoded
 }
 
+// LocalState names this node in the exchanges of a join, for askWho.
+func (d delegate) LocalState(join bool) []byte {
+	if !join {
+		return nil
+	}
+	return []byte(d.g.listCfg.Name)
+}
+
 func (delegate) NotifyMsg([]byte)                {}
 func (delegate) GetBroadcasts(_, _ int) [][]byte { return nil }
-func (delegate) LocalState(bool) []byte          { return nil }
 func (delegate) MergeRemoteState([]byte, bool)   {}
 
 func (d delegate) NotifyJoin(n *memberlist.Node)   { d.g.observe(n, true) }
@@ -41,6 +48,8 @@ func (g *Gossip) observe(n *memberlist.Node, alive bool) {
 	next := Member{Meta: meta, Addr: n.Address(), Alive: alive, Since: time.Now()}
 	if old, ok := g.members[n.Name]; ok && old.Alive == alive {
 		next.Since = old.Since
+	} else if g.self.Cluster == [16]byte{} {
+		routine.Signal(g.turnover)
 	}
 	g.members[n.Name] = next
 	routine.Signal(g.changed)

@@ -6,7 +6,7 @@
 //
 // Nodes find each other, in any start order and after any downtime, if one of them reaches a known address of another. memberlist
 // forgets dead nodes, so the rejoin loop keeps trying all known addresses without a live member. Members lists nodes of the own
-// cluster and nodes without one.
+// cluster and nodes without one. A node without a cluster may be found by several; Joinable lists only what Config.Join leads to.
 //
 // A node that returns with a new address while it is still considered alive is refused until its old entry is declared dead. If two
 // processes have the same UUID, other nodes list the one that they heard of first; the second one learns it from DuplicateAddrs.
@@ -26,6 +26,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -47,6 +48,8 @@ type Member struct {
 type Gossip struct {
 	cfg      Config
 	list     *memberlist.Memberlist
+	listCfg  *memberlist.Config
+	sockets  *limitedTransport
 	keyring  *memberlist.Keyring // nil without encryption
 	addr     string              // advertised gossip address
 	ctx      context.Context
@@ -56,6 +59,7 @@ type Gossip struct {
 
 	changed  chan struct{} // holds a token if OnChange must be called
 	update   chan struct{} // holds a token if a new Meta must be sent
+	turnover chan struct{} // holds a token if this node has no cluster, and another one has come or gone
 	searched chan struct{} // closed after the first round of the rejoin loop
 
 	mu         sync.Mutex // guards the fields below; memberlist's callbacks lock it, so it must not be held when calling memberlist
@@ -63,6 +67,7 @@ type Gossip struct {
 	encoded    []byte // encoding of self
 	repeats    int    // calls of UpdateMeta that still send it
 	members    map[string]Member
+	answered   map[string]bool   // has the keys of the members that have answered at Config.Join; see Joinable
 	refused    map[[16]byte]bool // clusters whose refusal was logged
 	duplicates map[string]bool   // see DuplicateAddrs
 	foreignAt  map[string]string // see ForeignJoins
@@ -78,8 +83,10 @@ func Start(cfg Config) (*Gossip, error) {
 		cfg:        cfg,
 		changed:    make(chan struct{}, 1),
 		update:     make(chan struct{}, 1),
+		turnover:   make(chan struct{}, 1),
 		searched:   make(chan struct{}),
 		members:    make(map[string]Member),
+		answered:   make(map[string]bool),
 		refused:    make(map[[16]byte]bool),
 		duplicates: make(map[string]bool),
 		foreignAt:  make(map[string]string),
@@ -96,6 +103,7 @@ func Start(cfg Config) (*Gossip, error) {
 		return nil, fmt.Errorf("gossip on %s: %w", cfg.Bind, err)
 	}
 	ml.Transport = sockets
+	g.listCfg, g.sockets = ml, sockets
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	if g.list, err = memberlist.Create(ml); err != nil {
 		g.cancel()
@@ -122,7 +130,7 @@ func (g *Gossip) listConfig() (*memberlist.Config, error) {
 	}
 	ml.BindPort = port
 	ml.AdvertisePort = port
-	if g.cfg.Advertise != "" {
+	if g.cfg.Advertise != "" && network.SocketsOf(g.cfg.Network) == nil { // the sockets of a test have no names, and advertise themselves
 		ml.AdvertiseAddr, ml.AdvertisePort, err = resolveAdvertise(g.cfg.Advertise, port)
 		if err != nil {
 			return nil, fmt.Errorf("gossip: advertised address: %w", err)

@@ -33,11 +33,27 @@ func (g *Gossip) rejoin() {
 			pause = g.cfg.RejoinMin
 		}
 		missing = now
-		if !routine.Sleep(g.ctx, pause/2+rand.N(pause)) {
+		if !g.awaitRound(pause/2 + rand.N(pause)) {
 			return
 		}
 		pause = min(2*pause, g.cfg.RejoinMax)
 	}
+}
+
+// awaitRound waits for pause, and returns false if the node stops. The pause ends early if another node may be at an address of
+// Config.Join now.
+func (g *Gossip) awaitRound(pause time.Duration) bool {
+	least := g.cfg.RejoinMin / 2
+	if !routine.Sleep(g.ctx, least) {
+		return false
+	}
+	select {
+	case <-g.ctx.Done():
+		return false
+	case <-g.turnover:
+	case <-time.After(pause - least):
+	}
+	return true
 }
 
 // search tries all known addresses without a live member and returns their number.
@@ -46,7 +62,12 @@ func (g *Gossip) search() int {
 	var missing atomic.Int64
 	g.forEach(g.knownAddrs(), func(addr string) {
 		foreign := ""
-		if !g.isAlive(addr) {
+		switch {
+		case g.mustIdentify(addr):
+			if !g.identify(addr) {
+				missing.Add(1)
+			}
+		case !g.isAlive(addr):
 			missing.Add(1)
 			foreign = g.join(addr)
 		}
@@ -117,9 +138,15 @@ func (g *Gossip) logUnreachable(addr string, err error) {
 	}
 }
 
-// lookup returns the ip:port addresses for addr, without this node's own: a name may stand for all nodes. memberlist must not get host
-// names: it would wait for a name server that does not respond, even while the node stops.
+// lookup is lookupAll without this node's own address: a name may stand for all nodes.
 func (g *Gossip) lookup(addr string) ([]string, error) {
+	found, err := g.lookupAll(addr)
+	return slices.DeleteFunc(found, func(at string) bool { return at == g.Addr() }), err
+}
+
+// lookupAll returns the ip:port addresses for addr. memberlist must not get host names: it would wait for a name server that does not
+// respond, even while the node stops.
+func (g *Gossip) lookupAll(addr string) ([]string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
@@ -130,14 +157,15 @@ func (g *Gossip) lookup(addr string) ([]string, error) {
 	for i, ip := range found {
 		found[i] = net.JoinHostPort(ip, port)
 	}
-	return slices.DeleteFunc(found, func(at string) bool { return at == g.Addr() }), err
+	return found, err
 }
 
-// knownAddrs returns the addresses of Config.Join, Config.KnownAddrs and dead members, without duplicates.
+// knownAddrs returns the addresses of Config.Join, Config.KnownAddrs and dead members, without duplicates. It leaves out nodes that were
+// never admitted: if they return, they find the cluster by their own Config.Join.
 func (g *Gossip) knownAddrs() []string {
 	all := slices.Concat(g.cfg.Join, g.cfg.KnownAddrs())
 	for _, m := range g.Members() {
-		if !m.Alive {
+		if !m.Alive && m.Node != 0 {
 			all = append(all, m.Addr)
 		}
 	}

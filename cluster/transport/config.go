@@ -77,6 +77,10 @@ type Config struct {
 	// ReadTimeout plus BackoffMax, the other process is alive. It runs on the peer's goroutine and must not call Close.
 	// Optional.
 	OnDuplicateNode func(id ring.NodeID)
+	// Invite returns the fields of the Invitation in a handshake with a peer. It must not block. Optional.
+	Invite func(to ring.NodeID) (name, gossip string)
+	// OnInvitation is called for each handshake that is refused because this node belongs to no cluster. It must not block. Optional.
+	OnInvitation func(Invitation)
 	// Adopt is called when a peer names a higher feature level of the cluster. It returns nil after this node has stored the
 	// level durably and called SetClusterLevel; until then the peer is refused. A level above feature.Newest means that this
 	// build is too old for the cluster. Default: such peers are refused.

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -254,6 +256,11 @@ func (p *peer) status() PeerStatus {
 		s.LastError = p.lastErr.Error()
 	}
 	p.mu.Unlock()
+	if _, err := netip.ParseAddrPort(p.addr); err != nil && s.Connected {
+		if at, ok := p.conn.Load().RemoteAddr().(*net.TCPAddr); ok {
+			s.Resolved = at.String()
+		}
+	}
 	if session := p.session.Load(); session != nil {
 		s.QueuedBytes, s.Calls = session.out.queuedBytes(), session.inFlight()
 	}

@@ -41,6 +41,9 @@ type PeerStatus struct {
 	LastError   string    // why the last attempt or connection ended; may be empty
 	QueuedBytes int       // not yet written
 	Calls       int       // in flight
+
+	// Resolved is the ip:port at which the stream has reached the peer. It is empty unless there is a stream and Addr has a host name.
+	Resolved string
 }
 
 // Stats returns the current totals.

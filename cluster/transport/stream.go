@@ -84,6 +84,7 @@ func (t *Transport) handshake(conn *streamConn, r *bufio.Reader, self Identity, 
 	req.Header.Set(headerFrom, formatNode(self.Node))
 	req.Header.Set(headerTo, formatNode(to))
 	req.Header.Set(headerInstance, t.cfg.InstanceID)
+	t.addInvitation(req.Header, to)
 	if conn.renewal {
 		req.Header.Set(headerRenewal, "yes")
 	}
@@ -167,6 +168,7 @@ func (t *Transport) checkHandshake(h http.Header) (from ring.NodeID, status int,
 	case !okFrom || !okTo:
 		return from, http.StatusBadRequest, "malformed node number"
 	case self.Cluster == "" || self.Node == 0:
+		t.reportInvitation(h)
 		return from, http.StatusServiceUnavailable, "this node belongs to no cluster yet"
 	case cluster != self.Cluster:
 		return from, http.StatusConflict, fmt.Sprintf("cluster is %q here, not %q", self.Cluster, cluster[:min(len(cluster), maxClusterID)])

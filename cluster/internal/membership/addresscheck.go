@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -19,8 +20,8 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
-// A name that several machines share leads to any of them, also to the right one. So a check opens several connections, and a wrong
-// answer counts for longer than the time between two checks.
+// An address that several machines share leads to any of them, also to the right one. So a check asks at every IP address of a name. It
+// opens several connections to each, and a wrong answer counts for longer than the time between two checks.
 const (
 	checkConnections   = 3
 	checkInterval      = 2 * time.Second
@@ -35,6 +36,7 @@ type AddressCheck struct {
 	peers      *transport.Transport
 	gossip     *gossip.Gossip
 	duplicates *Duplicates
+	lookup     LookupHost
 
 	mu    sync.Mutex           // guards wrong
 	wrong map[answer]time.Time // when it was last given instead of the expected one
@@ -43,16 +45,20 @@ type AddressCheck struct {
 // answer says which node has answered at a peer address.
 type answer struct{ addr, uuid string }
 
+// LookupHost returns the IP addresses of a host, as net.Resolver does.
+type LookupHost func(ctx context.Context, host string) ([]string, error)
+
 // NewAddressCheck returns an AddressCheck. Watch must run.
-func NewAddressCheck(p *local.Process, r *router.Router, t *transport.Transport, g *gossip.Gossip, d *Duplicates) *AddressCheck {
-	return &AddressCheck{proc: p, router: r, peers: t, gossip: g, duplicates: d, wrong: make(map[answer]time.Time)}
+func NewAddressCheck(p *local.Process, r *router.Router, t *transport.Transport, g *gossip.Gossip, d *Duplicates, l LookupHost) *AddressCheck {
+	return &AddressCheck{proc: p, router: r, peers: t, gossip: g, duplicates: d, lookup: l, wrong: make(map[answer]time.Time)}
 }
 
 // check asks who is at the address of the node with a UUID, and records the answers of other nodes.
 func (c *AddressCheck) check(ctx context.Context, addr, uuid string) {
-	fanout.All(checkConnections, func(int) {
+	targets := c.resolve(ctx, addr)
+	fanout.All(checkConnections*len(targets), func(i int) {
 		// A kept connection would give the same answer again, and would take the next snapshot to that node.
-		who, err := c.duplicates.askOver(ctx, addr, closeConnection)
+		who, err := c.duplicates.askOver(ctx, targets[i%len(targets)], closeConnection)
 		if err != nil || who.UUID == "" || who.UUID == uuid {
 			return
 		}
@@ -60,6 +66,21 @@ func (c *AddressCheck) check(ctx context.Context, addr, uuid string) {
 		defer c.mu.Unlock()
 		c.wrong[answer{addr, who.UUID}] = time.Now()
 	})
+}
+
+// resolve returns the ip:port addresses for addr, or addr itself if they are not known.
+func (c *AddressCheck) resolve(ctx context.Context, addr string) []string {
+	ctx, cancel := context.WithTimeout(ctx, selfTimeout)
+	defer cancel()
+	host, port, _ := net.SplitHostPort(addr) // an invalid address has no host, so the lookup fails
+	found, err := c.lookup(ctx, host)
+	if err != nil {
+		return []string{addr}
+	}
+	for i, ip := range found {
+		found[i] = net.JoinHostPort(ip, port)
+	}
+	return found
 }
 
 // othersAt returns the UUIDs of the nodes that have lately answered at the address of the node with a UUID, sorted.

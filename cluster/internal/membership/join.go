@@ -10,7 +10,10 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/ringkv/ringkv/cluster/formation"
 	"github.com/ringkv/ringkv/cluster/gossip"
@@ -19,12 +22,15 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
 const (
 	joinPath  = "/peer/v1/join"
 	joinPause = 500 * time.Millisecond
+	// searchWait is how long a node waits for the first answers at all its Join addresses. A machine that is gone gives none.
+	searchWait = time.Second
 	// A member takes at most joinTimeout and joinRoundTrips to admit a node. The node has measured no round trip, so it allows for the longest.
 	joinTimeout    = 5 * time.Second
 	joinRoundTrips = 10
@@ -58,7 +64,8 @@ func (r *Admission) isNewFounder() bool {
 
 var (
 	errNoFirstState = errors.New("this node is one of the first members, and no other has told it how the cluster was formed")
-	errNoMember     = errors.New("no member of a cluster found by gossip")
+	errNoMember     = errors.New("no member of a cluster has answered at the addresses in --join")
+	errTwoClusters  = errors.New("--join leads to more than one cluster")
 )
 
 // JoinerConfig is what a Joiner needs. Join, Expect and ForceReplace are those of cluster.Config; the others are required.
@@ -67,6 +74,7 @@ type JoinerConfig struct {
 	Peers        *transport.Transport
 	Gossip       *gossip.Gossip
 	Formation    *formation.Formation
+	Invitations  *Invitations
 	Request      func() meta.JoinRequest // how this node introduces itself
 	Join         []string
 	Expect       int
@@ -79,7 +87,7 @@ type Joiner struct{ cfg JoinerConfig }
 // NewJoiner returns a Joiner.
 func NewJoiner(c JoinerConfig) *Joiner { return &Joiner{c} }
 
-// Join asks any member to be admitted until one agrees, or with Expect forms a cluster with other nodes. It returns how this
+// Join asks members of the cluster that JoinerConfig.Join leads to until one admits this node, or with Expect forms a cluster with other nodes. It returns how this
 // node is to begin: as an admitted one, or as one of the first members of a new cluster; neither if ctx has ended. A refusal that
 // lasts for joinRefusedFor is an error. A node whose former disk is needed waits without a limit.
 func (j *Joiner) Join(ctx context.Context) (admitted *Admission, formed *meta.State, err error) {
@@ -88,6 +96,11 @@ func (j *Joiner) Join(ctx context.Context) (admitted *Admission, formed *meta.St
 	shared := false // the last refusal was that the only member has this node's address
 	start := time.Now()
 	wake := j.cfg.Formation.Formed()
+	select { // if Join leads to two clusters, the faster answer must not decide
+	case <-j.cfg.Gossip.Searched():
+	case <-time.After(searchWait):
+	case <-ctx.Done():
+	}
 	for {
 		if s := j.cfg.Formation.Step(ctx); s != nil {
 			return nil, s, nil
@@ -140,8 +153,10 @@ func (j *Joiner) warn(err error, last *joinWarning) {
 	switch due := time.Since(last.at) > joinWarnInterval; {
 	case errors.As(err, &denied) && denied.postponed && (due || last.reason != denied.reason):
 		j.cfg.Process.Logger.Warn("this node has an empty data directory, and waits: the cluster may need its former disk", "data_dir", j.cfg.Process.DataDir, "reason", err)
-	case due && denied != nil:
+	case due && (denied != nil || errors.Is(err, errTwoClusters)):
 		j.cfg.Process.Logger.Warn("still not admitted", "reason", err)
+	case due && errors.Is(err, errNoMember) && j.cfg.Invitations.Cluster() != "":
+		j.warnOfInvitation()
 	case due && (j.cfg.Expect == 0 || j.cfg.Formation.KnownCluster() != ""): // otherwise the formation logs what it waits for
 		j.cfg.Process.Logger.Warn("still not admitted: --join must name the gossip address (port 7946 by default) of any running member, "+
 			"and the --advertise of each node an address under which the others reach it",
@@ -152,8 +167,34 @@ func (j *Joiner) warn(err error, last *joinWarning) {
 	*last = joinWarning{time.Now(), err.Error()}
 }
 
+func (j *Joiner) warnOfInvitation() {
+	j.cfg.Process.Logger.Warn("this node has an empty data directory, and forms no new cluster: another one expects it",
+		"data_dir", j.cfg.Process.DataDir, "reason", j.cfg.Invitations.explain())
+}
+
+// AwaitNoInvitation waits until no cluster invites this node. It returns false if ctx ends first.
+func (j *Joiner) AwaitNoInvitation(ctx context.Context) bool {
+	for warned := (time.Time{}); j.cfg.Invitations.Cluster() != ""; {
+		if time.Since(warned) > joinWarnInterval {
+			warned = time.Now()
+			j.warnOfInvitation()
+		}
+		if !routine.Sleep(ctx, joinPause) {
+			return false
+		}
+	}
+	return true
+}
+
 // NotMember says what a node waits for that belongs to no cluster.
 func (j *Joiner) NotMember() error {
+	_, err := j.members()
+	if errors.Is(err, errNoMember) {
+		err = j.cfg.Invitations.explain()
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", router.ErrNotMember, err)
+	}
 	if j.cfg.Expect > 0 {
 		return fmt.Errorf("%w: waiting to form a cluster of --expect %d nodes, or to be admitted to one (--join %v)", router.ErrNotMember, j.cfg.Expect, j.cfg.Join)
 	}
@@ -169,30 +210,51 @@ type denial struct {
 
 func (e *denial) Error() string { return e.reason }
 
+// members returns the live members of the cluster that this node was sent to. Join may lead to two clusters, if the machine of a removed
+// node serves another one now. Then only an invitation tells which is meant. Errors: errNoMember, errTwoClusters.
+func (j *Joiner) members() ([]gossip.Member, error) {
+	members := slices.DeleteFunc(j.cfg.Gossip.Joinable(), func(m gossip.Member) bool { return !m.Alive || m.Node == 0 || m.Peer == "" })
+	if len(members) == 0 {
+		return nil, errNoMember
+	}
+	inviting := GossipUUID(j.cfg.Invitations.Cluster())
+	if slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Cluster == inviting }) {
+		return slices.DeleteFunc(members, func(m gossip.Member) bool { return m.Cluster != inviting }), nil
+	}
+	for _, m := range members {
+		if first := members[0]; m.Cluster != first.Cluster {
+			return nil, fmt.Errorf("%w: that of %s at %s, and that of %s at %s; name only members of one in --join",
+				errTwoClusters, first.Name, first.Addr, m.Name, m.Addr)
+		}
+	}
+	return members, nil
+}
+
 // askAll asks one member after the other until one decides. Its refusal counts: the next member may know less.
 func (j *Joiner) askAll(ctx context.Context) (*Admission, error) {
-	var err, shared error
-	for _, m := range j.cfg.Gossip.Members() {
-		if !m.Alive || m.Node == 0 || m.Peer == "" {
-			continue
-		}
+	members, err := j.members()
+	var shared error
+	for _, m := range members {
 		if m.Peer == j.cfg.Request().Peer { // it cannot be asked. If it is a former process of this node, gossip soon notices its end
 			shared = &denial{reason: addressTaken(m.Peer, m.Name).Error(), shared: true}
 			continue
 		}
 		var resp *Admission
-		resp, err = j.ask(ctx, m.Peer)
+		resp, err = j.ask(ctx, m.Peer, uuid.UUID(m.Cluster).String())
 		if err == nil || errors.As(err, new(*denial)) {
 			return resp, err
 		}
 	}
-	return nil, cmp.Or(err, shared, errNoMember)
+	return nil, cmp.Or(err, shared)
 }
 
-func (j *Joiner) ask(ctx context.Context, peer string) (*Admission, error) {
+// ask asks the node at a peer address. The request names the cluster, so a node of another one that has taken the address refuses it.
+func (j *Joiner) ask(ctx context.Context, peer, clusterID string) (*Admission, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout+joinRoundTrips*router.MaxRoundTrip)
 	defer cancel()
-	body, err := json.Marshal(j.cfg.Request())
+	request := j.cfg.Request()
+	request.ClusterID = clusterID
+	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, err
 	}
