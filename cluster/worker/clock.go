@@ -11,7 +11,8 @@ import (
 
 // Clock estimates the partition clock between two stamps: the last stamp, Base, plus the time since At, when this node received it
 // on the worker's monotonic clock. Leaders stamp entries with their estimate, and expire keys and client locks by it. While no node
-// runs, the partition clock stands still.
+// runs, the partition clock stands still. A replica that starts resumes it at the last stamp, so leaders stamp idle partitions too
+// (stampIfIdle).
 //
 // No deadline passes early, because of an invariant: a node's estimate is never ahead of the last stamp in its log plus the real
 // time since that stamp.

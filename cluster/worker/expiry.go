@@ -22,8 +22,12 @@ const (
 func (l *leader) expire() {
 	r := &l.proposed.expire
 	if r.pending == 0 && ((l.ticks+int(l.g.id))%expireEvery == 0 || r.more) && l.hasDue() && !l.expiryDelayed() {
-		l.proposeRound(r, &command.Command{Kind: command.KindExpire, Clock: l.g.clockNow() - expireSlack, Limit: storage.MaxExpire})
+		l.proposeRound(r, expireCommand(l.g.clockNow()))
 	}
+}
+
+func expireCommand(now command.Millis) *command.Command {
+	return &command.Command{Kind: command.KindExpire, Clock: now - expireSlack, Limit: storage.MaxExpire}
 }
 
 // expiryDelay keeps keys from expiring while a snapshot pauses writers.

@@ -191,7 +191,7 @@ func TestExpiredCountsLockedKeys(t *testing.T) {
 	}
 }
 
-// Without keys to expire or purge there are no entries.
+// Without keys to expire or purge, the only entries are the stamps of a partition with deadlines.
 func TestIdlePartitionWritesNoEntries(t *testing.T) {
 	m := newTestNode(t)
 	m.bootstrap()
@@ -203,10 +203,13 @@ func TestIdlePartitionWritesNoEntries(t *testing.T) {
 	if live, expired := m.keysIn(0); live != 1 || expired != 0 {
 		t.Fatalf("%d keys, %d to purge, want 1 and none", live, expired)
 	}
-	before := m.worker.Status()[0].Applied
+	before, withoutDeadlines := m.worker.Status()[0].Applied, m.worker.Status()[1].Applied
 	m.passTime(time.Minute)
-	if after := m.worker.Status()[0].Applied; after != before {
-		t.Errorf("%d entries within an idle minute", after-before)
+	if after := m.worker.Status()[0].Applied; after != before+1 {
+		t.Errorf("%d entries within an idle minute, want only the stamp for the key's deadline", after-before)
+	}
+	if applied := m.worker.Status()[1].Applied; applied != withoutDeadlines {
+		t.Errorf("%d entries in a partition without deadlines", applied-withoutDeadlines)
 	}
 }
 

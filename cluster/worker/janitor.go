@@ -86,6 +86,7 @@ func (j *janitor) tick(l *leader) {
 	l.gcTxns()
 	l.expireLeases()
 	l.cancelAbandoned()
+	l.stampIfIdle()
 }
 
 // noteApplied is called when a leader has applied a command. If that has reached its limit, the next turn proposes more.
@@ -144,5 +145,9 @@ func (l *leader) gcTxns() {
 	if !ok || l.proposed.gcTxns.pending > 0 || next > now || !l.g.rep.Serving() {
 		return
 	}
-	l.proposeRound(&l.proposed.gcTxns, &command.Command{Kind: command.KindGC, Clock: now, Limit: storage.MaxGC})
+	l.proposeRound(&l.proposed.gcTxns, gcCommand(now))
+}
+
+func gcCommand(now command.Millis) *command.Command {
+	return &command.Command{Kind: command.KindGC, Clock: now, Limit: storage.MaxGC}
 }

@@ -25,6 +25,7 @@ type leader struct {
 	expiring  map[expiringName]struct{} // of the requests that queueExpiries has in lockQueue
 	hadRange  bool                      // a transaction with a range has arrived since the last tick
 	proposed  maintenanceProposals
+	nextStamp command.Millis // is the earliest time for the next stamp of an idle partition
 	retained  retainedIndexes
 	copies    copies
 	watched   []uint64 // members that get each commit index at once

@@ -133,10 +133,14 @@ func (l *leader) expireLeases() {
 
 // proposeLeaseExpiry proposes one such command.
 func (l *leader) proposeLeaseExpiry() {
-	until := max(l.g.clockNow(), expireSlack) - expireSlack
-	if l.proposeMaintenance(&command.Command{Kind: command.KindExpireLeases, Clock: until, Limit: lease.MaxExpire, Level: l.g.lockExpiryLevel()}) {
+	if l.proposeMaintenance(l.expireLeasesCommand(l.g.clockNow())) {
 		l.proposed.expireLeases.pending++
 	}
+}
+
+func (l *leader) expireLeasesCommand(now command.Millis) *command.Command {
+	until := max(now, expireSlack) - expireSlack
+	return &command.Command{Kind: command.KindExpireLeases, Clock: until, Limit: lease.MaxExpire, Level: l.g.lockExpiryLevel()}
 }
 
 // cancelAbandoned proposes to cancel waiters that were abandoned for cancelAfter.
