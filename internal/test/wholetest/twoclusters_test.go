@@ -40,29 +40,36 @@ func TestTwoClustersNeverMix(t *testing.T) {
 
 func (c *twoClusters) play() {
 	c.production, c.former, c.tests = c.addNodes(), c.addNodes(), c.addNodes()
-	var chains [][]func() // the steps of a chain keep their order
 	for i, n := range c.tests {
-		former := c.former[i]
-		n.ip, n.name = former.ip, pick(c.rng, n.name, former.name, c.production[i].name)
+		n.ip, n.name = c.former[i].ip, pick(c.rng, n.name, c.former[i].name, c.production[i].name)
 		n.admin = c.newAdmin(n)
-		chains = append(chains,
-			[]func(){func() { c.launch(c.production[i]) }},
-			[]func(){func() { c.launch(former) }, func() { c.retire(former) }, func() { c.launch(n) }})
 	}
 	c.configure(c.production)
 	c.configure(c.tests)
 	for _, n := range c.former {
 		n.join = addrsOf(c.production)
 	}
-	for len(chains) > 0 && !c.failed() {
-		i := c.rng.IntN(len(chains))
-		chains[i][0]()
-		chains[i] = chains[i][1:]
-		chains = slices.DeleteFunc(chains, func(steps []func()) bool { return len(steps) == 0 })
+	for n := c.any(c.hasNextStep); n != nil && !c.failed(); n = c.any(c.hasNextStep) {
+		if n.running() {
+			c.retire(n)
+		} else {
+			c.launch(n)
+		}
 		c.pass(pick(c.rng, 0, 0, between(c.rng, 0, 5*time.Second), between(c.rng, 0, 30*time.Second), between(c.rng, 0, 3*time.Minute)))
 		c.checkApart()
 	}
 	c.finish()
+}
+
+// hasNextStep reports whether a node may start now, or be retired. A test node needs its own address and those in its --join to be free.
+func (c *twoClusters) hasNextStep(n *node) bool {
+	if slices.Contains(c.former, n) {
+		return n.present()
+	}
+	inTheWay := func(former *node) bool {
+		return former.present() && (former.ip == n.ip || slices.Contains(n.join, former.gossip()))
+	}
+	return n.down() && !slices.ContainsFunc(c.former, inTheWay)
 }
 
 func (c *twoClusters) addNodes() []*node { return []*node{c.addNode(), c.addNode(), c.addNode()} }
@@ -81,6 +88,9 @@ func (c *twoClusters) configure(nodes []*node) {
 		n.expect = expect
 		if expect > 0 || i > 0 {
 			n.join = addrsOf(nodes)
+		}
+		if expect == 0 && i > 0 {
+			n.join = pick(c.rng, n.join, n.join[:1], n.join[i-1:i])
 		}
 	}
 }
@@ -107,8 +117,7 @@ func (c *twoClusters) retire(n *node) {
 	c.must(c.await(func() error { return c.checkSettled(n) }))
 	if c.rng.IntN(2) == 0 {
 		c.remove(n)
-		c.must(c.await(func() error { return c.hasLeft(c.production[0], n) }))
-		c.pass(5 * time.Second)
+		c.must(c.await(func() error { return c.checkGone(n) }))
 		return
 	}
 	c.event("%v dies", n)
@@ -144,6 +153,13 @@ func (c *twoClusters) remove(n *node) {
 	c.must(c.await(func() error { return c.tellAt(c.production[0], n, n.name) }))
 }
 
+func (c *twoClusters) checkGone(n *node) error {
+	if n.present() {
+		return fmt.Errorf("%v still runs", n)
+	}
+	return c.hasLeft(c.production[0], n)
+}
+
 // clusterOf returns the ID of a node's cluster, or "".
 func clusterOf(n *node) string {
 	if !n.running() || !n.process.isMember() {
@@ -165,15 +181,15 @@ func (c *twoClusters) checkApart() {
 // finish requires two whole clusters. A test node with the name and the address of a dead member may wait until that is removed.
 func (c *twoClusters) finish() {
 	c.pass(time.Minute)
-	for i, n := range c.tests {
-		former := c.former[i]
-		if !slices.Contains(c.dead, former) || n.name != former.name || clusterOf(n) != "" {
+	for _, n := range c.tests {
+		i := slices.IndexFunc(c.dead, func(dead *node) bool { return dead.name == n.name && dead.ip == n.ip })
+		if i < 0 || clusterOf(n) != "" {
 			continue
 		}
 		if err := c.checkReady(n); err == nil || !strings.Contains(err.Error(), "with --join 192.0.2.") {
 			c.fail("%v waits for the dead member with its name, and says: %v", n, err)
 		}
-		c.remove(former)
+		c.remove(c.dead[i])
 	}
 	for _, nodes := range [][]*node{c.production, c.tests} {
 		for _, n := range nodes {
@@ -192,7 +208,7 @@ func TestAddressOfARemovedNodeIsReused(t *testing.T) {
 		c := &twoClusters{world: w, production: w.nodes[:2]}
 		removed := w.nodes[2]
 		c.remove(removed)
-		w.must(w.await(func() error { return w.hasLeft(w.nodes[0], removed) }))
+		w.must(w.await(func() error { return c.checkGone(removed) }))
 		w.pass(time.Minute)
 		c.tests = c.addNodes()
 		c.tests[0].ip, c.tests[0].name = removed.ip, removed.name
