@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/machine"
@@ -23,15 +24,18 @@ func (n *Node) Err() error {
 	return nil
 }
 
-// Close stops the node and returns after the last goroutine has ended. Acknowledged writes are on disk. Requests
-// of other nodes have a second to end; then they get an unknown outcome, and new ones ErrClosed.
+// Close stops the node and returns after the last goroutine has ended. Acknowledged writes are on disk. The requests of other nodes are
+// answered, or are refused so that those nodes retry them elsewhere. Only a write that is not committed within finishTimeout gets an
+// unknown outcome. New requests get ErrClosed.
 func (n *Node) Close() error {
 	n.closing.Do(func() {
-		n.transferLeaderships()
 		n.finishRequests()
 		n.proc.Stop(ErrClosed)
 		if n.hub != nil {
 			n.hub.Close()
+		}
+		if n.peers != nil {
+			n.peers.Leave(n.router.Allow(goodbyeTimeout, 1))
 		}
 		var errs []error
 		if n.gossip != nil {
@@ -58,38 +62,41 @@ func (n *Node) Close() error {
 	return n.closeErr
 }
 
-// Close waits at most so long for each of its steps. The last two also get stopRoundTrips each.
+// Close waits at most so long for its steps. Together with the time for clients and transactions, that fits into the 20 s of a stop.
 const (
-	leaveTimeout    = 500 * time.Millisecond
-	transferTimeout = time.Second
-	finishTimeout   = time.Second
-	stopRoundTrips  = 3
-	transferPoll    = 10 * time.Millisecond
+	finishTimeout  = 4 * time.Second // includes drainTimeout
+	drainTimeout   = time.Second
+	goodbyeTimeout = 500 * time.Millisecond
+	leaveTimeout   = 500 * time.Millisecond
+	stopRoundTrips = 3 // are added to the first two limits
+	stopPoll       = 10 * time.Millisecond
 )
 
-// transferLeaderships transfers all leaderships of this node to others, so that its partitions need no election.
-func (n *Node) transferLeaderships() {
-	if !n.proc.IsMember() || n.ctx.Err() != nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(n.ctx, n.router.Allow(transferTimeout, stopRoundTrips))
-	defer cancel()
-	for left := 1; left > 0; {
-		if n.executor.Wait(ctx, func(w *worker.Worker) { left = w.TransferLeaderships() }) != nil || !routine.Sleep(ctx, transferPoll) {
-			return
-		}
-	}
-}
-
-// finishRequests answers the requests that other nodes have sent before. Writes that this node proposed as a leader are still
-// committed, by its successors.
+// finishRequests ends the work of a member, in an order in which no request of another node fails.
 func (n *Node) finishRequests() {
 	if !n.proc.IsMember() || n.ctx.Err() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, n.router.Allow(finishTimeout, stopRoundTrips))
+	ctx, cancel := context.WithTimeout(context.Background(), n.router.Allow(finishTimeout, stopRoundTrips))
 	defer cancel()
-	n.peers.Drain(ctx)
+	n.handOver(ctx)
+	drain, cancel := context.WithTimeout(ctx, n.router.Allow(drainTimeout, stopRoundTrips))
+	defer cancel()
+	n.peers.Drain(drain) // for reads of several steps, and for builds that understand no goodbye
+	n.handOver(ctx)      // leaderships may have arrived meanwhile
+	n.proc.Stop(ErrClosed)
+	for !n.batches.Finished() && routine.Sleep(ctx, stopPoll) { // without a worker, new batches end at once
+	}
+}
+
+// handOver returns when the writes that this node has proposed are answered, and other nodes have its leaderships.
+func (n *Node) handOver(ctx context.Context) {
+	for {
+		ready, err := executor.Ask(ctx, n.executor, func(w *worker.Worker) bool { return w.PrepareStop(n.peers.Connected) })
+		if ready || err != nil || !routine.Sleep(ctx, stopPoll) {
+			return
+		}
+	}
 }
 
 // closeEngine closes the engine, unless the disk has failed or is full: closing writes the memtables to a table. The next start

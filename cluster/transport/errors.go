@@ -9,7 +9,7 @@ import (
 // Errors of calls. All except ErrConnLost and context errors prove that the other node did not start to handle the request;
 // see Unsent.
 var (
-	// ErrUnreachable is returned when the request was never written: the node is not a peer, or there is no connection.
+	// ErrUnreachable is returned when the node is not a peer, there is no connection, or the node has stopped without handling the request.
 	ErrUnreachable = errors.New("transport: peer unreachable")
 	// ErrConnLost is returned when the connection broke after the request may have been written. The other node may or may
 	// not have handled it.

@@ -37,6 +37,7 @@ type inbound struct {
 	ctx        context.Context // ends with the stream; parent of the contexts of requests
 	cancel     context.CancelCauseFunc
 	handlers   sync.WaitGroup
+	unanswered unanswered
 	refusals   int // in a row, for a backlog of responses; used by the reader only
 }
 
@@ -68,6 +69,9 @@ func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bo
 			_ = conn.Close()
 		}
 	})
+	if t.Level(from) >= feature.Goodbyes {
+		in.handlers.Go(in.sayGoodbye)
+	}
 	err := in.read()
 	in.cancel(err)
 	in.out.close()
@@ -221,6 +225,9 @@ func (in *inbound) handleRequest(body []byte) error {
 			return nil
 		}
 	}
+	if !in.unanswered.add(req.ID) {
+		return nil // the goodbye answers it
+	}
 	if n.handling.Add(1) > int64(in.t.cfg.MaxHandlers) {
 		n.handling.Add(-1)
 		in.refuse(req.ID)
@@ -280,7 +287,10 @@ func (in *inbound) handle(req *handling) {
 	in.respond(wire.Response{ID: req.ID, Status: status, Body: body})
 }
 
-func (in *inbound) respond(r wire.Response) { in.queueResponse(r, false) }
+func (in *inbound) respond(r wire.Response) {
+	in.queueResponse(r, false)
+	in.unanswered.remove(r.ID)
+}
 
 // queueResponse queues a response. An inline response overtakes queued ones and is written by the flush after its frame. A small one
 // overtakes a backlog.

@@ -175,6 +175,9 @@ func (p *peer) readResponses(s *session, r *bufio.Reader) error {
 				return fmt.Errorf("read: %w", err)
 			}
 			payload = rest
+			if kind == wire.KindGoodbye {
+				return s.endByGoodbye(body)
+			}
 			if kind != wire.KindResponse {
 				continue // a pong, or a kind of a later version
 			}

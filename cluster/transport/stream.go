@@ -36,7 +36,7 @@ const (
 // refusedError is returned when the other node responded to the handshake but refused the stream.
 type refusedError struct {
 	reason    string
-	temporary bool // the other node is not a member yet
+	temporary bool // the other node is not a member yet, or is stopping
 	duplicate bool // the other node has a stream of another process with this node's identity
 }
 
@@ -118,6 +118,11 @@ func (t *Transport) handshake(conn *streamConn, r *bufio.Reader, self Identity, 
 
 // acceptStream handles a handshake. If it accepts the stream, it serves it until it ends.
 func (t *Transport) acceptStream(w http.ResponseWriter, r *http.Request) {
+	level := parseLevel(r.Header, headerLevel)
+	if level >= feature.Goodbyes { // it is counted before the check, so Leave waits for every stream that is not refused
+		t.awaitingGoodbye.Add(1)
+		defer t.awaitingGoodbye.Add(-1)
+	}
 	from, status, reason := t.checkHandshake(r.Header)
 	if reason != "" {
 		t.logRefusal(from, status, reason)
@@ -140,7 +145,7 @@ func (t *Transport) acceptStream(w http.ResponseWriter, r *http.Request) {
 	if err := t.accept(conn); err != nil {
 		return
 	}
-	t.levels.peers.Store(from, parseLevel(r.Header, headerLevel))
+	t.levels.peers.Store(from, level)
 	t.serveInbound(from, r.Header.Get(headerInstance), r.Header.Get(headerRenewal) != "", order, conn)
 }
 
@@ -170,6 +175,8 @@ func (t *Transport) checkHandshake(h http.Header) (from ring.NodeID, status int,
 	case self.Cluster == "" || self.Node == 0:
 		t.reportInvitation(h)
 		return from, http.StatusServiceUnavailable, "this node belongs to no cluster yet"
+	case t.staying.Err() != nil:
+		return from, http.StatusServiceUnavailable, leaving{}.Error()
 	case cluster != self.Cluster:
 		return from, http.StatusConflict, fmt.Sprintf("cluster is %q here, not %q", self.Cluster, cluster[:min(len(cluster), maxClusterID)])
 	case to != self.Node:
@@ -207,7 +214,7 @@ const maxRefusals = 256
 
 func (t *Transport) logRefusal(from ring.NodeID, status int, reason string) {
 	if status == http.StatusServiceUnavailable {
-		return // the peer retries until this node is a member
+		return // the peer retries until this node is a member, or has restarted
 	}
 	t.mu.Lock()
 	key := refusal{from, reason}

@@ -2,8 +2,8 @@
 // joining and snapshots. It does not interpret messages. SetPeers tells it the members.
 //
 // Every node dials every other one, so two nodes have two streams. The dialer sends raft messages, calls, announcements of leaders,
-// and the feature level, which overtakes all others. The acceptor sends only responses and pongs. A stream that ends therefore
-// ends exactly the calls made on it.
+// and the feature level, which overtakes all others. The acceptor sends only responses, pongs, and a goodbye when it stops. A
+// stream that ends therefore ends exactly the calls made on it.
 //
 //   - Raft messages and announcements arrive at most once. MsgApp, MsgSnap and MsgProp keep their order on a stream; others may
 //     overtake them.
@@ -50,6 +50,10 @@ type Transport struct {
 	ctx    context.Context // ends when Close is called
 	cancel context.CancelCauseFunc
 
+	staying         context.Context // ends when Leave or Close is called
+	leave           context.CancelCauseFunc
+	awaitingGoodbye atomic.Int64 // counts the streams and handshakes of dialers that understand a goodbye
+
 	peers atomic.Pointer[map[ring.NodeID]*peer] // copy on write
 
 	mu       sync.Mutex // guards the fields below
@@ -76,6 +80,7 @@ func New(cfg Config) (*Transport, error) {
 		refusals: make(map[refusal]struct{}),
 	}
 	t.ctx, t.cancel = context.WithCancelCause(context.Background())
+	t.staying, t.leave = context.WithCancelCause(t.ctx)
 	t.calls.New = func() any { return &call{ended: make(chan struct{}, 1)} }
 	t.peers.Store(&map[ring.NodeID]*peer{})
 	t.server = t.newServer()

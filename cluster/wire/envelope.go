@@ -20,6 +20,7 @@ const (
 	KindPing     Kind = 5 // sent by the dialer at intervals; empty
 	KindPong     Kind = 6 // sent by the acceptor if bytes arrived; empty
 	KindLevel    Kind = 7 // the cluster's feature level has risen: the new one, u32
+	KindGoodbye  Kind = 8 // the last envelope of an acceptor that stops: the ID of each request that it has handled but not answered, u64
 )
 
 // EnvelopeOverhead is the size of an envelope without its body, in bytes.
@@ -129,6 +130,27 @@ func DecodeLevel(b []byte) (uint32, error) {
 		return 0, ErrMalformed
 	}
 	return binary.LittleEndian.Uint32(b), nil
+}
+
+// AppendGoodbye appends an envelope of KindGoodbye.
+func AppendGoodbye(dst []byte, unanswered []uint64) []byte {
+	start := len(dst)
+	dst = open(dst, KindGoodbye)
+	for _, id := range unanswered {
+		dst = binary.LittleEndian.AppendUint64(dst, id)
+	}
+	return seal(dst, start)
+}
+
+// DecodeGoodbye decodes the body of an envelope of KindGoodbye. The error is ErrMalformed.
+func DecodeGoodbye(b []byte) (unanswered []uint64, _ error) {
+	if len(b)%8 != 0 {
+		return nil, ErrMalformed
+	}
+	for ; len(b) > 0; b = b[8:] {
+		unanswered = append(unanswered, binary.LittleEndian.Uint64(b))
+	}
+	return unanswered, nil
 }
 
 // NextEnvelope splits the first envelope off a frame's payload, which must not be empty. It also returns unknown kinds, which the

@@ -52,6 +52,8 @@ type group struct {
 	yieldNext, preferNext int
 	// handOverAt is when a sick leader tries to hand over next.
 	handOverAt time.Duration
+	// stopTerm is the term in which the node began to stop.
+	stopTerm uint64
 }
 
 // installing reports whether the replica's state is being replaced, for raft or by Restore.

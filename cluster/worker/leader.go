@@ -36,6 +36,7 @@ type leaderShared struct {
 	freezes       freezes
 	hold          hold
 	expiryDelay   expiryDelay
+	stopping      bool                 // see Worker.PrepareStop
 	groupCommands int                  // the share of each group in nodeCommands, as of the last tick
 	commitLatency time.Duration        // moving average, from proposing to applying
 	roundTrip     time.Duration        // the longest one to another node

@@ -79,6 +79,10 @@ func (l *leader) unlocked(data []byte) bool {
 
 // propose stamps a command with the partition clock and proposes it, after the end of a hold or a freeze.
 func (l *leader) propose(op *Op) {
+	if l.shared.stopping {
+		l.g.finish(op, replica.ErrDropped) // as during the transfer of a leadership: the client retries
+		return
+	}
 	if l.delayHeld(nil, op) || l.delayFrozen(op.Data, op) {
 		return
 	}

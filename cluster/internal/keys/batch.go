@@ -71,7 +71,8 @@ const (
 
 // Batches executes batches, and the parts that other nodes forward.
 type Batches struct {
-	store *Store
+	store      *Store
+	unfinished atomic.Int64 // counts the forwarded batches that are parked or being answered
 
 	mu     sync.Mutex        // guards parked
 	parked map[uint64]*batch // forwarded batches with unfinished operations, by ticket

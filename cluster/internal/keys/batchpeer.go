@@ -146,6 +146,7 @@ func (bs *Batches) serve(ctx context.Context, _ ring.NodeID, _ ring.PartitionID,
 			op.cmd = nil
 		}
 	}
+	bs.unfinished.Add(1)
 	b.dispatch(ctx)
 	return bs.nextAnswer(ctx, b), nil
 }
@@ -179,9 +180,15 @@ func (bs *Batches) nextAnswer(ctx context.Context, b *batch) []byte {
 	}
 	if b.ended = b.ended[:0]; ticket != 0 {
 		bs.park(ticket, b)
+	} else {
+		bs.unfinished.Add(-1)
 	}
 	return answer
 }
+
+// Finished reports whether the senders of all forwarded batches have got their last results. If a node stops before that, the outcome of
+// the remaining writes is unknown.
+func (bs *Batches) Finished() bool { return bs.unfinished.Load() == 0 }
 
 func (bs *Batches) park(ticket uint64, b *batch) {
 	bs.mu.Lock()
@@ -190,6 +197,7 @@ func (bs *Batches) park(ticket uint64, b *batch) {
 	time.AfterFunc(ticketLife, func() {
 		if left := bs.unpark(ticket); left != nil {
 			left.inbox.abandoned.Store(true)
+			bs.unfinished.Add(-1)
 		}
 	})
 }
