@@ -3392,8 +3392,8 @@ components:
                   damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions, job_failing,
                   cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address, redis_hangups,
                   busy_client, suspended, standby_behind and standby_failing; from 0.8.0 on also group_behind, group_stopped,
-                  standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone and no_connection. Later versions may
-                  have more.
+                  standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone and no_connection; from 0.9.0 on
+                  also slowed_writes. Later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}

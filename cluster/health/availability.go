@@ -169,8 +169,9 @@ func checkNodes(f *Facts) (Check, []Problem) {
 		problems = append(problems, Problem{
 			Code: "node_silent", State: Warning, Subject: subject(names),
 			Summary: fmt.Sprintf("%s %s not answer in time.", list(names, "and"), either(len(names) == 1, "does", "do")),
-			Effect:  "Requests may take longer. Others take over " + either(len(names) == 1, "its", "their") + " leaderships if that lasts.",
-			Steps:   []Step{{Text: "Look at the load, the disk and the log of " + list(names, "and") + "."}},
+			Effect: join("Requests may take longer. Others take over "+either(len(names) == 1, "its", "their")+" leaderships if that lasts.",
+				copyProgress(f)),
+			Steps: []Step{{Text: "Look at the load, the disk and the log of " + list(names, "and") + "."}},
 		})
 	}
 	return c, problems

@@ -9,29 +9,53 @@ import (
 	"github.com/ringkv/ringkv/internal/copying"
 )
 
-// longCopyBytes is the size from which a copy takes long enough to tell its progress: 2 s at the default rate.
-const longCopyBytes = 64 << 20
+// A copy of longCopyBytes takes longCopySeconds at the default rate. Health does not tell the progress of shorter ones.
+const (
+	longCopyBytes   = 64 << 20
+	longCopySeconds = 2
+)
 
-// copyProgress tells the progress of the largest copy. One that slows writes comes first.
+// checkPaced finds a copy for which writes wait. The leader reports that, so it does not matter whether the receiving node answers.
+func checkPaced(f *Facts) (Check, []Problem) {
+	paced := slices.DeleteFunc(slices.Clone(f.Copies), func(c copying.Copy) bool { return !c.Paced })
+	if len(paced) == 0 {
+		return Check{}, nil
+	}
+	c, others := &paced[0], ""
+	name := f.Nodes[c.Node].Name
+	if more := countIf(paced, func(other copying.Copy) bool { return other.Partition != c.Partition }); more > 0 {
+		others = fmt.Sprintf("That also holds for %s of other partitions.", either(more == 1, "a copy", fmt.Sprint(more, " copies")))
+	}
+	return Check{}, []Problem{{
+		Code: "slowed_writes", State: Warning, Subject: name,
+		Summary: fmt.Sprintf("A copy to %s slows the writes to partition %d.", name, c.Partition),
+		Effect: join(progressOf(f, c), "Writes to that partition are slowed, so that the copy can finish.", others,
+			"A small write waits for about half a second at most."),
+		Steps: []Step{
+			{Text: "Wait until the copy has finished."},
+			{Text: "If it takes long, look at the network link, the disk and --copy-bytes-per-second of " + name + "."},
+			{Text: "Writers get more if the nodes have more free disk space and memory."},
+		},
+	}}
+}
+
+// copyProgress tells the progress of the largest copy that takes long, or that may have kept its node from answering.
 func copyProgress(f *Facts) string {
-	if len(f.Copies) == 0 {
+	long := slices.DeleteFunc(slices.Clone(f.Copies), func(c copying.Copy) bool {
+		return c.Phase < copying.Unreported && c.Total < longCopyBytes && c.SecondsLeft < longCopySeconds
+	})
+	if len(long) == 0 {
 		return ""
 	}
-	c := slices.MaxFunc(f.Copies, func(a, b copying.Copy) int { return cmp.Compare(a.Total, b.Total) })
-	if i := slices.IndexFunc(f.Copies, func(c copying.Copy) bool { return c.Paced }); i >= 0 {
-		c = f.Copies[i]
-	}
-	if c.Paced {
-		return progressOf(f, &c) + " Writes to that partition are slowed, so that the copy can finish."
-	}
-	if c.Total < longCopyBytes {
-		return ""
-	}
+	c := slices.MaxFunc(long, func(a, b copying.Copy) int { return cmp.Compare(a.Total, b.Total) })
 	return progressOf(f, &c)
 }
 
 func progressOf(f *Facts, c *copying.Copy) string {
 	name := f.Nodes[c.Node].Name
+	if c.Phase == copying.Unreported {
+		return fmt.Sprintf("%s is receiving a copy of partition %d.", name, c.Partition)
+	}
 	if c.Phase == copying.Replaying {
 		return fmt.Sprintf("%s has a copy of partition %d, and catches up with the writes since then.", name, c.Partition)
 	}

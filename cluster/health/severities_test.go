@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/internal/copying"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/traffic"
 )
@@ -54,8 +55,8 @@ var problemOf = map[string]string{
 var onlyAlerts = []string{"RingkvNoNodeAnswers", "RingkvReplacedReplicas", "RingkvStandbyMissing"}
 
 // withoutAlert are the problems that only health reports, since no metric has them. Clients do not notice the first. The consequences of
-// the second have alerts.
-var withoutAlert = []string{"metadata_behind warning", "wrong_address warning"}
+// the second have alerts. The third is how ringkv gets a missing replica back, so it wakes nobody.
+var withoutAlert = []string{"metadata_behind warning", "wrong_address warning", "slowed_writes warning"}
 
 // TestSeveritiesAgree shows that every problem has the same severity on the dashboard, in "ringkv status", and as an alert.
 func TestSeveritiesAgree(t *testing.T) {
@@ -133,5 +134,6 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.Nodes[1].Figures.ThrottledFor = time.Hour },
 	func(f *health.Facts) { f.Nodes[1].Figures.HangUps = []traffic.HangUps{{Client: "shop", Count: 1}} },
 	func(f *health.Facts) { f.UnequalReplicas = new(1) },
+	func(f *health.Facts) { f.Copies = []copying.Copy{{Paced: true}} },
 	func(f *health.Facts) { f.Nodes[1].Figures.DamagedReplicas = 1 },
 }

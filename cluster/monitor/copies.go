@@ -1,7 +1,10 @@
 package monitor
 
 import (
+	"slices"
+
 	"github.com/ringkv/ringkv/cluster/transfer"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/copying"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -12,13 +15,7 @@ func copiesOf(answers []answer) (copies []copying.Copy) {
 	for i := range answers {
 		for _, g := range answers[i].groups() {
 			paced[g.Partition] = paced[g.Partition] || g.Paced
-			for _, id := range g.Replaying {
-				if node := indexOf(answers, id); node >= 0 && answers[node].alive {
-					copies = append(copies, copying.Copy{
-						Partition: int(g.Partition), Node: node, Phase: copying.Replaying, Total: int64(g.Bytes), Paced: g.Paced,
-					})
-				}
-			}
+			copies = append(copies, copiesOfLeader(&g, answers)...)
 		}
 	}
 	for i := range answers {
@@ -33,6 +30,24 @@ func copiesOf(answers []answer) (copies []copying.Copy) {
 			copies = append(copies, copying.Copy{
 				Partition: int(c.Partition), Node: i, Phase: phase, Done: c.Bytes, Total: c.Total, SecondsLeft: secondsLeftOf(&c), Paced: paced[c.Partition],
 			})
+		}
+	}
+	return copies
+}
+
+// copiesOfLeader returns the copies that only a leader tells of. A slow link may keep the member itself from answering in time.
+func copiesOfLeader(g *worker.GroupMembers, answers []answer) (copies []copying.Copy) {
+	for _, id := range slices.Concat(g.Replaying, g.Receiving) {
+		node := indexOf(answers, id)
+		if node < 0 || !answers[node].alive {
+			continue
+		}
+		c := copying.Copy{Partition: int(g.Partition), Node: node, Phase: copying.Replaying, Total: int64(g.Bytes), Paced: g.Paced}
+		if slices.Contains(g.Receiving, id) {
+			c.Phase = copying.Unreported
+		}
+		if c.Phase == copying.Replaying || answers[node].report == nil {
+			copies = append(copies, c)
 		}
 	}
 	return copies

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -222,17 +221,6 @@ func refusesPuts(voters []ring.NodeID, up map[ring.NodeID]bool, low map[ring.Nod
 		}
 	}
 	return health.RefusesPuts(len(voters), full, stores)
-}
-
-// localGroups returns what the worker last said about the members of groups: see worker.GroupMembers.
-func (m *Monitor) localGroups(ctx context.Context) []worker.GroupMembers {
-	groups, err := executor.Ask(ctx, m.cfg.Executor, (*worker.Worker).GroupMembers)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err == nil {
-		m.lastGroups = groups
-	}
-	return m.lastGroups
 }
 
 // isMissed reports whether a node should run: it is not being removed, and if it is drained, it still has replicas.

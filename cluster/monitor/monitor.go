@@ -109,8 +109,8 @@ type Monitor struct {
 	throttling throttling
 	dataBytes  []int64 // size of the storage at the end of each step of the last hour, the oldest first
 
-	lastGroups []worker.GroupMembers // as the worker said last
-	local      *health.Facts         // what this node knows by itself
+	lastGroups groupsReport
+	local      *health.Facts // what this node knows by itself
 	localAt    time.Time
 }
 
@@ -131,6 +131,7 @@ func (m *Monitor) Run() {
 	m.measureThrottling()
 	for routine.Sleep(m.cfg.Context, time.Until(time.Now().Truncate(history.Step).Add(history.Step))) {
 		m.measureData()
+		m.refreshGroups()
 		m.cfg.Recorder.EndStep(time.Now(), m.cfg.Disk.FreeBytes())
 		m.measureLoad()
 		m.measureThrottling()
@@ -187,16 +188,13 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 	if !q.Health {
 		return r, nil
 	}
-	s := m.cfg.Router.State()
-	if s != nil {
-		r.Epoch = s.Epoch
-	}
-	groups, err := executor.Ask(ctx, m.cfg.Executor, (*worker.Worker).GroupMembers)
+	groups, err := m.reportGroups(ctx)
 	if err != nil {
 		return report{}, err
 	}
-	r.Groups, r.Copies, r.Figures, r.Missing = groups, m.cfg.Copies(), m.nodeFigures(time.Now()), make(map[ring.NodeID]int64)
-	if q.Sizes && s != nil && m.cfg.View != nil {
+	r.Epoch, r.Groups = groups.epoch, slices.Clone(groups.members)
+	r.Copies, r.Figures, r.Missing = m.cfg.Copies(), m.nodeFigures(time.Now()), make(map[ring.NodeID]int64)
+	if s := m.cfg.Router.State(); q.Sizes && s != nil && m.cfg.View != nil {
 		v := m.cfg.View()
 		defer v.Close()
 		countStored(v, r.Groups, s.Partitions)

@@ -49,6 +49,7 @@ func (v *logView) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 }
 
 func (v *logView) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
+	hi = min(hi, lo+maxEntries)
 	if n := len(v.recent); n > 0 && lo >= v.first {
 		return limit(v.recent[lo-v.first:min(hi-v.first, uint64(n))], maxSize), nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/mediatype"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -237,4 +238,93 @@ func TestWaiterKeepsItsPlaceDuringASlowCopy(t *testing.T) {
 	if n := m.worker.Status()[0].ClientLockWaiters; n != 1 {
 		t.Errorf("the lock has %d waiters", n)
 	}
+}
+
+// A sick member slows no writer, so nothing holds writers to the budget of its copy. The leader must then give the copy up: each entry that
+// it keeps takes memory.
+func TestLogForASickMemberKeepsToItsBudget(t *testing.T) {
+	m := copying(t)
+	m.worker.Advise([]ring.NodeID{other.Node()}, nil)
+	has := m.meta(0).Applied
+	for range 100 {
+		m.acknowledge(has) // it replays one entry for every 16 that are written
+		has++
+		m.progress(0)
+		wantDone(t, m.askMany(16), 16)
+		m.tickAsLeader(3)
+	}
+	if kept := m.log.LastIndex(0) + 1 - m.log.FirstIndex(0); kept > 4*copyEntries {
+		t.Errorf("the leader keeps %d entries for a copy whose budget is %d", kept, copyEntries)
+	}
+}
+
+// sized returns a put whose value has so many bytes.
+func sized(bytes int) *worker.Op { return put(0, "k", strings.Repeat("v", bytes)) }
+
+// Smaller writes overtake a queue of large ones, but do not take more than those get.
+func TestSmallerWritesOvertakeLargerOnes(t *testing.T) {
+	m := copying(t)
+	var large, smaller []*answer
+	for range 16 {
+		large = append(large, m.ask(sized(64<<10)))
+	}
+	for range 8 {
+		smaller = append(smaller, m.ask(sized(15<<10)))
+	}
+	m.progress(1.0 / copyEntries)
+	wantDone(t, large, 9)
+	wantDone(t, smaller, 3)
+	m.progress(4.0 / copyEntries) // pays for those three, and for one large write
+	wantDone(t, large, 10)
+	wantDone(t, smaller, 6)
+}
+
+// The light client's write is as large as those of the bulk writer, and the last in the queue.
+func TestSmallWriteWaitsForHalfASecondAtMost(t *testing.T) {
+	m := copying(t)
+	var small []*answer
+	for range 28 {
+		small = append(small, m.ask(sized(100)))
+	}
+	m.slowCopy(2)
+	wantDone(t, small, 8)
+	m.slowCopy(3)
+	wantDone(t, small, 28)
+}
+
+func TestRenewalOfAnEphemeralKeyNeverWaits(t *testing.T) {
+	m := copying(t)
+	m.askMany(40)
+	c := command.Command{
+		Kind: command.KindPut, Key: []byte("e"), Value: make([]byte, 4<<10), TTL: 1000, ContentType: "text/plain" + mediatype.HolderParameter + "a",
+	}
+	renewal := m.ask(&worker.Op{Kind: worker.Write, Data: command.Append(nil, &c)})
+	m.progress(0)
+	renewal.want(t, nil)
+}
+
+// The writers have used a quarter of their credit during the transfer. The replay is slow, but the rest is still theirs.
+func TestReplayKeepsTheUnusedCredit(t *testing.T) {
+	m := copying(t)
+	m.copyEntries = 1 << 20
+	m.powerCut()
+	if err := m.tryOpen(2); err != nil {
+		t.Fatal(err)
+	}
+	m.lead()
+	has := m.meta(0).Applied
+	m.progress(1)
+	m.askMany(400)
+	m.tickAsLeader(6)
+	for i := range uint64(3) {
+		m.acknowledge(has + i)
+		m.tickAsLeader(1)
+	}
+	var answers []*answer
+	for range 24 {
+		answers = append(answers, m.ask(sized(1<<20)))
+		m.settle()
+		m.followerAnswers()
+	}
+	wantDone(t, answers, 24)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -22,6 +23,7 @@ type GroupMembers struct {
 	Bytes     uint64           `json:"s,omitempty"` // of keys and values
 
 	Incoming  []ring.NodeID `json:"incoming,omitempty"`  // those of Voters that got their votes by the change under way
+	Receiving []ring.NodeID `json:"receiving,omitempty"` // members that receive or install a copy; since feature.ReportedCopies
 	Replaying []ring.NodeID `json:"replaying,omitempty"` // those of Behind that have a copy, and get the entries that were written meanwhile
 	Paced     bool          `json:"paced,omitempty"`     // writes wait for a copy
 
@@ -93,11 +95,16 @@ func (g *group) describeLed(m *GroupMembers) {
 		if member.Condition != replica.Healthy {
 			m.Damaged = append(m.Damaged, id.Node())
 		}
-		if g.lead.copies.to[id.Node()] != nil && g.lead.replays(member) {
+		switch {
+		case g.lead.copies[id.Node()] == nil:
+		case g.lead.replays(member):
 			m.Replaying = append(m.Replaying, id.Node())
+		case g.level() >= feature.ReportedCopies:
+			m.Receiving = append(m.Receiving, id.Node())
 		}
 	})
 	slices.Sort(m.Damaged)
+	slices.Sort(m.Receiving)
 	slices.Sort(m.Replaying)
 	m.Behind = append(m.Behind, m.Replaying...)
 	m.Paced = g.lead.pacing()

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/hotkeys"
 	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
-	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -28,6 +27,7 @@ type leader struct {
 	nextStamp command.Millis // is the earliest time for the next stamp of an idle partition
 	retained  retainedIndexes
 	copies    copies
+	paced     paceQueue
 	watched   []uint64 // members that get each commit index at once
 }
 
@@ -38,6 +38,7 @@ type leaderShared struct {
 	expiryDelay   expiryDelay
 	stopping      bool                 // see Worker.PrepareStop
 	groupCommands int                  // the share of each group in nodeCommands, as of the last tick
+	copyingGroups int                  // is the number of groups that share Config.CopyEntries, as of the last tick
 	commitLatency time.Duration        // moving average, from proposing to applying
 	roundTrip     time.Duration        // the longest one to another node
 	roundTripTick int                  // at which roundTrip was read
@@ -49,7 +50,7 @@ func newLeader(g *group, shared *leaderShared) *leader {
 	return &leader{
 		workerTime: &g.host.workerTime, g: g, shared: shared,
 		lockQueue: *lockqueue.New(lockqueue.Limits{}), inDoubt: make(inDoubtTxns), retained: make(retainedIndexes),
-		expiring: make(map[expiringName]struct{}), copies: copies{to: make(map[ring.NodeID]*copyPace)},
+		expiring: make(map[expiringName]struct{}), copies: make(copies),
 		acquires: pendingAcquires{waiting: make(map[command.WaiterID]*Op), abandoned: make(map[command.WaiterID]abandonedWaiter)},
 	}
 }

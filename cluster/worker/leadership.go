@@ -153,7 +153,7 @@ func (e *elections) transferToReachable(g *group) bool {
 // and a node that restarts behind the partition would have no leader that it reaches.
 func (e *elections) leadTarget(g *group) replica.Target {
 	t := e.placement.rankedTarget(g.id)
-	if g.lead != nil && len(g.lead.copies.to) > 0 {
+	if g.lead != nil && len(g.lead.copies) > 0 {
 		t.AnyLeader = true // another leader would start the copy again
 	}
 	if light := e.lightLeaders(t); light != nil {

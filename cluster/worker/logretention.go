@@ -110,16 +110,15 @@ func (r *logRetention) obsolete(g *group) uint64 {
 type logAge struct{ old, recent uint64 }
 
 // neededAfter returns the index after which some member needs the log of a group, which begins at first. It ignores members that
-// will get a snapshot: those that lack more bytes than the partition has, or need entries that are already deleted. A member whose copy
-// makes progress never lacks too much, because writers keep to its budget.
+// will get a snapshot: those that lack more bytes than the partition has, or need entries that are already deleted. A member with a copy
+// may lack as much as the copy's budget allows.
 func (r *logRetention) neededAfter(g *group, first uint64) uint64 {
 	least := uint64(math.MaxUint64)
 	worth := r.log.CompactionIndex(g.id, max(r.share, int64(g.part.Meta().Bytes)))
 	full := r.log.Stats().Entries >= mostEntries
 	g.rep.Members(func(id replica.ID, m replica.Member) {
 		has := max(m.Match, g.lead.retained.of(id, m, first-1))
-		copying := g.lead.copies.to[id.Node()] != nil
-		if has+1 >= first && (copying || has >= worth && (m.Active || !full)) {
+		if has+1 >= first && (g.lead.copies.keepsLog(id.Node()) || has >= worth && (m.Active || !full)) {
 			least = min(least, has)
 		}
 	})

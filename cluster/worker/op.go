@@ -64,7 +64,7 @@ type Op struct {
 	// View shows all keys as of one moment. The receiver must close it.
 	View  engine.View
 	Lease lease.Lease // of LeaseName
-	// Waited says that a lock, a reservation or a hold has delayed it, or refused it.
+	// Waited says that a lock, a reservation, a hold or a copy has delayed it, or refused it.
 	Waited bool
 	// Err is nil, a *replica.NotLeaderError, replica.ErrDropped or ErrLocked (the request had no effect), or
 	// replica.ErrOutcomeUnknown (Write only).
@@ -76,7 +76,7 @@ type Op struct {
 	queueEntry *lockqueue.Request // its request in the lock queue, if it ever had one
 	duplicate  *Op                // the same prepare sent again; it gets the same answer
 	proposedAt time.Duration
-	pacedUntil time.Duration // Write: when it stops waiting for a copy
+	pacedAt    time.Duration // Write: when it began to wait for a copy
 
 	queuedAt    time.Duration // when it met a conflict
 	conflictKey []byte        // the key for which it waits; nil if it waits for none

@@ -29,6 +29,7 @@ func (g *group) sendSnapshot(m *raftpb.Message) {
 	}}
 	if g.lead != nil { // the same Ready may have deposed it
 		g.lead.retained[to] = meta.Applied
+		delete(g.lead.copies, to.Node()) // the next copy has a budget of its own
 	}
 	g.host.cfg.Outbox.SendSnapshot(OutgoingSnapshot{Group: g.id, Message: m, View: g.host.cfg.Engine.View()})
 }

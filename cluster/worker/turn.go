@@ -13,6 +13,7 @@ func (w *Worker) Tick(now time.Duration) {
 	w.groupCommit.until = w.now
 	w.janitor.purger.backlog, w.janitor.purger.oldest = 0, 0
 	w.leaders.groupCommands = nodeCommands / max(len(w.replicas.sorted)-1, 1) // the metadata group needs none
+	w.leaders.copyingGroups = countCopying(w.replicas.sorted)
 	w.disk.tick(w.ticks, w.replicas.sorted, w.diskUsage)
 	w.indexer.tick(w.janitor.idle(), w.diskUsage)
 	for _, g := range w.replicas.sorted {

@@ -18,5 +18,6 @@ type Phase uint8
 const (
 	Receiving  Phase = iota // into a file
 	Installing              // from that file
+	Unreported              // the leader knows that it is received or installed, but its node has not answered
 	Replaying               // the writes that were made meanwhile
 )

@@ -1,0 +1,109 @@
+package worker
+
+import (
+	"strings"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// Writes get the credit of a copy in the order of their arrival. A leader does not know the client of a write, so it tells light clients
+// from bulk writers by size: each write that leaves the queue lets smaller ones overtake the rest, up to its own size in all. That
+// does not help if the bulk writes are small too, so a small write never waits for long.
+const (
+	smallWrite = 4 << 10 // bytes of a command, or of the value of an ephemeral key
+	smallWait  = 500 * time.Millisecond
+
+	// pacedShown is how long after a delayed write health says that writes are slowed.
+	pacedShown = 5 * time.Second
+)
+
+// paceQueue has the writes that wait for the credit of a copy.
+type paceQueue struct {
+	// waiting is in the order of arrival. The executor bounds its bytes.
+	waiting []*Op
+	// passing is how many bytes of writes may still overtake the queue.
+	passing   int
+	delayedAt time.Duration
+}
+
+// isPaced reports whether a command may have to wait for a copy. Commands that end or renew something never wait. Clients renew ephemeral
+// keys by ordinary puts.
+func isPaced(data []byte) bool {
+	kind := command.KindOf(data)
+	if kind == command.KindPut {
+		c, err := command.Decode(data)
+		if err == nil && c.TTL > 0 && len(c.Value) <= smallWrite && strings.Contains(c.ContentType, mediatype.HolderParameter) {
+			return false
+		}
+	}
+	return (startsWork(kind) || kind == command.KindRestore) && command.SpaceOf(data) != command.SpaceRenewal
+}
+
+// delayPaced charges a write to the copies, or queues it until they have credit. It reports whether it has queued the write.
+func (l *leader) delayPaced(op *Op) bool {
+	q := &l.paced
+	if len(l.copies) == 0 && len(q.waiting) == 0 {
+		return false
+	}
+	if len(q.waiting) == 0 && l.hasCredit() || !isPaced(op.Data) || q.mayOvertake(op) {
+		l.charge(op, true)
+		return false
+	}
+	op.Deadline, op.pacedAt = l.deadline(op), l.now
+	op.Waited = true // so admission does not take the wait for work
+	q.waiting, q.delayedAt = append(q.waiting, op), l.now
+	return true
+}
+
+// mayOvertake reports whether a write may pass the queue, and counts it if so.
+func (q *paceQueue) mayOvertake(op *Op) bool {
+	if 2*len(op.Data) > q.passing {
+		return false
+	}
+	q.passing -= len(op.Data)
+	return true
+}
+
+// releasePaced admits the waiting writes for which there is credit, and those that may overtake.
+func (l *leader) releasePaced() {
+	q := &l.paced
+	for len(q.waiting) > 0 && l.hasCredit() {
+		op := q.waiting[0]
+		q.waiting[0] = nil
+		q.waiting, q.passing = q.waiting[1:], max(q.passing, len(op.Data))
+		l.charge(op, false)
+		l.readmit(op)
+	}
+	for _, op := range take(&q.waiting, q.mayOvertake) {
+		l.charge(op, true)
+		l.readmit(op)
+	}
+}
+
+// tickPaced ends the waits whose time is over.
+func (l *leader) tickPaced() {
+	l.releasePaced()
+	for _, op := range take(&l.paced.waiting, func(op *Op) bool { return op.Deadline <= l.now }) {
+		op.finish(replica.ErrDropped)
+	}
+	for _, op := range take(&l.paced.waiting, func(op *Op) bool { return len(op.Data) <= smallWrite && l.now-op.pacedAt >= smallWait }) {
+		l.charge(op, false)
+		l.readmit(op)
+	}
+}
+
+// pacing reports whether a write waits for a copy, or has lately.
+func (l *leader) pacing() bool {
+	q := &l.paced
+	return len(l.copies) > 0 && (len(q.waiting) > 0 || q.delayedAt > 0 && l.now-q.delayedAt < pacedShown)
+}
+
+// dropPaced fails the writes that wait for a copy.
+func (l *leader) dropPaced(err error) {
+	for _, op := range take(&l.paced.waiting, func(*Op) bool { return true }) {
+		op.finish(err)
+	}
+}
