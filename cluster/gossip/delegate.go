@@ -68,9 +68,21 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	}
 	if d.g.foreign(meta) {
 		d.g.logForeign(meta, n.Address())
+		d.g.noteForeignMember(meta)
 		return errForeign
 	}
 	return nil
+}
+
+// noteForeignMember takes a node out of Members that had no cluster when this node heard of it, and has joined another one since.
+func (g *Gossip) noteForeignMember(meta Meta) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if m, ok := g.members[meta.name()]; ok {
+		m.Meta = meta
+		g.members[meta.name()] = m
+		routine.Signal(g.changed)
+	}
 }
 
 // NotifyMerge refuses a state exchange if all its nodes belong to another cluster. A node that is not a member yet may know nodes

@@ -30,7 +30,7 @@ func (g *Gossip) Exchange() {
 			addrs = append(addrs, m.Addr)
 		}
 	}
-	g.forEach(addrs, func(addr string) { g.join(addr) })
+	g.forEach(addrs, func(addr string) { g.join(addr, g.exchange) })
 }
 
 // NotifyConflict is called for a node that is gossiped with two addresses.

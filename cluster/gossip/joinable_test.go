@@ -48,12 +48,7 @@ func TestClusterThatDialsANodeIsNotJoinable(t *testing.T) {
 		dialed.wantJoinable(t, "")
 		sent.wantJoinable(t, "n2")
 
-		dialed.mu.Lock()
-		dialed.meta = metaOf(2, cluster(1))
-		dialed.mu.Unlock()
-		if err := dialed.UpdateMeta(); err != nil {
-			t.Fatal(err)
-		}
+		dialed.become(t, metaOf(2, cluster(1)))
 		sent.wantJoinable(t, "n1 n2")
 	})
 }
@@ -119,5 +114,44 @@ func TestNodeAtTheOwnAdvertisedAddressIsJoinable(t *testing.T) {
 	}
 	if got := g.Joinable(); got[0].Name != "n1" {
 		t.Errorf("joinable are %+v", got)
+	}
+}
+
+// The machine of a removed member gets a new node, while the cluster still has that address in Join.
+func TestMemberLeavesAnEmptyNodeAlone(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, start startFunc) {
+		const reused = "127.0.0.1:7100"
+		member := start(t, metaOf(1, cluster(1)), "", reused)
+		<-member.Searched()
+		empty := start(t, emptyMeta(2), reused)
+		time.Sleep(5 * time.Second)
+		if member.names() != "n1" || empty.names() != "n2" {
+			t.Errorf("the member lists %q, the empty node %q", member.names(), empty.names())
+		}
+	})
+}
+
+// A member has heard of a node while that was empty. The node then forms a cluster of its own.
+func TestNodeThatHasJoinedAnotherClusterIsForeign(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, start startFunc) {
+		other := start(t, emptyMeta(2), "")
+		member := start(t, metaOf(1, cluster(1)), "", other.Addr())
+		member.await(t, "n1 n2")
+		other.become(t, metaOf(2, cluster(2)))
+		member.await(t, "n1")
+		time.Sleep(5 * time.Second)
+		if got := member.ForeignJoins(); got[other.Addr()] == "" {
+			t.Errorf("other clusters are at %v", got)
+		}
+	})
+}
+
+func (m *member) become(t *testing.T, meta gossip.Meta) {
+	t.Helper()
+	m.mu.Lock()
+	m.meta = meta
+	m.mu.Unlock()
+	if err := m.UpdateMeta(); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -25,7 +25,7 @@ func (g *Gossip) rejoin() {
 	pause := g.cfg.RejoinMin
 	missing := -1 // number of addresses without a live member in the last round
 	for {
-		now := g.search()
+		now := g.search(missing < 0)
 		if missing < 0 {
 			close(g.searched)
 		}
@@ -56,9 +56,14 @@ func (g *Gossip) awaitRound(pause time.Duration) bool {
 	return true
 }
 
-// search tries all known addresses without a live member and returns their number.
-func (g *Gossip) search() int {
+// search tries all known addresses without a live member and returns their number. The start of the node waits for the first search, so
+// that one asks no question before an exchange.
+func (g *Gossip) search(first bool) int {
 	g.forgetDead()
+	try := g.exchangeWithMember
+	if first {
+		try = g.exchange
+	}
 	var missing atomic.Int64
 	g.forEach(g.knownAddrs(), func(addr string) {
 		foreign := ""
@@ -69,7 +74,7 @@ func (g *Gossip) search() int {
 			}
 		case !g.isAlive(addr):
 			missing.Add(1)
-			foreign = g.join(addr)
+			foreign = g.join(addr, try)
 		}
 		g.noteForeign(addr, foreign)
 	})
@@ -113,14 +118,14 @@ func (g *Gossip) forEach(addrs []string, try func(addr string)) {
 	_ = tries.Wait() // never an error
 }
 
-// join exchanges the full state with the other nodes at addr. It returns the ip:port of one that belongs to another cluster, or "".
-func (g *Gossip) join(addr string) (foreign string) {
+// join calls try for the other nodes at addr. It returns the ip:port of one that belongs to another cluster, or "".
+func (g *Gossip) join(addr string, try func(at string) error) (foreign string) {
 	found, err := g.lookup(addr)
 	if err != nil {
 		g.logUnreachable(addr, err)
 	}
 	for _, at := range found {
-		if _, err := g.list.Join([]string{at}); err != nil {
+		if err := try(at); err != nil {
 			g.logUnreachable(addr, err)
 			if strings.Contains(err.Error(), errForeign.Error()) { // memberlist keeps only the text
 				foreign = at
@@ -128,6 +133,26 @@ func (g *Gossip) join(addr string) (foreign string) {
 		}
 	}
 	return foreign
+}
+
+// exchange exchanges the full state with the node at an ip:port.
+func (g *Gossip) exchange(at string) error {
+	_, err := g.list.Join([]string{at})
+	return err
+}
+
+// exchangeWithMember is exchange, unless the node has no cluster. Such a node finds this one if it was sent here. If it was not, the two
+// would keep each other in their lists for good, because memberlist cannot drop a node that answers.
+func (g *Gossip) exchangeWithMember(at string) error {
+	who, err := g.askWho(at)
+	if !slices.ContainsFunc(who, func(m Meta) bool { return m.Cluster != [16]byte{} }) {
+		return err
+	}
+	err = g.exchange(at)
+	if len(who) == 1 && g.foreign(who[0]) { // the exchange succeeds if that node has heard of this one while it had no cluster
+		return errForeign
+	}
+	return err
 }
 
 func (g *Gossip) logUnreachable(addr string, err error) {
