@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: scripts/container-test.sh [FILE]
 #
-# Runs the example at the top of the Dockerfile twice on one volume.
+# Runs the example at the top of the Dockerfile twice on one volume, and three containers that advertise one name.
 # Brings docker-compose.yml up for real and does to it what happens to clusters: puts on one node, reads on another,
 # stops a node, kills another, takes a third off the network and back, adds a fourth and removes it, restarts all, and recreates all
 # on their volumes, at last with docker-compose.secure.yml. Fails over between the sites of docker-compose.sites.yml.
@@ -17,6 +17,7 @@ readonly deadline=${RINGKV_TEST_DEADLINE:-90} # seconds that the cluster may tak
 readonly project=ringkv-test-$$
 readonly stage=$project-build
 readonly example=$project-example # the container and the volume of the Dockerfile's example
+readonly alike=$project-alike     # the network and the containers of test_shared_name
 export COMPOSE_PROJECT_NAME=$project RINGKV_IMAGE=$project
 export RINGKV_PORT1='' RINGKV_PORT2='' RINGKV_PORT3='' RINGKV_PORT4='' # docker chooses: the usual ones may be in use
 export RINGKV_REDIS_PORT1='' RINGKV_REDIS_PORT2='' RINGKV_REDIS_PORT3=''
@@ -66,6 +67,7 @@ clean_up() {
 		compose logs --tail 40 2>&1 || true
 		docker logs --tail 40 "$example" 2>&1 || true
 	fi
+	remove_shared
 	docker rm -f "$example" >/dev/null 2>&1 || true
 	docker volume rm "$example" >/dev/null 2>&1 || true
 	compose --profile n4 --profile archiver down --volumes --timeout 5 >/dev/null 2>&1 || true
@@ -310,6 +312,32 @@ test_sites() {
 	compose down --volumes --timeout 5 >/dev/null 2>&1
 }
 
+# test_shared_name starts three containers that advertise one name, and then the node that they join. Each must be refused with the cause.
+test_shared_name() {
+	local node
+	docker network create "$alike" >/dev/null
+	for node in a b c; do
+		run_shared "$node" node --join first:7946
+	done
+	run_shared first first
+	for node in a b c; do
+		wait_for "$deadline" "the refusal of $node" is_refused "$node"
+	done
+	remove_shared
+}
+
+# run_shared NODE HOST ARGS...: starts a node that has the name HOST in its network, and advertises it.
+run_shared() {
+	docker run -d --name "$alike-$1" --network "$alike" --network-alias "$2" "$RINGKV_IMAGE" serve --insecure --name "$1" --advertise "${@:2}" >/dev/null
+}
+
+is_refused() { [[ $(docker logs "$alike-$1" 2>&1) == *'peer address is taken'* ]]; }
+
+remove_shared() {
+	docker rm -fv "$alike"-{first,a,b,c} >/dev/null 2>&1 || true
+	docker network rm "$alike" >/dev/null 2>&1 || true
+}
+
 archived() { [[ $(docker exec "$(container archiver-a)" /ringkv archive changes /data/archive --initial) == *"\"$1\""* ]]; }
 standby_is_ready() { [[ $(inside b status) == *'standby: its data'* ]]; }
 
@@ -368,6 +396,9 @@ fi
 
 test_example
 step "the Dockerfile's example has started twice on one volume, in different containers: everything is there"
+
+test_shared_name
+step "three containers that advertise one name are refused with the cause"
 
 test_sites
 step "site A killed, and its standby promoted: everything is there"
