@@ -37,12 +37,8 @@ func drawSlowFollower(rng *rand.Rand) slowFollower {
 
 // TestRandomSlowFollowers gives the leader so little space that it has to slow the bulk writer, or to give the copy up.
 func TestRandomSlowFollowers(t *testing.T) {
-	tier.Long(t)
-	runs := 1
-	if tier.IsSearch() {
-		runs = 16
-	}
-	for s := range seed.Series(t, runs) {
+	tier.Search(t)
+	for s := range seed.Series(t, 16) {
 		t.Run(fmt.Sprint(s), func(t *testing.T) {
 			f := drawSlowFollower(rand.New(rand.NewPCG(s, 0)))
 			t.Logf("%+v", f)
