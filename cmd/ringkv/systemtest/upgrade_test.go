@@ -26,8 +26,8 @@ import (
 // level. The workload runs through all of that, with the parts that the level allows. Every answer must be right, no request may fail, and
 // all replicas must be the same. Then the released build must not start any more.
 //
-// Only a stopping node of a released build may leave a request without a response: it closes an idle connection without a word, while a
-// request may be on its way.
+// Only a released build may leave the outcome of a request unknown: while it stops, and while it forwards to a node that stops. It
+// neither says nor understands a goodbye.
 //
 // Each subtest has the name of its commit, but that of the latest release is "latest".
 func TestUpgrade(t *testing.T) {
@@ -82,10 +82,14 @@ func upgradeFrom(t *testing.T, commit string) {
 				wantLedgersRefused(f)
 			}
 			l.Rush()
-			if p.Binary == old {
-				l.Excuse(func() { replaceBuild(f, i, path) })
-			} else {
-				replaceBuild(f, i, path)
+			replace := func() { replaceBuild(f, i, path) }
+			switch forwarders := addrsOfBuild(f, old); {
+			case p.Binary == old:
+				l.Excuse(replace)
+			case len(forwarders) > 0:
+				l.Excuse(replace, forwarders...)
+			default:
+				replace()
 			}
 		}
 	}
@@ -118,6 +122,16 @@ func finishUpgrade(l *load, c *client.Client, from feature.Level) {
 	if from < feature.Ledgers {
 		wantLedgersWork(f, c)
 	}
+}
+
+// addrsOfBuild returns the HTTP addresses of the nodes that run a build.
+func addrsOfBuild(f *fleet.Fleet, path string) (addrs []string) {
+	for _, p := range f.Nodes {
+		if p.Binary == path {
+			addrs = append(addrs, p.HTTP)
+		}
+	}
+	return addrs
 }
 
 // replaceBuild stops a node, and starts another build in its place.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +43,17 @@ type run struct {
 	ctx     context.Context // ends with the workload
 	level   atomic.Uint32
 	excused atomic.Int64 // a strict run allows requests that began before this time to lose their connection
+
+	excusedAt atomic.Pointer[[]string] // limits excused to the requests at these addresses, unless it is empty
+}
+
+// excuses reports whether a strict run allows the unknown outcome of a request. The SDK's errors name the node.
+func (r *run) excuses(began time.Duration, err error) bool {
+	if int64(began) >= r.excused.Load() {
+		return false
+	}
+	at := *r.excusedAt.Load()
+	return len(at) == 0 || slices.ContainsFunc(at, func(addr string) bool { return strings.Contains(err.Error(), " at "+addr+":") })
 }
 
 func (r *run) has(level feature.Level) bool { return feature.Level(r.level.Load()) >= level }
@@ -147,7 +160,7 @@ func (r *run) request(c *worker, kind string, began time.Duration, err error, fo
 		r.Add("requests: "+kind+", false condition", 1)
 	case errors.Is(err, client.ErrUnknownOutcome):
 		r.Add("requests: "+kind+", unknown", 1)
-		if int64(began) >= r.excused.Load() {
+		if !r.excuses(began, err) {
 			r.forbid(c, kind, err)
 		}
 	default:

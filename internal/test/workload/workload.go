@@ -196,8 +196,9 @@ func (l *Workload) Reconnect() {
 }
 
 // Excuse lets the requests of a strict run end with an unknown outcome if they overlap the call of during. A transfer with an idempotency
-// key is never excused, because the SDK repeats it.
-func (l *Workload) Excuse(during func()) {
+// key is never excused, because the SDK repeats it. With addresses, only the requests at those nodes are excused.
+func (l *Workload) Excuse(during func(), at ...string) {
+	l.run.excusedAt.Store(&at)
 	l.run.excused.Store(math.MaxInt64)
 	during()
 	l.run.excused.Store(int64(l.run.Now()))

@@ -108,6 +108,14 @@ func TestExcuse(t *testing.T) {
 		s.step(Receipts)
 		s.want(t, forbidden)
 	})
+	t.Run("only at the named nodes", func(t *testing.T) {
+		s := newStepped(t, Receipts, true)
+		s.answer(api.ErrUnknownOutcome)
+		s.Excuse(func() { s.step(Receipts) }, s.node.Addr())
+		s.want(t, "")
+		s.Excuse(func() { s.step(Receipts) }, "192.0.2.1:8080")
+		s.want(t, forbidden)
+	})
 	t.Run("no refusal", func(t *testing.T) {
 		s := newStepped(t, Receipts, true)
 		s.answer(api.ErrUnavailable)
