@@ -22,6 +22,9 @@ const (
 // No key expires in a standby: the source may have renewed it, and its expiries arrive as deletions.
 func (p *Partition) expire(b engine.Batch, c *command.Command) (command.Result, error) {
 	if p.Standby() {
+		if first, err := p.firstExpiry(b); err == nil { // the bound only decides what a leader proposes, so damage may leave it low
+			p.nextExpiry = first
+		}
 		return command.Result{Status: command.StatusExpired}, nil
 	}
 	x := expiry{p: p, b: b, to: c.Clock, keysLeft: min(c.Limit, MaxExpire), bytesLeft: expireBytes}

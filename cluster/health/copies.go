@@ -30,7 +30,7 @@ func checkPaced(f *Facts) (Check, []Problem) {
 		Code: "slowed_writes", State: Warning, Subject: name,
 		Summary: fmt.Sprintf("A copy to %s slows the writes to partition %d.", name, c.Partition),
 		Effect: join(progressOf(f, c), "Writes to that partition are slowed, so that the copy can finish.", others,
-			"A small write waits for about half a second at most."),
+			"Smaller writes than those of the bulk go first."),
 		Steps: []Step{
 			{Text: "Wait until the copy has finished."},
 			{Text: "If it takes long, look at the network link, the disk and --copy-bytes-per-second of " + name + "."},
@@ -42,7 +42,8 @@ func checkPaced(f *Facts) (Check, []Problem) {
 // copyProgress tells the progress of the largest copy that takes long, or that may have kept its node from answering.
 func copyProgress(f *Facts) string {
 	long := slices.DeleteFunc(slices.Clone(f.Copies), func(c copying.Copy) bool {
-		return c.Phase < copying.Unreported && c.Total < longCopyBytes && c.SecondsLeft < longCopySeconds
+		measured := c.Phase == copying.Receiving || c.Phase == copying.Installing
+		return measured && c.Total < longCopyBytes && c.SecondsLeft < longCopySeconds
 	})
 	if len(long) == 0 {
 		return ""

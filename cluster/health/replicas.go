@@ -75,7 +75,7 @@ func (f *Facts) weakGroups() []Problem {
 
 // checkCopySpace finds nodes that refuse a copy of a replica because it does not fit. checkDisks reports those that are nearly full.
 func checkCopySpace(f *Facts) (Check, []Problem) {
-	const twice = "While it is installed, a new replica needs about twice its size above the reserve."
+	const twice = "While it is installed, a replica needs about twice its size above the reserve."
 	lacking := alike{summary: "The disks of %s lack space to receive replicas.", effect: "Transfers wait. " + twice, steps: moreSpaceOnMany()}
 	for _, i := range f.nodesWhere(func(_ int, n *Node) bool { return n.LacksForCopies > 0 && n.diskLevel() == 0 }) {
 		n := &f.Nodes[i]

@@ -27,8 +27,8 @@
 //   - The receiver turns that into a MsgApp (learnFromRefusal). raft commits only if its own log has that index and term. Its answer
 //     acknowledges a committed entry, or is a rejection, which at most makes a leader send entries again.
 //   - Step drops messages for other replica IDs. The worker drops all messages while it installs a snapshot of raft, a MsgSnap
-//     while it has another snapshot in hand, and entries for which its disk has no space. A leader drops its MsgApp to a damaged member
-//     with little space (shouldWithhold). Executor and transport drop messages when their queues are full. raft tolerates loss.
+//     while it has another snapshot in hand, and entries for which its disk has no space. Executor and transport drop messages when their
+//     queues are full. raft tolerates loss.
 //   - The worker delays a MsgApp without entries, and drops it if a newer one follows (delayUpdate). The transport lets messages
 //     without log data overtake the others. raft tolerates delay and reordering.
 //   - A replica gets no ticks while it installs a snapshot of raft. That only delays its campaign.

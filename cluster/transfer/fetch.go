@@ -32,6 +32,8 @@ func (t *Service) Fetch(ctx context.Context, p ring.PartitionID, from ring.NodeI
 		if err := s.stillRefused(p); err != nil {
 			return File{}, layout.Meta{}, err
 		}
+		s.noteRepair(p, 1)
+		defer s.noteRepair(p, -1)
 	}
 	id, err := t.requestSnapshot(ctx, p, from)
 	if errors.Is(err, errFirstRelease) {

@@ -112,7 +112,8 @@ func (f *partialFile) write(ctx context.Context, b []byte) error {
 }
 
 func (f *partialFile) claimSpace() error {
-	if f.meta == nil {
+	first := f.meta == nil
+	if first {
 		m, err := snapshot.ReadMeta(io.NewSectionReader(f.w, 0, f.size))
 		if err != nil {
 			return nil //nolint:nilerr // the header is not complete yet, or receive refuses the file
@@ -123,7 +124,13 @@ func (f *partialFile) claimSpace() error {
 	if f.dir.space == nil || f.group == ring.MetaPartition {
 		return nil
 	}
-	return f.dir.space.claim(f.path, f.group, spaceToInstall(f.meta, f.size, f.stored), f.size)
+	total := spaceToInstall(f.meta, f.size, f.stored)
+	if first {
+		if err := f.dir.space.checkLogRoom(f.group, total, fileBytes(f.meta, f.size)); err != nil {
+			return err
+		}
+	}
+	return f.dir.space.claim(f.path, f.group, total, f.size)
 }
 
 func (f *partialFile) discard() {

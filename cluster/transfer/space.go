@@ -19,6 +19,10 @@ const (
 	tableBytesPerKey = 64
 	indexBytesPerKey = 64
 
+	// A damaged replica stores new entries in its own log during its repair, and writers are slowed to fit them in. So a repair begins only
+	// with room for as many bytes of entries as the snapshot has, up to mostLogRoom.
+	mostLogRoom = 1 << 30
+
 	// refusalTrusted is how long the size of a refused snapshot counts instead of a new look: deletes may shrink its partition.
 	refusalTrusted = time.Minute
 	// refusalKept is how long a refusal is reported if it is not repeated.
@@ -52,6 +56,7 @@ type space struct {
 	mu      sync.Mutex                   // guards what follows
 	claims  map[string]int64             // bytes yet to be written, by the path of the file
 	refused map[ring.PartitionID]refusal // snapshots that do not fit even alone
+	repairs map[ring.PartitionID]int     // counts the calls of Fetch that are running
 }
 
 type refusal struct {
@@ -60,7 +65,30 @@ type refusal struct {
 }
 
 func newSpace(disk *diskspace.Monitor) *space {
-	return &space{disk: disk, claims: make(map[string]int64), refused: make(map[ring.PartitionID]refusal)}
+	return &space{
+		disk: disk, claims: make(map[string]int64), refused: make(map[ring.PartitionID]refusal),
+		repairs: make(map[ring.PartitionID]int),
+	}
+}
+
+// noteRepair adds n to the repairs of p.
+func (s *space) noteRepair(p ring.PartitionID, n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.repairs[p] += n
+}
+
+// checkLogRoom returns errNoRoom if a snapshot of p is for a repair, and would leave too little room for the log. The room is not claimed:
+// the log is meant to take it.
+func (s *space) checkLogRoom(p ring.PartitionID, total, file int64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	total += min(file, mostLogRoom)
+	if room := s.disk.Room(); s.repairs[p] > 0 && total > room {
+		s.refused[p] = refusal{total, time.Now()}
+		return noRoom(total, room)
+	}
+	return nil
 }
 
 // claim sets the claim of a file of partition p, which needs total bytes and has written some. The error is errNoRoom, and also errBusy if

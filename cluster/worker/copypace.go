@@ -17,9 +17,8 @@ import (
 // a second more. While the member replays those entries, they earn half of what it replays, so it catches up.
 const (
 	firstCredit = 1.0 / 8 // of the budget, so that short copies delay nobody
+	leeway      = 1.0 / 4 // is the share of the budget that small writes may use without credit
 	leastBudget = 16 << 20
-	// ampleRoom is the free space, in sizes of the partition, with which a damaged member lets writers go as fast as its copy.
-	ampleRoom = 4
 
 	// A copy delays writers only while it makes progress, because a member that hangs must not stop them.
 	copyStalled = time.Second
@@ -33,11 +32,12 @@ type copyPace struct {
 	credit float64
 	// unpaid is what they have used without credit, because the copy could not delay them. They never have to make up for it.
 	unpaid float64
+	// givenUp is set when they have exceeded their credit by a whole budget. The copy then neither keeps the log nor delays anybody, so
+	// the log is bounded whatever the member and the writers do.
+	givenUp bool
 
 	// room is the free space of a damaged member, which keeps the entries in its own log. It is math.MaxInt64 for other members.
 	room int64
-	// withheld says that the damaged member gets no entries, so that they take the leader's space instead.
-	withheld bool
 
 	progressAt time.Duration
 	replayed   uint64 // the member's Match at the last tick while it replays; otherwise 0
@@ -46,12 +46,8 @@ type copyPace struct {
 // copies are the copies of a group that its leader knows of, by the member's node.
 type copies map[ring.NodeID]*copyPace
 
-// keepsLog reports whether the log stays for the copy to a node. The leader gives a copy up once writers have exceeded their credit by a
-// whole budget. So the log is bounded, whatever the member and the writers do.
-func (cs copies) keepsLog(node ring.NodeID) bool {
-	c := cs[node]
-	return c != nil && c.unpaid-min(c.credit, 0) < 1
-}
+// keepsLog reports whether the log stays for the copy to a node.
+func (cs copies) keepsLog(node ring.NodeID) bool { return cs[node] != nil && !cs[node].givenUp }
 
 // CopyProgress reports that a node has received or installed a further share of a snapshot of p. The shares of one snapshot add up to 1,
 // or to a small multiple if most of it is idempotency keys, whose size the node cannot estimate.
@@ -62,8 +58,7 @@ func (w *Worker) CopyProgress(p ring.PartitionID, to ring.NodeID, share float64,
 		return
 	}
 	l := g.lead
-	m, ok := l.member(to)
-	if !ok { // a node finishes its installation even if its replica was removed
+	if _, ok := l.member(to); !ok { // a node finishes its installation even if its replica was removed
 		return
 	}
 	c := l.copies[to]
@@ -72,7 +67,6 @@ func (w *Worker) CopyProgress(p ring.PartitionID, to ring.NodeID, share float64,
 		l.copies[to] = c
 	}
 	c.room = room
-	c.withheld = l.shouldWithhold(c, m)
 	c.earn(max(share, 0), w.now)
 	l.releasePaced()
 }
@@ -84,12 +78,9 @@ func (c *copyPace) earn(share float64, now time.Duration) {
 // cost returns the share of a copy's budget that entries take. The budget is half of the free space where they are kept. It also has at
 // most Config.CopyEntries entries, which the node's groups share.
 func (l *leader) cost(c *copyPace, entries uint64, bytes float64) float64 {
-	cfg, room := &l.g.host.cfg, int64(math.MaxInt64)
+	cfg, room := &l.g.host.cfg, c.room
 	if cfg.DiskRoom != nil {
-		room = cfg.DiskRoom()
-	}
-	if !c.withheld {
-		room = min(room, c.room)
+		room = min(room, cfg.DiskRoom())
 	}
 	mostBytes := float64(max(room/2, leastBudget))
 	most := float64(cmp.Or(cfg.CopyEntries, mostEntries)) / float64(max(l.shared.copyingGroups, 1))
@@ -121,7 +112,21 @@ func (l *leader) charge(op *Op, mayBorrow bool) {
 		} else {
 			c.unpaid += cost
 		}
+		if !c.givenUp && c.unpaid-min(c.credit, 0) >= 1 {
+			c.givenUp = true
+			l.g.host.cfg.Logger.Warn("writers have outrun a raft snapshot, so the log is no longer kept for it", "partition", l.g.id, "to", node)
+		}
 	}
+}
+
+// hasLeeway reports whether all copies can bear more writes without credit, and still finish.
+func (l *leader) hasLeeway() bool {
+	for node, c := range l.copies {
+		if c.unpaid >= leeway && l.setsPace(node) {
+			return false
+		}
+	}
+	return true
 }
 
 // tickCopies follows the members' replays, and forgets the copies that have ended.
@@ -129,7 +134,6 @@ func (l *leader) tickCopies() {
 	for node, c := range l.copies {
 		m, ok := l.member(node)
 		l.noteReplay(c, m)
-		c.withheld = l.shouldWithhold(c, m)
 		idle := l.now - c.progressAt
 		ended := l.g.rep.KeepsUp(m) && (m.Condition == replica.Healthy || idle >= copyStalled) // a damaged member keeps up during its copy
 		if !ok || ended || idle >= copyForgotten {
@@ -137,28 +141,6 @@ func (l *leader) tickCopies() {
 		}
 	}
 	l.tickPaced()
-}
-
-// shouldWithhold reports whether a damaged member is to get no entries until it is repaired, because it is short of space. That comes
-// before slowing the writers, but not earlier: if another voter fails meanwhile, the group has to wait until the member has caught up. A
-// member that the group needs for a majority always gets its entries.
-func (l *leader) shouldWithhold(c *copyPace, m replica.Member) bool {
-	conf := l.g.rep.Conf()
-	short := c.room/ampleRoom < int64(l.g.part.Meta().Bytes)
-	runsOut := c.withheld || c.credit < firstCredit/2 || c.room < leastBudget
-	if m.Condition == replica.Healthy || !short || !runsOut || len(conf.GetVotersOutgoing()) > 0 {
-		return false
-	}
-	well := make(map[ring.NodeID]bool)
-	l.g.rep.Members(func(id replica.ID, m replica.Member) {
-		well[id.Node()] = m.Replicating && m.Condition == replica.Healthy && !l.g.host.placement.advice.IsSick(id.Node())
-	})
-	return replica.HasQuorum(nodesOf(conf.GetVoters()), well)
-}
-
-// withholdsFrom reports whether this replica leads, and sends no entries to a node.
-func (g *group) withholdsFrom(node ring.NodeID) bool {
-	return g.lead != nil && g.lead.copies[node] != nil && g.lead.copies[node].withheld
 }
 
 // replays reports whether a member with a copy has installed that, and gets the entries that were written meanwhile.

@@ -279,17 +279,17 @@ func TestSmallerWritesOvertakeLargerOnes(t *testing.T) {
 	wantDone(t, smaller, 6)
 }
 
-// The light client's write is as large as those of the bulk writer, and the last in the queue.
-func TestSmallWriteWaitsForHalfASecondAtMost(t *testing.T) {
+// All writes have one size, so none overtakes. A quarter of the budget is worth 16 of them.
+func TestSmallWritesLeaveAfterHalfASecond(t *testing.T) {
 	m := copying(t)
 	var small []*answer
-	for range 28 {
+	for range 40 {
 		small = append(small, m.ask(sized(100)))
 	}
 	m.slowCopy(2)
 	wantDone(t, small, 8)
 	m.slowCopy(3)
-	wantDone(t, small, 28)
+	wantDone(t, small, 24) // more would keep the copy from finishing
 }
 
 func TestRenewalOfAnEphemeralKeyNeverWaits(t *testing.T) {

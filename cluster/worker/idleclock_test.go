@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -116,5 +117,27 @@ func TestStampsEndWithTheLastDeadline(t *testing.T) {
 	m.idle(time.Hour)
 	if after := m.worker.Status()[0].Applied; after != before {
 		t.Errorf("%d entries within an idle hour", after-before)
+	}
+}
+
+func TestStampsOfAStandbyEndWithTheLastDeadline(t *testing.T) {
+	m := soleNode(t)
+	item := &command.RestoredItem{Key: []byte("k"), Value: []byte("v"), Version: 1, TTL: 10_000}
+	steps := []*command.Restore{
+		{Step: command.StandbyBegin, ID: 1},
+		{Step: command.StandbyLoad, ID: 1, Standby: command.StandbyProgress{Number: 1}, Records: command.AppendRestoredItem(nil, item)},
+		{Step: command.StandbyLoad, ID: 1, Standby: command.StandbyProgress{Number: 2}, Records: command.AppendDeletedKey(nil, []byte("k"))},
+	}
+	m.applyAll(len(steps), func(i int) *command.Command {
+		return &command.Command{Kind: command.KindRestore, Level: feature.Standbys, Restore: steps[i]}
+	})
+	m.idle(3 * time.Minute)
+	if meta := m.meta(0); meta.Mode() != layout.Standby || meta.Keys != 0 || m.recordsIn(layout.BucketExpiry) != 0 {
+		t.Fatalf("setup: %+v", meta)
+	}
+	before := m.worker.Status()[0].Applied
+	m.idle(time.Hour)
+	if after := m.worker.Status()[0].Applied; after != before {
+		t.Errorf("an empty standby partition wrote %d entries within an idle hour", after-before)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // Writes get the credit of a copy in the order of their arrival. A leader does not know the client of a write, so it tells light clients
 // from bulk writers by size: each write that leaves the queue lets smaller ones overtake the rest, up to its own size in all. That
-// does not help if the bulk writes are small too, so a small write never waits for long.
+// does not help if the bulk writes are small too, so a small write also leaves after smallWait, while the copy can bear that.
 const (
 	smallWrite = 4 << 10 // bytes of a command, or of the value of an ephemeral key
 	smallWait  = 500 * time.Millisecond
@@ -29,17 +29,27 @@ type paceQueue struct {
 	delayedAt time.Duration
 }
 
-// isPaced reports whether a command may have to wait for a copy. Commands that end or renew something never wait. Clients renew ephemeral
-// keys by ordinary puts.
+// isPaced reports whether a command may have to wait for a copy. Commands that end or renew something never wait.
 func isPaced(data []byte) bool {
 	kind := command.KindOf(data)
-	if kind == command.KindPut {
-		c, err := command.Decode(data)
-		if err == nil && c.TTL > 0 && len(c.Value) <= smallWrite && strings.Contains(c.ContentType, mediatype.HolderParameter) {
-			return false
-		}
+	return (startsWork(kind) || kind == command.KindRestore) && !renews(data)
+}
+
+// renews reports whether a command keeps something alive. Clients renew ephemeral keys by ordinary puts, and a waiter keeps its place in
+// the queue of a lock by asking again.
+func renews(data []byte) bool {
+	kind := command.KindOf(data)
+	if kind != command.KindPut && kind != command.KindAcquireLease {
+		return command.SpaceOf(data) == command.SpaceRenewal
 	}
-	return (startsWork(kind) || kind == command.KindRestore) && command.SpaceOf(data) != command.SpaceRenewal
+	c, err := command.Decode(data)
+	switch {
+	case err != nil:
+		return false
+	case kind == command.KindAcquireLease:
+		return c.Lease.Retried
+	}
+	return c.Renewal || c.TTL > 0 && len(c.Value) <= smallWrite && strings.Contains(c.ContentType, mediatype.HolderParameter)
 }
 
 // delayPaced charges a write to the copies, or queues it until they have credit. It reports whether it has queued the write.
@@ -89,10 +99,18 @@ func (l *leader) tickPaced() {
 	for _, op := range take(&l.paced.waiting, func(op *Op) bool { return op.Deadline <= l.now }) {
 		op.finish(replica.ErrDropped)
 	}
-	for _, op := range take(&l.paced.waiting, func(op *Op) bool { return len(op.Data) <= smallWrite && l.now-op.pacedAt >= smallWait }) {
-		l.charge(op, false)
+	for _, op := range take(&l.paced.waiting, l.excuse) {
 		l.readmit(op)
 	}
+}
+
+// excuse reports whether a write is small and has waited long enough, and charges it if so.
+func (l *leader) excuse(op *Op) bool {
+	if len(op.Data) > smallWrite || l.now-op.pacedAt < smallWait || !l.hasLeeway() {
+		return false
+	}
+	l.charge(op, false)
+	return true
 }
 
 // pacing reports whether a write waits for a copy, or has lately.

@@ -143,13 +143,11 @@ func (r *groupReady) changesMembers() bool {
 	return slices.ContainsFunc(r.rd.Committed, func(e *raftpb.Entry) bool { return e.GetType() != raftpb.EntryNormal })
 }
 
-// send sends a message. If one with entries was dropped or withheld, raft is told and pauses until the member answers, so that one drop is
+// send sends a message. If one with entries was dropped, raft is told and pauses until the member answers, so that one drop is
 // reported and not each message after it.
 func (g *group) send(m *raftpb.Message) {
 	to := replica.ID(m.GetTo())
-	isAppend := m.GetType() == raftpb.MsgApp
-	sent := !(isAppend && g.withholdsFrom(to.Node())) && g.host.cfg.Outbox.Send(to.Node(), g.id, m)
-	if !sent && isAppend {
+	if sent := g.host.cfg.Outbox.Send(to.Node(), g.id, m); !sent && m.GetType() == raftpb.MsgApp {
 		g.rep.Unreachable(to)
 	}
 }

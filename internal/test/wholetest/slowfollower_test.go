@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/scrub"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // slowFollower is a run in which one client writes more than the link to the last node carries. That node never leads.
@@ -31,7 +33,7 @@ func drawSlowFollower(rng *rand.Rand) slowFollower {
 		valueBytes: pick(rng, 3<<10, 16<<10, 128<<10, 512<<10, 1<<20),
 	}
 	f.writers = min(pick(rng, 16, 64, 256), 16<<20/f.valueBytes)
-	f.lightBytes = pick(rng, 100, 2<<10, max(f.valueBytes/32, 100))
+	f.lightBytes = pick(rng, 100, 1<<10, max(f.valueBytes/32, 100))
 	return f
 }
 
@@ -117,28 +119,44 @@ func count(is bool) int {
 	return 0
 }
 
-// With little space on n3, the leader keeps the entries until n3 is repaired. Here n3's own log takes its space too.
-func TestRepairOnANearlyFullNodeEnds(t *testing.T) {
+// The repair of TestRepairOnANearlyFullNodeSlowsNoWriter waits for space. Health says how much, and with that much it ends.
+func TestRepairEndsWithTheSpaceThatHealthAsksFor(t *testing.T) {
 	tier.Long(t)
-	const partitionMiB = 32
-	playPaced(t, shape{partitions: 1, copyRate: 1 << 20}, partitionMiB, func(r *pacedRun) {
+	const partitionMiB, room = 8, 12 << 20
+	playPaced(t, shape{partitions: 1}, partitionMiB, func(r *pacedRun) {
 		n3 := r.nodes[2]
-		r.writeBulk(r.client(1), 16, 64<<10, 2<<20)
-		r.repairWithLittleRoom(partitionMiB, 0)
+		n3.disk.free.Store(minFreeBytes + room)
+		r.writeBulk(r.client(1), 4, 16<<10, 256<<10)
 		r.pass(time.Second)
-		before := r.logBytes(n3)
-		r.pass(12 * time.Second)
-		if grown := r.logBytes(n3) - before; grown > 8<<20 {
-			r.fail("the log of n3 has grown by %d MiB during its repair", grown>>20)
+		partOf[scrub.Scrubber](n3.process, "scrubber").Report(0, fmt.Errorf("test: %w", engine.ErrCorrupt))
+		r.pass(5 * time.Second)
+		var lacks float64
+		text := r.healthText(r.leader)
+		_, amount, _ := strings.Cut(text, "The disk of n3 lacks ")
+		if _, err := fmt.Sscanf(amount, "%f MB", &lacks); err != nil {
+			r.fail("health says: %.500s", text)
+			return
 		}
-		r.kill(r.any(func(n *node) bool { return n != n3 && n != r.leader }), false)
-		_, err := r.leader.admin.Put(r.within(patience), "{a}/needs n3", nil)
-		r.must(err)
-		r.timed("the repair", time.Minute, func() error {
-			if text := r.healthText(r.leader); strings.Contains(text, "damaged_replicas") {
-				return fmt.Errorf("health says: %.300s", text)
-			}
-			return nil
-		})
+		n3.disk.free.Store(minFreeBytes + room + int64((lacks+0.1)*1e6))
+		r.timed("the repair", bound, func() error { return r.checkHealthy(r.leader) })
+	})
+}
+
+// Each small write leaves the queue after half a second, but so many of them must not outrun the copy.
+func TestCopyEndsBesideManySmallWrites(t *testing.T) {
+	tier.Search(t)
+	playPaced(t, shape{partitions: 1, copyRate: 1 << 20}, 24, func(r *pacedRun) {
+		n3 := r.nodes[2]
+		r.stopNodes(n3)
+		for range 60 {
+			_, err := r.leader.admin.Put(r.within(patience), "{a}/cold/0", make([]byte, 1<<20))
+			r.must(err)
+		}
+		r.pass(5 * time.Second)
+		r.leader.disk.free.Store(minFreeBytes + 48<<20)
+		r.start(n3)
+		r.pass(3 * time.Second)
+		r.writeBulk(r.client(1), 384, 4000, 3<<20)
+		r.timed("a copy of 24 s", time.Minute, func() error { return r.checkHealthy(r.leader) })
 	})
 }
