@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/cluster/datadir"
@@ -62,6 +63,10 @@ func (f *Formation) changeRecord(ctx context.Context, fn func(bootstrap.Record) 
 func (f *Formation) vote(ctx context.Context, q bootstrap.Request) (reply bootstrap.Reply, err error) {
 	me := f.node.Load()
 	if me == nil {
+		return reply, errNotReady
+	}
+	isProposal := q.Step == bootstrap.Prepare || q.Step == bootstrap.Accept
+	if isProposal && me.Settings.Expect > 0 && time.Since(f.cfg.StartTime) < InvitationDelay {
 		return reply, errNotReady
 	}
 	// A node that has recorded a cluster never votes again. So it records none that nodes with another --join have formed without it.

@@ -12,7 +12,7 @@ import (
 //
 // The callbacks of g.list cannot tell an answer from a call of another node. So the question uses a memberlist of its own, which accepts no
 // calls and has no members. The other node therefore learns nothing from it.
-func (g *Gossip) askWho(at string) ([]Meta, error) {
+func (g *Gossip) askWho(at string) ([]Member, error) {
 	a := &answer{}
 	cfg := *g.listCfg
 	cfg.Transport, cfg.Logger = dialer{g.sockets}, log.New(io.Discard, "", 0)
@@ -56,24 +56,39 @@ func (a *answer) NotifyMerge(nodes []*memberlist.Node) error {
 }
 
 // who returns the node that has answered at an ip:port. One that does not name itself is the one that advertises this address. Behind an
-// alias it may be any node that it knows. It is then either a member of their cluster, or about to join it, as such a build does.
-func (a *answer) who(at string) []Meta {
-	var known, advertisers []Meta
+// alias it may be any node that it knows. If it knows members, it is one of them, or is about to join them, as such a build does.
+func (a *answer) who(at string) []Member {
+	var advertisers, members, empty []Member
 	for _, n := range a.nodes {
-		m, err := decodeMeta(n.Meta)
+		meta, err := decodeMeta(n.Meta)
+		m := Member{Meta: meta, Addr: n.Address(), Alive: true}
 		switch {
 		case err != nil:
 		case n.Name == a.name:
-			return []Meta{m}
+			return []Member{m}
 		case a.name != "" || n.State == memberlist.StateDead || n.State == memberlist.StateLeft:
-		case n.Address() == at:
+		case m.Addr == at:
 			advertisers = append(advertisers, m)
+		case m.Cluster != [16]byte{}:
+			members = append(members, m)
 		default:
-			known = append(known, m)
+			empty = append(empty, m)
 		}
 	}
-	if len(advertisers) > 0 {
+	switch {
+	case len(advertisers) > 0:
 		return advertisers
+	case len(members) > 0:
+		return members
 	}
-	return known
+	return empty
+}
+
+// exchangeWith exchanges the full state with a node that has answered at an ip:port. It tries the node's own address first, because a
+// balancer would pass the next connection to another node.
+func (g *Gossip) exchangeWith(m Member, at string) error {
+	if m.Addr != at && g.exchange(m.Addr) == nil && g.HasMember(func(known Member) bool { return known.Alive && known.UUID == m.UUID }) {
+		return nil
+	}
+	return g.exchange(at)
 }

@@ -42,8 +42,8 @@ func (g *Gossip) identify(addr string) (known bool) {
 	g.forEach(found, func(at string) {
 		who, err := g.askWho(at)
 		g.noteAnswered(who)
-		if slices.ContainsFunc(who, func(m Meta) bool { return m.name() != g.listCfg.Name }) {
-			_, err = g.list.Join([]string{at})
+		if len(who) > 0 && who[0].name() != g.listCfg.Name {
+			err = g.exchangeWith(who[0], at)
 		}
 		if err != nil {
 			g.logUnreachable(addr, err)
@@ -52,7 +52,7 @@ func (g *Gossip) identify(addr string) (known bool) {
 	return len(found) == 0
 }
 
-func (g *Gossip) noteAnswered(who []Meta) {
+func (g *Gossip) noteAnswered(who []Member) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, m := range who {

@@ -1,9 +1,6 @@
 package gossip_test
 
 import (
-	"context"
-	"io"
-	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -53,27 +50,6 @@ func TestClusterThatDialsANodeIsNotJoinable(t *testing.T) {
 	})
 }
 
-// balance passes the connections of ln to the targets in turn. It passes no packets.
-func balance(ln net.Listener, host *memnet.Host, targets ...string) {
-	for i := 0; ; i++ {
-		in, err := ln.Accept()
-		if err != nil {
-			return
-		}
-		out, err := host.Dial(context.Background(), targets[i%len(targets)])
-		if err != nil {
-			_ = in.Close()
-			continue
-		}
-		pass := func(to, from net.Conn) {
-			_, _ = io.Copy(to, from)
-			_ = to.Close()
-		}
-		go pass(in, out)
-		go pass(out, in)
-	}
-}
-
 // The balancer leads to the node itself, to another empty node, and only then to a member.
 func TestClusterBehindABalancerIsJoinable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -83,12 +59,7 @@ func TestClusterBehindABalancerIsJoinable(t *testing.T) {
 		first := startOn(t, network.Of(host), metaOf(1, cluster(1)), "127.0.0.1:7001")
 		startOn(t, network.Of(host), metaOf(2, cluster(1)), "127.0.0.1:7002", first.Addr())
 		empty := startOn(t, network.Of(host), emptyMeta(3), "127.0.0.1:7003")
-		ln, err := host.Listen(balancer)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer ln.Close()
-		go balance(ln, host, own, empty.Addr(), empty.Addr(), first.Addr(), first.Addr())
+		host.Balance(t, balancer, own, empty.Addr(), first.Addr())
 		startOn(t, network.Of(host), emptyMeta(4), own, balancer).wantJoinable(t, "n1 n2 n3")
 	})
 }

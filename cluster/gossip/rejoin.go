@@ -145,11 +145,12 @@ func (g *Gossip) exchange(at string) error {
 // would keep each other in their lists for good, because memberlist cannot drop a node that answers.
 func (g *Gossip) exchangeWithMember(at string) error {
 	who, err := g.askWho(at)
-	if !slices.ContainsFunc(who, func(m Meta) bool { return m.Cluster != [16]byte{} }) {
+	i := slices.IndexFunc(who, func(m Member) bool { return m.Cluster != [16]byte{} })
+	if i < 0 {
 		return err
 	}
-	err = g.exchange(at)
-	if len(who) == 1 && g.foreign(who[0]) { // the exchange succeeds if that node has heard of this one while it had no cluster
+	err = g.exchangeWith(who[i], at)
+	if len(who) == 1 && g.foreign(who[0].Meta) { // the exchange succeeds if that node has heard of this one while it had no cluster
 		return errForeign
 	}
 	return err
