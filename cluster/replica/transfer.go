@@ -25,11 +25,24 @@ func (r *Replica) bestTransferee() (to ID, best Member) {
 		if id == r.id || !m.Active || !slices.Contains(r.conf.GetVoters(), uint64(id)) {
 			return
 		}
-		if to == 0 || cmp.Or(cmp.Compare(m.Condition, best.Condition), cmp.Compare(best.Match, m.Match), cmp.Compare(id, to)) < 0 {
+		if to == 0 || cmp.Or(compareTransferees(m, best), cmp.Compare(id, to)) < 0 {
 			to, best = id, m
 		}
 	})
 	return to, best
+}
+
+// compareTransferees orders the better one first. A member whose node has just disconnected is still active, but no longer replicating.
+func compareTransferees(a, b Member) int {
+	switch {
+	case a.Condition != b.Condition:
+		return cmp.Compare(a.Condition, b.Condition)
+	case a.Replicating && !b.Replicating:
+		return -1
+	case b.Replicating && !a.Replicating:
+		return 1
+	}
+	return cmp.Compare(b.Match, a.Match)
 }
 
 // TransferLeadershipTo starts to transfer the leadership to a voter. It returns false and does nothing if the voter has not
@@ -45,7 +58,12 @@ func (r *Replica) TransferLeadershipTo(to ID) bool {
 // HandingOver reports whether this replica has started to transfer its leadership lately.
 func (r *Replica) HandingOver() bool { return r.handingOver > 0 }
 
+// transfer keeps the target of a transfer that is under way, as long as that member gets entries. It may have been told to campaign. Two
+// candidates could depose each other, and the group would then have no leader for an election timeout.
 func (r *Replica) transfer(to ID) {
 	r.transferDelay, r.handingOver = transferInterval, transferInterval
+	if first := ID(r.raw.BasicStatus().LeadTransferee); first != 0 && r.members()[first].Replicating {
+		return
+	}
 	r.raw.TransferLeader(uint64(to))
 }

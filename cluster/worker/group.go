@@ -54,6 +54,8 @@ type group struct {
 	handOverAt time.Duration
 	// stopTerm is the term in which the node began to stop.
 	stopTerm uint64
+	// formerLeader is the last leader other than this replica.
+	formerLeader replica.ID
 }
 
 // installing reports whether the replica's state is being replaced, for raft or by Restore.

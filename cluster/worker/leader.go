@@ -96,6 +96,8 @@ func (g *group) updateLeader(shared *leaderShared) {
 	g.delayed.commitUpdates = nil
 	if g.rep.Leading() {
 		g.lead = newLeader(g, shared)
+	} else if lead != 0 {
+		g.formerLeader = lead
 	}
 	if cfg.OnLead != nil {
 		cfg.OnLead(g.id, lead, term)

@@ -1,8 +1,6 @@
 package worker
 
 import (
-	"slices"
-
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -23,18 +21,44 @@ func (w *Worker) PrepareStop(connected func(ring.NodeID) bool) (ready bool) {
 			g.stopTerm = g.rep.Term()
 		}
 	}
-	w.TransferLeaderships()
-	return !slices.ContainsFunc(w.replicas.sorted, func(g *group) bool { return g.delaysStop(connected) })
+	ready = true
+	for _, g := range w.replicas.sorted {
+		if g.lead != nil && !g.transferOnward(connected) {
+			w.TransferLeadership(g.id)
+		}
+		ready = ready && !g.delaysStop(connected)
+	}
+	return ready
 }
 
-// delaysStop reports whether a stop would leave the outcome of a write unknown, or the group without a leader. A replica that is cut off
-// from the other voters can change neither by waiting.
+// transferOnward transfers a leadership that has arrived during the stop. It avoids the node that it came from, which may be stopping
+// too. It reports false if the leadership is an older one, or if no third voter is connected.
+func (g *group) transferOnward(connected func(ring.NodeID) bool) (responsible bool) {
+	if g.rep.Term() == g.stopTerm {
+		return false
+	}
+	for _, v := range g.rep.Conf().GetVoters() {
+		id := replica.ID(v)
+		if id == g.rep.ID() || id == g.formerLeader || !connected(id.Node()) {
+			continue
+		}
+		responsible = true
+		if g.rep.TransferLeadershipTo(id) {
+			g.schedule()
+			break
+		}
+	}
+	return responsible
+}
+
+// delaysStop reports whether a stop would leave the outcome of a write unknown, or the group without a leader. A replica that reaches no
+// majority can change neither by waiting.
 func (g *group) delaysStop(connected func(ring.NodeID) bool) bool {
-	others := slices.DeleteFunc(nodesOf(g.rep.Conf().GetVoters()), func(id ring.NodeID) bool { return id == g.host.cfg.Node })
-	writing := g.rep.HasPending(func(t replica.Tag) bool { return t != nil })
-	if !slices.ContainsFunc(others, connected) {
-		return writing && len(others) == 0
+	voters, up := nodesOf(g.rep.Conf().GetVoters()), make(map[ring.NodeID]bool)
+	for _, id := range voters {
+		up[id] = id == g.host.cfg.Node || connected(id)
 	}
 	role := g.rep.Status().Role
-	return writing || (role == "leader" || role == "candidate") && g.rep.Term() < g.stopTerm+stopTerms
+	handsOver := (role == "leader" || role == "candidate") && len(voters) > 1 && g.rep.Term() < g.stopTerm+stopTerms
+	return replica.HasQuorum(voters, up) && (handsOver || g.rep.HasPending(func(t replica.Tag) bool { return t != nil }))
 }

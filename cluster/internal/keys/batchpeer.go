@@ -26,6 +26,9 @@ import (
 // ticketLife is how long a leader keeps a batch whose sender does not ask for the rest. The sender does that at once.
 const ticketLife = 10 * time.Second
 
+// restPause is the time after which a sender asks for the rest again, if its question was not delivered.
+const restPause = 20 * time.Millisecond
+
 // maxForwarded limits the operations of a message. It is higher than the limit for clients, so that a later build can raise that.
 const maxForwarded = 1 << 13
 
@@ -45,7 +48,15 @@ func (b *batch) send(ctx context.Context, m *message) {
 // to a slow client for longer than ticketLife.
 func (in *inbox) call(r *router.Router, m *message, until time.Time, method router.Number, body []byte) {
 	in.expect(fromPeer, 1)
+	in.send(r, m, until, method, body)
+}
+
+func (in *inbox) send(r *router.Router, m *message, until time.Time, method router.Number, body []byte) {
 	r.SendForClient(m.to, method, until, body, func(answer []byte, waits traffic.Waits, err error) {
+		if method == router.NumberBatchRest && errors.Is(err, transport.ErrUnreachable) && r.Reaches(m.to) && !in.abandoned.Load() {
+			time.AfterFunc(restPause, func() { in.send(r, m, until, method, body) }) // a relay has stopped, but the leader has the results
+			return
+		}
 		ticket, _ := binary.Uvarint(answer) // 0 if it is malformed
 		in.post(event{source: fromPeer, message: m, answer: answer, waits: waits, err: err})
 		if err == nil && ticket != 0 && !in.abandoned.Load() {
