@@ -20,7 +20,7 @@ import (
 
 // begin starts the worker if this node is a member or forms a cluster alone. Then it answers other nodes and starts the periodic work.
 func (n *Node) begin() error {
-	if !n.proc.Identity().Member() && n.cfg.formsAlone() && !n.isInvited() {
+	if !n.proc.Identity().Member() && n.cfg.formsAlone() && !n.awaitInvitation() {
 		if err := n.formAlone(); err != nil {
 			return err
 		}
@@ -59,9 +59,9 @@ func (n *Node) begin() error {
 	return nil
 }
 
-// isInvited listens for a cluster that has a member with this node's name and address. On a loopback address it does not, so that
-// tests and trials on one machine start at once.
-func (n *Node) isInvited() bool {
+// awaitInvitation waits for a cluster that has a member with this node's name and address, and reports whether one has dialed it. On a
+// loopback address it does not wait, so that tests and trials on one machine start at once.
+func (n *Node) awaitInvitation() bool {
 	if host, _, _ := net.SplitHostPort(n.peerAddr()); host == "localhost" || net.ParseIP(host).IsLoopback() {
 		return false
 	}

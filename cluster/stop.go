@@ -25,8 +25,8 @@ func (n *Node) Err() error {
 }
 
 // Close stops the node and returns after the last goroutine has ended. Acknowledged writes are on disk. The requests of other nodes are
-// answered, or are refused so that those nodes retry them elsewhere. Only a write that is not committed within finishTimeout gets an
-// unknown outcome. New requests get ErrClosed.
+// answered, or are refused so that those nodes retry them elsewhere. A write can get an unknown outcome if it is not committed within
+// about 4 s, if this node only relays it, or if its sender is below feature level 17. New requests get ErrClosed.
 func (n *Node) Close() error {
 	n.closing.Do(func() {
 		n.finishRequests()
@@ -68,7 +68,7 @@ const (
 	drainTimeout   = time.Second
 	goodbyeTimeout = 500 * time.Millisecond
 	leaveTimeout   = 500 * time.Millisecond
-	stopRoundTrips = 3 // are added to the first two limits
+	stopRoundTrips = 3 // are added to finishTimeout and drainTimeout
 	stopPoll       = 10 * time.Millisecond
 )
 

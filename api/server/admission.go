@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -33,13 +32,10 @@ func admitted(ctx context.Context, kind admission.Kind, known traffic.Keys, run 
 	return run()
 }
 
-// maxRenewalBytes is the largest value of an ephemeral key whose renewals never wait.
-const maxRenewalBytes = 4 << 10
-
 // kindOfPut tells the renewal of an ephemeral key from other puts. It has a TTL, its media type names a holder, and it does not demand a
 // new key.
 func kindOfPut(p *Put) admission.Kind {
-	if p.TTL > 0 && !p.Cond.IfNoneMatchAny && len(p.Value) <= maxRenewalBytes && strings.Contains(p.ContentType, mediatype.HolderParameter) {
+	if p.TTL > 0 && !p.Cond.IfNoneMatchAny && mediatype.IsSmallEphemeral(p.ContentType, len(p.Value)) {
 		return admission.Renewal
 	}
 	return admission.Write

@@ -55,8 +55,8 @@ func (a *answer) NotifyMerge(nodes []*memberlist.Node) error {
 	return nil
 }
 
-// who returns the node that has answered at an ip:port. One that does not name itself is the one that advertises this address. Behind an
-// alias it may be any node that it knows. If it knows members, it is one of them, or is about to join them, as such a build does.
+// who returns the nodes that may have answered at an ip:port. Nodes from 0.9.0 on send their name. For an older node it returns the first
+// of these sets that is not empty: the nodes that advertise the address, the members that it knows, and the empty nodes that it knows.
 func (a *answer) who(at string) []Member {
 	var advertisers, members, empty []Member
 	for _, n := range a.nodes {
@@ -69,7 +69,7 @@ func (a *answer) who(at string) []Member {
 		case a.name != "" || n.State == memberlist.StateDead || n.State == memberlist.StateLeft:
 		case m.Addr == at:
 			advertisers = append(advertisers, m)
-		case m.Cluster != [16]byte{}:
+		case m.hasCluster():
 			members = append(members, m)
 		default:
 			empty = append(empty, m)

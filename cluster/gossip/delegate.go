@@ -48,8 +48,8 @@ func (g *Gossip) observe(n *memberlist.Node, alive bool) {
 	next := Member{Meta: meta, Addr: n.Address(), Alive: alive, Since: time.Now()}
 	if old, ok := g.members[n.Name]; ok && old.Alive == alive {
 		next.Since = old.Since
-	} else if g.self.Cluster == [16]byte{} {
-		routine.Signal(g.turnover)
+	} else if !g.self.hasCluster() {
+		routine.Signal(g.membersChanged)
 	}
 	g.members[n.Name] = next
 	routine.Signal(g.changed)
@@ -114,8 +114,7 @@ func (g *Gossip) foreign(m Meta) bool {
 
 // isForeign reports whether m belongs to another cluster than this node. The caller holds mu.
 func (g *Gossip) isForeign(m Meta) bool {
-	var none [16]byte
-	return m.Cluster != none && g.self.Cluster != none && m.Cluster != g.self.Cluster
+	return m.hasCluster() && g.self.hasCluster() && m.Cluster != g.self.Cluster
 }
 
 // maxForeign limits the clusters whose refusal is logged.

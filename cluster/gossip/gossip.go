@@ -57,10 +57,10 @@ type Gossip struct {
 	wg       sync.WaitGroup
 	refusals refusals
 
-	changed  chan struct{} // holds a token if OnChange must be called
-	update   chan struct{} // holds a token if a new Meta must be sent
-	turnover chan struct{} // holds a token if this node has no cluster, and another one has come or gone
-	searched chan struct{} // closed after the first round of the rejoin loop
+	changed        chan struct{} // holds a token if OnChange must be called
+	update         chan struct{} // holds a token if a new Meta must be sent
+	membersChanged chan struct{} // holds a token if this node has no cluster, and another one has come or gone
+	searched       chan struct{} // closed after the first round of the rejoin loop
 
 	mu         sync.Mutex // guards the fields below; memberlist's callbacks lock it, so it must not be held when calling memberlist
 	self       Meta
@@ -80,16 +80,16 @@ func Start(cfg Config) (*Gossip, error) {
 		return nil, err
 	}
 	g := &Gossip{
-		cfg:        cfg,
-		changed:    make(chan struct{}, 1),
-		update:     make(chan struct{}, 1),
-		turnover:   make(chan struct{}, 1),
-		searched:   make(chan struct{}),
-		members:    make(map[string]Member),
-		answered:   make(map[string]bool),
-		refused:    make(map[[16]byte]bool),
-		duplicates: make(map[string]bool),
-		foreignAt:  make(map[string]string),
+		cfg:            cfg,
+		changed:        make(chan struct{}, 1),
+		update:         make(chan struct{}, 1),
+		membersChanged: make(chan struct{}, 1),
+		searched:       make(chan struct{}),
+		members:        make(map[string]Member),
+		answered:       make(map[string]bool),
+		refused:        make(map[[16]byte]bool),
+		duplicates:     make(map[string]bool),
+		foreignAt:      make(map[string]string),
 	}
 	if err := g.loadMeta(); err != nil {
 		return nil, err

@@ -13,22 +13,24 @@ func (g *Gossip) Joinable() []Member {
 	defer g.mu.Unlock()
 	clusters := make(map[[16]byte]bool)
 	for _, m := range members {
-		if g.answered[m.name()] && m.Cluster != [16]byte{} {
+		if g.answered[m.name()] && m.hasCluster() {
 			clusters[m.Cluster] = true
 		}
 	}
 	return slices.DeleteFunc(members, func(m Member) bool { return !g.answered[m.name()] && !clusters[m.Cluster] })
 }
 
+func (m Meta) hasCluster() bool { return m.Cluster != [16]byte{} }
+
 // mustIdentify reports whether this node has to know who answers at addr.
 func (g *Gossip) mustIdentify(addr string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.self.Cluster == [16]byte{} && slices.Contains(g.cfg.Join, addr)
+	return !g.self.hasCluster() && slices.Contains(g.cfg.Join, addr)
 }
 
-// identify asks who is at addr, and exchanges the full state with each node that answers. It reports whether a live node has answered at
-// all of its IP addresses before. An alias or a balancer is asked in every round, because another node may answer next. So is the
+// identify asks who is at addr, and exchanges the full state with each node that answers. It reports whether every IP address of addr
+// already has an identified, live node. An alias or a balancer is asked in every round, because another node may answer next. So is the
 // address that this node advertises, until this node answers there: with a wrong Config.Advertise it is that of a member.
 func (g *Gossip) identify(addr string) (known bool) {
 	found, err := g.lookupAll(addr)

@@ -50,14 +50,14 @@ func (g *Gossip) awaitRound(pause time.Duration) bool {
 	select {
 	case <-g.ctx.Done():
 		return false
-	case <-g.turnover:
+	case <-g.membersChanged:
 	case <-time.After(pause - least):
 	}
 	return true
 }
 
 // search tries all known addresses without a live member and returns their number. The start of the node waits for the first search, so
-// that one asks no question before an exchange.
+// that one skips askWho, except where mustIdentify requires it.
 func (g *Gossip) search(first bool) int {
 	g.forgetDead()
 	try := g.exchangeWithMember
@@ -141,11 +141,11 @@ func (g *Gossip) exchange(at string) error {
 	return err
 }
 
-// exchangeWithMember is exchange, unless the node has no cluster. Such a node finds this one if it was sent here. If it was not, the two
-// would keep each other in their lists for good, because memberlist cannot drop a node that answers.
+// exchangeWithMember exchanges the full state only with a node that has a cluster. An empty node that was sent here dials this node
+// itself. Any other would stay in the list for ever, because memberlist cannot drop a node that answers.
 func (g *Gossip) exchangeWithMember(at string) error {
 	who, err := g.askWho(at)
-	i := slices.IndexFunc(who, func(m Member) bool { return m.Cluster != [16]byte{} })
+	i := slices.IndexFunc(who, func(m Member) bool { return m.hasCluster() })
 	if i < 0 {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/ringkv/ringkv/internal/copying"
 )
 
-// A copy of longCopyBytes takes longCopySeconds at the default rate. Health does not tell the progress of shorter ones.
+// A copy of longCopyBytes takes longCopySeconds at the default rate. Health omits a copy that it knows to be shorter.
 const (
 	longCopyBytes   = 64 << 20
 	longCopySeconds = 2
@@ -29,12 +29,11 @@ func checkPaced(f *Facts) (Check, []Problem) {
 	return Check{}, []Problem{{
 		Code: "slowed_writes", State: Warning, Subject: name,
 		Summary: fmt.Sprintf("A copy to %s slows the writes to partition %d.", name, c.Partition),
-		Effect: join(progressOf(f, c), "Writes to that partition are slowed, so that the copy can finish.", others,
-			"Smaller writes than those of the bulk go first."),
+		Effect: join(progressOf(f, c), "Writes to that partition are slowed, so that the copy can finish.", others, "Small writes go first."),
 		Steps: []Step{
 			{Text: "Wait until the copy has finished."},
 			{Text: "If it takes long, look at the network link, the disk and --copy-bytes-per-second of " + name + "."},
-			{Text: "Writers get more if the nodes have more free disk space and memory."},
+			{Text: "More free disk space and memory let writers go faster."},
 		},
 	}}
 }

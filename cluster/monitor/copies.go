@@ -1,8 +1,6 @@
 package monitor
 
 import (
-	"slices"
-
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/copying"
@@ -37,18 +35,17 @@ func copiesOf(answers []answer) (copies []copying.Copy) {
 
 // copiesOfLeader returns the copies that only a leader tells of. A slow link may keep the member itself from answering in time.
 func copiesOfLeader(g *worker.GroupMembers, answers []answer) (copies []copying.Copy) {
-	for _, id := range slices.Concat(g.Replaying, g.Receiving) {
+	add := func(id ring.NodeID, phase copying.Phase) {
 		node := indexOf(answers, id)
-		if node < 0 || !answers[node].alive {
-			continue
+		if node >= 0 && answers[node].alive && (phase == copying.Replaying || answers[node].report == nil) {
+			copies = append(copies, copying.Copy{Partition: int(g.Partition), Node: node, Phase: phase, Total: int64(g.Bytes), Paced: g.Paced})
 		}
-		c := copying.Copy{Partition: int(g.Partition), Node: node, Phase: copying.Replaying, Total: int64(g.Bytes), Paced: g.Paced}
-		if slices.Contains(g.Receiving, id) {
-			c.Phase = copying.Unreported
-		}
-		if c.Phase == copying.Replaying || answers[node].report == nil {
-			copies = append(copies, c)
-		}
+	}
+	for _, id := range g.Replaying {
+		add(id, copying.Replaying)
+	}
+	for _, id := range g.Receiving {
+		add(id, copying.Unreported)
 	}
 	return copies
 }

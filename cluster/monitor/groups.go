@@ -13,7 +13,7 @@ type groupsReport struct {
 	epoch   uint32
 }
 
-// askGroups asks the worker. After an error it returns the last answer, which is at most a step of the recorder old while the worker runs.
+// askGroups asks the worker. After an error it returns the last answer, which refreshGroups renews at each step of the history.
 func (m *Monitor) askGroups(ctx context.Context) (groupsReport, error) {
 	var epoch uint32
 	if s := m.cfg.Router.State(); s != nil {

@@ -58,8 +58,8 @@ func (r *Replica) TransferLeadershipTo(to ID) bool {
 // HandingOver reports whether this replica has started to transfer its leadership lately.
 func (r *Replica) HandingOver() bool { return r.handingOver > 0 }
 
-// transfer keeps the target of a transfer that is under way, as long as that member gets entries. It may have been told to campaign. Two
-// candidates could depose each other, and the group would then have no leader for an election timeout.
+// transfer starts a leadership transfer, unless one is under way to a member that is still replicating. That member may already be
+// campaigning, and two candidates can leave the group without a leader for an election timeout.
 func (r *Replica) transfer(to ID) {
 	r.transferDelay, r.handingOver = transferInterval, transferInterval
 	if first := ID(r.raw.BasicStatus().LeadTransferee); first != 0 && r.members()[first].Replicating {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
 )
 
@@ -17,13 +18,13 @@ func (w *world) crashNodes(n int, power bool) {
 	}
 }
 
-// stopGracefully transfers a node's leaderships and stops the node a little later, whether the transfers succeeded or not.
+// stopGracefully prepares the stop of a node, and stops it a little later, whether it is ready or not.
 func (w *world) stopGracefully() {
 	n := w.randomNode()
 	if n == nil {
 		return
 	}
-	n.enqueue(func(wk *worker.Worker) { wk.TransferLeaderships() })
+	n.enqueue(func(wk *worker.Worker) { wk.PrepareStop(func(ring.NodeID) bool { return true }) })
 	pid := n.pid
 	w.after(w.randomDuration(0, 200*time.Millisecond), func() {
 		if n.pid == pid && n.worker != nil {

@@ -219,6 +219,7 @@ func FuzzFrame(f *testing.F) {
 	payload = wire.AppendResponse(nil, wire.Response{ID: 1, Body: []byte("body")})
 	payload = wire.AppendLeaders(payload, []wire.Leader{{3, 4}, {5, 6}})
 	payload = wire.AppendLevel(payload, 7)
+	payload = wire.AppendGoodbye(payload, []uint64{1, 1 << 40})
 	f.Add(frameOf(wire.AppendEmpty(payload, wire.KindPong)))
 	f.Fuzz(func(t *testing.T, stream []byte) {
 		if payload, err := wire.ReadFrame(bytes.NewReader(stream), nil); err == nil {
@@ -261,6 +262,10 @@ func fuzzEnvelopes(t *testing.T, payload []byte) {
 		case wire.KindLevel:
 			if l, err := wire.DecodeLevel(body); err == nil {
 				again = wire.AppendLevel(nil, l)
+			}
+		case wire.KindGoodbye:
+			if ids, err := wire.DecodeGoodbye(body); err == nil {
+				again = wire.AppendGoodbye(nil, ids)
 			}
 		}
 		if again != nil && !bytes.Equal(again, envelope) {

@@ -82,9 +82,9 @@ func (l *leader) cost(c *copyPace, entries uint64, bytes float64) float64 {
 	if cfg.DiskRoom != nil {
 		room = min(room, cfg.DiskRoom())
 	}
-	mostBytes := float64(max(room/2, leastBudget))
-	most := float64(cmp.Or(cfg.CopyEntries, mostEntries)) / float64(max(l.shared.copyingGroups, 1))
-	return max(bytes/mostBytes, float64(entries)/most)
+	byteBudget := float64(max(room/2, leastBudget))
+	entryBudget := float64(cmp.Or(cfg.CopyEntries, mostEntries)) / float64(max(l.shared.copyingGroups, 1))
+	return max(bytes/byteBudget, float64(entries)/entryBudget)
 }
 
 // setsPace reports whether writes wait when the copy to a node has no credit.

@@ -27,8 +27,8 @@ func (l *leader) stampIfIdle() {
 	}
 }
 
-// stamp returns the command that removes one kind of the partition's deadlines, or nil if it has none. The state machine knows only a
-// lower bound of each kind, and that command makes it exact. So the stamps end after the last key with a TTL is deleted.
+// stamp returns a command that carries the clock and removes what has expired, or nil if the partition has no deadline. The state machine
+// knows only a lower bound of each kind of deadline, and that command makes one exact. So the stamps end after the last TTL is gone.
 func (l *leader) stamp(now command.Millis) *command.Command {
 	if next, _ := l.g.part.NextExpiry(); next != layout.Never { // the keys of a standby count too: they expire after its promotion
 		return expireCommand(now)

@@ -25,8 +25,8 @@ func (w *Worker) Leader(p ring.PartitionID) ring.NodeID {
 	return 0
 }
 
-// TransferLeaderships starts to transfer all leaderships of this node, which is about to stop. It returns the number of groups
-// that this node still leads although another voter could.
+// TransferLeaderships starts to transfer all leaderships of this node. It returns the number of groups that this node still leads
+// although another voter could. A node that stops uses PrepareStop.
 func (w *Worker) TransferLeaderships() int {
 	n := 0
 	for _, g := range w.replicas.sorted {

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -13,7 +12,7 @@ import (
 // from bulk writers by size: each write that leaves the queue lets smaller ones overtake the rest, up to its own size in all. That
 // does not help if the bulk writes are small too, so a small write also leaves after smallWait, while the copy can bear that.
 const (
-	smallWrite = 4 << 10 // bytes of a command, or of the value of an ephemeral key
+	smallWrite = 4 << 10 // bytes of a command
 	smallWait  = 500 * time.Millisecond
 
 	// pacedShown is how long after a delayed write health says that writes are slowed.
@@ -24,9 +23,9 @@ const (
 type paceQueue struct {
 	// waiting is in the order of arrival. The executor bounds its bytes.
 	waiting []*Op
-	// passing is how many bytes of writes may still overtake the queue.
-	passing   int
-	delayedAt time.Duration
+	// overtakeBytes is how many bytes of writes may still overtake the queue.
+	overtakeBytes int
+	delayedAt     time.Duration
 }
 
 // isPaced reports whether a command may have to wait for a copy. Commands that end or renew something never wait.
@@ -49,7 +48,7 @@ func renews(data []byte) bool {
 	case kind == command.KindAcquireLease:
 		return c.Lease.Retried
 	}
-	return c.Renewal || c.TTL > 0 && len(c.Value) <= smallWrite && strings.Contains(c.ContentType, mediatype.HolderParameter)
+	return c.Renewal || c.TTL > 0 && mediatype.IsSmallEphemeral(c.ContentType, len(c.Value))
 }
 
 // delayPaced charges a write to the copies, or queues it until they have credit. It reports whether it has queued the write.
@@ -63,17 +62,17 @@ func (l *leader) delayPaced(op *Op) bool {
 		return false
 	}
 	op.Deadline, op.pacedAt = l.deadline(op), l.now
-	op.Waited = true // so admission does not take the wait for work
+	op.Waited = true // so admission control does not count the wait as work
 	q.waiting, q.delayedAt = append(q.waiting, op), l.now
 	return true
 }
 
 // mayOvertake reports whether a write may pass the queue, and counts it if so.
 func (q *paceQueue) mayOvertake(op *Op) bool {
-	if 2*len(op.Data) > q.passing {
+	if 2*len(op.Data) > q.overtakeBytes {
 		return false
 	}
-	q.passing -= len(op.Data)
+	q.overtakeBytes -= len(op.Data)
 	return true
 }
 
@@ -83,7 +82,7 @@ func (l *leader) releasePaced() {
 	for len(q.waiting) > 0 && l.hasCredit() {
 		op := q.waiting[0]
 		q.waiting[0] = nil
-		q.waiting, q.passing = q.waiting[1:], max(q.passing, len(op.Data))
+		q.waiting, q.overtakeBytes = q.waiting[1:], max(q.overtakeBytes, len(op.Data))
 		l.charge(op, false)
 		l.readmit(op)
 	}
@@ -99,13 +98,13 @@ func (l *leader) tickPaced() {
 	for _, op := range take(&l.paced.waiting, func(op *Op) bool { return op.Deadline <= l.now }) {
 		op.finish(replica.ErrDropped)
 	}
-	for _, op := range take(&l.paced.waiting, l.excuse) {
+	for _, op := range take(&l.paced.waiting, l.hasWaitedEnough) {
 		l.readmit(op)
 	}
 }
 
-// excuse reports whether a write is small and has waited long enough, and charges it if so.
-func (l *leader) excuse(op *Op) bool {
+// hasWaitedEnough reports whether a write is small and may leave the queue without credit, and charges it if so.
+func (l *leader) hasWaitedEnough(op *Op) bool {
 	if len(op.Data) > smallWrite || l.now-op.pacedAt < smallWait || !l.hasLeeway() {
 		return false
 	}

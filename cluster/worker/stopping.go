@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"slices"
+
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -23,32 +25,31 @@ func (w *Worker) PrepareStop(connected func(ring.NodeID) bool) (ready bool) {
 	}
 	ready = true
 	for _, g := range w.replicas.sorted {
-		if g.lead != nil && !g.transferOnward(connected) {
-			w.TransferLeadership(g.id)
+		if g.lead != nil {
+			w.transferForStop(g, connected)
 		}
 		ready = ready && !g.delaysStop(connected)
 	}
 	return ready
 }
 
-// transferOnward transfers a leadership that has arrived during the stop. It avoids the node that it came from, which may be stopping
-// too. It reports false if the leadership is an older one, or if no third voter is connected.
-func (g *group) transferOnward(connected func(ring.NodeID) bool) (responsible bool) {
-	if g.rep.Term() == g.stopTerm {
-		return false
-	}
-	for _, v := range g.rep.Conf().GetVoters() {
+// transferForStop starts to transfer a leadership. One that has arrived during the stop goes to a third voter if there is one, because the
+// node that it came from may be stopping too.
+func (w *Worker) transferForStop(g *group, connected func(ring.NodeID) bool) {
+	third := slices.DeleteFunc(slices.Clone(g.rep.Conf().GetVoters()), func(v uint64) bool {
 		id := replica.ID(v)
-		if id == g.rep.ID() || id == g.formerLeader || !connected(id.Node()) {
-			continue
-		}
-		responsible = true
-		if g.rep.TransferLeadershipTo(id) {
+		return id == g.rep.ID() || id == g.formerLeader || !connected(id.Node())
+	})
+	if g.rep.Term() == g.stopTerm || len(third) == 0 {
+		w.TransferLeadership(g.id)
+		return
+	}
+	for _, v := range third {
+		if g.rep.TransferLeadershipTo(replica.ID(v)) {
 			g.schedule()
-			break
+			return
 		}
 	}
-	return responsible
 }
 
 // delaysStop reports whether a stop would leave the outcome of a write unknown, or the group without a leader. A replica that reaches no
@@ -58,7 +59,12 @@ func (g *group) delaysStop(connected func(ring.NodeID) bool) bool {
 	for _, id := range voters {
 		up[id] = id == g.host.cfg.Node || connected(id)
 	}
-	role := g.rep.Status().Role
-	handsOver := (role == "leader" || role == "candidate") && len(voters) > 1 && g.rep.Term() < g.stopTerm+stopTerms
-	return replica.HasQuorum(voters, up) && (handsOver || g.rep.HasPending(func(t replica.Tag) bool { return t != nil }))
+	if !replica.HasQuorum(voters, up) {
+		return false
+	}
+	if g.rep.HasPending(func(t replica.Tag) bool { return t != nil }) {
+		return true
+	}
+	mayLead := g.rep.Leading() || g.rep.Status().Role == "candidate"
+	return mayLead && len(voters) > 1 && g.rep.Term() < g.stopTerm+stopTerms
 }

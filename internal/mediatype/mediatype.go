@@ -61,3 +61,8 @@ func IsCodingList(s string) bool {
 		return (c|0x20 < 'a' || c|0x20 > 'z') && (c < '0' || c > '9') && !strings.ContainsRune("-!#$%&'*+.^_`|~, \t", c)
 	})
 }
+
+// IsSmallEphemeral reports whether a value is that of an ephemeral key, and has at most 4 KiB. The renewals of such keys never wait.
+func IsSmallEphemeral(contentType string, valueBytes int) bool {
+	return valueBytes <= 4<<10 && strings.Contains(contentType, HolderParameter)
+}

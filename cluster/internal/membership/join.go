@@ -87,9 +87,9 @@ type Joiner struct{ cfg JoinerConfig }
 // NewJoiner returns a Joiner.
 func NewJoiner(c JoinerConfig) *Joiner { return &Joiner{c} }
 
-// Join asks members of the cluster that JoinerConfig.Join leads to until one admits this node, or with Expect forms a cluster with other nodes. It returns how this
-// node is to begin: as an admitted one, or as one of the first members of a new cluster; neither if ctx has ended. A refusal that
-// lasts for joinRefusedFor is an error. A node whose former disk is needed waits without a limit.
+// Join asks members of the cluster that JoinerConfig.Join leads to until one admits this node, or with Expect forms a cluster with other
+// nodes. It returns how this node is to begin: as an admitted one, or as one of the first members of a new cluster; neither if ctx has
+// ended. A refusal that lasts for joinRefusedFor is an error. A node whose former disk is needed waits without a limit.
 func (j *Joiner) Join(ctx context.Context) (admitted *Admission, formed *meta.State, err error) {
 	var refusedSince, founderSince time.Time
 	var warned joinWarning
@@ -168,7 +168,7 @@ func (j *Joiner) warn(err error, last *joinWarning) {
 }
 
 func (j *Joiner) warnOfInvitation() {
-	j.cfg.Process.Logger.Warn("this node has an empty data directory, and forms no new cluster: another one expects it",
+	j.cfg.Process.Logger.Warn("this node has an empty data directory, and forms no new cluster: a running cluster lists it as a member",
 		"data_dir", j.cfg.Process.DataDir, "reason", j.cfg.Invitations.explain())
 }
 
