@@ -29,6 +29,7 @@ if [ "${1-}" = search ]; then
 	has jq || missing+=(jq)
 	has chromium || missing+=(chromium)
 	has haproxy || missing+=(haproxy)   # balances the Redis ports
+	has nginx || missing+=(nginx)       # balances the HTTP ports
 	has gunicorn || missing+=(gunicorn) # forks workers that use the Python client
 	# The standard HTTP clients of these languages read while a node stops.
 	has ruby || missing+=(ruby)
