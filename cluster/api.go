@@ -344,8 +344,14 @@ func (n *Node) FindMember(ctx context.Context, idOrName string) (ring.NodeID, er
 // it moves until they have arrived. Errors: ErrNotMember, ErrUnavailable if a partition has no leader.
 func (n *Node) Moves(ctx context.Context) ([]Move, error) { return n.members.Moves(ctx) }
 
-// Health asks all members how they are, and judges the cluster. Error: ErrNotMember.
-func (n *Node) Health(ctx context.Context) (health.Report, error) { return n.monitor.Health(ctx) }
+// Health asks all members how they are, and judges the cluster. Error: ErrNotMember, with what this node waits for.
+func (n *Node) Health(ctx context.Context) (health.Report, error) {
+	report, err := n.monitor.Health(ctx)
+	if errors.Is(err, ErrNotMember) && !n.proc.IsMember() {
+		err = n.joiner.NotMember()
+	}
+	return report, err
+}
 
 // Outage says which requests fail because nodes are down, and what helps; "" if all partitions have a majority.
 func (n *Node) Outage() string { return n.monitor.Outage() }

@@ -102,6 +102,8 @@ func TestJoinThatLeadsToTwoClusters(t *testing.T) {
 		added := start(t, m.node("n4", 4, 9, 1))
 		m.keepRunning(added)
 		m.says(added.Ready(t.Context()), "--join leads to more than one cluster", gossipOf(9))
+		_, err := added.Health(t.Context())
+		m.says(err, "--join leads to more than one cluster")
 
 		m.must("close", third.Close()) // its replacement is expected by one of the two
 		sameCluster(t, first, start(t, m.node("n3", 3, 9, 1)))

@@ -221,8 +221,10 @@ func (j *Joiner) members() ([]gossip.Member, error) {
 	if slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Cluster == inviting }) {
 		return slices.DeleteFunc(members, func(m gossip.Member) bool { return m.Cluster != inviting }), nil
 	}
-	for _, m := range members {
-		if first := members[0]; m.Cluster != first.Cluster {
+	named := slices.DeleteFunc(slices.Clone(members), func(m gossip.Member) bool { return !slices.Contains(j.cfg.Join, m.Addr) })
+	named = append(named, members...) // the error prefers the addresses that the operator has written
+	for _, m := range named {
+		if first := named[0]; m.Cluster != first.Cluster {
 			return nil, fmt.Errorf("%w: that of %s at %s, and that of %s at %s; name only members of one in --join",
 				errTwoClusters, first.Name, first.Addr, m.Name, m.Addr)
 		}
