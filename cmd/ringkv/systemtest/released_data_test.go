@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
@@ -38,6 +39,10 @@ type record struct {
 	Journals map[string][]journalEntry `json:"journals,omitempty"`
 	// Group has the status of each journal of a consumer group, from release 0.7.0 on.
 	Group map[string]groupJournal `json:"group,omitempty"`
+	// GroupFolder is the folder of journals that the group has stored, from release 0.8.0 on.
+	GroupFolder string `json:"group_folder,omitempty"`
+	// GroupReport is the last report of the group, which health must show, from release 0.8.0 on.
+	GroupReport *api.GroupReport `json:"group_report,omitempty"`
 }
 
 // TestReleasedData shows that today's build can open the data directories that released builds wrote, and returns the
@@ -105,6 +110,8 @@ func checkRecord(t *testing.T, f *fleet.Fleet, r *record) {
 	}
 	checkTransfers(t, c, r.Transfers)
 	checkLedgers(t, f, r)
+	checkGroupReport(f, c, r.GroupReport)
+	checkGroupFolder(t, c, r.GroupFolder)
 	checkGroup(t, f, r)
 	for key, before := range r.Versions {
 		now, err := c.Put(t.Context(), key, []byte("new"))

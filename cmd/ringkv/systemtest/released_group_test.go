@@ -2,15 +2,20 @@ package systemtest
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/test/fleet"
@@ -88,6 +93,20 @@ func (w *writer) consumerGroup() {
 	w.appendOrders(5, 6, "{backlog}")
 	w.appendOrders(1, 2, "{new}")
 	w.record.Group = describeGroup(w.t, c)
+	w.record.GroupFolder = ordersFolder
+	checkGroupFolder(w.t, c, w.record.GroupFolder)
+}
+
+// groupReport reports the lag of the group, which the metadata group stores. No worker sends it, so its figures are fixed.
+func (w *writer) groupReport() {
+	w.t.Helper()
+	w.record.GroupReport = &api.GroupReport{LagMs: 90_000, MaxLagMs: 60_000, Workers: 3, Failing: 1, Stopped: 2}
+	body, err := json.Marshal(w.record.GroupReport)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	path := api.PathGroups + "?" + url.Values{api.QueryPositions: {positionsFolder}}.Encode()
+	w.do(http.StatusNoContent, exchange{Method: http.MethodPut, Path: path, Body: string(body)})
 }
 
 // appendOrders appends the entries first to last to each journal, in one transaction. It is recorded with its idempotency key.
@@ -163,6 +182,54 @@ func awaitShipped(f *fleet.Fleet, c *client.Client, want map[string]string) {
 	})
 	if !maps.Equal(got, want) {
 		t.Fatalf("the handled entries are %v, want %v", got, want)
+	}
+}
+
+// checkGroupReport checks that health has the report that a release has stored, and that the group can be forgotten.
+func checkGroupReport(f *fleet.Fleet, c *client.Client, want *api.GroupReport) {
+	t := f.T
+	t.Helper()
+	if want == nil {
+		return
+	}
+	var health api.Health
+	awaitGroups := func(n int) {
+		f.Eventually(fmt.Sprintf("health has %d consumer groups", n), func() bool {
+			var err error
+			health, err = c.Health(t.Context())
+			return err == nil && len(health.ConsumerGroups) == n
+		})
+	}
+	awaitGroups(1)
+	// The lag has grown by the age of the report, and an old report counts no workers.
+	if got := health.ConsumerGroups[0]; got.Positions != positionsFolder || got.LagMs < want.LagMs || got.MaxLagMs != want.MaxLagMs ||
+		got.Failing != want.Failing || got.Stopped != want.Stopped {
+		t.Errorf("health has the group %+v, want %s with %+v", got, positionsFolder, *want)
+	}
+	if !hasProblem(health, "group_behind") {
+		t.Errorf("health does not warn that the group is behind: %+v", health.Problems)
+	}
+	if err := c.ForgetGroup(t.Context(), positionsFolder); err != nil {
+		t.Fatal(err)
+	}
+	awaitGroups(0)
+}
+
+func hasProblem(health api.Health, code string) bool {
+	return slices.ContainsFunc(health.Problems, func(p api.HealthProblem) bool { return p.Code == code })
+}
+
+// checkGroupFolder checks that a group of the release refuses other journals than those in its stored folder.
+func checkGroupFolder(t *testing.T, c *client.Client, folder string) {
+	t.Helper()
+	if folder == "" {
+		return
+	}
+	other := shippingGroup()
+	other.Journals = "returns/"
+	_, err := c.JournalStatus(t.Context(), other, "{done}")
+	if want := fmt.Sprintf("consumes the journals in %q", folder); !errors.Is(err, client.ErrInvalid) || !strings.Contains(err.Error(), want) {
+		t.Errorf("the status of a journal in another folder: %v, want an error that says: %s", err, want)
 	}
 }
 

@@ -28,7 +28,7 @@ const (
 
 func transferCount(worker int) string { return fmt.Sprintf("transfers/%d", worker) }
 
-// TestWriteReleasedData writes the data directories and archives in releasedDir with a release from 0.7.0 on. It needs python3.
+// TestWriteReleasedData writes the data directories and archives in releasedDir with a release from 0.8.0 on. It needs python3.
 // It is not a test; scripts/snapshot-release.sh runs it.
 func TestWriteReleasedData(t *testing.T) {
 	if !*writeReleased || fleet.ReleasedFlag() == "" {
@@ -54,6 +54,7 @@ func TestWriteReleasedData(t *testing.T) {
 			w.orders()
 			w.redisValues(redis)
 			w.archiveProblem()
+			w.groupReport()
 		}
 		if killed {
 			rest() // without the worker, which is slow to start: the engine syncs after a second
@@ -69,6 +70,8 @@ func TestWriteReleasedData(t *testing.T) {
 	writeDamaged(t, filepath.Join(dir, "damaged"))
 	writeChangedNames(t, filepath.Join(dir, "changes"))
 	writeSites(t, filepath.Join(dir, "sites"))
+	writeStandbyAhead(t, filepath.Join(dir, "sites", "ahead"))
+	writeAbsence(t, filepath.Join(dir, "absence.json"))
 }
 
 // writer fills a data directory and records what is in it.
