@@ -3,15 +3,9 @@ package main
 import (
 	"errors"
 	"fmt"
-	"go/ast"
-	"go/doc"
-	"go/parser"
-	"go/token"
 	"io"
 	"io/fs"
 	"maps"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -25,8 +19,6 @@ const (
 	search      = "search"
 	measurement = "measurement"
 )
-
-var testFunction = regexp.MustCompile(`^(Test|Fuzz)($|[^a-z])`)
 
 // audit compares the tests in the source with the events of a whole run of the gate or of the search. The gate must have run each test that
 // is neither a measurement nor marked for the search. The search must have run all but the measurements. So no test is skipped by both.
@@ -72,40 +64,15 @@ func audit(events io.Reader, out io.Writer, tree fs.FS, script string) error {
 
 // findTests returns the tests, fuzz targets and examples with output of all modules and platforms, each with the gate as its owner.
 func findTests(tree fs.FS) (map[name]string, error) {
+	files, err := parseSources(tree, "_test.go")
+	if err != nil {
+		return nil, err
+	}
 	owners := map[name]string{}
-	err := fs.WalkDir(tree, ".", func(file string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(file, "_test.go") {
-			return err
-		}
-		source, err := fs.ReadFile(tree, file)
-		if err != nil {
-			return err
-		}
-		parsed, err := parser.ParseFile(token.NewFileSet(), file, source, parser.ParseComments)
-		if err != nil {
-			return err
-		}
-		for _, test := range testsOf(parsed) {
-			owners[name{path.Dir(file), test}] = gate
-		}
-		return nil
-	})
-	return owners, err
-}
-
-func testsOf(file *ast.File) (tests []string) {
-	for _, decl := range file.Decls {
-		f, ok := decl.(*ast.FuncDecl)
-		if ok && f.Recv == nil && f.Name.Name != "TestMain" && testFunction.MatchString(f.Name.Name) {
-			tests = append(tests, f.Name.Name)
-		}
+	for _, test := range testsIn(files) {
+		owners[test] = gate
 	}
-	for _, example := range doc.Examples(file) {
-		if example.Output != "" || example.EmptyOutput {
-			tests = append(tests, "Example"+example.Name)
-		}
-	}
-	return tests
+	return owners, nil
 }
 
 // applyExceptions gives the tests of exceptionsFile their owners.
