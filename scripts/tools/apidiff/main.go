@@ -3,20 +3,19 @@
 // unless new-names.txt gives the reason. The simulator and new constants of released types need none. It needs the history of the repository.
 //
 //	apidiff -released DIR [-root DIR]
+//	apidiff -record DIR -root DIR
 //
 // DIR of -released has a directory for each released commit, new-names.txt, and corrections.txt with the differences that are meant.
-// packages.txt in the directory of a commit has the patterns of the packages that it promises. Commands and internal packages are left out.
+// The directory of a commit has a record of its API, go-api.txtar.gz, so the comparison compiles no release.
+//
+// With -record, the command writes that file into the directory of a commit, whose source is in -root. packages.txt in that directory
+// has the patterns of the packages that the commit promises. Commands and internal packages are left out.
 package main
 
 import (
-	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
-	"go/importer"
-	"go/token"
 	"go/types"
-	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -31,8 +30,15 @@ import (
 func main() {
 	root := flag.String("root", ".", "directory of the repository")
 	released := flag.String("released", "", "directory with the snapshots of the released commits")
+	record := flag.String("record", "", "directory of a released commit: record the API of -root there, and compare nothing")
 	flag.Parse()
-	found, err := compareAll(*root, *released)
+	var found findings
+	var err error
+	if *record != "" {
+		err = writeRecord(*root, *record)
+	} else {
+		found, err = compareAll(*root, *released)
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "apidiff:", err)
 		os.Exit(1)
@@ -75,16 +81,12 @@ func compareAll(root, released string) (found findings, err error) {
 	if err != nil {
 		return found, err
 	}
-	today, err := load(root, []string{"./..."})
+	today, err := load(root)
 	if err != nil {
 		return found, err
 	}
 	for i, commit := range commits {
-		patterns, err := os.ReadFile(filepath.Join(released, commit, "packages.txt"))
-		if err != nil {
-			return found, err
-		}
-		before, err := loadCommit(root, commit, strings.Fields(string(patterns)))
+		before, err := readRecord(root, filepath.Join(released, commit))
 		if err != nil {
 			return found, err
 		}
@@ -123,7 +125,7 @@ func releases(root, released string) ([]string, error) {
 	return slices.SortedFunc(maps.Keys(ancestors), func(a, b string) int { return ancestors[b] - ancestors[a] }), nil
 }
 
-// output runs a program in dir, and returns the line that it prints.
+// output runs a program in dir, and returns what it prints, without white space at the ends.
 func output(dir, program string, args ...string) (string, error) {
 	cmd := exec.Command(program, args...)
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
@@ -174,60 +176,3 @@ func readCorrections(name string) (corrections []string, err error) {
 	}
 	return corrections, nil
 }
-
-// loadCommit returns the packages, by import path, as they were at a commit.
-func loadCommit(root, commit string, packages []string) (map[string]*types.Package, error) {
-	dir, err := os.MkdirTemp("", "apidiff-")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
-	archive := filepath.Join(dir, "source.tar")
-	for _, args := range [][]string{
-		{"git", "-C", root, "archive", "--output", archive, commit},
-		{"tar", "-x", "-C", dir, "-f", archive},
-	} {
-		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("source of commit %s: %w\n%sgit fetch --unshallow gets the history", commit, err, out)
-		}
-	}
-	return load(dir, packages)
-}
-
-// load returns the packages in root that other modules can import, by import path.
-func load(root string, packages []string) (map[string]*types.Package, error) {
-	// -trimpath: the build cache knows the packages of a commit again, whatever directory they are in.
-	cmd := exec.Command("go", append([]string{"list", "-trimpath", "-export", "-deps", "-json=ImportPath,Name,Export,DepOnly"}, packages...)...)
-	cmd.Dir, cmd.Stderr = root, os.Stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("go list %s: %w", strings.Join(packages, " "), err)
-	}
-	exports := make(map[string]string)
-	var paths []string
-	for list := json.NewDecoder(strings.NewReader(string(out))); ; {
-		var p struct {
-			ImportPath, Name, Export string
-			DepOnly                  bool
-		}
-		if err := list.Decode(&p); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return nil, err
-		}
-		exports[p.ImportPath] = p.Export
-		if !p.DepOnly && p.Name != "main" && p.Export != "" && !isInternal(p.ImportPath) {
-			paths = append(paths, p.ImportPath)
-		}
-	}
-	from := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
-	loaded := make(map[string]*types.Package)
-	for _, path := range paths {
-		if loaded[path], err = from.Import(path); err != nil {
-			return nil, err
-		}
-	}
-	return loaded, nil
-}
-
-func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }
