@@ -3,6 +3,8 @@
 // By default it prints progress: a line for each package and each slow test, and the output of what failed. With -summary it prints
 // the result of several runs together: the slowest tests, those that no run executed with their reasons, the failed ones with their
 // errors and the commands that repeat them, and the counts. With -audit it checks that the gate or the search has run all its tests.
+//
+// With -long or -raced it reads no events. It selects tests for the gate from the source below the working directory.
 package main
 
 import (
@@ -32,11 +34,18 @@ func (e event) marksSearch() bool {
 func main() {
 	summary := flag.Bool("summary", false, "print a summary at the end, and no progress")
 	script := flag.String("audit", "", `check that the "gate" or the "search" has run all its tests below the working directory`)
+	long := flag.Bool("long", false, "print the directory and the name of each test that is long or has two sizes")
+	raced := flag.Bool("raced", false, "print a pattern of the tests that the race detector runs in full in the packages of the arguments")
 	flag.Parse()
 	var err error
-	if *script != "" {
+	switch {
+	case *script != "":
 		err = audit(os.Stdin, os.Stdout, os.DirFS("."), *script)
-	} else {
+	case *long:
+		err = printLong(os.Stdout, os.DirFS("."))
+	case *raced:
+		err = printRaced(os.Stdout, os.DirFS("."), flag.Args())
+	default:
 		err = run(os.Stdin, os.Stdout, *summary)
 	}
 	if err != nil {
