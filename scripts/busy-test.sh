@@ -58,7 +58,7 @@ for ((run = 1; run <= runs; run++)); do
 	SECONDS=0
 	result=passed
 	: >"$GOTMPDIR/pauses"
-	if ! output=$(go test -count=1 ./... 2>&1); then
+	if ! output=$(go test -trimpath -count=1 ./... 2>&1); then
 		result=FAILED
 		status=1
 		sed -E '/^(ok|\?) /d' <<<"$output"

@@ -6,6 +6,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export GOGC=400 GOMEMLIMIT=4GiB # type checkers spend much of their time on garbage
+GOFLAGS="$(go env GOFLAGS) -trimpath" # as for the tests, whose compiled packages the linters then find in the build cache
+export GOFLAGS
 
 lint=$(go -C scripts/tools tool -n golangci-lint)
 if [ $# -eq 0 ]; then

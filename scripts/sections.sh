@@ -64,11 +64,12 @@ go_test() {
 	for argument in "$@"; do
 		case $argument in
 		-run=* | -p=* | -binary=*) ;; # they do not belong to the command that repeats one test
+		-trimpath) ;;                 # that command always has it
 		-*) flags+=("$argument") ;;
 		esac
 	done
 	{
-		printf '{"Action":"command","Env":"CI=true %s","Flags":"-timeout=40m %s"}\n' \
+		printf '{"Action":"command","Env":"CI=true %s","Flags":"-trimpath -timeout=40m %s"}\n' \
 			"${TEST_SEED:+TEST_SEED=$TEST_SEED} ${LONG_TESTS:+LONG_TESTS=$LONG_TESTS}" "${flags[*]}"
 		go -C "$dir" test -json -count=1 -timeout=40m "$@"
 	} | tee -a "$events/all.json" | "$work/testreport"

@@ -32,7 +32,7 @@ func TestPython(t *testing.T) {
 		t.Skipf("%v: the Python client is not tested", err)
 	}
 	binary := filepath.Join(t.TempDir(), "ringkv")
-	if out, err := exec.Command("go", "build", "-o", binary, "github.com/ringkv/ringkv/cmd/ringkv").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", tier.TrimPathFlag(), "-o", binary, "github.com/ringkv/ringkv/cmd/ringkv").CombinedOutput(); err != nil {
 		t.Fatalf("build ringkv: %v\n%s", err, out)
 	}
 

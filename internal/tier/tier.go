@@ -53,9 +53,16 @@ func selected() bool {
 }
 
 // DetectsRaces reports whether the race detector is on.
-func DetectsRaces() bool {
+func DetectsRaces() bool { return builtWith("-race") }
+
+// TrimPathFlag returns the flag -trimpath with the value that it had for this test binary. A test passes it to each go command that
+// compiles. With the other value, that command would find no package of the test in the build cache.
+func TrimPathFlag() string { return "-trimpath=" + strconv.FormatBool(builtWith("-trimpath")) }
+
+// builtWith reports whether a boolean flag of the go command was set for this binary.
+func builtWith(name string) bool {
 	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: name, Value: "true"})
 }
 
 // NoRace skips the test under the race detector, which makes it up to ten times as slow. It is for tests that repeat one scenario for

@@ -80,7 +80,7 @@ func workerCommands(t *testing.T, root string) map[string][]string {
 		t.Skipf("%v: the Python client is not tested", err)
 	}
 	dir, program := filepath.Join(root, "cmd/ringkv/systemtest/testdata/groupworker"), filepath.Join(t.TempDir(), "groupworker")
-	if out, err := exec.Command("go", "build", "-C", dir, "-buildvcs=false", "-o", program).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-C", dir, "-buildvcs=false", tier.TrimPathFlag(), "-o", program).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return map[string][]string{

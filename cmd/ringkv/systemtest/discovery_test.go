@@ -26,7 +26,7 @@ func testDiscovery(t *testing.T) {
 		t.Skip(err)
 	}
 	r := recipes{Fleet: fleet.New(t, 1), dir: t.TempDir() + "/"}
-	build := exec.Command("go", "build", "-o", r.dir, "./recipes/discovery")
+	build := exec.Command("go", "build", tier.TrimPathFlag(), "-o", r.dir, "./recipes/discovery")
 	build.Dir = "../../.."
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

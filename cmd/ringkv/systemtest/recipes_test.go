@@ -32,7 +32,7 @@ type recipes struct {
 // startRecipes builds the recipes that match a pattern of packages, and starts three nodes.
 func startRecipes(t *testing.T, pattern string) *recipes {
 	r := &recipes{Fleet: fleet.New(t, 3), dir: t.TempDir() + "/"}
-	build := exec.Command("go", "build", "-o", r.dir, pattern)
+	build := exec.Command("go", "build", tier.TrimPathFlag(), "-o", r.dir, pattern)
 	build.Dir = "../../.."
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -105,7 +105,7 @@ func (p *pools) start(args ...string) {
 	const dir = "../../../scripts/redisclients/pool"
 	args = append([]string{p.startBalancer()}, args...)
 	binary := filepath.Join(p.T.TempDir(), "pool")
-	if out, err := exec.CommandContext(p.T.Context(), "go", "-C", dir, "build", "-o", binary).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(p.T.Context(), "go", "-C", dir, "build", tier.TrimPathFlag(), "-o", binary).CombinedOutput(); err != nil {
 		p.T.Fatalf("%v\n%s", err, out)
 	}
 	p.run(binary, args...)

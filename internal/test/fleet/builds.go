@@ -138,7 +138,7 @@ func racedBuild(t *testing.T) string {
 // Build builds the ringkv in dir. It leaves out the data for debuggers, which takes half the time of the linker.
 func Build(dir, path string, flags ...string) error {
 	// Git refuses to describe a checkout of another user, which would fail the build.
-	args := append([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", path}, flags...)
+	args := append([]string{"build", "-buildvcs=false", tier.TrimPathFlag(), "-ldflags=-w", "-o", path}, flags...)
 	cmd := exec.Command("go", append(args, "github.com/ringkv/ringkv/cmd/ringkv")...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {

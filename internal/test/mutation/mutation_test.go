@@ -34,7 +34,7 @@ func TestEveryBugCompiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	build := exec.CommandContext(t.Context(), "go", "build", "-overlay", l.overlay, "./...")
+	build := exec.CommandContext(t.Context(), "go", "build", tier.TrimPathFlag(), "-overlay", l.overlay, "./...")
 	build.Dir = l.root
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

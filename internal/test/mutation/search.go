@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // runTimeout ends a run that hangs. That is an error, not a conviction.
@@ -56,7 +58,7 @@ func (l *lab) build(ctx context.Context, pkg string) error {
 		return nil
 	}
 	binary := filepath.Join(l.dir, filepath.Base(pkg)+".test")
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", l.overlay, "-o", binary, "./"+pkg)
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", tier.TrimPathFlag(), "-vet=off", "-ldflags=-s -w", "-overlay", l.overlay, "-o", binary, "./"+pkg)
 	cmd.Dir = l.root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return cmp.Or(ctx.Err(), fmt.Errorf("%w: %w\n%s", errBuild, err, out))

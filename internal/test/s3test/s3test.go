@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/internal/testlog"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // The server's only bucket and user.
@@ -81,14 +82,17 @@ func Start(t testing.TB) *Server {
 // program returns the path of versitygw in the build cache.
 func program(t testing.TB) string {
 	t.Helper()
-	module := filepath.Join(filepath.Dir(goCommand(t, "env", "GOMOD")), "scripts", "tools", "s3server")
-	return goCommand(t, "-C", module, "tool", "-n", "versitygw")
+	module := filepath.Join(filepath.Dir(goCommand(t, nil, "env", "GOMOD")), "scripts", "tools", "s3server")
+	flags := "GOFLAGS=" + goCommand(t, nil, "env", "GOFLAGS") + " " + tier.TrimPathFlag() // go tool does not take it as an argument
+	return goCommand(t, []string{flags}, "-C", module, "tool", "-n", "versitygw")
 }
 
-func goCommand(t testing.TB, args ...string) string {
+// goCommand runs the go command with additional environment variables, and returns its output.
+func goCommand(t testing.TB, env []string, args ...string) string {
 	t.Helper()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), "go", args...)
+	cmd.Env = append(os.Environ(), env...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {

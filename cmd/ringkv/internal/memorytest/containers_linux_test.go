@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 const limitBytes = 512 << 20
@@ -37,7 +39,7 @@ func docker(t *testing.T, stdin io.Reader, args ...string) string {
 func prepare(t *testing.T) string {
 	t.Helper()
 	name, binary := fmt.Sprint("ringkv-memory-", os.Getpid()), filepath.Join(t.TempDir(), "ringkv")
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "github.com/ringkv/ringkv/cmd/ringkv")
+	build := exec.CommandContext(t.Context(), "go", "build", tier.TrimPathFlag(), "-o", binary, "github.com/ringkv/ringkv/cmd/ringkv")
 	if *binaryFlag != "" {
 		build = exec.CommandContext(t.Context(), "cp", *binaryFlag, binary)
 	}
