@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"runtime/debug"
+	"slices"
 	"strings"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
@@ -36,7 +38,7 @@ Run transactions, even while you kill a node:
 	if access.tls != nil {
 		fmt.Fprintf(&b, "  export RINGKV_SECRET_FILE=%s\n", shellQuote(access.secretFile))
 	}
-	fmt.Fprintf(&b, "  %s demo bank --node %s --node %s\n\n", ownCommand(os.Args[0]), first, last)
+	fmt.Fprintf(&b, "  %s demo bank --node %s --node %s\n\n", ownCommand(os.Args[0], hasTrimmedPaths()), first, last)
 	b.WriteString(redisWelcome(redis, access))
 	if access.tls != nil {
 		fmt.Fprintf(&b, `A browser warns about the certificate. Continue, and log in with any user name
@@ -56,11 +58,22 @@ and the password that cat prints:
 }
 
 // ownCommand returns what the user types to run this program again. "go run" keeps it in a directory go-build, which is in no PATH.
-func ownCommand(program string) string {
-	if strings.Contains(program, "/go-build") && strings.HasSuffix(program, "/ringkv") {
+// The command repeats the flag -trimpath, because it would otherwise compile everything again.
+func ownCommand(program string, trimmed bool) string {
+	switch {
+	case !strings.Contains(program, "/go-build") || !strings.HasSuffix(program, "/ringkv"):
+		return "ringkv"
+	case trimmed:
+		return "go run -trimpath ./cmd/ringkv"
+	default:
 		return "go run ./cmd/ringkv"
 	}
-	return "ringkv"
+}
+
+// hasTrimmedPaths reports whether this program was built with -trimpath.
+func hasTrimmedPaths() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-trimpath", Value: "true"})
 }
 
 // shellQuote quotes s for a shell if that is necessary.
