@@ -43,6 +43,7 @@ linters:
     errorlint:
       errorf: false # where we write %v, it is to cut the chain: the cause must not decide what the caller sees
     govet:
+      # These add to the default analyzers. Disable none of those: the gate runs go test with -vet=off, and relies on them.
       enable:
         - nilness
         - unusedwrite

@@ -55,11 +55,14 @@ note_failure() {
 }
 
 # go_test [-C DIR] ARGUMENT...: go test, with a line for each package and each slow test. A flag must have its value in the same argument.
+# In the main module it does not vet, because scripts/lint.sh runs the same analyzers there. The linter does not see the other modules.
 go_test() {
 	local dir=. argument flags=()
 	if [ "$1" = -C ]; then
 		dir=$2
 		shift 2
+	else
+		set -- -vet=off "$@"
 	fi
 	for argument in "$@"; do
 		case $argument in
