@@ -66,8 +66,8 @@ go_test() {
 	fi
 	for argument in "$@"; do
 		case $argument in
-		-run=* | -p=* | -binary=*) ;; # they do not belong to the command that repeats one test
-		-trimpath) ;;                 # that command always has it
+		-run=* | -skip=* | -p=* | -binary=*) ;; # they do not belong to the command that repeats one test
+		-trimpath) ;;                           # that command always has it
 		-*) flags+=("$argument") ;;
 		esac
 	done
