@@ -29,7 +29,7 @@ func checkPaced(f *Facts) (Check, []Problem) {
 	return Check{}, []Problem{{
 		Code: "slowed_writes", State: Warning, Subject: name,
 		Summary: fmt.Sprintf("A copy to %s slows the writes to partition %d.", name, c.Partition),
-		Effect: join(progressOf(f, c), "Writes to that partition are slowed, so that the copy can finish.", others, "Small writes go first."),
+		Effect:  join(progressOf(f, c), "Writes to that partition are slowed, so that the copy can finish.", others, "Small writes go first."),
 		Steps: []Step{
 			{Text: "Wait until the copy has finished."},
 			{Text: "If it takes long, look at the network link, the disk and --copy-bytes-per-second of " + name + "."},

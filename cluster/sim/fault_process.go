@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
+	"github.com/ringkv/ringkv/ring"
 )
 
 // crashNodes crashes up to n random nodes at the same time.
