@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # What the gate (.ci/run) and the search (scripts/search.sh) share. They source this file in the root of the repository, call begin, run
-# their sections one after the other, and call finish. TEST_EVENTS may name a new directory, which then keeps the events of go test.
+# their sections, and call finish. TEST_EVENTS may name a new directory, which then keeps the events of go test.
 
 # begin gate|search: installs what is missing, and compiles.
 begin() {
@@ -33,22 +33,35 @@ build() {
 # section NAME COMMAND...: runs the command, and notes its result and its times. A failure does not end the script. The CPU time is that
 # of all processes that the command has waited for, so it lacks that of containers.
 section() {
-	local name=$1 result=ok TIMEFORMAT='%0R %0U %0S' wall user system
+	local name=$1 result=ok TIMEFORMAT='%0R %0U %0S' output=$work/output.$BASHPID times=$work/times.$BASHPID wall user system
 	shift
 	printf '\n=== %s\n' "$name"
-	{ time "$@" 2>&1 | tee "$work/output" || result=FAILED; } 2>"$work/times"
-	read -r wall user system <"$work/times"
+	{ time "$@" 2>&1 | tee "$output" || result=FAILED; } 2>"$times"
+	read -r wall user system <"$times"
 	printf '=== %-22s %-6s %5d s, CPU %5d s\n' "$name" "$result" "$wall" "$((user + system))" | tee -a "$work/sections"
 	if [ "$result" != ok ]; then
-		note_failure "$name" "$@" >>"$work/failed"
+		note_failure "$name" "$@" <"$output" >>"$work/failed"
 	fi
 }
 
-# note_failure NAME COMMAND...: prints the end of a section's output, without the tests that have passed.
+# side_by_side FIRST SECOND: calls two functions with sections at the same time, and waits for both. The output and the events of the second
+# are held back until then, so that they do not mix with those of the first.
+side_by_side() {
+	local held
+	held=$(mktemp -d "$work/held.XXXXXX")
+	touch "$held/all.json"
+	# No data flows through the pipe. Unlike a background job, both sides of a pipe end on Ctrl-C.
+	{ events=$held "$2" >"$held/output" 2>&1; } | { "$1" </dev/null; }
+	cat "$held/output"
+	cat "$held/all.json" >>"$events/all.json"
+	rm -r "$held"
+}
+
+# note_failure NAME COMMAND...: prints the end of a section's output, which it reads from standard input, without the tests that have passed.
 note_failure() {
 	printf 'failed: section %s\n' "$1"
 	shift
-	sed -E '/^ok |^ *[0-9.]+ s  [^ ]+ [^ ]+$/d' "$work/output" | tail -n 5 | cut -c -200 | sed 's/^/    /'
+	sed -E '/^ok |^ *[0-9.]+ s  [^ ]+ [^ ]+$/d' | tail -n 5 | cut -c -200 | sed 's/^/    /'
 	if [[ $1 == scripts/* ]]; then
 		printf '    repeat: %s%s\n' "${TEST_SEED:+TEST_SEED=$TEST_SEED }" "$1"
 	fi
