@@ -10,9 +10,6 @@ import (
 	"time"
 )
 
-// window is how many bytes may be written and not read.
-const window = 256 << 10
-
 // segment is a write on its way. Without data it is the end of the stream.
 type segment struct {
 	data    []byte
@@ -185,7 +182,7 @@ func (c *conn) put(b []byte) int {
 		c.writeClosed = true // as with TCP, only the next write fails
 		return len(b)
 	}
-	if b = b[:min(len(b), window-c.peer.unread)]; len(b) > 0 {
+	if b = b[:min(len(b), c.host.net.window-c.peer.unread)]; len(b) > 0 {
 		c.send(bytes.Clone(b))
 	}
 	return len(b)

@@ -42,6 +42,7 @@ type Network struct {
 	hosts    map[netip.Addr]*Host    // the latest for each address
 	conns    map[*conn]bool          // those that are not closed
 	carried  map[route]int           // bytes of streams
+	window   int                     // bytes of a stream that may be written and not read
 	lastPort uint16
 	packets  int // that were sent
 }
@@ -51,7 +52,7 @@ func New(seed uint64, latency time.Duration) *Network {
 	return &Network{
 		latency: latency, rng: rand.New(rand.NewPCG(seed, 0)),
 		links: map[route]Link{}, apart: map[route]time.Duration{}, hosts: map[netip.Addr]*Host{}, conns: map[*conn]bool{},
-		carried: map[route]int{},
+		carried: map[route]int{}, window: 256 << 10,
 	}
 }
 
@@ -75,6 +76,14 @@ func (n *Network) SetDistance(a, b netip.Addr, roundTrip time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.apart[route{a, b}], n.apart[route{b, a}] = roundTrip/2, roundTrip/2
+}
+
+// WidenWindow lets each stream have so many bytes that are written and not read, if that is more than it may have now. A network begins
+// with 256 KiB, which is 5 MB a second at a round trip of 100 ms.
+func (n *Network) WidenWindow(bytes int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.window = max(n.window, bytes)
 }
 
 // Packets returns how many packets were sent, lost ones included.
