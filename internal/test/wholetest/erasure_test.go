@@ -19,7 +19,7 @@ import (
 func TestErasureAfterADay(t *testing.T) {
 	tier.Search(t)
 	tier.NoRace(t)
-	const wait, beforeRestart = 25 * time.Hour, 2 * time.Hour
+	const beforeRestart, stillStored, wait = 2 * time.Hour, 23 * time.Hour, 25 * time.Hour
 	erased, kept := []byte("a value that is erased"), []byte("a value that stays")
 	runScript(t, quick(shape{nodes: 1, replicas: 1, partitions: 1}), func(w *world) {
 		w.logInFiles = true
@@ -42,15 +42,15 @@ func TestErasureAfterADay(t *testing.T) {
 		read("")
 		w.must(old.admin.Delete(w.within(patience), "person"))
 
-		// No entry has stored the time that passes here, so the restart sets the partition's clock back.
+		// No client writes in this time. It must count all the same, in spite of the restart.
 		w.pass(beforeRestart)
 		w.stopNodes(old)
 		w.start(old)
-		w.pass(wait - beforeRestart)
+		w.pass(stillStored - beforeRestart)
 		if !bytes.Equal(read("request"), erased) {
-			w.fail("the response has expired in spite of the restart: the guide need not ask for a longer wait")
+			w.fail("the response has expired within %v", stillStored)
 		}
-		w.pass(beforeRestart)
+		w.pass(wait - stillStored)
 
 		spare := w.join()
 		if !w.makeWhole() {
