@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/copying"
 )
 
@@ -77,6 +78,13 @@ func TestWhatCountsAsACopy(t *testing.T) {
 				f.Copies = []copying.Copy{{Node: 2, Phase: copying.Replaying, Paced: true}}
 			},
 			[]string{"n3 has a copy of partition 0, and catches up", "Writes to that partition are slowed"}, []string{"All is well"},
+		},
+		"writes have queued for a copy that has just ended": {
+			3, func(f *health.Facts) {
+				f.WritesPaced = true
+				f.Nodes[0].Figures.Saturation = &admission.Saturation{Lasted: time.Minute}
+			},
+			[]string{"All is well"}, []string{"saturated"},
 		},
 		"two sick nodes": {
 			5, func(f *health.Facts) {

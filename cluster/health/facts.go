@@ -31,6 +31,8 @@ type Facts struct {
 	// SecondsLeft is the time until all moves have ended, 0 if it is not known.
 	SecondsLeft float64
 	Copies      []copying.Copy
+	// WritesPaced says that writes have waited for a copy in the last seconds, even if that copy has ended.
+	WritesPaced bool
 	// Unreached says for how long a node has had no connection to another one. Both keys are indexes in Nodes.
 	Unreached map[int]map[int]time.Duration
 }

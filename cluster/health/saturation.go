@@ -6,14 +6,13 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/internal/admission"
-	"github.com/ringkv/ringkv/internal/copying"
 )
 
 const codeBusyClient = "busy_client"
 
 // checkSaturation finds the clients that keep nodes saturated. Writes that wait for a copy queue up in the same way, but do no work.
 func checkSaturation(f *Facts) (_ Check, problems []Problem) {
-	if slices.ContainsFunc(f.Copies, func(c copying.Copy) bool { return c.Paced }) {
+	if f.WritesPaced {
 		return Check{}, nil
 	}
 	var clients []admission.Client

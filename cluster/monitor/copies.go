@@ -9,10 +9,9 @@ import (
 
 // copiesOf returns the copies of replicas that are under way, whatever their cause: a move, a long absence or a repair.
 func copiesOf(answers []answer) (copies []copying.Copy) {
-	paced := make(map[ring.PartitionID]bool)
+	paced := pacedPartitions(answers)
 	for i := range answers {
 		for _, g := range answers[i].groups() {
-			paced[g.Partition] = paced[g.Partition] || g.Paced
 			copies = append(copies, copiesOfLeader(&g, answers)...)
 		}
 	}
@@ -31,6 +30,19 @@ func copiesOf(answers []answer) (copies []copying.Copy) {
 		}
 	}
 	return copies
+}
+
+// pacedPartitions returns the partitions whose writes wait for a copy, or have lately.
+func pacedPartitions(answers []answer) map[ring.PartitionID]bool {
+	paced := make(map[ring.PartitionID]bool)
+	for i := range answers {
+		for _, g := range answers[i].groups() {
+			if g.Paced {
+				paced[g.Partition] = true
+			}
+		}
+	}
+	return paced
 }
 
 // copiesOfLeader returns the copies that only a leader tells of. A slow link may keep the member itself from answering in time.

@@ -112,7 +112,7 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 	}
 	f.Partitions, f.Metadata = m.partitions(s, answers, index)
 	f.SecondsLeft = secondsLeft(movesOf(s, answers))
-	f.Copies = copiesOf(answers)
+	f.Copies, f.WritesPaced = copiesOf(answers), len(pacedPartitions(answers)) > 0
 	f.UnequalReplicas = unequal(f.Nodes)
 	f.Standby = m.standby()
 	f.Standby.Keys = ledKeys(answers)

@@ -167,6 +167,21 @@ func TestWritersGoOnOnceTheMemberHasCaughtUp(t *testing.T) {
 	wantDone(t, answers, 40)
 }
 
+// Admission control sees the queue of paced writers for a moment longer. Health must know its cause, or it blames their client.
+func TestPacingIsReportedBeyondTheEndOfTheCopy(t *testing.T) {
+	m := copying(t)
+	m.askMany(40)
+	m.acknowledge(m.log.LastIndex(0))
+	m.tickAsLeader(20)
+	if g := m.worker.GroupMembers()[0]; !g.Paced || len(g.Receiving) > 0 {
+		t.Errorf("2 s after the copy, the report is %+v; want paced writes and no copy", g)
+	}
+	m.tickAsLeader(40)
+	if m.worker.GroupMembers()[0].Paced {
+		t.Error("6 s after the copy, the report still tells of paced writes")
+	}
+}
+
 // A node goes on with its installation after its replica was removed from the group.
 func TestCopyToANodeWithoutAMemberSlowsNoWriter(t *testing.T) {
 	m := copying(t)

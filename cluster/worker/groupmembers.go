@@ -25,7 +25,7 @@ type GroupMembers struct {
 	Incoming  []ring.NodeID `json:"incoming,omitempty"`  // those of Voters that got their votes by the change under way
 	Receiving []ring.NodeID `json:"receiving,omitempty"` // members that receive or install a copy; since feature.ReportedCopies
 	Replaying []ring.NodeID `json:"replaying,omitempty"` // those of Behind that have a copy, and get the entries that were written meanwhile
-	Paced     bool          `json:"paced,omitempty"`     // writes wait for a copy
+	Paced     bool          `json:"paced,omitempty"`     // writes wait for a copy, or have lately
 
 	// Of a group that this node leads; Locks and Txns only after AddContention:
 	Locks     []WaitingLock `json:"locks,omitempty"`      // that clients wait for

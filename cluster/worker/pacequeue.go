@@ -112,10 +112,10 @@ func (l *leader) hasWaitedEnough(op *Op) bool {
 	return true
 }
 
-// pacing reports whether a write waits for a copy, or has lately.
+// pacing reports whether a write waits for a copy, or has lately. That copy may have ended since.
 func (l *leader) pacing() bool {
 	q := &l.paced
-	return len(l.copies) > 0 && (len(q.waiting) > 0 || q.delayedAt > 0 && l.now-q.delayedAt < pacedShown)
+	return len(q.waiting) > 0 || q.delayedAt > 0 && l.now-q.delayedAt < pacedShown
 }
 
 // dropPaced fails the writes that wait for a copy.

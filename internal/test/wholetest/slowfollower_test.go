@@ -32,7 +32,8 @@ func drawSlowFollower(rng *rand.Rand) slowFollower {
 		room:       pick[int64](rng, 100<<20, 200<<20),
 		valueBytes: pick(rng, 3<<10, 16<<10, 128<<10, 512<<10, 1<<20),
 	}
-	f.writers = min(pick(rng, 16, 64, 256), 16<<20/f.valueBytes)
+	// With less than 192 KiB in flight, the writers wait for the leader so much that the link may carry their load.
+	f.writers = min(max(pick(rng, 16, 64, 256), 192<<10/f.valueBytes), 16<<20/f.valueBytes)
 	f.lightBytes = pick(rng, 100, 1<<10, max(f.valueBytes/32, 100))
 	return f
 }
