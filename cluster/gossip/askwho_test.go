@@ -23,8 +23,14 @@ func TestReleasedMemberBehindAnAliasLeadsOnlyToItsCluster(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) })
 		host := memnet.New(1, 100*time.Microsecond).Host(netip.MustParseAddr("127.0.0.1"))
 		start := func(meta func() Meta, bind string, join ...string) *Gossip {
-			g, err := Start(Config{Network: network.Of(host), Bind: bind, Join: join, Meta: meta})
+			g, err := configure(Config{Network: network.Of(host), Bind: bind, Join: join, Meta: meta})
 			if err != nil {
+				t.Fatal(err)
+			}
+			if meta().Name == "n1" {
+				g.listCfg.Delegate = nameless{delegate{g}}
+			}
+			if err := g.start(); err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = g.Close() })
@@ -38,8 +44,6 @@ func TestReleasedMemberBehindAnAliasLeadsOnlyToItsCluster(t *testing.T) {
 			return Meta{UUID: [16]byte{2}, Name: "x"}
 		}, "127.0.0.1:7002")
 		production := start(func() Meta { return Meta{UUID: [16]byte{1}, Name: "n1", Cluster: [16]byte{1}, Node: 1} }, "127.0.0.1:7001", x.Addr())
-		synctest.Wait()
-		production.listCfg.Delegate = nameless{delegate{production}}
 		time.Sleep(5 * time.Second)
 		formed.Store(true)
 		if err := x.UpdateMeta(); err != nil {

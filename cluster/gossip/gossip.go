@@ -75,6 +75,18 @@ type Gossip struct {
 
 // Start listens and starts the search for other nodes. It does not wait until one is found.
 func Start(cfg Config) (*Gossip, error) {
+	g, err := configure(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := g.start(); err != nil {
+		return nil, fmt.Errorf("gossip on %s: %w", g.cfg.Bind, err)
+	}
+	return g, nil
+}
+
+// configure returns a Gossip that has no sockets and no goroutines yet.
+func configure(cfg Config) (*Gossip, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -98,22 +110,25 @@ func Start(cfg Config) (*Gossip, error) {
 	if err != nil {
 		return nil, err
 	}
-	sockets, err := listen(cfg.Network, ml, cfg.StreamTimeout)
-	if err != nil {
-		return nil, fmt.Errorf("gossip on %s: %w", cfg.Bind, err)
+	g.listCfg = ml
+	return g, nil
+}
+
+func (g *Gossip) start() (err error) {
+	if g.sockets, err = listen(g.cfg.Network, g.listCfg, g.cfg.StreamTimeout); err != nil {
+		return err
 	}
-	ml.Transport = sockets
-	g.listCfg, g.sockets = ml, sockets
+	g.listCfg.Transport = g.sockets
 	g.ctx, g.cancel = context.WithCancel(context.Background())
-	if g.list, err = memberlist.Create(ml); err != nil {
+	if g.list, err = memberlist.Create(g.listCfg); err != nil {
 		g.cancel()
-		_ = sockets.Shutdown()
-		return nil, fmt.Errorf("gossip on %s: %w", cfg.Bind, err)
+		_ = g.sockets.Shutdown()
+		return err
 	}
 	g.addr = g.list.LocalNode().Address()
 	g.wg.Go(g.notify)
 	g.wg.Go(g.rejoin)
-	return g, nil
+	return nil
 }
 
 // listConfig returns the configuration of memberlist.
