@@ -1,6 +1,9 @@
 package admission
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 const (
 	// Each core may have the work of leastSpan plus spanCommits commits running. A transaction takes up to about that many.
@@ -32,12 +35,16 @@ func (g *Gate) renewBound(now time.Duration) {
 		g.roundTrips = lowest{current: c.RoundTrip, previous: c.RoundTrip, since: now}
 	}
 	g.span = leastSpan + spanCommits*(c.Fsync+g.roundTrips.add(c.RoundTrip, now))
-	half := int64(c.Cores*float64(g.span)) / int64(2*Unit)
-	g.bound = max(2*half, leastBound) // even, or a third request would start beside two that have half of it each
+	// A request uses one core at a time, so the bound has room for one of any size on each core. The estimate of cores exceeds those in
+	// use, and rounding it up lets a node find out whether it gets one more. The bound is a multiple of the largest share, or a further
+	// request would start in the remainder.
+	slots := max(int64(math.Ceil(c.Cores)), leastSlots)
+	g.largest = max(int64(c.Cores*float64(g.span))/(slots*int64(Unit)), 1)
+	g.bound = slots * g.largest
 }
 
-// leastBound keeps the largest share, half of the bound, at 1 or more.
-const leastBound = 2
+// leastSlots is how many requests of any size always fit, so that one computes while the other waits for disk and network.
+const leastSlots = 2
 
 // lowest has the lowest measurements of this period and of the one before.
 type lowest struct {

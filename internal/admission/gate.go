@@ -39,6 +39,7 @@ type Gate struct {
 	mu         sync.Mutex    // guards the fields below, and those of all clients and shares
 	span       time.Duration // for which each core may have work running
 	bound      int64         // the work that keeps all cores busy for span
+	largest    int64         // the largest share; bound is a multiple of it
 	roundTrips lowest
 	busyUntil  time.Duration // roundTripPeriod after the bound was last full
 
@@ -61,7 +62,7 @@ type Gate struct {
 // New returns the Gate of a node. It calls measure only while requests arrive.
 func New(measure func() Capacity) *Gate {
 	return &Gate{
-		measure: measure, span: leastSpan, bound: leastBound, maxWaiting: math.MaxInt, epoch: time.Now(),
+		measure: measure, span: leastSpan, bound: leastSlots, largest: 1, maxWaiting: math.MaxInt, epoch: time.Now(),
 		clients: make(map[Client]*client), accounts: make(map[string]*account), active: make(map[*client]struct{}),
 	}
 }

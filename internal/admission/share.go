@@ -91,13 +91,13 @@ const (
 	smallShare = 4
 )
 
-// sizeOf returns the share that s would get. Two of any size fit, so that one computes while the other waits for disk and network.
+// sizeOf returns the share that s would get.
 func (g *Gate) sizeOf(s *Share) int64 {
 	size := max(int64(math.Ceil(s.estimate())), 1)
 	if size <= smallWork {
 		size = min(size, smallShare)
 	}
-	return min(size, g.bound/2)
+	return min(size, g.largest)
 }
 
 // holdWork is how many times its own work a request may take on a busy node.
