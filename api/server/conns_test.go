@@ -194,7 +194,7 @@ func TestIdleClientGivesWay(t *testing.T) {
 			ask("GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n", http.StatusOK)
 		}
 		time.Sleep(time.Second)
-		for range 64 {
+		for range 57 { // the share of a lone client
 			ask(accepted, http.StatusNotFound)
 		}
 		time.Sleep(2 * time.Second)

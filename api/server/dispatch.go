@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/internal/admission"
+	"github.com/ringkv/ringkv/internal/mediatype"
 	"github.com/ringkv/ringkv/internal/traffic"
 )
 
@@ -65,7 +68,16 @@ func (s *Server) admit(r *http.Request, c *conns.Open) error {
 		return nil
 	}
 	sender := senderAt(r.RemoteAddr, senderOf(r), aliasOf(r.Header))
-	return s.admitClient(r.Context(), c, conns.Request{Client: sender.Client(), IsWatch: r.URL.Path == api.PathWatch})
+	return s.admitClient(r.Context(), c, conns.Request{Client: sender.Client(), IsWatch: r.URL.Path == api.PathWatch, IsRenewal: isRenewal(r)})
+}
+
+// isRenewal reports whether r renews or releases a lock, or may renew an ephemeral key.
+func isRenewal(r *http.Request) bool {
+	if strings.HasPrefix(r.URL.Path, api.PathLocks+"/") {
+		return r.Method == http.MethodPut || r.Method == http.MethodDelete
+	}
+	isUpdate := r.Method == http.MethodPut && r.Header.Get(api.HeaderIfNoneMatch) != "*"
+	return isUpdate && r.ContentLength >= 0 && mediatype.IsSmallEphemeral(r.Header.Get("Content-Type"), int(r.ContentLength))
 }
 
 // admitClient is admit for a connection that needs a place.
@@ -75,12 +87,25 @@ func (s *Server) admitClient(ctx context.Context, c *conns.Open, r conns.Request
 		return tooManyWatches(s.conns)
 	}
 	if errors.Is(err, conns.ErrFull) {
-		err = detailed{api.ErrOverloaded, fmt.Sprintf("all %d client connections of this node are busy: "+
-			"use another node, or raise its limit of open files (ulimit -n) and --memory-bytes", s.conns.Clients())}
-		s.warnFull.Do(func() { s.cfg.Logger.Warn("requests are refused", "error", err) })
-		return earlyRefusal{err}
+		return s.refuseConnection(r.Client)
 	}
 	return err
+}
+
+// refuseConnection notes for health and the log that a client has got no connection, and returns the error for it. That names no other
+// client, because a token may not know of the others.
+func (s *Server) refuseConnection(client admission.Client) error {
+	largest, held := s.conns.Largest()
+	limit := s.conns.Clients()
+	s.traffic.RefusedConnection(client, traffic.Connections{Client: largest.String(), Held: held, Limit: limit})
+	s.warnFull.Do(func() {
+		s.cfg.Logger.Warn("a client gets no further connection", "client", client.String(), "largest_client", largest.String(), "held", held, "limit", limit)
+	})
+	why := fmt.Sprintf("the %d client connections of this node have none to spare: use another node", limit)
+	if largest == client {
+		why = fmt.Sprintf("this client has %d of the %d client connections of this node, and the rest is for others: use fewer", held, limit)
+	}
+	return earlyRefusal{detailed{api.ErrOverloaded, why + ", or raise the node's limit of open files (ulimit -n) and --memory-bytes"}}
 }
 
 // refuseStranger answers a request whose sender is not known.

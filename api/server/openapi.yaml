@@ -28,8 +28,8 @@ info:
     With `--transition` the node also serves plain HTTP without a token, except for `/v1/auth/tokens` (401) and the restore of a
     backup that has tokens (403).
 
-    Requests for keys, transactions, watches and locks may wait for admission. Shortly before their timeout, or if too many wait, they get
-    503 `overloaded`, or 429 `too_many_requests` if the `max_work` of their token holds them back. Nothing has happened in both cases.
+    Requests for keys, transactions, watches and locks may wait for admission. Shortly before their timeout they get 503 `overloaded`,
+    or 429 `too_many_requests` if the `max_work` of their token holds them back. Nothing has happened in both cases.
   license:
     name: Apache-2.0
     identifier: Apache-2.0
@@ -3393,7 +3393,7 @@ components:
                   cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address, redis_hangups,
                   busy_client, suspended, standby_behind and standby_failing; from 0.8.0 on also group_behind, group_stopped,
                   standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone and no_connection; from 0.9.0 on
-                  also slowed_writes. Later versions may have more.
+                  also slowed_writes and refused_connections. Later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}

@@ -92,9 +92,6 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	clients := cmp.Or(maxConns, memory.Connections)
 	// Memory does not lower the limit of strangers, or a burst of new connections would be closed instead of answered.
 	s.conns = conns.NewLimiter(min(clients, cfg.MaxConns), cfg.MaxConns)
-	if s.traffic != nil {
-		s.conns.ShareWith(s.traffic.Gate)
-	}
 	registry := s.newRegistry()
 	s.metrics = newMetrics(promauto.With(registry))
 	s.addRoutes(append(s.dataRoutes(promauto.With(registry)), s.operatorRoutes(registry)...))

@@ -104,6 +104,7 @@ type Figures struct {
 	HangUps []traffic.HangUps `json:",omitempty"`
 
 	Saturation *admission.Saturation `json:",omitempty"` // nil unless one client keeps it saturated
+	Shortage   *traffic.Shortage     `json:",omitempty"` // nil unless it has recently refused connections
 }
 
 // Partition is where a partition's replicas are. Nodes are indexes in Facts.Nodes.

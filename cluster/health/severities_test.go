@@ -37,6 +37,7 @@ var problemOf = map[string]string{
 	"RingkvCPUThrottled":         "cpu_throttled",
 	"RingkvNodeSick":             "sick_node",
 	"RingkvRefusedWrites":        "refused_writes",
+	"RingkvRefusedConnections":   "refused_connections",
 	"RingkvRedisHangUps":         "redis_hangups",
 	"RingkvCertificateExpires":   "certificate",
 	"RingkvCertificateExpired":   "certificate",
@@ -133,6 +134,9 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.Nodes[1].Figures.FailingJobs = []jobs.Failure{{Job: jobs.Scrub}} },
 	func(f *health.Facts) { f.Nodes[1].Figures.ThrottledFor = time.Hour },
 	func(f *health.Facts) { f.Nodes[1].Figures.HangUps = []traffic.HangUps{{Client: "shop", Count: 1}} },
+	func(f *health.Facts) {
+		f.Nodes[1].Figures.Shortage = &traffic.Shortage{Refused: []traffic.Incidents{{Client: "shop", Count: 1}}}
+	},
 	func(f *health.Facts) { f.UnequalReplicas = new(1) },
 	func(f *health.Facts) { f.Copies = []copying.Copy{{Paced: true}} },
 	func(f *health.Facts) { f.Nodes[1].Figures.DamagedReplicas = 1 },

@@ -43,6 +43,9 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	if m.cfg.Traffic != nil && m.hasLevel(feature.HangUpReports) {
 		f.HangUps = m.cfg.Traffic.HangUps()
 	}
+	if m.cfg.Traffic != nil && m.hasLevel(feature.ShortageReports) {
+		f.Shortage = m.cfg.Traffic.Shortage()
+	}
 	if m.cfg.Traffic != nil && m.cfg.Traffic.Gate != nil && m.hasLevel(feature.TokenLimits) {
 		f.Saturation = m.cfg.Traffic.Gate.Saturation()
 	}

@@ -228,6 +228,16 @@ groups:
             {{ $labels.member }} refused {{ $value | printf "%.0f" }} {{ if lt $value 1.5 }}write{{ else }}writes{{ end }} in the last minute.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#refused-writes
 
+      - alert: RingkvRefusedConnections
+        expr: |
+          (increase(ringkv_http_refused_connections_total[1m]) > 0)
+            * on (job, instance) group_left (member) ringkv_build_info
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.member }} refused connections to a client."
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#refused-connections
+
       - alert: RingkvRedisHangUps
         expr: |
           (increase(ringkv_redis_hangups_total[10m]) > 0)

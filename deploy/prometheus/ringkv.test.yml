@@ -368,6 +368,22 @@ tests:
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-cpu-quota-throttles-a-node
       - {alertname: RingkvCPUThrottled, eval_time: 7m, exp_alerts: []}
 
+  - name: a client is refused connections for a minute
+    interval: 15s
+    input_series:
+      - {series: 'ringkv_build_info{job="ringkv", instance="b", member="n2", version="v1"}', values: 1x24}
+      - {series: 'ringkv_http_refused_connections_total{job="ringkv", instance="b"}', values: 0x8 1 2 3 4x12}
+    alert_rule_test:
+      - {alertname: RingkvRefusedConnections, eval_time: 2m, exp_alerts: []}
+      - alertname: RingkvRefusedConnections
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: ringkv, instance: b, member: n2, severity: warning}
+            exp_annotations:
+              summary: n2 refused connections to a client.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#refused-connections
+      - {alertname: RingkvRefusedConnections, eval_time: 5m, exp_alerts: []}
+
   - name: a Redis client hangs up once
     interval: 1m
     input_series:

@@ -14,6 +14,14 @@ type Client struct {
 	Host, Alias        string // "" with a token
 }
 
+// String returns the name of the token, or else the host with the name that the program gives itself.
+func (c Client) String() string {
+	if c.Alias != "" {
+		return c.Host + " (" + c.Alias + ")"
+	}
+	return c.TokenName + c.Host
+}
+
 // Kind separates the requests of a client whose work and duration differ.
 type Kind uint8
 
@@ -40,7 +48,6 @@ type client struct {
 	recent  [kinds]recent
 
 	running    int64     // the sum of its shares
-	waiting    list.List // of *Share, queued or parked, in the order of arrival
 	queues     list.List // of *queue, in the order of their turns
 	queueByKey map[queueKey]*queue
 	queued     float64 // the sum of queue.work
@@ -87,12 +94,12 @@ func (g *Gate) forgetIdle(now time.Duration) {
 	})
 }
 
-func (c *client) isActive() bool { return c.running > 0 || c.waiting.Len() > 0 }
+func (c *client) isActive() bool { return c.running > 0 || c.queues.Len() > 0 }
 
 // noteActivity is called after a change of the shares or the waiting requests of c.
 func (g *Gate) noteActivity(c *client) {
 	switch {
-	case c.running < 0 || c.running > g.work || c.waiting.Len() > g.waiting:
+	case c.running < 0 || c.running > g.work || c.queues.Len() > g.waiting:
 		panic("admission: the counts of a client and of its gate disagree")
 	case c.isActive() && !c.listed:
 		g.active[c] = struct{}{}

@@ -16,6 +16,7 @@
 //     so a large one delays those behind it. Until a client's first request of a kind has ended, the gate reserves a second's allowance for
 //     each.
 //  7. Renewals never wait, but count towards the limit.
-//  8. Shedding. If too many requests wait, the gate refuses the newest of the client with the most.
-//  9. Patience. The gate refuses a waiting request about 1 s before its timeout, and within 1 s if the limit cannot admit it in time.
+//  8. Patience. The gate refuses a waiting request about 1 s before its timeout, and within 1 s if the limit cannot admit it in time.
+//
+// The queues have no limit of their own. A waiting request keeps a connection, and each client has only its share of those.
 package admission

@@ -3,7 +3,6 @@ package admission
 import (
 	"container/heap"
 	"context"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,9 +48,7 @@ type Gate struct {
 	active   map[*client]struct{} // those with a share or a waiting request
 	ready    readyClients         // those with a queue that their limit does not hold back
 	turns    uint64               // counts the requests that have started, and new clients
-
-	waiting    int // the sum of client.waiting
-	maxWaiting int
+	waiting  int                  // the requests in all queues
 
 	running  []*Share      // those in the state holding
 	work     int64         // the sum of their sizes
@@ -62,7 +59,7 @@ type Gate struct {
 // New returns the Gate of a node. It calls measure only while requests arrive.
 func New(measure func() Capacity) *Gate {
 	return &Gate{
-		measure: measure, span: leastSpan, bound: leastSlots, largest: 1, maxWaiting: math.MaxInt, epoch: time.Now(),
+		measure: measure, span: leastSpan, bound: leastSlots, largest: 1, epoch: time.Now(),
 		clients: make(map[Client]*client), accounts: make(map[string]*account), active: make(map[*client]struct{}),
 	}
 }
@@ -115,7 +112,6 @@ func (g *Gate) arrive(s *Share, r *Request) (patience time.Duration, started boo
 	}
 	g.enqueue(s, q)
 	g.serve(c, now)
-	g.shed(now)
 	return patience, false
 }
 
@@ -149,7 +145,7 @@ func (g *Gate) giveUp(s *Share) {
 	}
 }
 
-// refuse ends the wait of a queued or parked request.
+// refuse ends the wait of a queued request.
 func (g *Gate) refuse(s *Share, now time.Duration) {
 	c := s.client
 	if s.isHeldByLimit(now) {
@@ -159,7 +155,7 @@ func (g *Gate) refuse(s *Share, now time.Duration) {
 		c.account.overloaded++
 		s.refusal = ErrOverloaded
 	}
-	g.endWait(s, now)
+	g.dequeue(s, now)
 	s.become(ended)
 	close(s.decided)
 	g.schedule(c, now)
@@ -203,7 +199,7 @@ func (g *Gate) dispatch(now time.Duration) {
 func (g *Gate) startNext(c *client, now time.Duration) {
 	s := c.next()
 	c.queues.MoveToBack(s.queue.turn)
-	g.endWait(s, now)
+	g.dequeue(s, now)
 	g.start(s, now)
 	close(s.decided)
 	g.schedule(c, now)

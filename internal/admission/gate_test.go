@@ -350,40 +350,6 @@ func TestRenewalsNeverWaitButCountTowardsTheLimit(t *testing.T) {
 	})
 }
 
-func TestClientWithTheMostWaitingRequestsLosesItsNewest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g, starts := newGate(), make(chan started, 10)
-		g.SetMaxWaiting(4)
-		long, short := fill(t, g, "a", "b", "c")
-		send(t, g, starts, "flood", "oldest", third)
-		send(t, g, starts, "flood", "older", third)
-		refusal := make(chan error)
-		go func() {
-			_, _, err := g.Enter(t.Context(), &Request{Client: token("flood"), Work: third, Timeout: time.Hour})
-			refusal <- err
-		}()
-		synctest.Wait()
-		refused, unpark := g.Park(token("flood"))
-		began := time.Now()
-		send(t, g, starts, "shop", "other", third)
-		select {
-		case <-refused:
-		default:
-			t.Error("the request that waits for memory was not refused")
-		}
-		unpark()
-		g.SetMaxWaiting(3) // as for a new watch
-		if err := <-refusal; !errors.Is(err, ErrOverloaded) || time.Since(began) > 0 {
-			t.Errorf("the newest queued request gets %v after %v", err, time.Since(began))
-		}
-		if got, want := endInTurn(short, starts, 3), []string{"oldest", "other", "older"}; !slices.Equal(got, want) {
-			t.Errorf("started %q, want %q", got, want)
-		}
-		long()
-		checkEmpty(t, g)
-	})
-}
-
 func TestEndingTwicePanics(t *testing.T) {
 	s := enter(t, newGate(), "app", 1)
 	s.End(1)
@@ -518,14 +484,11 @@ func TestClientsAndLabelsAreBounded(t *testing.T) {
 	})
 }
 
-// Requests of any size start, wait, are canceled and end at random, while limits change. Those with enough time and room all start.
+// Requests of any size start, wait, are canceled and end at random, while limits change. Those with enough time all start.
 func TestRandomRequestsLeakNothing(t *testing.T) {
 	for s := range seed.Series(t, 30) {
 		synctest.Test(t, func(t *testing.T) {
-			g, isShort := newGate(), s%2 == 0
-			if isShort {
-				g.SetMaxWaiting(10)
-			}
+			g := newGate()
 			var all sync.WaitGroup
 			for caller := range 40 {
 				rng := seed.New(s, fmt.Sprint(caller))
@@ -537,18 +500,13 @@ func TestRandomRequestsLeakNothing(t *testing.T) {
 							g.SetLimit(r.Client, int64(rng.IntN(3))*5000)
 						}
 						r.Name = fmt.Sprint(rng.IntN(3))
-						if rng.IntN(5) == 0 {
-							_, unpark := g.Park(r.Client)
-							time.Sleep(pause())
-							unpark()
-						}
 						ctx, patient := t.Context(), rng.IntN(2) == 0
 						if r.Timeout = time.Hour; !patient {
 							ctx, r.Timeout = within(t, pause()), pause()
 						}
 						share, _, err := g.Enter(ctx, &r)
 						if err != nil {
-							if patient && !isShort {
+							if patient {
 								t.Errorf("seed %d: %+v is refused: %v", s, r, err)
 							}
 							continue

@@ -46,11 +46,13 @@ func (g *Gate) enqueue(s *Share, q *queue) {
 	s.place = q.requests.PushBack(s)
 	q.work += s.queuedWork
 	s.client.queued += s.queuedWork
-	g.beginWait(s)
+	s.decided = make(chan struct{})
+	g.waiting++
+	g.noteActivity(s.client)
 }
 
-func (c *client) dequeue(s *Share, now time.Duration) {
-	q := s.queue
+func (g *Gate) dequeue(s *Share, now time.Duration) {
+	c, q := s.client, s.queue
 	q.requests.Remove(s.place)
 	q.work -= s.queuedWork
 	c.queued -= s.queuedWork
@@ -63,4 +65,6 @@ func (c *client) dequeue(s *Share, now time.Duration) {
 	}
 	c.account.waits++
 	c.account.waited += now - s.arrived
+	g.waiting--
+	g.noteActivity(c)
 }

@@ -40,7 +40,7 @@ func (g *Gate) Metrics() []metric.Sample {
 	all := []metric.Sample{
 		metric.Gauge("ringkv_admission_bound", g.bound, "Units of work that may run at once."),
 		metric.Gauge("ringkv_admission_running", g.work, "Units of work that running requests hold."),
-		metric.Gauge("ringkv_admission_waiting", g.waiting, "Requests that wait to start: for admission, the limit of their token, or memory."),
+		metric.Gauge("ringkv_admission_waiting", g.waiting, "Requests that wait for admission, or for the limit of their token."),
 	}
 	g.accountOf("") // so that an idle node has these metrics too
 	for token, a := range g.accounts {

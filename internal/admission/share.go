@@ -11,31 +11,28 @@ import (
 // noSlot is the index of a client that is not ready.
 const noSlot = -1
 
-// state is the stage of a request. One that is queued or parked may also end at once.
+// state is the stage of a request. One that is queued may also end at once.
 //
 //	arriving ──► queued ──► holding ──► shareless ──► ended
-//	 │    └────────────────────▲
-//	 └──► parked
+//	    └──────────────────────▲
 type state uint8
 
 const (
 	arriving  state = iota
 	queued          // for its turn
-	parked          // for memory; it arrives again as another Share
 	holding         // it runs, and has a share
 	shareless       // it runs, and has lost its share
 	ended           // or refused
 )
 
 func (s state) String() string {
-	return [...]string{"arriving", "queued", "parked", "holding", "shareless", "ended"}[s]
+	return [...]string{"arriving", "queued", "holding", "shareless", "ended"}[s]
 }
 
 // successors has a bit for each state that may follow one.
 var successors = [...]uint8{
-	arriving:  1<<queued | 1<<parked | 1<<holding,
+	arriving:  1<<queued | 1<<holding,
 	queued:    1<<holding | 1<<ended,
-	parked:    1 << ended,
 	holding:   1 << shareless,
 	shareless: 1 << ended,
 	ended:     0,
@@ -51,7 +48,6 @@ type Share struct {
 	arrived time.Duration
 
 	// While it waits:
-	age        *list.Element // in client.waiting
 	queue      *queue
 	place      *list.Element // in queue
 	queuedWork float64       // its estimate; 0 if the limit cannot admit it in time
@@ -81,7 +77,7 @@ func (s *Share) estimate() float64 { return s.known + s.client.recent[s.kind].su
 func (s *Share) isHeldByLimit(now time.Duration) bool {
 	c := s.client
 	c.charge(0, now)
-	return c.limit > 0 && s.state == queued && (s.queuedWork == 0 || c.allowance < float64(c.limit)/2)
+	return c.limit > 0 && (s.queuedWork == 0 || c.allowance < float64(c.limit)/2)
 }
 
 // A request of up to smallWork has a share of at most smallShare. Such requests get much cheaper if many share system calls, messages and

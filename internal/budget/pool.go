@@ -189,8 +189,7 @@ func (p *Pool) acquire(ctx context.Context, held, want int64, until time.Time) b
 	return false
 }
 
-// await takes what a claim lacks. It gives up if the queue stands still for MaxStall, when ctx ends, at until unless that is zero, and if
-// too many requests of its client wait.
+// await takes what a claim lacks. It gives up if the queue stands still for MaxStall, when ctx ends, and at until unless that is zero.
 func (p *Pool) await(ctx context.Context, held, want int64, until time.Time) bool {
 	p.mu.Lock()
 	if p.mayGrow(held, want) {
@@ -233,15 +232,12 @@ func (p *Pool) sleep(ctx context.Context, w *waiter, until time.Time) {
 	request := traffic.Of(ctx)
 	request.Waited(traffic.Memory)
 	request.Release()
-	refused, unpark := request.Park()
-	defer unpark()
 	since := time.Now()
 	for patience := p.patience(w, since, until); patience > 0; patience = p.patience(w, since, until) {
 		select {
 		case <-time.After(patience):
 			continue
 		case <-w.granted:
-		case <-refused:
 		case <-ctx.Done():
 		}
 		return

@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/traffic"
 )
@@ -77,31 +76,6 @@ func TestBodyWaitsOnlyForItsOwnClient(t *testing.T) {
 		held[0].Release()
 		if err := <-served; err != nil {
 			t.Errorf("after one of its bodies has ended: %v", err)
-		}
-	})
-}
-
-// Each keeps a connection, so they count among the requests that wait at the gate.
-func TestBodiesThatWaitNeedRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, board := budget.NewPool(48*mib), traffic.NewBoard()
-		board.Gate = admission.New(nil)
-		board.Gate.SetMaxWaiting(3)
-		defer releaseAll(takeBodies(requestOf(t, "uploader"), t, p))
-		began, refused := time.Now(), make(chan time.Duration)
-		for range 4 {
-			go func() {
-				r, c := requestOf(t, "uploader"), &budget.Claim{Pool: p}
-				defer c.Release()
-				r.Board = board
-				if err := c.WaitForBody(r, mib, time.Minute); err == nil {
-					t.Error("a body has got memory beyond the quota")
-				}
-				refused <- time.Since(began)
-			}()
-		}
-		if got := fmt.Sprint(<-refused, <-refused, <-refused, <-refused); got != "0s 2s 2s 2s" {
-			t.Errorf("refused after %s", got)
 		}
 	})
 }

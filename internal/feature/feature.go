@@ -88,8 +88,9 @@ const (
 	FormerPlacements Level = 16 // the cluster state notes the partitions of members that are down or draining
 	FullerReports    Level = 16 // a node reports its uptime, the member for which a job fails, and all that its replicas store
 
-	Goodbyes       Level = 17 // a node that stops tells each caller which of its calls it has not handled
-	ReportedCopies Level = 17 // a leader reports the members that receive a raft snapshot
+	Goodbyes        Level = 17 // a node that stops tells each caller which of its calls it has not handled
+	ReportedCopies  Level = 17 // a leader reports the members that receive a raft snapshot
+	ShortageReports Level = 17 // a node reports the clients that it has refused connections
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

@@ -55,14 +55,6 @@ func (r *Request) End() {
 	}
 }
 
-// Park is admission.Gate.Park for a request that has not started. Otherwise it does nothing.
-func (r *Request) Park() (refused <-chan struct{}, unpark func()) {
-	if r == nil || r.Board == nil || r.Board.Gate == nil || r.share.Load() != nil {
-		return nil, func() {}
-	}
-	return r.Board.Gate.Park(r.Sender.Client())
-}
-
 // BeginLeaderWait is called before a request waits for a leader. It names the wait, and releases the share.
 func (r *Request) BeginLeaderWait() {
 	r.Waited(Leader)

@@ -85,7 +85,7 @@ func (t Tally) Keep(n int) {
 	}
 }
 
-// Board has the recent usage of a node's clients, their hang-ups, and the keys at which they queue. It is safe for concurrent use.
+// Board has the recent usage of a node's clients, their incidents, and the keys at which they queue. It is safe for concurrent use.
 //
 // It sums where a hotkeys.Log lists events: there a busy second would push out a client with one large request every few seconds.
 type Board struct {
@@ -95,7 +95,9 @@ type Board struct {
 	queued hotkeys.Log
 	busy   atomic.Bool // the latest second has had its exactEvents
 
-	hangUps hangUpLog
+	hangUps  incidentLog
+	refusals incidentLog                 // of connections
+	largest  atomic.Pointer[Connections] // at the last refusal; set before that is counted
 
 	mu      sync.Mutex // guards the fields below
 	second  int64      // the latest, since start

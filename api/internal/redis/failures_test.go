@@ -127,7 +127,7 @@ func TestIdleClientMakesRoom(t *testing.T) {
 		time.Sleep(time.Minute)
 		c.dial(0).run("WATCH a → +OK")
 		idle.expect("nothing", "!closed")
-		c.dial(0).pipeline("MULTI → +OK", "SET a 1 → -ABORTED…", "EXEC → -ABORTED all 2 client connections…")
+		c.dial(0).pipeline("MULTI → +OK", "SET a 1 → -ABORTED…", "EXEC → -ABORTED this client has 2 of the 2 client connections…")
 		inMulti.run("GET a → +QUEUED", "EXEC → *[nil]")
 		c.wantMetrics("ringkv_http_displaced_connections_total 1")
 	})

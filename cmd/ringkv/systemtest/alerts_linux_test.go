@@ -45,6 +45,7 @@ func TestAlerts(t *testing.T) {
 	f.OpenRedisPorts()
 	f.Extra = append(f.Extra, "--scrub-interval", "10s") // the shortest; replicas are compared as often
 	f.Extra = append(f.Extra, "--zone", "a")
+	f.Extra = append(f.Extra, "--memory-bytes", "512MiB") // for 4,096 connections
 	w := alertWatch{f: f, fired: make(map[string]bool)}
 	other := make(chan error, 1)
 	otherBinary := filepath.Join(t.TempDir(), "ringkv")
@@ -78,6 +79,7 @@ func TestAlerts(t *testing.T) {
 	// Without the last message of TLS: after an early reply, that would look like a client which has read everything.
 	_ = sendIncrement(t, f.Nodes[0]).(*tls.Conn).NetConn().Close()
 	w.wants("RingkvRedisHangUps")
+	w.takeAllConnections(f.Nodes[0])
 	w.alter(f.Nodes[2])
 	f.Start(2)
 	w.wants("RingkvReplacedReplicas")
@@ -351,6 +353,28 @@ func (w *alertWatch) refuseConnections() {
 	w.startInZone(2, "c")
 	f.Ready(2)
 	w.wants("RingkvNoConnection")
+}
+
+// takeAllConnections leaves Redis connections after WATCH, until the node refuses one.
+func (w *alertWatch) takeAllConnections(n *fleet.Node) {
+	t := w.f.T
+	t.Helper()
+	_, password := fleet.Credentials()
+	for reply := ""; !strings.HasPrefix(reply, "-ABORTED this client has"); {
+		conn, err := n.DialRedis(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		fmt.Fprintf(conn, "AUTH %s\r\nCLIENT SETNAME leak\r\nWATCH k\r\n", password)
+		replies := bufio.NewReader(conn)
+		for range 3 {
+			if reply, err = replies.ReadString('\n'); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	w.wants("RingkvRefusedConnections")
 }
 
 // drainZone makes n3 the third zone, and drains it until the alert fires. The command must warn of that.

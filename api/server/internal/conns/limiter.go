@@ -23,8 +23,8 @@ import (
 // strangers have separate limits, so that neither can keep the other out.
 //
 // A connection begins as a stranger. With its first accepted request that is not for monitoring, it takes a place among the clients. If
-// none is free, an idle connection or a watch is closed (makeRoom), or else the request waits. When too many connections are
-// unauthenticated, the oldest are closed.
+// there is none for its client (hasPlaceFor), an idle connection or a watch is closed (makeRoom), or else the request waits. When too many
+// connections are unauthenticated, the oldest are closed.
 //
 //	stranger ──► client ──► closed
 //	   │  ▲        ▲           ▲
@@ -36,6 +36,7 @@ type Limiter struct {
 	left          chan struct{} // has a token when a stranger has left
 	evicted       atomic.Uint64 // strangers that were closed to make room
 	displaced     atomic.Uint64 // idle clients that were closed to make room
+	refused       atomic.Uint64 // requests that got ErrFull
 	running       sync.WaitGroup
 	open          atomic.Int64 // the count of running
 
@@ -43,10 +44,9 @@ type Limiter struct {
 	all             map[*Open]struct{}
 	clients         int
 	owners          map[admission.Client]*owner
-	watches         int             // of all owners
-	unauthenticated *list.List      // of *Open, the oldest first
-	waiting         []*Open         // in order of arrival
-	gate            *admission.Gate // may be nil
+	watches         int        // of all owners
+	unauthenticated *list.List // of *Open, the oldest first
+	waiting         []*Open    // in order of arrival
 }
 
 // Open is an open connection. It tells its Limiter what happens to it.
@@ -61,6 +61,9 @@ type Open struct {
 	place    chan struct{} // closed when it gets a place for which it waits
 	closed   bool
 	request  Request
+	// replaces says that the client with the most connections has lost one for this one, which may therefore take any free place. Without
+	// that, a client far beyond its share could not renew its pool, however many of its connections were idle.
+	replaces bool
 	owner    *owner // nil until it has a place
 }
 
@@ -94,7 +97,7 @@ const (
 )
 
 // ErrFull is returned when a connection gets no place among the clients.
-var ErrFull = errors.New("all client connections are busy")
+var ErrFull = errors.New("no client connection is free")
 
 // NewLimiter returns a Limiter for so many clients. The limit of strangers follows from files, which is at least clients.
 func NewLimiter(clients, files int) *Limiter {
@@ -116,6 +119,8 @@ func (l *Limiter) Metrics() []metric.Sample {
 			"Connections without an accepted request that were closed because there were too many of them."),
 		metric.Counter("ringkv_http_displaced_connections_total", l.displaced.Load(),
 			"Watches and idle client connections, of HTTP and of the Redis port, that were closed at the limit to make room for new ones."),
+		metric.Counter("ringkv_http_refused_connections_total", l.refused.Load(),
+			"Requests on new connections, of HTTP and of the Redis port, that were refused because no connection was free for their client."),
 	}
 }
 
@@ -170,8 +175,13 @@ func (l *Limiter) remove(c *Open) {
 	}
 	l.clients--
 	l.disown(c)
-	if len(l.waiting) > 0 {
-		next := l.waiting[0]
+	l.serveWaiting()
+}
+
+// serveWaiting gives a place to the first waiting connection that may have one. mu is held.
+func (l *Limiter) serveWaiting() {
+	if i := slices.IndexFunc(l.waiting, l.hasPlaceFor); i >= 0 {
+		next := l.waiting[i]
 		l.addClient(next)
 		close(next.place)
 	}
@@ -202,16 +212,27 @@ func (l *Limiter) Admit(ctx context.Context, c *Open, r Request, closeIdle Close
 	if !c.IsStranger() {
 		return nil
 	}
+	err := l.admit(ctx, c, r, closeIdle)
+	if errors.Is(err, ErrFull) {
+		l.refused.Add(1)
+	}
+	return err
+}
+
+func (l *Limiter) admit(ctx context.Context, c *Open, r Request, closeIdle CloseIdle) error {
 	l.mu.Lock()
 	c.request = r
+	c.replaces = false
 	if r.IsWatch { // one that BeginWatch would refuse must displace no connection
 		if _, err := l.roomForWatch(r.Client); err != nil {
 			l.mu.Unlock()
 			return err
 		}
 	}
-	if l.clients < l.clientLimit && !c.closed {
+	if l.hasPlaceFor(c) && !c.closed {
 		l.addClient(c)
+	}
+	if c.isClient.Load() || r.IsRenewal {
 		l.mu.Unlock()
 		return nil
 	}

@@ -18,6 +18,9 @@ type owner struct {
 type Request struct {
 	Client  admission.Client
 	IsWatch bool
+	// IsRenewal says that a delay could cost the client a lock or an ephemeral key. Such a request never waits for a place. If there is
+	// none, it runs on a connection that stays a stranger.
+	IsRenewal bool
 }
 
 // ErrTooManyWatches is returned when watches have all the connections that they may have.
@@ -26,20 +29,14 @@ var ErrTooManyWatches = errors.New("watches have all the connections that they m
 // Watches returns how many connections may have a watch. A quarter stays for other requests.
 func (l *Limiter) Watches() int { return max(l.clientLimit*3/4, 1) }
 
-// ShareWith limits the requests that wait at gate. Together with the watches they leave an eighth of the connections to other requests.
-func (l *Limiter) ShareWith(gate *admission.Gate) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.gate = gate
-	l.addWatches(0)
-}
-
-// addWatches counts a change of the watches. mu is held.
-func (l *Limiter) addWatches(n int) {
-	l.watches += n
-	if l.gate != nil {
-		l.gate.SetMaxWaiting(max(l.clientLimit*7/8-l.watches, 1))
+// hasPlaceFor reports whether c may become a client now. A client gets a further connection only while the free ones exceed an eighth of
+// its own. So of 4,096 places a lone client gets 3,641, a second one 405 of the rest, and a third 45. mu is held.
+func (l *Limiter) hasPlaceFor(c *Open) bool {
+	has := 0
+	if o := l.owners[c.request.Client]; o != nil && !c.replaces {
+		has = o.conns
 	}
+	return l.clientLimit-l.clients > has/8
 }
 
 // own counts c for its client. mu is held.
@@ -58,7 +55,7 @@ func (l *Limiter) disown(c *Open) {
 	o := c.owner
 	if o.watches[c] != nil {
 		delete(o.watches, c)
-		l.addWatches(-1)
+		l.watches--
 	}
 	o.conns--
 	if o.conns == 0 {
@@ -80,7 +77,7 @@ func (l *Limiter) most(count func(*owner) int) (most *owner) {
 func (l *Limiter) endWatch(o *owner) bool {
 	for c, end := range o.watches {
 		delete(o.watches, c)
-		l.addWatches(-1)
+		l.watches--
 		end()
 		return true
 	}
@@ -123,7 +120,7 @@ func (l *Limiter) BeginWatch(c *Open, end func()) error {
 		o.watches = make(map[*Open]func())
 	}
 	o.watches[c] = end
-	l.addWatches(1)
+	l.watches++
 	return nil
 }
 
@@ -133,13 +130,13 @@ func (l *Limiter) EndWatch(c *Open) {
 	defer l.mu.Unlock()
 	if c != nil && c.owner != nil && c.owner.watches[c] != nil {
 		delete(c.owner.watches, c)
-		l.addWatches(-1)
+		l.watches--
 	}
 }
 
 // makeRoom has a connection closed for c, and reports whether it has found one. The client with the most connections loses an idle one,
-// or else a watch. It loses no watch to another of its own, because that would return and end the next one. If that client has neither, any
-// idle connection is closed.
+// or else a watch, and c replaces it. It loses no watch to another of its own, because that would return and end the next one. If that
+// client has neither, any idle connection is closed, and its place is free for all.
 func (l *Limiter) makeRoom(c *Open, closeIdle CloseIdle) bool {
 	l.mu.Lock()
 	most := l.most(func(o *owner) int { return o.conns })
@@ -148,13 +145,26 @@ func (l *Limiter) makeRoom(c *Open, closeIdle CloseIdle) bool {
 		return false
 	}
 	ofMost := func(conn net.Conn) bool { return IsClient(conn) && OfConn(conn).owner == most } // owner is set before isClient, and stays
-	if closeIdle(ofMost) {
-		return true
-	}
+	closed := closeIdle(ofMost)
 	l.mu.Lock()
-	ended := (most.id != c.request.Client || !c.request.IsWatch) && l.endWatch(most)
+	closed = closed || (most.id != c.request.Client || !c.request.IsWatch) && l.endWatch(most)
+	if closed {
+		c.replaces = true
+		l.serveWaiting()
+	}
 	l.mu.Unlock()
-	return ended || closeIdle(IsClient)
+	return closed || closeIdle(IsClient)
+}
+
+// Largest returns the client with the most connections, and their number.
+func (l *Limiter) Largest() (_ admission.Client, conns int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	most := l.most(func(o *owner) int { return o.conns })
+	if most == nil {
+		return admission.Client{}, 0
+	}
+	return most.id, most.conns
 }
 
 // CloseIdle closes an idle connection for which match holds, and reports whether there was one.
