@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -99,4 +100,57 @@ func TestSeveralLimitedUploadersLeaveMemoryToOthers(t *testing.T) {
 			time.Sleep(130 * time.Millisecond)
 		}
 	})
+}
+
+// Limited jobs have one caller each. They send transactions of 7 values of 1 MiB, which is within the limits.
+func TestFewLimitedJobsLeaveMemoryToOthers(t *testing.T) {
+	for _, jobs := range []int{2, 3} {
+		t.Run(fmt.Sprint(jobs, " jobs"), func(t *testing.T) {
+			testnet.Virtual(t, func(t *testing.T) { getBesideLimitedJobs(t, jobs, 1) })
+		})
+	}
+}
+
+func TestLimitedJobsWithSeveralCallersLeaveMemoryToOthers(t *testing.T) {
+	tier.Search(t)
+	testnet.Virtual(t, func(t *testing.T) { getBesideLimitedJobs(t, 5, 3) })
+}
+
+func getBesideLimitedJobs(t *testing.T, jobs, callers int) {
+	n := startSecuredNodeWith(t, withOperator(), 512<<20)
+	shop := n.createToken(0)
+	n.ask(shop.Token, "PUT", "/v1/kv/photo", strings.Repeat("x", 300<<10), nil)
+	committed := make([]atomic.Int32, jobs)
+	for job := range jobs {
+		var ops []string
+		for i := range 7 {
+			ops = append(ops, fmt.Sprintf(`{"op":"put","key":"j%d/%d","value":"%s"}`, job, i, strings.Repeat("x", 1<<20)))
+		}
+		token, body := n.createToken(1500), `{"then":[`+strings.Join(ops, ",")+`]}`
+		defer inLoops(callers, func(int) {
+			if status := n.ask(token.Token, "POST", api.PathTxn, body, nil); status >= 400 {
+				time.Sleep(time.Second)
+			} else {
+				committed[job].Add(1)
+			}
+		})()
+		time.Sleep(300 * time.Millisecond)
+	}
+	failed, slowest := 0, time.Duration(0)
+	for range 20 {
+		time.Sleep(330 * time.Millisecond)
+		began := time.Now()
+		if n.ask(shop.Token, "GET", "/v1/kv/photo", "", nil) != http.StatusOK {
+			failed++
+		}
+		slowest = max(slowest, time.Since(began))
+	}
+	if failed > 0 || slowest > 250*time.Millisecond {
+		t.Errorf("%d of 20 gets of 300 KiB by another token have failed, and they took up to %v", failed, slowest)
+	}
+	for job := range committed { // the limit allows one at once, and one after 6 s
+		if got := committed[job].Load(); got != 2 {
+			t.Errorf("job %d has committed %d transactions, want 2", job, got)
+		}
+	}
 }

@@ -350,6 +350,34 @@ func TestRenewalsNeverWaitButCountTowardsTheLimit(t *testing.T) {
 	})
 }
 
+// The client has a limit of 100, and has just started a request of 600.
+func TestAwaitAllowance(t *testing.T) {
+	for _, c := range []struct {
+		name                 string
+		patience, liftAfter  time.Duration
+		want                 time.Duration
+		wantRefusalForALimit bool
+	}{
+		{"the debt is paid", time.Minute, time.Hour, 5 * time.Second, false},
+		{"the limit is lifted", time.Minute, 1500 * time.Millisecond, 2 * time.Second, false},
+		{"too little time", 4 * time.Second, time.Hour, refusalPause, true},
+		{"no time", -time.Second, time.Hour, 0, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newGate()
+				g.SetLimit(token("job"), 100)
+				enter(t, g, "job", 600).End(600)
+				defer time.AfterFunc(c.liftAfter, func() { g.SetLimit(token("job"), 0) }).Stop()
+				waited, err := g.AwaitAllowance(t.Context(), token("job"), c.patience)
+				if _, refused := errors.AsType[*LimitError](err); waited.Round(time.Millisecond) != c.want || refused != c.wantRefusalForALimit {
+					t.Errorf("got %v after %v", err, waited)
+				}
+			})
+		})
+	}
+}
+
 func TestEndingTwicePanics(t *testing.T) {
 	s := enter(t, newGate(), "app", 1)
 	s.End(1)

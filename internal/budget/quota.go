@@ -12,7 +12,8 @@ import (
 // A body keeps its memory while its request waits for admission, or for the limit of its token. If the bodies of one client could fill a
 // pool, all other clients would wait at that one's pace. So a body first takes its bytes from the quota of its client. Quotas lie in
 // three quarters of the pool, and each has two thirds of what the others leave of that. So a lone client gets half of the pool, and a new
-// one always finds room. As in any pool, a single body may exceed a quota that is nearly free.
+// one always finds room. As in any pool, a single body may exceed a quota that is nearly free. Three such bodies could fill the
+// pool, so each waits for the limit of its token before it takes any memory.
 
 // ErrQuota is the ErrExhausted that is returned when other bodies of the same client fill its quota. If the client has a limit,
 // those wait for it, and the error also wraps an *admission.LimitError.
@@ -45,7 +46,10 @@ func (c *Claim) WaitForBody(ctx context.Context, n int64, timeout time.Duration)
 		if b.WaitWithin(ctx, c.Bytes()+n-b.Bytes(), timeout) != nil {
 			return quotaError(ctx)
 		}
-		if timeout > 0 { // both waits together may take three quarters of it
+		if timeout > 0 { // all waits together may take three quarters of it
+			if b.Bytes() > b.Pool.capacity() && traffic.Of(ctx).AwaitAllowance(ctx, timeout/4*3-time.Since(began)) != nil {
+				return quotaError(ctx)
+			}
 			timeout = max(timeout-time.Since(began)/3*4, 1)
 		}
 	}

@@ -33,12 +33,26 @@ func (r *Request) Admit(ctx context.Context, kind admission.Kind, known Keys, ti
 	work := float64(r.work.Load())/workScale + known.work()
 	request := admission.Request{Client: r.Sender.Client(), Name: r.Sender.Alias, Kind: kind, Work: work, Timeout: timeout}
 	share, waited, err := r.Board.Gate.Enter(ctx, &request)
+	r.noteAdmissionWait(waited)
+	r.share.Store(share)
+	return waited, err
+}
+
+// AwaitAllowance is admission.Gate.AwaitAllowance for a request that has not started. Otherwise it does nothing.
+func (r *Request) AwaitAllowance(ctx context.Context, patience time.Duration) error {
+	if r == nil || r.Board == nil || r.Board.Gate == nil || r.share.Load() != nil {
+		return nil
+	}
+	waited, err := r.Board.Gate.AwaitAllowance(ctx, r.Sender.Client(), patience)
+	r.noteAdmissionWait(waited)
+	return err
+}
+
+func (r *Request) noteAdmissionWait(waited time.Duration) {
 	if waited > 0 {
 		r.waits.Or(uint32(Admission))
 		r.Board.add(&r.Sender, Usage{Waited: waited.Seconds()})
 	}
-	r.share.Store(share)
-	return waited, err
 }
 
 // End ends what Admit has begun, and reports the work that was counted since the last call.
