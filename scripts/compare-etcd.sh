@@ -50,6 +50,7 @@
 #
 # For scale, --nodes lists the clusters (default 3,6,9,3x3; the last is three clusters of three nodes at once). Each node gets
 # --share of a core (default 0.15) and --clients (default 32). --commit runs in the first cluster and in the largest.
+# With --partitions 1 only the first cluster runs, since one partition cannot use more nodes.
 #
 # --rows selects rows of goals, from put,get,transfer,add,read16,write16,event,large,partitions,many; scale has the first four.
 # All but many take about 5 minutes together.

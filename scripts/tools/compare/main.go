@@ -30,7 +30,7 @@ type config struct {
 	share      float64       // of a core, for each node of the table scale
 	quota      float64       // of a core, for each node of the tables with shops; 0: no limit
 	clients    []int         // numbers of clients; nil: those of each table
-	partitions []int         // of ringkv in the tables goals and shop
+	partitions []int         // of ringkv in the tables goals, shop and scale
 	shapes     []shape       // nil: those of each table
 	deadline   time.Duration // of a call through the Go SDK or Python, in the tables with shops; 0: the client's default
 	cores      int           // GOMAXPROCS of the nodes of the tables floods and work; 0: the default
@@ -72,7 +72,7 @@ func run(ctx context.Context) error {
 	flag.Float64Var(&cfg.quota, "quota", 0, "share of a core for each node of the tables without etcd; 0: no limit")
 	flag.Func("clients", "numbers of clients, separated by commas; in the table scale for each node", setNumbers(&cfg.clients))
 	cfg.partitions = []int{partitions, 1}
-	flag.Func("partitions", "of ringkv in the tables goals and shop: 64, 1 or both, separated by a comma", setNumbers(&cfg.partitions))
+	flag.Func("partitions", "of ringkv in the tables goals, shop and scale: 64, 1 or both, separated by a comma", setNumbers(&cfg.partitions))
 	flag.DurationVar(&cfg.deadline, "deadline", 0, "of a call in the tables crowds, callers and hotkeys; 0: the client's default")
 	flag.IntVar(&cfg.cores, "cores", 0, "GOMAXPROCS of the nodes of the tables floods and work; 0: the default")
 	flag.StringVar(&cfg.postgres, "postgres", "", "directory of PostgreSQL's programs; none: do not measure it")
