@@ -136,7 +136,8 @@ func (l *Limiter) EndWatch(c *Open) {
 
 // makeRoom has a connection closed for c, and reports whether it has found one. The client with the most connections loses an idle one,
 // or else a watch, and c replaces it. It loses no watch to another of its own, because that would return and end the next one. If that
-// client has neither, any idle connection is closed, and its place is free for all.
+// client has neither, any idle connection is closed, and its place is free for all. But a client that has half of all places closes none of
+// another client. Otherwise its requests that wait for a place would keep closing the pools of all others.
 func (l *Limiter) makeRoom(c *Open, closeIdle CloseIdle) bool {
 	l.mu.Lock()
 	most := l.most(func(o *owner) int { return o.conns })
@@ -152,8 +153,9 @@ func (l *Limiter) makeRoom(c *Open, closeIdle CloseIdle) bool {
 		c.replaces = true
 		l.serveWaiting()
 	}
+	hasHalf := most.id == c.request.Client && most.conns >= l.clientLimit/2
 	l.mu.Unlock()
-	return closed || closeIdle(IsClient)
+	return closed || !hasHalf && closeIdle(IsClient)
 }
 
 // Largest returns the client with the most connections, and their number.
