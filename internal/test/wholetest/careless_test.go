@@ -9,6 +9,8 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
+	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +19,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/seed"
@@ -32,7 +35,14 @@ type careless struct {
 	fsync          time.Duration
 }
 
-var carelessKinds = []string{"put", "get", "list", "transaction", "batched put", "batched transaction", "redis"}
+var (
+	// connectionKinds want more connections than the node has.
+	connectionKinds = []string{"lock waiter", "busy pool", "forgotten watch"}
+	carelessKinds   = append([]string{"put", "get", "list", "transaction", "batched put", "batched transaction", "redis"}, connectionKinds...)
+)
+
+// stuckLocks is the number of locks for which the lock waiters wait.
+const stuckLocks = 8
 
 // drawCareless takes the kinds in turn, so that a few seeds have them all.
 func drawCareless(n uint64) careless {
@@ -46,6 +56,10 @@ func drawCareless(n uint64) careless {
 		fsync:         pick(rng, 5*time.Millisecond, 5*time.Millisecond, 40*time.Millisecond),
 	}
 	c.callers = min(c.callers, 512<<20/c.bytes) // each keeps copies of its value in the memory of this process
+	if slices.Contains(connectionKinds, c.kind) {
+		c.bytes = 100
+		c.callers = budget.New(512<<20).Connections + pick(rng, 0, 100, 1000)
+	}
 	return c
 }
 
@@ -89,12 +103,26 @@ func (c careless) play(w *world) {
 	w.must(err)
 	lock, err := program.Lock(ctx, healthy+"leader", client.LockTTL(ttl))
 	w.must(err)
+	for i := range stuckLocks {
+		_, err := program.Lock(ctx, fmt.Sprint(own, "stuck", i), client.LockTTL(10*time.Minute))
+		w.must(err)
+	}
 	w.checkOtherToken(other, healthy) // the node learns the token before its partition may be lost
 	if c.lostPartition {
 		w.kill(w.nodes[3], false)
 		w.kill(w.nodes[4], false)
 	}
-	defer repeatRequests(w, c.callers, c.sender(w, token, own))()
+	if has(connectionKinds, c.kind) {
+		defer repeatRequests(w, c.callers, c.connectionHolder(w, token, own, healthy))()
+		w.must(w.await(func() error {
+			if text := w.healthText(w.nodes[0]); !strings.Contains(text, "n1 refused connections to the client careless.") {
+				return fmt.Errorf("health does not name the client: %s", text)
+			}
+			return nil
+		}))
+	} else {
+		defer repeatRequests(w, c.callers, c.sender(w, token, own))()
+	}
 	var others sync.WaitGroup
 	for range lasts / time.Second * 2 {
 		others.Go(func() { w.checkOtherToken(other, healthy) })
@@ -188,13 +216,71 @@ func (c careless) sender(w *world, token, prefix string) func(context.Context, i
 	}
 }
 
-// dialRedisWith returns a connection to the first node that ends with ctx.
-func (w *world) dialRedisWith(ctx context.Context, token string) net.Conn {
-	plain, err := w.net.Host(clientIP(1)).Dial(w.t.Context(), w.nodes[0].addr(redisPort))
+// connectionHolder is sender for callers that each keep a connection in use. They begin one after the other, a millisecond apart.
+func (c careless) connectionHolder(w *world, token, own, healthy string) func(context.Context, int) {
+	conns, addr := make([]net.Conn, c.callers), w.nodes[0].http()
+	if c.kind == "forgotten watch" {
+		addr = w.nodes[0].addr(redisPort)
+	}
+	began := time.Now()
+	return func(ctx context.Context, i int) {
+		if conns[i] == nil {
+			time.Sleep(time.Until(began.Add(time.Duration(i) * time.Millisecond)))
+			conns[i] = w.dialTLS(ctx, addr)
+		}
+		var err error
+		switch c.kind {
+		case "lock waiter":
+			body := fmt.Sprintf(`{"owner":"w%d","ttl":"10s","wait":"10m"}`, i)
+			err = sendOn(ctx, conns[i], token, http.MethodPost, fmt.Sprint(api.PathLocks, "/", url.PathEscape(own), "stuck", i%stuckLocks), body)
+		case "busy pool":
+			err = sendOn(ctx, conns[i], token, http.MethodGet, "/v1/kv/"+url.PathEscape(own)+"read", "")
+		case "forgotten watch":
+			if err = redisCommand(conns[i], []byte("AUTH"), []byte(token)); err != nil {
+				break
+			}
+			if redisCommand(conns[i], []byte("WATCH"), []byte(healthy+"watched")) == nil {
+				<-ctx.Done()
+			}
+		default:
+			panic(c.kind)
+		}
+		if err != nil {
+			_ = conns[i].Close()
+			conns[i] = nil
+		}
+		time.Sleep(800 * time.Millisecond) // too short for the connection to count as idle
+	}
+}
+
+// sendOn sends an HTTP request, and reads the response. It returns an error only if the connection is broken.
+func sendOn(ctx context.Context, conn net.Conn, token, method, path, body string) error {
+	r, err := http.NewRequestWithContext(ctx, method, "https://node"+path, strings.NewReader(body))
+	if err != nil {
+		panic(err)
+	}
+	r.Header.Set("Authorization", "Bearer "+token)
+	if err := r.Write(conn); err != nil {
+		return err
+	}
+	resp, err := http.ReadResponse(bufio.NewReader(conn), r)
+	if err != nil {
+		return err
+	}
+	return resp.Body.Close()
+}
+
+// dialTLS returns a connection of the careless client that ends with ctx.
+func (w *world) dialTLS(ctx context.Context, addr string) net.Conn {
+	plain, err := w.net.Host(clientIP(1)).Dial(w.t.Context(), addr)
 	w.must(err)
 	context.AfterFunc(ctx, func() { _ = plain.Close() })
-	cfg := secret.ClientTLS([]secret.Secret{w.secret})
-	conn := tls.Client(plain, cfg)
+	return tls.Client(plain, secret.ClientTLS([]secret.Secret{w.secret}))
+}
+
+// dialRedisWith returns a connection to the first node that ends with ctx.
+func (w *world) dialRedisWith(ctx context.Context, token string) net.Conn {
+	conn := w.dialTLS(ctx, w.nodes[0].addr(redisPort))
 	if err := redisCommand(conn, []byte("AUTH"), []byte(token)); err != nil && ctx.Err() == nil {
 		w.fail("AUTH: %v", err)
 	}
