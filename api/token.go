@@ -17,6 +17,9 @@ type Token struct {
 
 	ExpiresInMs int64 `json:"expires_in_ms,omitempty"` // 0: it does not expire
 	MaxWork     int64 `json:"max_work,omitempty"`      // units of work a second that each node allows it; 0: no limit
+
+	// Backup allows backups, backups of changes and the reports of archives. A backup contains all keys, whatever Read says.
+	Backup bool `json:"backup,omitempty"`
 }
 
 // TokenRequest is the body of POST /v1/auth/tokens.
@@ -29,6 +32,7 @@ type TokenRequest struct {
 	TTL     string   `json:"ttl,omitempty"`      // a Go duration such as "720h"; "" for a token that does not expire
 	MaxWork int64    `json:"max_work,omitempty"` // as in Token
 	Append  []string `json:"append,omitempty"`   // as in Token; it needs feature level 15
+	Backup  bool     `json:"backup,omitempty"`   // as in Token; it needs feature level 17
 }
 
 // TokenLimitPath follows PathTokens and the id of a token in the path of its limit.

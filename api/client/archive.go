@@ -14,7 +14,7 @@ import (
 
 // Changes backs up the keys that have changed since a position: position_b64 in the header of an earlier backup, or of earlier changes.
 // The stream is like that of Backup, in format 2. The call waits as long as it takes to keep writers running 98% of the time. It needs
-// the right admin. Errors: *Error, with ErrCursorTooOld if only a full backup helps, ErrOtherHistory, ErrUpgradePending.
+// the permission backup. Errors: *Error, with ErrCursorTooOld if only a full backup helps, ErrOtherHistory, ErrUpgradePending.
 func (c *Client) Changes(ctx context.Context, since []byte) (io.ReadCloser, error) {
 	body, err := json.Marshal(api.ChangesRequest{Since: since})
 	if err != nil {
@@ -28,7 +28,7 @@ func (c *Client) Changes(ctx context.Context, since []byte) (io.ReadCloser, erro
 }
 
 // ReportArchive records that the last moment which an archive can restore is lag ago. The lag then grows with time, and beyond maxLag
-// the cluster warns, until the next report or ForgetArchive. It needs the right admin. Errors: *Error.
+// the cluster warns, until the next report or ForgetArchive. It needs the permission backup. Errors: *Error.
 func (c *Client) ReportArchive(ctx context.Context, name string, lag, maxLag time.Duration) error {
 	return c.ReportArchiveProblem(ctx, name, lag, maxLag, "")
 }

@@ -16,7 +16,8 @@ import (
 )
 
 // Backup backs up the keys with a prefix, or with "" the whole cluster, as of one moment. The caller reads the stream to its end and
-// closes it. It ends with a manifest, without which Restore refuses it. ctx applies to the whole stream. Errors: *Error.
+// closes it. It ends with a manifest, without which Restore refuses it. ctx applies to the whole stream. It needs the permission
+// backup. Errors: *Error.
 func (c *Client) Backup(ctx context.Context, prefix string) (_ io.ReadCloser, err error) {
 	ctx, o := c.observe(ctx, "backup", prefix)
 	defer o.end(&err)

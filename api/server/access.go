@@ -72,6 +72,7 @@ type right uint8
 const (
 	rightAdmin   right = iota // everything
 	rightMonitor              // the state of the cluster, without keys
+	rightBackup               // backups, and what else an archiver sends
 	rightAny                  // any valid token
 	rightKeys                 // depends on the keys: the handler calls mayRead, mayWrite and the like
 )
@@ -84,10 +85,12 @@ func authorize(need right, handle echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		sender := senderOf(c.Request())
 		switch {
-		case sender == nil, sender.Admin, need == rightMonitor && sender.Monitor:
+		case sender == nil, sender.Admin, need == rightMonitor && sender.Monitor, need == rightBackup && sender.Backup:
 			return handle(c)
 		case need == rightMonitor:
 			return missingRight(sender, "monitor")
+		case need == rightBackup:
+			return fmt.Errorf("%w: use a token from ringkv token create NAME --backup", missingRight(sender, "backup"))
 		}
 		return missingRight(sender, "admin")
 	}

@@ -94,7 +94,7 @@ func (m *routeMetrics) observe(status int, took time.Duration) {
 func (m *metrics) loadOf(method string, r *route, monitor Monitor) *routeMetrics {
 	load := m.route(method, r.path)
 	writes := isWrite(method) || r.path == api.PathStandby // even a GET of the standby appends to the raft logs
-	load.admin, load.traced = writes && r.right == rightAdmin, r.right == rightKeys
+	load.admin, load.traced = writes && (r.right == rightAdmin || r.right == rightBackup), r.right == rightKeys
 	if monitor != nil && r.right == rightKeys && r.path != api.PathWatch && !strings.HasPrefix(r.path, api.PathBatch) { // a batch counts its operations
 		load.recorder, load.timed = monitor.Recorder(), r.path == keyPath || r.path == api.PathTxn
 	}

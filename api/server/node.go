@@ -217,9 +217,12 @@ func (n node) idKeys() txn.IDKeys { return txn.IDKeys{Cluster: n.ClusterID(), Pr
 
 func (n node) CreateToken(ctx context.Context, hash [32]byte, t api.Token, ttl time.Duration) (api.Token, error) {
 	rights := cluster.TokenRights{
-		Name: t.Name, Read: t.Read, Write: t.Write, Append: t.Append, Monitor: t.Monitor, Admin: t.Admin, MaxWork: t.MaxWork,
+		Name: t.Name, Read: t.Read, Write: t.Write, Append: t.Append, Monitor: t.Monitor, Admin: t.Admin, MaxWork: t.MaxWork, Backup: t.Backup,
 	}
 	created, err := n.Node.CreateToken(ctx, hash, rights, ttl)
+	if t.Backup {
+		return nodeToken(&created), nodeErrorOf("a token with the permission to back up", err)
+	}
 	if len(t.Append) > 0 {
 		return nodeToken(&created), nodeErrorOf("a token with the permission to append", err)
 	}
@@ -256,7 +259,7 @@ func (n node) RevokeToken(ctx context.Context, id string) error {
 func nodeToken(t *cluster.Token) api.Token {
 	token := api.Token{
 		ID: t.ID, Name: t.Name, Read: orEmpty(t.Read), Write: orEmpty(t.Write), Append: t.Append, Monitor: t.Monitor, Admin: t.Admin,
-		MaxWork: t.MaxWork,
+		MaxWork: t.MaxWork, Backup: t.Backup,
 	}
 	if t.TTL > 0 {
 		token.ExpiresInMs = api.TTLMillis(t.TTL)

@@ -1702,7 +1702,7 @@ paths:
       description: |
         The body is one stream, which ends with a manifest. Without it the backup was interrupted, and is refused by a restore.
         The format is in docs/backup-format.md. While a restore is incomplete, the answer is 503 `restoring`. Without `prefix`, the
-        header of the stream has `position_b64`, for `POST /v1/admin/changes`.
+        header of the stream has `position_b64`, for `POST /v1/admin/changes`. It needs the permission `backup`.
       parameters:
         - name: prefix
           in: query
@@ -1728,7 +1728,7 @@ paths:
       description: |
         The body is a stream like that of a backup, in format 2 of docs/backup-format.md. It is as of one point in time before its header,
         which contains the position for the next request. The node first waits until writers have run for 49 times as long as the last
-        such request has delayed them: usually under a second, and at most 110 s.
+        such request has delayed them: usually under a second, and at most 110 s. It needs the permission `backup`.
       requestBody:
         required: true
         content:
@@ -1796,7 +1796,7 @@ paths:
         The lag grows by the wall clock until the next report. Every node exports it as `ringkv_archive_lag_seconds`, and beyond
         `max_lag_ms` health warns `archive_behind`. A cluster knows up to 64 archives.
         A report with a `problem` and a lag of at least `max_lag_ms` does not lower the lag: its archiver may not know the last
-        restore point.
+        restore point. A report needs the permission `backup`.
       requestBody:
         required: true
         content:
@@ -1841,7 +1841,7 @@ paths:
       operationId: forgetArchive
       tags: [cluster]
       summary: End the warning and the metric of an archive
-      description: The files of the archive stay. An archiver that still runs reports it again.
+      description: The files of the archive stay. An archiver that still runs reports it again. It needs the permission `admin`.
       responses:
         "204": {description: The cluster has forgotten the archive.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
@@ -3338,6 +3338,11 @@ components:
             Prefixes of journals to which the bearer may append, without `read` and `write`. Without `write`, an append with a `ttl`, or to
             a key that ends in `/` and 19 digits, returns 403. It needs feature level 15.
         monitor: {type: boolean, description: Metrics and moves.}
+        backup:
+          type: boolean
+          description: >-
+            Backups, backups of changes, and the reports of archives. A backup contains all keys, whatever `read` says. It needs feature
+            level 17.
         admin: {type: boolean, description: Everything.}
         ttl: {type: string, description: "A duration such as 720h; without it, the token does not expire."}
         max_work: {$ref: "#/components/schemas/MaxWork"}
@@ -3362,6 +3367,7 @@ components:
         write: {type: array, items: {type: string}}
         append: {type: array, items: {type: string}}
         monitor: {type: boolean}
+        backup: {type: boolean}
         admin: {type: boolean}
         expires_in_ms: {type: integer}
         max_work: {$ref: "#/components/schemas/MaxWork"}

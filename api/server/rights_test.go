@@ -18,12 +18,13 @@ import (
 
 // The names of the tokens that have a right. All requests of the table are for keys that begin with a/.
 const (
-	anyToken  = "other read write both append read+append write+append monitor admin"
-	readers   = "read both read+append admin"
+	anyToken  = "other read write both append read+append write+append monitor backup read+backup admin"
+	readers   = "read both read+append read+backup admin"
 	writers   = "write both write+append admin"
 	readWrite = "both admin"
 	appenders = "both append read+append write+append admin"
 	monitors  = "monitor admin"
+	archivers = "backup read+backup admin"
 	admins    = "admin"
 )
 
@@ -34,7 +35,7 @@ func withTokensOfAllKinds() server.Option {
 	for name, token := range map[string]api.Token{
 		"other": {Read: other, Write: other, Append: other}, "read": {Read: own}, "write": {Write: own}, "both": {Read: own, Write: own},
 		"append": {Append: own}, "read+append": {Read: own, Append: own}, "write+append": {Write: own, Append: own},
-		"monitor": {Monitor: true}, "admin": {Admin: true},
+		"monitor": {Monitor: true}, "backup": {Backup: true}, "read+backup": {Read: own, Backup: true}, "admin": {Admin: true},
 	} {
 		token.ID, token.Name = name, name
 		stored.byKey[sha256.Sum256([]byte(name))] = token
@@ -130,16 +131,17 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 		monitors: {
 			"GET " + api.PathMoves, "GET " + api.PathProblems, "GET " + api.PathStats, "GET " + api.PathHot, "POST " + api.PathPlan, "GET /metrics",
 		},
+		archivers: {"POST /v1/admin/backup", "POST /v1/admin/changes", "PUT /v1/admin/archives/{name}"},
 		admins: {
 			"POST /v1/admin/nodes/{id}/drain", "DELETE /v1/admin/nodes/{id}/drain", "POST /v1/admin/nodes/{id}/remove", "PUT " + api.PathReplicas,
 			"POST " + api.PathRegroup,
 			"POST /v1/admin/upgrade/hold", "DELETE /v1/admin/upgrade/hold", "POST /v1/admin/upgrade/finish",
 			"GET /v1/admin/lost", "DELETE /v1/admin/lost/{id}", "GET /v1/auth/tokens", "POST /v1/auth/tokens", "DELETE /v1/auth/tokens/{id}",
 			"PUT /v1/auth/tokens/{id}/limit",
-			"POST /v1/admin/changes", "PUT /v1/admin/archives/{name}", "DELETE /v1/admin/archives/{name}",
+			"DELETE /v1/admin/archives/{name}",
 			"GET " + api.PathStandby, "POST " + api.PathStandby, "PUT " + api.PathStandby, "POST " + api.PathPromote,
 			"PUT " + api.PathSuspension, "DELETE " + api.PathSuspension,
-			"POST /v1/admin/backup", "POST /v1/admin/restore", "DELETE /v1/admin/restore", "GET " + api.PathDiagnostics, "GET " + api.PathProfile,
+			"POST /v1/admin/restore", "DELETE /v1/admin/restore", "GET " + api.PathDiagnostics, "GET " + api.PathProfile,
 		},
 	} {
 		for _, operation := range operations {
@@ -248,6 +250,8 @@ func TestTokenIsCreatedAsAskedForOrNotAtAll(t *testing.T) {
 		{`{"admin":true}`, 0},
 		{`{"name":"x","append":["a"]}`, http.StatusServiceUnavailable},
 		{`{"name":"x","append":[]}`, 0},
+		{`{"name":"x","backup":true}`, http.StatusServiceUnavailable},
+		{`{"name":"x","backup":false}`, 0},
 		{`{"name":"x","read":["a"],"append":[` + strings.Repeat(`"a",`, api.MaxTokenPrefixes-1) + `"a"]}`, 0},
 		{`{"name":"x","append":["` + strings.Repeat("a", api.MaxKeyBytes+1) + `"]}`, http.StatusRequestEntityTooLarge},
 		{`{"name":"` + strings.Repeat("x", api.MaxTokenNameBytes+1) + `","admin":true}`, 0},

@@ -123,7 +123,7 @@ func (h *tokenHandler) create(ctx context.Context, c echo.Context) error {
 	text := "rkv-" + base64.RawURLEncoding.EncodeToString(random[:])
 	token := api.Token{
 		Name: req.Name, Read: orEmpty(req.Read), Write: orEmpty(req.Write), Append: req.Append, Monitor: req.Monitor, Admin: req.Admin,
-		MaxWork: req.MaxWork,
+		MaxWork: req.MaxWork, Backup: req.Backup,
 	}
 	if token, err = h.tokens.CreateToken(ctx, sha256.Sum256([]byte(text)), token, ttl); err != nil {
 		return err
@@ -146,8 +146,8 @@ func decodeTokenRequest(body []byte) (api.TokenRequest, error) {
 	case len(prefixes) > api.MaxTokenPrefixes:
 		detail := fmt.Sprintf("must have up to %d prefixes together", api.MaxTokenPrefixes)
 		return req, &api.InvalidError{Where: "read, write and append", Detail: detail}
-	case len(prefixes) == 0 && !req.Monitor && !req.Admin:
-		return req, &api.InvalidError{Where: "body", Detail: "grants no permission: set read, write, append, monitor or admin"}
+	case len(prefixes) == 0 && !req.Monitor && !req.Backup && !req.Admin:
+		return req, &api.InvalidError{Where: "body", Detail: "grants no permission: set read, write, append, monitor, backup or admin"}
 	}
 	for _, prefix := range prefixes {
 		if err := checkLimit("prefix", len(prefix), api.MaxKeyBytes); err != nil {

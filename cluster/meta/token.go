@@ -18,6 +18,7 @@ type Token struct {
 	Monitor bool     `json:"monitor,omitempty"`
 	Admin   bool     `json:"admin,omitempty"`
 	MaxWork int64    `json:"max_work,omitempty"` // units of work a second at each node, 0 for no limit; since feature.TokenLimits
+	Backup  bool     `json:"backup,omitempty"`   // since feature.BackupTokens
 }
 
 // Encode returns the stored form of a token that has no end by the wall clock.

@@ -91,6 +91,7 @@ const (
 	Goodbyes        Level = 17 // a node that stops tells each caller which of its calls it has not handled
 	ReportedCopies  Level = 17 // a leader reports the members that receive a raft snapshot
 	ShortageReports Level = 17 // a node reports the clients that it has refused connections
+	BackupTokens    Level = 17 // tokens may have the permission to back up; older nodes would refuse their backups
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

@@ -26,6 +26,6 @@ export const mayWrite = key => within(rights.self?.write, key);
 export function who() {
   const self = rights.self;
   if (!self) return '';
-  const right = self.admin ? 'admin' : self.monitor ? 'monitor' : '';
+  const right = self.admin ? 'admin' : self.backup ? 'backup' : self.monitor ? 'monitor' : '';
   return self.name === self.id ? self.name : [self.name, right].filter(Boolean).join(', ');
 }

@@ -101,7 +101,7 @@ func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, t
 	if err := cmp.Or(t.checkSuspension(), t.checkLimit(token.MaxWork)); err != nil {
 		return Token{}, err
 	}
-	if len(token.Append) > 0 && t.cfg.Level() < feature.AppendTokens {
+	if len(token.Append) > 0 && t.cfg.Level() < feature.AppendTokens || token.Backup && t.cfg.Level() < feature.BackupTokens {
 		return Token{}, keys.ErrUpgradePending
 	}
 	value, err := encodeToken(token, ttl)
