@@ -84,7 +84,7 @@ var emptyFlags = map[string]struct {
 	"token":           {},
 	"token create": {
 		args: "shop --monitor", emptyArgs: []int{0},
-		refused: "monitor admin ttl max-work json" + clientFlags + credentialFlags, all: "read write append",
+		refused: "monitor backup admin ttl max-work json" + clientFlags + credentialFlags, all: "read write append",
 	},
 	"token limit":    {args: "0000000000000001 --max-work=1", refused: "max-work" + clientFlags + credentialFlags},
 	"token revoke":   {args: "0000000000000001", refused: clientFlags + credentialFlags},

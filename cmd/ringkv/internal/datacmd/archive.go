@@ -81,7 +81,7 @@ func (a *app) archiveRunCommand() *cobra.Command {
 		Short: "Keep an archive up to date",
 		Long: `Keep an archive up to date, until Ctrl-C or SIGTERM. Run this command at a
 different site than the cluster, and name several nodes. It needs the permission
-"admin".
+"backup", from "ringkv token create NAME --backup".
 
 The archiver continues an existing archive, and retries whatever fails. The
 cluster's health warns when the archive is more than --max-lag behind.
@@ -155,7 +155,8 @@ func (a *app) archiveForgetCommand() *cobra.Command {
 		Short: "Clear the warning about an archive that is no longer kept",
 		Long: `Make the cluster forget an archive. This clears its warning and its metric. NAME
 is the --name of its archiver. Stop the archiver first, or it reports the
-archive again. The files of the archive are not changed.`,
+archive again. The files of the archive are not changed. This command needs the
+permission "admin".`,
 		Example: cli.Examples("ringkv archive forget default"),
 		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {

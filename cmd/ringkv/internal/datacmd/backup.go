@@ -22,6 +22,7 @@ func (a *app) backupCommand() *cobra.Command {
 		Long: `Write everything that the cluster stores to a file, or with - to standard
 output: keys, idempotency keys and access tokens. The backup is a consistent
 snapshot of the whole cluster. Clients can read and write while it is taken.
+It needs the permission "backup", from "ringkv token create NAME --backup".
 
 FILE is replaced only when the backup is complete. Symbolic links are followed.
 If the command fails while it writes to standard output, a pipe or a device, do

@@ -44,13 +44,16 @@ cluster stores only its hash. A prefix of "" permits all keys.
 
 With --append and without --write, a token can add entries to journals, but
 cannot change, delete or expire them. An append adds 1 to whatever number its
-key has and returns the sum, so keep balances outside of that prefix.`,
+key has and returns the sum, so keep balances outside of that prefix.
+
+With --backup, a token can run "ringkv backup" and "ringkv archive run". It
+cannot write or restore keys, but it can read all of them through a backup.`,
 		Example: cli.Examples("ringkv token create shop --read shop/ --write shop/ --ttl 720h > shop.token",
-			"ringkv token create till --append ledger/ > till.token"),
+			"ringkv token create till --append ledger/ > till.token", "ringkv token create archiver --backup > archive.token"),
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(r.Read)+len(r.Write)+len(r.Append) == 0 && !r.Monitor && !r.Admin {
-				return cli.UsageError(cmd, errors.New("the token would have no permission: add --read, --write, --append, --monitor or --admin"))
+			if len(r.Read)+len(r.Write)+len(r.Append) == 0 && !r.Monitor && !r.Backup && !r.Admin {
+				return cli.UsageError(cmd, errors.New("the token would have no permission: add --read, --write, --append, --monitor, --backup or --admin"))
 			}
 			if slices.Contains(r.Read, "") {
 				a.Note("--read is empty, so the token may read every key")
@@ -78,6 +81,7 @@ key has and returns the sum, so keep balances outside of that prefix.`,
 	cmd.Flags().StringArrayVar(&r.Write, "write", nil, "prefix of keys and locks that the token may write; repeatable")
 	cmd.Flags().StringArrayVar(&r.Append, "append", nil, "prefix of journals to which the token may append; repeatable")
 	cmd.Flags().BoolVar(&r.Monitor, "monitor", false, "allow the token to read metrics and health")
+	cmd.Flags().BoolVar(&r.Backup, "backup", false, "allow the token to take backups of all data, and to run an archiver")
 	cmd.Flags().BoolVar(&r.Admin, "admin", false, "grant all permissions")
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until the token expires (default: never)")
 	cmd.Flags().Var((*maxWork)(&r.MaxWork), "max-work", "units of work a second that each node allows the token (default: no limit)")
@@ -118,6 +122,9 @@ func tokenLine(t *api.Token) string {
 	var rights []string
 	if t.Monitor {
 		rights = append(rights, "monitor")
+	}
+	if t.Backup {
+		rights = append(rights, "backup")
 	}
 	if t.Admin {
 		rights = append(rights, "admin")
