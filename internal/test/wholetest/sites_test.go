@@ -60,6 +60,7 @@ type siteArchive struct {
 	source *world
 	dir    string
 	target archive.Target
+	token  string // of the archiver; "" for the operator's
 }
 
 func (w *world) newArchive() *siteArchive {
@@ -75,7 +76,8 @@ func (w *world) logger(name string) *slog.Logger { return w.Logger(name, new(ato
 // start starts the archiver, and waits until the archive has a restore point.
 func (a *siteArchive) start() (stop func()) {
 	w := a.source
-	cfg := archive.Config{Settings: a.Settings, Cluster: w.operator(), Target: a.target, Logger: w.logger("archiver"), Now: time.Now}
+	c := w.newClient(w.desk, client.Config{Nodes: w.httpAddrs(), Direct: true, MaxAttempts: 6, Token: a.token})
+	cfg := archive.Config{Settings: a.Settings, Cluster: c, Target: a.target, Logger: w.logger("archiver"), Now: time.Now}
 	stop = sync.OnceFunc(routine.Start(w.t.Context(), func(ctx context.Context) { w.must(archive.Run(ctx, cfg)) }))
 	w.must(w.await(func() error {
 		_, err := a.latest()

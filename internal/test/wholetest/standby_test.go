@@ -82,6 +82,41 @@ func TestFailoverToAStandby(t *testing.T) {
 	})
 }
 
+// A token with only the permission to back up runs the source's archiver. The standby gets that token at its promotion, so the same
+// token then archives the promoted cluster.
+func TestBackupTokenRunsTheArchiveOfAStandby(t *testing.T) {
+	playSource(t, 1, 2, true, func(w *world) {
+		created, err := w.operator().CreateToken(w.within(patience), api.TokenRequest{Name: "archiver", Backup: true})
+		w.must(err)
+		archiveOf := func(site *world) (a *siteArchive, stop func()) {
+			a = site.newArchive()
+			a.token = created.Token
+			return a, a.start()
+		}
+		a, stopArchiver := archiveOf(w)
+		_, err = w.operator().Put(w.within(patience), "wallet", []byte("100")) // after the full backup, so only changes have it
+		w.must(err)
+		standby := w.newSite(1, 1, 2)
+		defer standby.end()
+		defer standby.follow(a, standby.operator())()
+		standby.awaitStandby()
+		w.loseSite()
+		stopArchiver()
+
+		standby.promote(a, archive.PromoteOptions{})
+		if item, err := standby.operator().Get(w.within(patience), "wallet"); err != nil || string(item.Value) != "100" {
+			w.fail("the promoted standby has %+v: %v", item, err)
+		}
+		w.pass(revocationTime) // until health has the promotion
+		if problems := standby.problems(); !slices.Contains(problems, "archive_behind") {
+			w.fail("without an archive the problems are %v", problems)
+		}
+		_, stopArchiver = archiveOf(standby)
+		defer stopArchiver()
+		standby.makeWhole() // only a report of the archiver ends the warning
+	})
+}
+
 // A follower and its node are killed at each moment of a step, and so is the promotion. In between, a second follower sends
 // all its loads late, while the standby's nodes lose their power in turn.
 func TestFailoverAfterKillsAndLateLoads(t *testing.T) {
