@@ -282,14 +282,18 @@ test_fourth() {
 	read_all n1 n2 n3
 }
 
-# test_archiver starts the archiver, deletes a key, and brings it back.
+# test_archiver starts the archiver with a token for backups, deletes a key, and brings it back.
 test_archiver() {
+	local -x ARCHIVE_TOKEN_FILE=$work/archive.token RINGKV_CA=$work/ca.pem
+	inside n1 token create archiver --backup >"$ARCHIVE_TOKEN_FILE"
+	chmod a+r "$ARCHIVE_TOKEN_FILE" "$RINGKV_CA" # for the image's user
 	compose up -d --no-build archiver >"$work/up.log" 2>&1 || die "compose up archiver: $(cat "$work/up.log")"
 	local -r id=$(container archiver)
 	wait_for "$deadline" "the archive's first moment" docker exec "$id" /ringkv archive verify /data/archive
 	local -r moment=$(docker exec "$id" /ringkv archive status /data/archive | awk 'NR == 2 { print $2 }')
 	inside n1 delete --prefix first/ >/dev/null
-	docker exec "$id" /ringkv restore /data/archive --at "$moment" --prefix first/ >"$work/body" 2>&1 || die "restore: $(cat "$work/body")"
+	compose run --rm -T -v "$RINGKV_SECRET_FILE:/secret:ro" archiver restore /data/archive --at "$moment" --prefix first/ \
+		--secret-file /secret >"$work/body" 2>&1 || die "restore: $(cat "$work/body")"
 	read_all n1
 }
 

@@ -114,16 +114,26 @@ inside() {
 	done
 	step "restarted by systemd after SIGSEGV, SIGQUIT and SIGHUP"
 
-	systemd-run --quiet --wait --collect --uid ringkv -p LoadCredential=cluster.secret:/etc/ringkv/cluster.secret \
-		ringkv backup /var/lib/ringkv/test.backup --secret-file "\${CREDENTIALS_DIRECTORY}/cluster.secret" || die "a unit cannot back up"
+	ringkv token create archiver --backup | install -m 640 -g ringkv /dev/stdin /etc/ringkv/archive.token
+	ringkv ca >/etc/ringkv/ca.pem
+	systemd-run --quiet --wait --collect --uid ringkv -E RINGKV_CA=/etc/ringkv/ca.pem -E RINGKV_TOKEN_FILE=/etc/ringkv/archive.token \
+		ringkv backup /var/lib/ringkv/test.backup || die "a unit cannot back up"
 	rm /var/lib/ringkv/test.backup
-	step "backed up by a unit with the secret as a credential"
+	step "backed up by a unit with a token for backups"
 
 	systemd-analyze verify ringkv-archive.service || die "systemd-analyze finds faults in the archiver's unit"
 	echo 'ARCHIVE_FLAGS=--interval 200ms' >>/etc/ringkv/archive.env
 	systemctl enable --quiet --now ringkv-archive || die "the archiver does not start"
 	await_archived first
-	step "archived by the second service"
+	step "archived by the second service, with the secret"
+
+	sed -Ei 's/^#(RINGKV_(SECRET_FILE|CA|TOKEN_FILE)=)/\1/' /etc/ringkv/archive.env
+	mv /etc/ringkv/cluster.secret /tmp
+	systemctl restart ringkv-archive || die "the archiver does not start without the secret"
+	mv /tmp/cluster.secret /etc/ringkv
+	ringkv put token 1 >/dev/null || die "put token"
+	await_archived token
+	step "archived with the token, on a machine without the secret"
 
 	systemd-analyze verify ringkv-standby.service || die "systemd-analyze finds faults in the standby's unit"
 	follow_archive

@@ -111,13 +111,25 @@ func TestReferences(t *testing.T) {
 	}
 }
 
-// TestArchiver shows that the archiver finds the nodes and their secret, and that nothing takes it for a node.
-func TestArchiver(t *testing.T) { checkClient(t, "archiver") }
+// TestArchiver shows that the archiver finds the nodes and its token, lacks the cluster's secret, and that nothing takes it for a node.
+func TestArchiver(t *testing.T) {
+	env, mounted := checkClient(t, "archiver")
+	dir := mounted["ringkv-archive-token"]
+	if env["RINGKV_TOKEN_FILE"] != dir+"/archive.token" || env["RINGKV_CA"] != dir+"/ca.pem" || mounted["ringkv"] != "" {
+		t.Errorf("the archiver has the variables %v and the secrets %v", env, mounted)
+	}
+}
 
-// TestStandby shows the same for the pod that loads a standby.
-func TestStandby(t *testing.T) { checkClient(t, "standby") }
+// TestStandby shows that the pod that loads a standby finds the nodes and their secret, and that nothing takes it for a node.
+func TestStandby(t *testing.T) {
+	env, mounted := checkClient(t, "standby")
+	if want := mounted["ringkv"] + "/cluster.secret"; env["RINGKV_SECRET_FILE"] != want {
+		t.Errorf("the standby reads %s, want %s", env["RINGKV_SECRET_FILE"], want)
+	}
+}
 
-func checkClient(t *testing.T, component string) {
+// checkClient returns the variables of a component's pod, and the path of each secret that it mounts.
+func checkClient(t *testing.T, component string) (env, mounted map[string]string) {
 	m := build(t, component)
 	pod := m.client.Spec.Template
 	for name, s := range m.services {
@@ -128,7 +140,7 @@ func checkClient(t *testing.T, component string) {
 	if !labels.Equals(m.client.Spec.Selector.MatchLabels, pod.Labels) {
 		t.Errorf("the Deployment selects %v, and its pods have %v", m.client.Spec.Selector.MatchLabels, pod.Labels)
 	}
-	env := map[string]string{}
+	env = map[string]string{}
 	for _, v := range pod.Spec.Containers[0].Env {
 		env[v.Name] = v.Value
 	}
@@ -139,7 +151,7 @@ func checkClient(t *testing.T, component string) {
 	if want := strings.Join(nodes, ","); env["RINGKV_NODES"] != want {
 		t.Errorf("the %s asks %s, want %s", component, env["RINGKV_NODES"], want)
 	}
-	mounted := map[string]string{} // the path of each secret
+	mounted = map[string]string{}
 	for _, mount := range pod.Spec.Containers[0].VolumeMounts {
 		i := slices.IndexFunc(pod.Spec.Volumes, func(v core.Volume) bool { return v.Name == mount.Name })
 		if i < 0 {
@@ -147,9 +159,7 @@ func checkClient(t *testing.T, component string) {
 		}
 		mounted[pod.Spec.Volumes[i].Secret.SecretName] = mount.MountPath
 	}
-	if want := mounted["ringkv"] + "/cluster.secret"; env["RINGKV_SECRET_FILE"] != want {
-		t.Errorf("the %s reads %s, want %s", component, env["RINGKV_SECRET_FILE"], want)
-	}
+	return env, mounted
 }
 
 // TestFormation shows what a new cluster needs to form: all pods at once, and names for pods that are not ready yet.

@@ -35,8 +35,10 @@ spec:
         env:
         - name: RINGKV_NODES
           value: ringkv-0.ringkv-nodes:8080,ringkv-1.ringkv-nodes:8080,ringkv-2.ringkv-nodes:8080
-        - name: RINGKV_SECRET_FILE
-          value: /run/secrets/ringkv/cluster.secret
+        - name: RINGKV_TOKEN_FILE
+          value: /run/secrets/token/archive.token
+        - name: RINGKV_CA
+          value: /run/secrets/token/ca.pem
         # An upload holds 16 MiB in memory for each 100 GiB of data.
         resources:
           requests:
@@ -50,16 +52,17 @@ spec:
           capabilities:
             drop: [ALL]
         volumeMounts:
-        - name: secret
-          mountPath: /run/secrets/ringkv
+        - name: token
+          mountPath: /run/secrets/token
           readOnly: true
         - name: archive
           mountPath: /run/secrets/archive
           readOnly: true
       volumes:
-      - name: secret
+      # While this secret is missing, a new pod does not start, so an update leaves the running archiver in place.
+      - name: token
         secret:
-          secretName: ringkv
+          secretName: ringkv-archive-token
           defaultMode: 0440
       - name: archive
         secret:

@@ -14,7 +14,7 @@
 #   kubectl logs -f job/promote-1
 #
 # promote.yaml has the other variables. A failed Job is not retried: create another one, with a new name. After the promotion, replace this
-# component by archiver, with a new target, and run:
+# component by archiver, with its secrets and a new target, and run:
 #
 #   kubectl delete deployment/ringkv-standby cronjob/ringkv-promote
 #
