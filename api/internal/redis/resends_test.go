@@ -33,6 +33,7 @@ var (
 	multiCounts = pattern{"MULTI;HINCRBY h# n 1;EXPIRE h# 6000;EXEC", "HGET h# n"}
 	blindCounts = pattern{"INCR c#", "GET c#"}
 	scripts     = pattern{"EVAL 1 c# | return redis.call('INCR', KEYS[1])", "GET c#"}
+	undeclared  = pattern{"EVAL 0 # | return redis.call('INCR', 'c' .. ARGV[1])", "GET c#"}
 
 	sharingPatterns = []pattern{
 		hashCounts, multiCounts, blindCounts, scripts,
@@ -45,14 +46,18 @@ var (
 	slowPatterns = []pattern{
 		{"SET last# 1;SET last# 2;INCR c#", "GET c#"},
 		{"WATCH h#;MULTI;HINCRBY h# n 1;EXEC", "HGET h# n"},
-		{"EVAL 0 # | return redis.call('INCR', 'c' .. ARGV[1])", "GET c#"},
+		undeclared,
 	}
 )
 
 // drawnPipeline has the commands of a pipeline, and for each the counter that its reply acknowledges.
-type drawnPipeline struct{ commands, counters []string }
+type drawnPipeline struct {
+	commands, counters []string
+	readsUndeclared    bool
+	timeout            time.Duration // 0 means the default of go-redis
+}
 
-// load is workers with the defaults of go-redis, which send pipelines one after the other.
+// load is workers with go-redis and its default retries, which send pipelines one after the other.
 type load struct {
 	workers, rounds int
 	commands        int     // of a pipeline, at least
@@ -74,8 +79,36 @@ func (l *load) draw(rng *rand.Rand, worker int) (p drawnPipeline) {
 		p.commands = append(p.commands, strings.Split(numbers.Replace(pattern.commands), ";")...)
 		p.counters = append(p.counters, make([]string, len(p.commands)-len(p.counters))...)
 		p.counters[len(p.counters)-1] = numbers.Replace(pattern.counter)
+		p.readsUndeclared = p.readsUndeclared || pattern == undeclared
 	}
 	return p
+}
+
+// drawAll returns the pipelines of each worker.
+func (l *load) drawAll(rng *rand.Rand) [][]drawnPipeline {
+	workers := make([][]drawnPipeline, l.workers)
+	for i := range workers {
+		for range l.rounds {
+			workers[i] = append(workers[i], l.draw(rng, i))
+		}
+	}
+	return workers
+}
+
+// leastTimeout is the shortest timeout that docs/redis.md prescribes, and the default of go-redis.
+const leastTimeout = 5 * time.Second
+
+// prescribedTimeout runs a pipeline alone, and returns the timeout that docs/redis.md prescribes for it.
+func (c *testCluster) prescribedTimeout(node int, p drawnPipeline) time.Duration {
+	r := c.dial(node)
+	defer r.Close()
+	began := time.Now()
+	r.doAll(p.commands)
+	took := time.Since(began)
+	if p.readsUndeclared {
+		took *= 3
+	}
+	return max(took+3*time.Second, leastTimeout)
 }
 
 // outcome is what the workers of a load have seen.
@@ -103,13 +136,13 @@ func (c timeoutConn) Read(b []byte) (int, error) {
 }
 
 func (c *testCluster) runLoad(rng *rand.Rand, l *load) *outcome {
+	return c.runWorkers(l.drawAll(rng))
+}
+
+func (c *testCluster) runWorkers(workers [][]drawnPipeline) *outcome {
 	o := &outcome{acknowledged: make(map[string]int)}
 	var running sync.WaitGroup
-	for i := range l.workers {
-		var pipelines []drawnPipeline
-		for range l.rounds {
-			pipelines = append(pipelines, l.draw(rng, i))
-		}
+	for i, pipelines := range workers {
 		running.Go(func() { c.work(i%len(c.nodes), pipelines, o) })
 	}
 	running.Wait()
@@ -130,6 +163,9 @@ func (c *testCluster) work(node int, pipelines []drawnPipeline, o *outcome) {
 	defer app.Close()
 	for _, drawn := range pipelines {
 		p, began := app.Pipeline(), time.Now()
+		if drawn.timeout > 0 {
+			p = app.WithTimeout(drawn.timeout).Pipeline()
+		}
 		for _, command := range drawn.commands {
 			var args []any
 			for _, word := range words(command) {
@@ -200,7 +236,7 @@ func (c *client) doAll(commands []string) (replies []reply) {
 
 func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
 
-// TestRandomPipelinesAreAppliedOnce: go-redis sends a pipeline again only if that alone would take 2 s, and the nodes report each time.
+// TestRandomPipelinesAreAppliedOnce: with the timeout that the manual prescribes, go-redis never sends a pipeline again.
 func TestRandomPipelinesAreAppliedOnce(t *testing.T) {
 	tier.Long(t)
 	tier.NoRace(t)
@@ -232,20 +268,48 @@ func TestRandomPipelinesAreAppliedOnce(t *testing.T) {
 				l.commands = min(l.commands, 1+crowdCommands/l.workers)
 			}
 			t.Logf("%+v; %d partitions; round trips of %v, and %v to the clients", *l, s.partitions, roundTrip, clientTrip)
-			inCluster(t, s, func(c *testCluster) {
-				c.delay(roundTrip / 2)
-				c.moveClientsAway(clientTrip)
-				time.Sleep(5 * time.Second)
-				o := c.runLoad(rng, l)
-				c.wantAppliedOnce(o)
-				if reported := c.hangUps(); reported != o.timeouts {
-					c.t.Errorf("the nodes report %d hang-ups after %d timeouts", reported, o.timeouts)
-				}
-				for _, p := range o.resent {
-					c.wantSlowAlone(p)
-				}
+			wantNoResends(t, l.drawAll(rng), func(test func(c *testCluster)) {
+				inCluster(t, s, func(c *testCluster) {
+					c.delay(roundTrip / 2)
+					c.moveClientsAway(clientTrip)
+					time.Sleep(5 * time.Second)
+					test(c)
+				})
 			})
 		})
+	}
+}
+
+// wantNoResends checks that no pipeline exceeds its prescribed timeout. Measuring all pipelines alone takes twice as long as the load.
+// So the load first runs with the least timeout. Only if that expires does it run again, with the timeout of each pipeline.
+func wantNoResends(t *testing.T, workers [][]drawnPipeline, inNewCluster func(test func(c *testCluster))) {
+	var o *outcome
+	run := func(c *testCluster) {
+		o = c.runWorkers(workers)
+		c.wantAppliedOnce(o)
+		if reported := c.hangUps(); reported != o.timeouts {
+			c.t.Errorf("the nodes report %d hang-ups after %d timeouts", reported, o.timeouts)
+		}
+	}
+	inNewCluster(run)
+	if o.timeouts == 0 {
+		return
+	}
+	inNewCluster(func(c *testCluster) {
+		for _, p := range o.resent {
+			if c.prescribedTimeout(0, p) == leastTimeout {
+				c.t.Errorf("a pipeline was sent again for which %v must be enough", leastTimeout)
+			}
+		}
+		for i, pipelines := range workers {
+			for j, p := range pipelines {
+				pipelines[j].timeout = c.prescribedTimeout(i%len(c.nodes), p)
+			}
+		}
+	})
+	inNewCluster(run)
+	for _, p := range o.resent {
+		t.Errorf("a pipeline was sent again after its prescribed timeout of %v", p.timeout)
 	}
 }
 
