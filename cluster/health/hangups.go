@@ -20,7 +20,8 @@ func checkHangUps(f *Facts) (Check, []Problem) {
 			"Most Redis clients send such writes again, and then they are applied twice."),
 		Steps: []Step{
 			{Text: "Check the data that the program has written. The log of the node has the time of each hang-up."},
-			{Text: "Give the client a longer timeout or shorter pipelines, or switch its retries off. Protect payments with a guard key."},
+			{Text: "Turn the client's retries off, and protect payments with a guard key."},
+			{Text: "To avoid timeouts, give the client a longer timeout or shorter pipelines."},
 		},
 	}}
 }
