@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -53,6 +55,7 @@ var (
 // drawnPipeline has the commands of a pipeline, and for each the counter that its reply acknowledges.
 type drawnPipeline struct {
 	commands, counters []string
+	hasSlowPattern     bool
 	readsUndeclared    bool
 	timeout            time.Duration // 0 means the default of go-redis
 }
@@ -79,6 +82,7 @@ func (l *load) draw(rng *rand.Rand, worker int) (p drawnPipeline) {
 		p.commands = append(p.commands, strings.Split(numbers.Replace(pattern.commands), ";")...)
 		p.counters = append(p.counters, make([]string, len(p.commands)-len(p.counters))...)
 		p.counters[len(p.counters)-1] = numbers.Replace(pattern.counter)
+		p.hasSlowPattern = p.hasSlowPattern || slices.Contains(slowPatterns, pattern)
 		p.readsUndeclared = p.readsUndeclared || pattern == undeclared
 	}
 	return p
@@ -98,14 +102,15 @@ func (l *load) drawAll(rng *rand.Rand) [][]drawnPipeline {
 // leastTimeout is the shortest timeout that docs/redis.md prescribes, and the default of go-redis.
 const leastTimeout = 5 * time.Second
 
-// prescribedTimeout runs a pipeline alone, and returns the timeout that docs/redis.md prescribes for it.
+// prescribedTimeout runs a pipeline alone, and returns the timeout that docs/redis.md prescribes for it. It is stricter in one
+// case: the budget must answer a pipeline that alone takes under 2 s within the least timeout, unless that reads undeclared keys.
 func (c *testCluster) prescribedTimeout(node int, p drawnPipeline) time.Duration {
 	r := c.dial(node)
 	defer r.Close()
 	began := time.Now()
 	r.doAll(p.commands)
 	took := time.Since(began)
-	if p.readsUndeclared {
+	if p.readsUndeclared || p.hasSlowPattern && took >= 2*time.Second {
 		took *= 3
 	}
 	return max(took+3*time.Second, leastTimeout)
@@ -322,6 +327,43 @@ func TestResentPipelineIsReported(t *testing.T) {
 			c.t.Errorf("the nodes report %d hang-ups after %d timeouts, and health says %q", reported, o.timeouts, problem)
 		}
 		c.wantSlowAlone(o.resent[0])
+	})
+}
+
+// TestManualsSettingsSendOnce: a pipeline takes longer than the timeout. TestRedisSettingsSendOnce in systemtest has the other clients.
+func TestManualsSettingsSendOnce(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/redis.md")
+	match := regexp.MustCompile("go-redis . `MaxRetries: (-?\\d+), ReadTimeout: (\\d+) \\* time.Second`").FindStringSubmatch(string(page))
+	if match == nil {
+		t.Fatalf("found no settings for go-redis: %v", err)
+	}
+	retries, _ := strconv.Atoi(match[1])
+	seconds, _ := strconv.Atoi(match[2])
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(50 * time.Millisecond)
+		for _, tc := range []struct {
+			key     string
+			options goredis.Options
+			want    string
+		}{
+			{"manual", goredis.Options{MaxRetries: retries, ReadTimeout: time.Duration(seconds) * time.Second}, `"1"`},
+			{"defaults", goredis.Options{}, `"4"`},
+		} {
+			tc.options.Addr = c.nodes[0].ip.String() + ":6379"
+			tc.options.Dialer = func(ctx context.Context, _, addr string) (net.Conn, error) { return c.clients.Dial(ctx, addr) }
+			app := goredis.NewClient(&tc.options)
+			p := app.Pipeline()
+			p.Incr(c.t.Context(), tc.key)
+			for i := range 200 {
+				p.Set(c.t.Context(), "last", i, 0) // each takes a commit
+			}
+			if _, err := p.Exec(c.t.Context()); !errors.Is(err, os.ErrDeadlineExceeded) {
+				c.t.Errorf("%s: got %v, want a timeout", tc.key, err)
+			}
+			c.must(app.Close())
+			time.Sleep(10 * time.Second)
+			c.dial(1).run("GET " + tc.key + " → " + tc.want)
+		}
 	})
 }
 
