@@ -102,6 +102,9 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 		if answered == nil && isMismatch(err) {
 			answered = &Error{Op: op, Node: e.addr, Err: err}
 		}
+		if throttled, ok := errors.AsType[*throttledError](err); ok && !last && c.pause(ctx, n, attemptResult{after: throttled.after}, false) {
+			continue
+		}
 		_, isUnsent := errors.AsType[*unreachableError](err)
 		tryAnother := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNotReady)
 		if tryAnother && (!readOnce(body) || isUnsent) && !last && ctx.Err() == nil {
@@ -181,10 +184,24 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, method, target str
 		return resp, nil
 	}
 	defer func() { _ = resp.Body.Close() }()
-	if c.auth.replaced(token, resp.StatusCode) && source.withdraw() {
+	repeatable := source.withdraw()
+	if c.auth.replaced(token, resp.StatusCode) && repeatable {
 		return c.streamWith(ctx, e, method, target, body)
 	}
-	return nil, c.refusal(resp).err
+	return nil, c.streamError(resp, repeatable)
+}
+
+// streamError returns the error for a response in place of a stream. The request is repeatable unless an upload has begun.
+func (c *Client) streamError(resp *http.Response, repeatable bool) error {
+	v := c.refusal(resp)
+	switch {
+	case isAnswer(v.err):
+	case repeatable && asksToRetry(resp.StatusCode):
+		return &throttledError{v.err, v.after}
+	case !repeatable && writeOutcome(resp.StatusCode, nil) == api.Unknown:
+		return fmt.Errorf("%w: %w", ErrUnknownOutcome, v.err)
+	}
+	return v.err
 }
 
 // refusal reads the error that a node has sent in place of a stream.

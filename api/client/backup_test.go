@@ -21,7 +21,7 @@ func TestRefusedRestore(t *testing.T) {
 			}
 			w.Header().Set("Content-Type", "application/problem+json")
 			w.WriteHeader(http.StatusUnauthorized)
-			_, _ = io.WriteString(w, `{"status":401,"code":"unauthorized","detail":"a token is missing"}`)
+			_, _ = io.WriteString(w, `{"type":"`+problemTypeBase+`unauthorized","status":401,"code":"unauthorized","detail":"a token is missing"}`)
 		}))
 		c := newClient(t, client.Config{Nodes: []string{strings.TrimPrefix(node.URL, "http://")}, Direct: true})
 		body := &countingReader{}

@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -117,10 +116,7 @@ func (e *endpoint) withoutResult(resp *response) answer {
 		}
 		return answer{sent: true, err: fmt.Errorf("%w: status %d without a result of the operation", errMalformed, resp.status)}
 	}
-	p := new(api.Problem)
-	if json.Unmarshal(resp.body, p) != nil || p.Code == "" {
-		p = nil
-	}
+	p := problemIn(resp.body)
 	switch resp.status {
 	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented:
 		e.pauseBatches()

@@ -35,8 +35,9 @@
 //	outcome "aborted", retryable             retry                    retry
 //	outcome "aborted", not retryable         error; retry after 5xx   error
 //	outcome "unknown"                        retry                    ErrUnknownOutcome
-//	408 or 429 of a proxy                    retry                    retry
-//	5xx without a problem document           retry                    ErrUnknownOutcome
+//	429 without a problem document           retry                    retry
+//	408 or 5xx without a problem document    retry                    ErrUnknownOutcome
+//	other 4xx without a problem document     error                    error
 //	context ended                            error                    ErrUnknownOutcome if the request was sent
 //
 // A write keeps a fifth of the time until its deadline for the answer, at most 3s. It asks the node to finish before that, and reports a

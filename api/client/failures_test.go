@@ -151,6 +151,7 @@ func (s *scriptedNodes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		status = func(int) {}
 	}
 	problem, _ := json.Marshal(map[string]any{
+		"type":   problemTypeBase + a.Code,
 		"status": a.Status, "code": a.Code, "outcome": a.Outcome, "retryable": a.Retryable, "holder": api.LockHolder{Owner: "other"},
 	})
 	switch {

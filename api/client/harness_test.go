@@ -28,6 +28,9 @@ func newCluster(t *testing.T, n int) *clienttest.Cluster {
 	return c
 }
 
+// problemTypeBase and a code form the type of a problem document, in every release.
+const problemTypeBase = "https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#"
+
 // asNode makes the responses of h those of a member of a cluster.
 func asNode(h http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -214,7 +214,7 @@ func TestHookLearnsAttemptsAndOutcome(t *testing.T) {
 			}
 			w.Header().Set(api.HeaderCluster, "c0ffee")
 			w.WriteHeader(http.StatusServiceUnavailable)
-			_, _ = io.WriteString(w, `{"code":"unavailable","retryable":true,"outcome":"`+outcome.Load().(string)+`"}`)
+			_, _ = io.WriteString(w, `{"type":"`+problemTypeBase+`unavailable","code":"unavailable","retryable":true,"outcome":"`+outcome.Load().(string)+`"}`)
 			return true
 		})
 		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, HTTPClient: hc, Hook: log.hook, Name: "checkout"})

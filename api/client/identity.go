@@ -26,7 +26,7 @@ type identity struct {
 // errNotRingkv is wrapped if another program has responded.
 var errNotRingkv = errors.New("is not a ringkv HTTP address")
 
-// throttledError is returned if a proxy answers 429 before a node has shown itself at its address.
+// throttledError is returned if a proxy answers 429 before a node has shown itself at its address, or asks to retry a stream.
 type throttledError struct {
 	error
 	after time.Duration // its Retry-After
@@ -107,7 +107,7 @@ func clusterInBody(body []byte) (cluster string, ok bool) {
 	case doc.ClusterID != nil:
 		return *doc.ClusterID, true
 	}
-	return "", strings.HasPrefix(doc.Type, "https://github.com/ringkv/ringkv/")
+	return "", strings.HasPrefix(doc.Type, problemTypePrefix)
 }
 
 // notRingkv returns the error for a response of another program. A refusal is an ErrInvalid only until the first response of a node.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -63,11 +64,14 @@ func (cl *call) noResponseOutcome(sent bool) api.Outcome {
 
 // classify turns an error response into an attemptResult.
 func (cl *call) classify(resp *response, space keySpace) attemptResult {
-	v := attemptResult{err: cl.problem(resp), after: retryAfter(resp.retryAfter), replayed: resp.replayed == "true"}
-	var p *api.Problem
-	known := errors.As(v.err, &p)
+	v := attemptResult{after: retryAfter(resp.retryAfter), replayed: resp.replayed == "true"}
+	p := problemIn(resp.body)
+	known := p != nil
 	if known {
 		space.shortenProblem(p)
+		v.err = p
+	} else {
+		v.err = plainError(resp)
 	}
 	transient := resp.status >= 500 || asksToRetry(resp.status)
 	v.ringStale = transient
@@ -77,25 +81,26 @@ func (cl *call) classify(resp *response, space keySpace) attemptResult {
 	}
 	v.outcome = writeOutcome(resp.status, p)
 	v.evaluated = cl.patchFailed(&v)
-	v.retry = asksToRetry(resp.status)
+	v.retry = asksToRetry(resp.status) && v.outcome == api.Aborted
 	if known {
 		v.retry = p.Retryable && v.outcome == api.Aborted && p.Code != api.CodeLockHeld // the node has waited for the lock already
 	}
 	return v
 }
 
-// asksToRetry reports whether a status means, even from a proxy, that the request was not processed and may be sent again.
+// asksToRetry reports whether a status means, even from a proxy, that another attempt may succeed.
 func asksToRetry(status int) bool {
 	return status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
 }
 
-// writeOutcome returns the outcome of a write that got an error response. p is nil if the body is no problem
-// document. A status below 500 then comes from net/http itself, which rejects requests before they have any effect.
+// writeOutcome returns the outcome of a write that got an error response. p is nil if the body is no problem document. A 4xx then comes
+// from net/http or a proxy, which reject requests before they have any effect. The exception is 408: Envoy before 1.22, for example, sends
+// it after it has passed the request on.
 func writeOutcome(status int, p *api.Problem) api.Outcome {
 	switch {
 	case p != nil && p.Outcome != "":
 		return p.Outcome
-	case status >= 400 && status < 500:
+	case status >= 400 && status < 500 && status != http.StatusRequestTimeout:
 		return api.Aborted
 	default:
 		return api.Unknown
@@ -104,21 +109,19 @@ func writeOutcome(status int, p *api.Problem) api.Outcome {
 
 // isRejection reports whether resp shows that a write had no effect, whoever has sent it.
 func isRejection(resp *response) bool {
-	if writeOutcome(resp.status, nil) != api.Aborted {
-		return false
-	}
-	var p struct{ Outcome api.Outcome } // of api.ErrInFlight it is unknown, in spite of the status
-	return json.Unmarshal(resp.body, &p) != nil || p.Outcome != api.Unknown
+	return resp.status/100 == 4 && writeOutcome(resp.status, problemIn(resp.body)) == api.Aborted
 }
 
-// problem decodes an error response. The error is an *api.Problem if the body is a problem document.
-func (cl *call) problem(resp *response) error {
+// problemTypePrefix begins the type of every problem document of a node, in all releases.
+const problemTypePrefix = "https://github.com/ringkv/ringkv/"
+
+// problemIn returns the problem document in body, nil if there is none. It goes by the type, because the errors of gateways have a code too.
+func problemIn(body []byte) *api.Problem {
 	p := new(api.Problem)
-	err := json.Unmarshal(resp.body, p)
-	if err == nil && p.Code != "" {
+	if json.Unmarshal(body, p) == nil && strings.HasPrefix(p.Type, problemTypePrefix) {
 		return p
 	}
-	return plainError(resp)
+	return nil
 }
 
 // plainError describes a response that has no problem document.

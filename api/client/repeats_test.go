@@ -56,8 +56,8 @@ func TestNoWriteInDoubtIsRepeated(t *testing.T) {
 			w.Header().Set(api.HeaderRetryAfter, "1")
 			document(`{"message":"no healthy upstream","retryable":true}`)(w, r)
 		},
-		"retryable without an outcome": document(`{"status":503,"code":"x","retryable":true}`),
-		"retryable and unknown":        document(`{"status":503,"code":"x","retryable":true,"outcome":"unknown"}`),
+		"retryable without an outcome": document(`{"type":"` + problemTypeBase + `x","status":503,"code":"x","retryable":true}`),
+		"retryable and unknown":        document(`{"type":"` + problemTypeBase + `x","status":503,"code":"x","retryable":true,"outcome":"unknown"}`),
 		"unknown outcome":              problem(api.ErrUnknownOutcome), "internal": problem(api.ErrInternal), "hang-up": hangUp, "cut": cutBody,
 	}
 	file := filepath.Join(t.TempDir(), "token")
@@ -106,7 +106,7 @@ func TestTransactionInDoubtEnds(t *testing.T) {
 				r.node = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 					_, _ = fmt.Fprintf(w, `{"txn":"7","status":%q}`, c.state)
 				})
-				sent := r.failWrites(document(`{"status":503,"code":"unknown_outcome","outcome":"unknown","txn":"7"}`))
+				sent := r.failWrites(document(`{"type":"` + problemTypeBase + `unknown_outcome","status":503,"code":"unknown_outcome","outcome":"unknown","txn":"7"}`))
 				ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(c.timeout, time.Hour))
 				defer cancel()
 				began := time.Now()

@@ -75,8 +75,8 @@ func TestWhatIsRepeated(t *testing.T) {
 		{"plain 431", plain(431), api.ErrInvalid, api.ErrInvalid},
 		{"plain 500", plain(500), nil, client.ErrUnknownOutcome},
 		{"plain 503", plain(503), nil, client.ErrUnknownOutcome},
-		{"retryable, outcome unknown", document(`{"status":503,"code":"x","retryable":true,"outcome":"unknown"}`), nil, client.ErrUnknownOutcome},
-		{"retryable, outcome missing", document(`{"status":503,"code":"x","retryable":true}`), nil, client.ErrUnknownOutcome},
+		{"retryable, outcome unknown", document(`{"type":"` + problemTypeBase + `x","status":503,"code":"x","retryable":true,"outcome":"unknown"}`), nil, client.ErrUnknownOutcome},
+		{"retryable, outcome missing", document(`{"type":"` + problemTypeBase + `x","status":503,"code":"x","retryable":true}`), nil, client.ErrUnknownOutcome},
 		{"connection cut", hangUp, nil, client.ErrUnknownOutcome},
 		{"body cut", cutBody, nil, client.ErrUnknownOutcome},
 	} {
