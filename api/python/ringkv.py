@@ -220,7 +220,9 @@ _ERRORS: Dict[str, Type[Error]] = {
     "request_timeout": UnavailableError,
     "too_many_requests": UnavailableError,
 }
-# Even from a proxy, these statuses mean that the request was not processed and may be sent again.
+# The type of every problem document of a node begins with this, in all releases.
+_PROBLEM_TYPE = "https://github.com/ringkv/ringkv/"
+# Even from a proxy, these statuses mean that another attempt may succeed.
 _TRY_AGAIN = {408: "request_timeout", 429: "too_many_requests"}
 
 
@@ -2668,7 +2670,7 @@ class Watch:
             self._mark = _BY_PREFIX
         request.target = self._target(self._initial and not self._position())
         detail = "this node's build can neither watch a single key nor send the state"
-        return _Answer(503, answer.headers, json.dumps({"code": "upgrade_pending", "detail": detail}).encode())
+        return _Answer(503, answer.headers, json.dumps({"type": _PROBLEM_TYPE, "code": "upgrade_pending", "detail": detail}).encode())
 
     def _disconnect(self) -> None:
         if self._stream:
@@ -4423,9 +4425,9 @@ class _Answer:
         return fields if isinstance(fields, dict) else {}
 
     def problem(self) -> Dict[str, Any]:
-        """The problem document; {} if there is none, for example because a proxy has answered."""
+        """The problem document; {} if there is none. It goes by the type, because the errors of gateways have a code too."""
         fields = self.fields()
-        return fields if "code" in fields else {}
+        return fields if str(fields.get("type")).startswith(_PROBLEM_TYPE) else {}
 
 
 def _not_ours(answer: _Answer) -> Error:
@@ -4513,7 +4515,8 @@ class _Call:
             raise error  # this holds for all attempts
         self._after, self.failure = answer.retry_after(), error
         server = answer.status >= 500 and code != "disk_full"
-        self._doubt = self._doubt or self.request.write and problem.get("outcome", "unknown" if server else "") == "unknown"
+        unclear = server or answer.status == 408  # a proxy may send that after it has passed the request on
+        self._doubt = self._doubt or self.request.write and problem.get("outcome", "unknown" if unclear else "") == "unknown"
         # A node says if it will never be ready.
         again = problem.get("retryable") or answer.status in _TRY_AGAIN or server and code != "not_ready"
         error._refusal = bool(again) and self.once and not self._doubt
@@ -4778,7 +4781,7 @@ class _Connection(http.client.HTTPConnection):
             answer = self._get(target, headers, timeout)
             found, fields = answer.headers.get("Ringkv-Cluster"), answer.fields()
             self.headerless, self.used = found is None, time.monotonic()
-            if found or "cluster_id" in fields or str(fields.get("type")).startswith("https://github.com/ringkv/ringkv/"):
+            if found or "cluster_id" in fields or answer.problem():
                 return str(found or fields.get("cluster_id", "")), answer.status
         raise _NotRingkv(answer)
 

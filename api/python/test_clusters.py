@@ -10,7 +10,7 @@ from typing import Any, List, Optional, cast
 from unittest import mock
 
 import ringkv
-from test_failures import READY, events, say
+from test_failures import READY, document, events, say
 from testcluster import PATIENCE, eventually
 
 
@@ -35,7 +35,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return None
         own = {} if node.released else {"Ringkv_Cluster": node.cluster}
         if named and named != node.cluster and not node.released:
-            return say(421, {"code": "wrong_cluster", "retryable": False}, **own)(self)
+            return say(421, document("wrong_cluster", retryable=False), **own)(self)
         if self.path in ("/healthz", "/v1/cluster"):
             return say(200, {"cluster_id": node.cluster, "nodes": [{"http": node.advertised, "state": "active"}]}, **own)(self)
         if self.path.startswith("/v1/watch"):

@@ -10,7 +10,7 @@ from typing import Any, Callable, Dict, List
 from unittest import mock
 
 import ringkv
-from test_failures import cut, say
+from test_failures import cut, document, say
 from testcluster import in_threads
 
 TABLE = pathlib.Path(__file__).parent.parent / "client" / "testdata" / "failures.json"
@@ -45,9 +45,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.path == "/healthz" or "?token=" in self.path:  # these take none of the script
             return say(200, SUCCESS)(self)
         if self.command == "GET" and self.path.startswith("/v1/locks/"):
-            return say(404, {"code": "lock_not_found"})(self)
+            return say(404, document("lock_not_found"))(self)
         answer = self.server.script.next()
-        does, problem = answer.get("does"), {name: answer[name] for name in ("status", "code", "outcome", "retryable") if name in answer}
+        does, text = answer.get("does"), answer.get("text", "")
+        problem = document(answer.get("code", ""), **{name: answer[name] for name in ("status", "outcome", "retryable") if name in answer})
         self.close_connection = bool(does in ("close", "cut") or answer.get("heartbeats"))
         if answer.get("heartbeats") and self.headers["Ringkv-Heartbeat"] == "true":
             end = {"succeed": json.dumps(SUCCESS), None: json.dumps(problem)}.get(does, "")
@@ -62,7 +63,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         elif does == "succeed":
             say(200, SUCCESS, ETag='"1"')(self)
         elif not does:
-            say(answer["status"], answer.get("text", problem), Retry_After=str(answer.get("retry_after", 0)))(self)
+            fields = json.loads(text) if text.startswith("{") else text or problem
+            say(answer["status"], fields, Retry_After=str(answer.get("retry_after", 0)))(self)
         if does == "freeze":
             self._freeze()
 

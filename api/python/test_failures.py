@@ -73,8 +73,13 @@ def say(status: int, fields: Any, **headers: str) -> Callable[[http.server.BaseH
     return answer
 
 
+def document(code: str, **fields: Any) -> Dict[str, Any]:
+    """A problem document, with the type that every release sends."""
+    return {"type": "https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#" + code, "code": code, **fields}
+
+
 def problem(status: int, code: str, outcome: str, retryable: bool = False, **fields: Any) -> Answer:
-    return say(status, {"code": code, "detail": code, "outcome": outcome, "retryable": retryable, **fields}, Retry_After="0")
+    return say(status, document(code, **{"detail": code, "outcome": outcome, "retryable": retryable, **fields}), Retry_After="0")
 
 
 def unknown(parameter: str) -> Answer:
@@ -119,7 +124,7 @@ def put_event(n: int) -> List[str]:
 
 
 READY = ["event: ready", 'data: {"cursor":"c0"}', "id: c0", ""]
-UNAVAILABLE = {"status": 503, "code": "unavailable", "detail": "no majority", "retryable": True, "outcome": "aborted"}
+UNAVAILABLE = document("unavailable", status=503, detail="no majority", retryable=True, outcome="aborted")
 COMMITTED = say(200, {"committed": True, "branch": "then", "results": [{"key": "a", "version": 7}]})
 
 
@@ -224,7 +229,7 @@ class TestFailures(unittest.TestCase):
 
     def test_error_names_the_place(self) -> None:
         for detail in ("is no duration", "/then/0/ttl is no duration"):
-            server = Fake(self, say(400, {"code": "invalid_request", "where": "/then/0/ttl", "detail": detail}))
+            server = Fake(self, say(400, document("invalid_request", where="/then/0/ttl", detail=detail)))
             with self.assertRaisesRegex(ringkv.InvalidRequestError, "^put 'a': /then/0/ttl is no duration$"):
                 self.client(server).put("a", "1")
 
@@ -283,7 +288,7 @@ class TestFailures(unittest.TestCase):
         self.addCleanup(kv.close)
         with socket.create_server(("127.0.0.1", 0)) as listener:
             ours, theirs = socket.create_connection(listener.getsockname()), listener.accept()[0]
-        body = b'{"code": "request_timeout", "outcome": "aborted", "retryable": true}'
+        body = json.dumps(document("request_timeout", outcome="aborted", retryable=True)).encode()
         with theirs:
             theirs.sendall(b"HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
         connection = kv._nodes[0].new()

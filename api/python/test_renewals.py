@@ -13,6 +13,7 @@ from typing import Any, Callable, List, Optional, Tuple
 from unittest import mock
 
 import ringkv
+from test_failures import document
 
 TTL = 10  # as in the recipes
 FAILOVER = 4.5  # seconds until the other nodes serve all keys; a leader is replaced after at most 3 s
@@ -58,7 +59,7 @@ class Trial:
             at = float("inf")
         elif self.freezes_at <= self.now < self.freezes_at + FAILOVER and not request.startswith(b"GET"):
             if self.refusing:
-                status, fields = 503, {"code": "unavailable", "outcome": "aborted", "retryable": True}
+                status, fields = 503, document("unavailable", outcome="aborted", retryable=True)
             else:
                 at = self.freezes_at + FAILOVER
         body = json.dumps(fields).encode()
