@@ -210,13 +210,28 @@ async function attempt(url, headers, body, deadline) {
     const response = await fetch(url, { method: body ? "POST" : "GET", headers, body, signal, redirect: "error" });
     const text = await response.text();
     const waitMs = retryAfterMs(response.headers.get("Retry-After") ?? "");
-    if (response.headers.has("Ringkv-Cluster")) return response.ok ? { result: JSON.parse(text) } : { problem: JSON.parse(text), waitMs };
-    if (response.status !== 429) throw new Error(`status ${response.status} is not from a member of a cluster`);
-    const detail = `${url.host}: a proxy has refused the request with status 429`; // so it has not passed it on
-    return { problem: { status: 429, code: "too_many_requests", retryable: true, outcome: "aborted", detail }, waitMs };
+    const fromMember = response.headers.has("Ringkv-Cluster");
+    if (fromMember && response.ok) return { result: JSON.parse(text) };
+    const problem = problemIn(text);
+    if (fromMember && problem) return { problem, waitMs };
+    const { status } = response;
+    const refused = status >= 400 && status < 500 && status !== 408; // a proxy may send 408 after it has passed the request on
+    const outcome = problem?.outcome ?? (refused ? "aborted" : "unknown");
+    const detail = `${url.host}: status ${status} is not from a member of a cluster`;
+    return { problem: { status, code: status === 429 ? "too_many_requests" : "unavailable", retryable: true, outcome, detail }, waitMs };
   } catch (error) {
     const outcome = error.cause?.code === "ECONNREFUSED" ? "aborted" : "unknown"; // a refused connection has carried nothing
     return { problem: { code: "unavailable", retryable: true, outcome, detail: `${url.host}: ${error.cause?.message || error.message}` } };
+  }
+}
+
+// Returns the problem document in a body, or null. It goes by the type, because the errors of gateways have a code too.
+function problemIn(text) {
+  try {
+    const problem = JSON.parse(text);
+    return problem.type.startsWith("https://github.com/ringkv/ringkv/") ? problem : null;
+  } catch {
+    return null;
   }
 }
 

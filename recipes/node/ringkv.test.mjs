@@ -7,7 +7,8 @@ import { test } from "node:test";
 import { Client, START } from "./ringkv.mjs";
 
 const say = (status, body) => (response) => response.writeHead(status, { "Ringkv-Cluster": "c" }).end(JSON.stringify(body));
-const problem = (status, code, outcome, retryable = false) => say(status, { status, code, outcome, retryable, detail: code });
+const TYPE = "https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#";
+const problem = (status, code, outcome, retryable = false) => say(status, { type: TYPE + code, status, code, outcome, retryable, detail: code });
 const cut = (response) => response.destroy();
 const foreign = (response) => response.end("{}");
 const committed = say(200, { committed: true });
@@ -53,6 +54,25 @@ test("a 429 of a proxy is retried, and has had no effect", async (t) => {
   assert.equal(await (await scripted(t, [limited("0"), say(200, { results: [{ exists: false }] })])).kv.get("k"), null);
   await assert.rejects((await scripted(t, [limited("60")])).kv.txn({}), { code: "too_many_requests", outcome: "aborted" });
   await assert.rejects((await scripted(t, [cut, limited("60")])).kv.txn({}), { code: "unknown_outcome" });
+});
+
+const proxy = (status, body = "") => (response) => response.writeHead(status, { "Retry-After": "60" }).end(body);
+
+test("a 408 or 5xx of a proxy leaves the outcome unknown, and another 4xx does not", async (t) => {
+  const inFlight = JSON.stringify({ type: `${TYPE}idempotency_in_flight`, code: "idempotency_in_flight", outcome: "unknown" });
+  const fails = async (answer, expected) => assert.rejects((await scripted(t, [answer], 3000)).kv.txn({}), expected);
+  for (const answer of [proxy(408), proxy(502), proxy(409, inFlight)]) await fails(answer, { code: "unknown_outcome" });
+  for (const answer of [proxy(403), proxy(413)]) await fails(answer, { code: "unavailable", outcome: "aborted" });
+  const { kv, keys } = await scripted(t, [say(408, { code: "timeout", outcome: "aborted" }), committed]);
+  assert.deepEqual(await kv.txn({}, "k"), { committed: true });
+  assert.deepEqual(keys, ["k", "k"]);
+});
+
+test("the JSON of a gateway is no problem document", async (t) => {
+  for (const body of [{ code: "900800" }, { code: 429, type: 7 }, null]) {
+    assert.deepEqual(await (await scripted(t, [say(429, body), committed])).kv.txn({}), { committed: true });
+    await assert.rejects((await scripted(t, [proxy(429, JSON.stringify(body))])).kv.txn({}), { code: "too_many_requests" });
+  }
 });
 
 test("Retry-After is a number of seconds or a date", async (t) => {
