@@ -216,7 +216,7 @@ func (k *mockKeys) watch(w http.ResponseWriter, r *http.Request) {
 	}
 	if key != "" && older {
 		w.WriteHeader(http.StatusBadRequest)
-		_, _ = io.WriteString(w, `{"code":"invalid_request","where":"query parameter \"key\""}`)
+		_, _ = io.WriteString(w, `{"type":"`+problemTypeBase+`invalid_request","code":"invalid_request","where":"query parameter \"key\""}`)
 		return
 	}
 	w.Header().Set("Content-Type", api.TypeEventStream)

@@ -19,6 +19,7 @@ type mock struct {
 
 	mu      sync.Mutex
 	silent  bool     // answers nothing
+	gateway int      // if not 0, a gateway answers changes with this status
 	changes []string // requests that change the cluster
 }
 
@@ -38,10 +39,14 @@ type scene struct {
 
 func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.mu.Lock()
-	silent, s := m.silent, m.scene
+	silent, gateway, s := m.silent, m.gateway, m.scene
 	m.mu.Unlock()
 	if silent {
 		panic(http.ErrAbortHandler)
+	}
+	if gateway != 0 && r.Method != http.MethodGet {
+		http.Error(w, `{"code":"900800","detail":"try again"}`, gateway)
+		return
 	}
 	if name, ok := cutUI(r.URL.Path); ok {
 		m.file(w, name)
@@ -136,10 +141,12 @@ func answer(w http.ResponseWriter, value any) {
 	}
 }
 
+const problemTypeBase = "https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#"
+
 func refuse(w http.ResponseWriter, status int, code, detail string) {
 	w.Header().Set("Content-Type", api.TypeProblem)
 	w.WriteHeader(status)
-	fmt.Fprintf(w, `{"title":"refused","status":%d,"code":%q,"detail":%q}`, status, code, detail)
+	fmt.Fprintf(w, `{"type":%q,"title":"refused","status":%d,"code":%q,"detail":%q}`, problemTypeBase+code, status, code, detail)
 }
 
 // ring returns the placement with the leaders of the moment: a node that is down leads nothing, nor does one replica of three.

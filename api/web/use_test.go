@@ -30,6 +30,7 @@ func TestUse(t *testing.T) {
 		{"a change keeps line ends", "ok", "keys", keepsLineEnds},
 		{"set and remove a TTL", "ok", "keys?prefix=stock/", setTTL},
 		{"change a key behind a proxy that compresses", "ok", "keys", behindProxy},
+		{"errors of a gateway", "ok", "keys?prefix=stock/&key=stock/low", gatewayErrors},
 		{"collections of the Redis port", "ok", "keys", collections},
 		{"a text that has become a hash", "ok", "keys?key=stock/low", becomesHash},
 		{"keys fold at both delimiters", "ok", "now", folding},
@@ -177,6 +178,19 @@ func behindProxy(t *testing.T, m *mock, tab *browser.Tab) {
 		if got := save(m, tab, key).value; got != "new" {
 			t.Errorf("with the ETag %s the key has %q", format, got)
 		}
+	}
+}
+
+func gatewayErrors(_ *testing.T, m *mock, tab *browser.Tab) {
+	tab.Click("Delete…")
+	for status, says := range map[int]string{
+		408: "A proxy answered with status 408. The node may have made the change",
+		429: "The node answered with status 429.",
+		504: "A proxy answered with status 504. The node may have made the change",
+	} {
+		m.set(func(m *mock) { m.gateway = status })
+		tab.Click("Delete")
+		tab.UntilText(says)
 	}
 }
 

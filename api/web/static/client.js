@@ -12,6 +12,7 @@ export class Problem extends Error {
   }
 }
 
+const PROBLEM_TYPE = '/ringkv/ringkv/'; // is in the type of a node's problem; the errors of gateways may be JSON too
 const TIMEOUT = 12_000; // ms; a node itself gives up after 10 s
 
 // send returns the response if its status is below 400, and else throws a Problem.
@@ -27,7 +28,10 @@ export async function send(method, path, { headers, body, signal, timeout = TIME
     throw new Problem(0, method === 'GET' ? null : { detail: 'The node did not answer. It may have made the change: check before you retry.' });
   }
   if (response.ok || response.status === 304) return response;
-  throw new Problem(response.status, await response.json().catch(() => null));
+  const { status } = response, answer = await response.json().catch(() => null);
+  if (String(answer?.type).includes(PROBLEM_TYPE)) throw new Problem(status, answer);
+  const inDoubt = method !== 'GET' && (status === 408 || status >= 500);
+  throw new Problem(status, inDoubt ? { detail: `A proxy answered with status ${status}. The node may have made the change: check before you retry.` } : null);
 }
 
 export async function getJSON(path, options) {
