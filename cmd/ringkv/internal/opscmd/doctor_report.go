@@ -73,7 +73,7 @@ func (r *report) get(ctx context.Context, addr, path string) ([]byte, error) {
 		return body, err
 	}
 	problem := &api.Problem{}
-	if json.Unmarshal(body, problem) == nil && problem.Code != "" {
+	if json.Unmarshal(body, problem) == nil && strings.HasPrefix(problem.Type, "https://github.com/ringkv/ringkv/") { // not a gateway's JSON
 		return nil, problem
 	}
 	return nil, fmt.Errorf("%s%s: %s", addr, path, resp.Status)
