@@ -65,11 +65,12 @@ type Config struct {
 	// TLS.RootCAs is set too, the client begins with those. Not with HTTPClient.
 	CAFile string
 
-	// Token is sent with every request: an access token of the cluster.
+	// Token is sent with every request: an access token of the cluster. White space around it is ignored.
 	Token string
 
-	// TokenFile is a file with an access token. The client reads it again whenever a node refuses its token, and repeats the request.
-	// So the token can be replaced while the program runs. If Token is set too, the client begins with that.
+	// TokenFile is a file with an access token. The client reads it again whenever a node refuses its token, also for a missing
+	// permission, and repeats the request if the token has changed. So the token can be replaced while the program runs. If Token is set
+	// too, the client begins with that.
 	TokenFile string
 
 	// SecretFile is a file with the cluster's secret, for the tools of operators: it has all rights. It takes the place of CAFile, Token
@@ -107,6 +108,7 @@ type Config struct {
 }
 
 func (cfg Config) withDefaults() Config {
+	cfg.Token = strings.TrimSpace(cfg.Token)
 	cfg.MaxAttempts = cmp.Or(cfg.MaxAttempts, 10)
 	cfg.Backoff = cmp.Or(cfg.Backoff, 25*time.Millisecond)
 	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 2*time.Second)

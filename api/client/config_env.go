@@ -23,7 +23,7 @@ const localNodes = "127.0.0.1:8080,127.0.0.1:8081,127.0.0.1:8082,127.0.0.1:8083"
 // If the program then sets another Token, the client does not use the file of RINGKV_TOKEN_FILE. The same holds for
 // TLS.RootCAs and RINGKV_CA.
 func ConfigFromEnv() (Config, error) {
-	cfg := Config{Token: os.Getenv("RINGKV_TOKEN")}
+	cfg := Config{Token: strings.TrimSpace(os.Getenv("RINGKV_TOKEN"))}
 	for node := range strings.SplitSeq(cmp.Or(os.Getenv("RINGKV_NODES"), localNodes), ",") {
 		if node = strings.TrimSpace(node); node != "" {
 			cfg.Nodes = append(cfg.Nodes, node)

@@ -131,7 +131,8 @@ func (c *credential) token() string { return *c.current.Load() }
 // replaced takes the status of a response to a request with the token sent. If that is a refusal of the token, it reads the files again,
 // and reports whether there is another token to try. Nodes refuse with 429 once an address has sent many wrong tokens.
 func (c *credential) replaced(sent string, status int) bool {
-	if c.tokenFile == "" && c.secretFile == "" || status != http.StatusUnauthorized && status != http.StatusTooManyRequests {
+	refused := status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusTooManyRequests
+	if !refused || c.tokenFile == "" && c.secretFile == "" {
 		return false
 	}
 	c.reread()

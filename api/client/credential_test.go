@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/api/internal/batchwire"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -39,6 +41,11 @@ func hasToken(r *http.Request, token string) bool {
 
 // TestEveryMethodTakesANewToken shows that no call fails, or uses up an attempt, because its token was replaced.
 func TestEveryMethodTakesANewToken(t *testing.T) {
+	t.Run("401", func(t *testing.T) { testEveryMethodTakesANewToken(t, api.ErrUnauthorized) })
+	t.Run("403", func(t *testing.T) { testEveryMethodTakesANewToken(t, api.ErrForbidden) })
+}
+
+func testEveryMethodTakesANewToken(t *testing.T, refusal error) {
 	transports(t, func(t *testing.T, hc *http.Client) {
 		if hc != nil {
 			transport := testnet.Transport(t)
@@ -50,7 +57,7 @@ func TestEveryMethodTakesANewToken(t *testing.T) {
 			node := liveNode(t)
 			node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
 				if !hasToken(r, "new") {
-					clienttest.WriteProblem(w, r, api.ErrUnauthorized)
+					clienttest.WriteProblem(w, r, refusal)
 				}
 				return !hasToken(r, "new")
 			})
@@ -78,7 +85,7 @@ func TestManyCallsTakeANewToken(t *testing.T) {
 				close(all)
 			}
 			<-all
-			clienttest.WriteProblem(w, r, []error{api.ErrUnauthorized, api.ErrTooManyRequests}[n%2])
+			clienttest.WriteProblem(w, r, []error{api.ErrUnauthorized, api.ErrForbidden, api.ErrTooManyRequests}[n%3])
 			return true
 		})
 		c := replacedToken(t, client.Config{Nodes: []string{node.Addr()}, MaxAttempts: 1, NoMerge: true}) // a request for each call
@@ -214,4 +221,87 @@ func TestBadTokenFiles(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
+}
+
+// A node refuses the operations of a batch one by one, within a response of status 200.
+func TestOperationOfABatchTakesAWiderToken(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		node := liveNode(t)
+		var repeated atomic.Int32
+		node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path == api.PathBatch {
+				problem, _ := json.Marshal(api.NewProblem(api.ErrForbidden, true))
+				stream(w, done(0), batchwire.Result{Index: 1, Status: http.StatusForbidden, Body: problem})
+			} else if r.Method == http.MethodPut && hasToken(r, "new") {
+				repeated.Add(1)
+			}
+			return r.URL.Path == api.PathBatch
+		})
+		c := replacedToken(t, client.Config{Nodes: []string{node.Addr()}})
+		if _, err := c.PutMany(t.Context(), []client.KeyValue{{Key: "a"}, {Key: "b"}}); err != nil || repeated.Load() != 1 {
+			t.Errorf("%v, after %d puts with the new token", err, repeated.Load())
+		}
+	})
+}
+
+func TestForbiddenCallIsRepeatedOnlyWithAnotherToken(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		node := liveNode(t)
+		var requests atomic.Int32
+		node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path == api.PathHealth {
+				return false
+			}
+			requests.Add(1)
+			clienttest.WriteProblem(w, r, api.ErrForbidden)
+			return true
+		})
+		for _, name := range []string{"Get", "Put", "Lock", "Watch"} {
+			c := replacedToken(t, client.Config{Nodes: []string{node.Addr()}})
+			for _, want := range []int32{2, 1} {
+				err := steps[name].call(t.Context(), c)
+				if got := requests.Swap(0); !errors.Is(err, client.ErrForbidden) || got != want {
+					t.Errorf("%s: %v after %d requests, want %d", name, err, got, want)
+				}
+			}
+		}
+	})
+}
+
+const longToken = "rkv-0123456789abcdefghijklmnopqrstuvwxyz"
+
+func TestTokenIsTrimmed(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		node := liveNode(t)
+		node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if !hasToken(r, longToken) {
+				clienttest.WriteProblem(w, r, api.ErrUnauthorized)
+			}
+			return !hasToken(r, longToken)
+		})
+		const padded = " " + longToken + "\r\n"
+		mustPut(t, newClient(t, client.Config{Nodes: []string{node.Addr()}, Direct: true, Token: padded}), "k", "v")
+		t.Setenv("RINGKV_TOKEN", padded)
+		if cfg, err := client.ConfigFromEnv(); err != nil || cfg.Token != longToken {
+			t.Errorf("RINGKV_TOKEN gives %q, %v", cfg.Token, err)
+		}
+	})
+}
+
+func TestNoErrorContainsTheToken(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		gateway := testnet.Serve(t, asNode(func(w http.ResponseWriter, r *http.Request) {
+			http.Error(w, "invalid credentials: "+r.Header.Get("Authorization"), http.StatusUnauthorized)
+		}))
+		nodes := []string{gateway.URL}
+		errs := make(map[string]error)
+		_, errs["two lines"] = client.New(client.Config{Nodes: nodes, Token: longToken + "\nmore"})
+		_, errs["as the name of a file"] = client.New(client.Config{Nodes: nodes, TokenFile: longToken})
+		_, errs["in the error of a gateway"] = newClient(t, client.Config{Nodes: nodes, Direct: true, Token: longToken}).Get(t.Context(), "k")
+		for name, err := range errs {
+			if err == nil || strings.Contains(err.Error(), longToken) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
 }

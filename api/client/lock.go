@@ -120,7 +120,8 @@ func (c *Client) lock(ctx context.Context, name string, l lockOptions) (*Lock, e
 	for n, attempts := 1, 1; ; n++ {
 		token := c.auth.token()
 		lock, err := c.acquire(ctx, name, l, l.waitFor(ctx))
-		newToken := token != c.auth.token() && (errors.Is(err, ErrUnauthorized) || errors.Is(err, ErrTooManyRequests))
+		refused := errors.Is(err, ErrUnauthorized) || errors.Is(err, ErrForbidden) || errors.Is(err, ErrTooManyRequests)
+		newToken := refused && token != c.auth.token()
 		isHeld := errors.As(err, &held)
 		isLost := errors.Is(err, ErrUnknownOutcome)
 		doubt = doubt || isLost

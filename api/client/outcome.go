@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/secret"
 )
 
 // maxPending is how long a repeatable call tries to resolve an unknown outcome.
@@ -131,8 +132,8 @@ func plainError(resp *response) error {
 		return fmt.Errorf("status %d: %w: this is the peer port of a node: use its --http address", resp.status, cause)
 	}
 	const most = 200
-	text := resp.body[:min(len(resp.body), most)]
-	return fmt.Errorf("status %d: %w: %q", resp.status, cause, text)
+	text := secret.Redact(string(resp.body)) // some gateways repeat the token that they refuse
+	return fmt.Errorf("status %d: %w: %q", resp.status, cause, text[:min(len(text), most)])
 }
 
 // statusError returns the sentinel for an error response without a code.

@@ -157,7 +157,7 @@ func TestAllWritesInDoubtKeepTheirToken(t *testing.T) {
 				case asked.Add(1) == 1:
 					hangUp(w, r)
 				default: // ends the call in doubt, and leaves the token as it is
-					problem(api.ErrForbidden)(w, r)
+					problem(api.ErrInvalid)(w, r)
 				}
 				return true
 			})

@@ -70,6 +70,9 @@ func Read(path string) ([]Secret, error) {
 // ReadToken returns the access token in a file. Empty lines and comments are ignored. Errors name the file, and never its contents.
 func ReadToken(path string) (string, error) {
 	text, err := textfile.Read(path, maxFileBytes)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		failed.Path = Redact(failed.Path) // the token itself may have been given in place of its file
+	}
 	if err != nil {
 		return "", err
 	}

@@ -52,7 +52,7 @@ func (a *App) Credentials() (*tls.Config, string, error) {
 		}
 		return secret.ClientTLS(secrets), secrets[0].Operator(), nil
 	}
-	token := a.Getenv(TokenVariable)
+	token := strings.TrimSpace(a.Getenv(TokenVariable))
 	if tokenFile != "" {
 		var err error
 		if token, err = secret.ReadToken(tokenFile); err != nil {
