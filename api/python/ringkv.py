@@ -697,6 +697,21 @@ def _hooked(op: str, key: str = "") -> Callable[[Method], Method]:
 # ---------------------------------------------------------------------------------------------------------------- client
 
 
+def _checked_token(text: str, source: str) -> str:
+    """Returns an access token without the white space around it. An error names its source, and never the token."""
+    if not isinstance(text, str):
+        raise TypeError(f"{source} is of type {type(text).__name__}: pass a str")
+    token = text.strip()
+    if not re.fullmatch("[!-~]*", token):
+        raise ValueError(f"{source} contains a character that is not allowed in a header")
+    return token
+
+
+def _redacted(text: str) -> str:
+    """Removes access tokens from a text that goes into an error."""
+    return re.sub("rkv-[A-Za-z0-9_-]{20,}", "rkv-REDACTED", text)
+
+
 class Client:
     """Reads and writes the keys of one cluster. Make one for the whole program: all threads may use it.
 
@@ -713,7 +728,8 @@ class Client:
     A cluster with a secret needs ca, the file that "ringkv ca" writes, and a token or a token_file. Their defaults are
     RINGKV_CA, RINGKV_TOKEN and RINGKV_TOKEN_FILE. Without a ca, the authorities of the system are trusted. Both files are
     read again when the token or a node's certificate is refused, so tokens and the secret can be replaced while the program runs.
-    With both token and token_file, the client begins with the token.
+    A missing permission counts as a refusal too. With both token and token_file, the client begins with the token. White space around a
+    token is ignored.
 
     timeout is the time limit for each call with all its retries; most methods take another one.
 
@@ -743,10 +759,10 @@ class Client:
         ca = ca or env("RINGKV_CA")
         if token is None:
             self._token_file = token_file or env("RINGKV_TOKEN_FILE") or ""
-            self._token = env("RINGKV_TOKEN", "")
+            self._token = "" if self._token_file else _checked_token(env("RINGKV_TOKEN", ""), "RINGKV_TOKEN")
         else:
-            self._token_file, self._token = token_file or "", token
-        if self._token_file and not token:
+            self._token_file, self._token = token_file or "", _checked_token(token, "the token")
+        if self._token_file and not self._token:
             self._token = self._read_token()
         self._timeout, self._exactly_once = _seconds(timeout), exactly_once
         self._tls = _TLS(ca) if ca or self._token else None
@@ -962,7 +978,7 @@ class Client:
         if op.kind == "put" and result.get("outcome") != "aborted":
             error = OutcomeUnknownError(f"{what}: it may have happened, or may still happen. {error}")
         else:
-            error._refusal = bool(result.get("retryable"))
+            error._refusal = (self._root or self)._replaced(batch.token, result["status"]) or bool(result.get("retryable"))
         error.code, error.node = result["code"], batch.node
         return error
 
@@ -1361,24 +1377,26 @@ class Client:
         return self._timeout if timeout is None else _seconds(timeout)
 
     def _read_token(self) -> str:
-        with open(self._token_file, "rb") as file:
-            raw = file.read(65537)
+        try:
+            with open(self._token_file, "rb") as file:
+                raw = file.read(65537)
+        except OSError as e:
+            e.filename = _redacted(str(self._token_file))  # the token itself may have been given in place of its file
+            raise
         if len(raw) > 65536:
             raise ValueError(f"the token file {self._token_file} is larger than 65536 bytes")
         text = raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")  # as Windows saves it
         token = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith("#")).strip()
         if not token:
             raise ValueError(f"the token file {self._token_file} is empty")
-        if not token.isascii() or not token.isprintable():
-            raise ValueError(f"the token file {self._token_file} contains a character that is not allowed in a header")
-        return token
+        return _checked_token(token, f"the token file {self._token_file}")
 
     def _replaced(self, sent: str, status: int) -> bool:
         """Takes the status of an answer to a request with the token sent. Returns whether that was refused, and there is another.
 
         Nodes refuse with 429 once an address has sent many wrong tokens.
         """
-        if status not in (401, 429) or not os.path.isfile(self._token_file):  # a pipe would block
+        if status not in (401, 403, 429) or not os.path.isfile(self._token_file):  # a pipe would block
             return False
         if self._tls:
             self._tls.reread()  # tokens are revoked after a secret has leaked: its authority must go too
@@ -1504,7 +1522,7 @@ class Client:
                         call.not_reached(node, _WrongCluster())
                         continue
                     node.answered()
-                    self._met, answer.node = True, node.address
+                    self._met, answer.node, answer.token = True, node.address, token
                     if self._replaced(token, answer.status) and not call.keeps_token():
                         if request.wait:
                             raise _NewToken()
@@ -4389,10 +4407,15 @@ class _Answer:
     body: bytes
     stream: Optional[_Stream] = None
     node: str = ""  # host:port
+    token: str = field(default="", repr=False)  # the access token of the request
 
     @property
     def replayed(self) -> bool:
         return bool(self.headers.get("Idempotency-Replayed") == "true")
+
+    def excerpt(self, size: int) -> bytes:
+        """The first bytes of the body, for an error. Some gateways repeat the token that they refuse."""
+        return _redacted(self.body.decode("latin-1"))[:size].encode("latin-1")
 
     def json(self) -> Any:
         try:
@@ -4431,7 +4454,7 @@ class _Answer:
 
 
 def _not_ours(answer: _Answer) -> Error:
-    return InvalidRequestError(f"this is no answer of ringkv: {answer.body[:80]!r}. Use the --http address of a node")
+    return InvalidRequestError(f"this is no answer of ringkv: {answer.excerpt(80)!r}. Use the --http address of a node")
 
 
 class _Call:
@@ -4569,7 +4592,7 @@ class _Call:
             kind = NotJSONError
         if kind is None:
             kind = UnavailableError if answer.status >= 500 or problem.get("retryable") else InvalidRequestError
-        detail = problem.get("detail") or problem.get("title") or f"status {answer.status}: {answer.body[:200]!r}"
+        detail = problem.get("detail") or problem.get("title") or f"status {answer.status}: {answer.excerpt(200)!r}"
         where = problem.get("where", "")
         if code == "invalid_request" and not detail.startswith(where):  # nodes of the first release leave it out
             detail = f"{where} {detail}"
@@ -4715,7 +4738,7 @@ class _NotRingkv(OSError):
     """Another program has answered: a web server on the same port, or a proxy that reaches no node."""
 
     def __init__(self, answer: _Answer) -> None:
-        super().__init__(f"this is no answer of ringkv: status {answer.status}: {answer.body[:80]!r}")
+        super().__init__(f"this is no answer of ringkv: status {answer.status}: {answer.excerpt(80)!r}")
         self.answer = answer
 
 

@@ -3,6 +3,7 @@
 import http.server
 import itertools
 import json
+import os
 import pathlib
 import socket
 import tempfile
@@ -416,6 +417,49 @@ class TestFailures(unittest.TestCase):
         with self.replaced_token(server).lock("l", wait=60) as lock:
             self.assertEqual(lock.token, 42)
         self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer old", "Bearer new", "Bearer new"])
+
+    def test_forbidden_call_is_repeated_only_with_another_token(self) -> None:
+        calls: List[Callable[[ringkv.Client], object]] = [
+            lambda kv: kv.get("a"), lambda kv: kv.put("a", "1"), lambda kv: kv.watch("a"), lambda kv: kv.lock("l").acquire(60),
+        ]
+        for call in calls:
+            server = Fake(self, problem(403, "forbidden", "aborted"))
+            kv = self.replaced_token(server)
+            for _ in range(2):
+                self.assertRaises(ringkv.AccessDeniedError, call, kv)
+            self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer old", "Bearer new", "Bearer new"])
+
+    def test_operation_of_a_batch_takes_a_wider_token(self) -> None:
+        done, forbidden = {"status": 200, "version": 1}, {"status": 403, "code": "forbidden", "outcome": "aborted"}
+        server = Fake(self, say(200, {"results": [done, forbidden, forbidden]}), say(200, {"results": [done, forbidden]}))
+        with self.assertRaises(ringkv.AccessDeniedError) as caught:
+            self.replaced_token(server).with_prefix("p/").put_many({"a": "1", "b": "1", "c": "1"})
+        self.assertEqual([type(result) for result in caught.exception.results], [ringkv.Written, ringkv.Written, ringkv.AccessDeniedError])
+        sent = [(r[2]["Authorization"], len(json.loads(r[3])["ops"])) for r in server.requests]
+        self.assertEqual(sent, [("Bearer old", 3), ("Bearer new", 2)])
+
+    def test_token_is_trimmed(self) -> None:
+        server = Fake(self, COMMITTED)
+        with mock.patch.object(ringkv, "_TLS", return_value=None), mock.patch.dict(os.environ, RINGKV_TOKEN="variable\n"):
+            for token in (None, " argument\r\n"):
+                with ringkv.Client(server.address, token=token) as kv:
+                    kv.put("a", "1")
+        self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer variable", "Bearer argument"])
+
+    def test_no_error_contains_the_token(self) -> None:
+        token = "rkv-0123456789abcdefghijklmnopqrstuvwxyz"
+        gateway = Fake(self, say(401, f"invalid credentials: Bearer {token}"))
+        cases: List[Tuple[Dict[str, Any], Dict[str, str]]] = [
+            ({"token": token + "\nmore"}, {}), ({"token": token + "€"}, {}), ({}, {"RINGKV_TOKEN": token + "\nmore"}),
+            ({"token_file": token}, {}), ({"token": token}, {}),
+        ]
+        for arguments, variables in cases:
+            with mock.patch.object(ringkv, "_TLS", return_value=None), mock.patch.dict(os.environ, variables):
+                with self.assertRaises((ValueError, FileNotFoundError)) as caught:
+                    with ringkv.Client(gateway.address, **arguments) as kv:
+                        kv.get("a")
+            self.assertNotIn(token, f"{caught.exception} {caught.exception!r} {caught.exception.__context__!r}")
+        self.assertEqual(len(gateway.requests), 1)
 
     def test_write_in_doubt_keeps_its_token(self) -> None:
         """Each token has idempotency keys of its own, so the write would happen twice."""

@@ -328,19 +328,39 @@ class TestSecured(unittest.TestCase):
             with self.assertRaisesRegex(ValueError, "larger than 65536 bytes"):
                 ringkv.Client("127.0.0.1:1", token_file=path)
 
+    def test_wider_token_is_read_after_403(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            secret, ca, path = (os.path.join(directory, name) for name in ("secret", "ca.pem", "token"))
+            node = self.secured_node(directory, secret, ca)
+
+            def token(prefix: str) -> str:
+                access = ("--secret-file", secret, "--node", node.http, "--timeout", "100s")
+                return run("token", "create", "test", "--ttl", "5m", "--read", prefix, "--write", prefix, *access)
+
+            write(path, token("shop/a/"))
+            with ringkv.Client(node.http, ca=ca, token_file=path) as kv:
+                kv.put("shop/a/1", "1")
+                write(path, token("shop/"))
+                kv.put("shop/b/1", "1")
+                item = kv.get("shop/b/1")
+                self.assertEqual(item and item.text, "1")
+                write(path, token(""))
+                self.assertEqual(len(kv.put_many({"shop/c": "1", "other": "1"})), 2)
+
+    def secured_node(self, directory: str, secret: str, ca: str) -> testcluster.Node:
+        """Writes the files secret and ca, and starts a node with them."""
+        run("secret", secret)
+        write(ca, run("ca", "--secret-file", secret))
+        node = testcluster.Node("secured", directory, "--secret-file", secret)
+        node.start()
+        self.addCleanup(node.kill)
+        testcluster.eventually("the node listens", node.listens)  # a command soon gives up on an address that refuses it
+        return node
+
     def test_token_and_certificates(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
             secret, ca, token = (os.path.join(directory, name) for name in ("secret", "ca.pem", "token"))
-
-            def run(*args: str) -> str:
-                return subprocess.run([testcluster.binary(), *args], check=True, stdout=subprocess.PIPE, text=True).stdout
-
-            run("secret", secret)
-            write(ca, run("ca", "--secret-file", secret))
-            node = testcluster.Node("secured", directory, "--secret-file", secret)
-            node.start()
-            self.addCleanup(node.kill)
-            testcluster.eventually("the node listens", node.listens)  # a command soon gives up on an address that refuses it
+            node = self.secured_node(directory, secret, ca)
             rights = ("--read", "shop/", "--write", "shop/", "--secret-file", secret, "--node", node.http, "--timeout", "100s")
             valid = run("token", "create", "shop", *rights)
             write(token, valid)
@@ -404,6 +424,10 @@ class TestSecured(unittest.TestCase):
                 write(token, valid)
                 with self.assertRaises(ringkv.Error):  # the kept connection of a deleted authority must not get the new token
                     kv.get("shop/a", timeout=0.5)
+
+
+def run(*args: str) -> str:
+    return subprocess.run([testcluster.binary(), *args], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def write(path: str, text: str) -> None:
