@@ -30,6 +30,8 @@ export class Client {
   constructor(nodes, { token, timeoutMs = 30000, ...others } = {}) {
     if (Object.keys(others).length > 0) throw invalid(`unknown option ${Object.keys(others)}: want token or timeoutMs`);
     if (!(timeoutMs > 0)) throw invalid(`timeoutMs is ${timeoutMs}: want a number above 0`);
+    token = String(token || "").trim();
+    if (/[^!-~]/.test(token)) throw invalid("the token contains a character that is not allowed in a header"); // fetch would print it
     this.#nodes = nodes.map((node) => new URL(`${token ? "https" : "http"}://${node}`));
     this.#headers = token ? { Authorization: `Bearer ${token}` } : {};
     this.#timeoutMs = Number(timeoutMs);

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
+import { inspect } from "node:util";
 import { Client, START } from "./ringkv.mjs";
 
 const say = (status, body) => (response) => response.writeHead(status, { "Ringkv-Cluster": "c" }).end(JSON.stringify(body));
@@ -202,4 +203,15 @@ test("list takes all its options", async (t) => {
 test("the client refuses options that would have no effect", () => {
   assert.throws(() => new Client([], { timeout: 5 }), /unknown option timeout/);
   assert.throws(() => new Client([], { timeoutMs: NaN }), /timeoutMs is NaN/);
+});
+
+test("a token is trimmed and checked, and no error contains it", async (t) => {
+  const token = "rkv-0123456789abcdefghijklmnopqrstuvwxyz";
+  const fetch = t.mock.method(globalThis, "fetch", async () => new Response("{}", { headers: { "Ringkv-Cluster": "c" } }));
+  const txn = async (token) => new Client(["127.0.0.1:1"], { token }).txn({});
+  for (const padded of [`${token}\n`, ` ${token}\r\n`]) await txn(padded);
+  for (const wrong of [`${token}\nmore`, `${token}€`, `Bearer ${token}`]) {
+    await assert.rejects(txn(wrong), (error) => error.code === "invalid_request" && !inspect(error).includes(token));
+  }
+  assert.deepEqual(fetch.mock.calls.map((call) => call.arguments[1].headers.get("Authorization")), Array(2).fill(`Bearer ${token}`));
 });
