@@ -24,9 +24,10 @@ type metrics struct {
 	unrouted *routeMetrics
 
 	background *backgroundGate
+	monitor    Monitor // nil if the server has none
 }
 
-func newMetrics(f promauto.Factory) *metrics {
+func newMetrics(f promauto.Factory, monitor Monitor) *metrics {
 	m := &metrics{
 		requests: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "ringkv_http_requests_total", Help: "Completed requests by method, route and status; 499 if the client canceled the request.",
@@ -44,10 +45,18 @@ func newMetrics(f promauto.Factory) *metrics {
 		panics: f.NewCounter(prometheus.CounterOpts{Name: "ringkv_http_panics_total", Help: "Panics in request handlers."}),
 
 		background: newBackgroundGate(),
+		monitor:    monitor,
 	}
 	m.unrouted = m.route("any", "none")
 	m.unrouted.traced = true // a flood of refused requests is work too
 	return m
+}
+
+// countDenied counts n requests in the history if their status refuses a token.
+func (m *metrics) countDenied(status, n int) {
+	if m.monitor != nil && (status == http.StatusUnauthorized || status == http.StatusForbidden) {
+		m.monitor.Recorder().CountDenied(n)
+	}
 }
 
 // maxStatus is one more than the highest HTTP status.
@@ -79,6 +88,7 @@ func (m *routeMetrics) observe(status int, took time.Duration) {
 	if m.recorder != nil {
 		m.record(status, took)
 	}
+	m.all.countDenied(status, 1)
 	if status < 0 || status >= maxStatus {
 		status = 0
 	}

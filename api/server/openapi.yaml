@@ -3424,7 +3424,8 @@ components:
                 description: >-
                   leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes, archives
                   and consumer_groups while there are any. One that can't be made is missing. partitions is a note, present while
-                  there are too few partitions for the nodes.
+                  there are too few partitions for the nodes. denied_requests is a note too, present for an hour after a request got
+                  401 or 403.
               state: {type: string, enum: [ok, warning, outage]}
               summary: {type: string, description: "A few words, as `64 of 64 partitions`."}
         consumer_groups:

@@ -103,6 +103,7 @@ func (m *redisMetrics) observe(r *session.Report, status, n int, limited bool) {
 	if r.Writes {
 		load = m.writes
 	}
+	load.all.countDenied(status, n)
 	if limited && isAbortedByLimit(r) { // health must not blame the node
 		status = http.StatusTooManyRequests
 	}

@@ -93,7 +93,7 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	// Memory does not lower the limit of strangers, or a burst of new connections would be closed instead of answered.
 	s.conns = conns.NewLimiter(min(clients, cfg.MaxConns), cfg.MaxConns)
 	registry := s.newRegistry()
-	s.metrics = newMetrics(promauto.With(registry))
+	s.metrics = newMetrics(promauto.With(registry), s.monitor)
 	s.addRoutes(append(s.dataRoutes(promauto.With(registry)), s.operatorRoutes(registry)...))
 	if err := s.openRedis(promauto.With(registry)); err != nil {
 		s.cancel(err)

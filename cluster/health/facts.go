@@ -78,6 +78,8 @@ type Figures struct {
 	RefusedSince  time.Time
 	LastRefused   time.Time // zero: none in the last hour
 
+	Denied Denials `json:",omitzero"`
+
 	// The highest mode among the partitions that it leads. At most one is set.
 	Restoring bool
 	Standby   bool `json:",omitempty"`
@@ -106,6 +108,9 @@ type Figures struct {
 	Saturation *admission.Saturation `json:",omitempty"` // nil unless one client keeps it saturated
 	Shortage   *traffic.Shortage     `json:",omitempty"` // nil unless it has recently refused connections
 }
+
+// Denials are the numbers of requests that were refused for their token.
+type Denials struct{ LastMinute, LastHour int }
 
 // Partition is where a partition's replicas are. Nodes are indexes in Facts.Nodes.
 type Partition struct {

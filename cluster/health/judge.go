@@ -10,8 +10,8 @@ import (
 var rules = []func(f *Facts) (Check, []Problem){
 	checkLeaders, checkRestore, checkSuspension, checkMetadata, checkAddresses, checkNodes, checkLossy, checkConnections,
 	checkPaced, checkReplicas, checkDisks, checkCopySpace, checkFsync, checkSick, checkShortage, checkSaturation, checkThrottling,
-	checkBehind, checkStandby, checkWrites, checkHangUps, checkEquality, checkVitalZones, checkMissingZones, checkJobs,
-	checkArchives, checkConsumers, checkCertificates, checkVersions, checkPartitions,
+	checkBehind, checkStandby, checkWrites, checkDenials, checkHangUps, checkEquality, checkVitalZones, checkMissingZones,
+	checkJobs, checkArchives, checkConsumers, checkCertificates, checkVersions, checkPartitions,
 }
 
 // Judge applies all rules. The worst problem comes first.

@@ -22,6 +22,7 @@ type Sample struct {
 	Requests uint32 `json:"r,omitempty"` // of clients, for keys, transactions and locks
 	Errors   uint32 `json:"e,omitempty"` // requests answered with a status of 500 or more
 	Refused  uint32 `json:"w,omitempty"` // writes among Errors that were not executed
+	Denied   uint32 `json:"-"`           // requests of any kind that got 401 or 403; only the node itself reads it
 	Latency  Counts `json:"l,omitempty"` // of Requests, but for those that wait for a lock or send a stream
 	Fsync    Counts `json:"f,omitempty"` // of the raft log
 	DiskFree int64  `json:"d"`           // bytes, at the end
@@ -31,8 +32,8 @@ type Sample struct {
 type Recorder struct {
 	Fsync Histogram
 
-	latency                   Histogram
-	requests, errors, refused atomic.Uint32
+	latency                           Histogram
+	requests, errors, refused, denied atomic.Uint32
 
 	mu   sync.Mutex // guards what follows
 	ends [Steps]time.Time
@@ -61,10 +62,13 @@ func (r *Recorder) Count(q Request) {
 	}
 }
 
+// CountDenied counts n requests that were refused for their token.
+func (r *Recorder) CountDenied(n int) { r.denied.Add(uint32(n)) }
+
 // EndStep stores what was counted since the last call as the step that ended last before now.
 func (r *Recorder) EndStep(now time.Time, diskFree int64) {
 	s := Sample{
-		Requests: r.requests.Swap(0), Errors: r.errors.Swap(0), Refused: r.refused.Swap(0),
+		Requests: r.requests.Swap(0), Errors: r.errors.Swap(0), Refused: r.refused.Swap(0), Denied: r.denied.Swap(0),
 		Latency: r.latency.take(), Fsync: r.Fsync.take(), DiskFree: diskFree,
 	}
 	r.mu.Lock()

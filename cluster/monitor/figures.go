@@ -33,6 +33,9 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	if m.cfg.CertificateExpiry != nil {
 		f.CertificateExpiry = m.cfg.CertificateExpiry()
 	}
+	if !m.hasLevel(feature.DenialReports) {
+		f.Denied = health.Denials{}
+	}
 	if m.hasLevel(feature.JobReports) {
 		f.FailingJobs = m.failingJobs()
 		f.ThrottledShare, f.ThrottledFor = m.throttled()
@@ -89,6 +92,7 @@ func summarize(samples []*history.Sample, end time.Time, reserve int64) health.F
 	var f health.Figures
 	summarizeFsyncs(&f, samples, end)
 	summarizeRefusals(&f, samples, end)
+	f.Denied = health.Denials{LastMinute: denied(samples[len(samples)-minute:]), LastHour: denied(samples)}
 	forecast(&f, samples, reserve)
 	for i := len(samples) - 1; i >= 0 && samples[i] != nil && samples[i].DiskFree < reserve; i-- {
 		f.DiskSince = startOf(i, samples, end)
@@ -154,6 +158,16 @@ func summarizeRefusals(f *health.Figures, samples []*history.Sample, end time.Ti
 			f.RefusedSince, last = startOf(i, samples, end), i
 		}
 	}
+}
+
+// denied returns how many requests were refused for their token during the samples.
+func denied(samples []*history.Sample) (n int) {
+	for _, s := range samples {
+		if s != nil {
+			n += int(s.Denied)
+		}
+	}
+	return n
 }
 
 // forecast sets the time until the free space falls below the reserve, if it falls steadily and there are enough samples. The storage

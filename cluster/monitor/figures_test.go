@@ -76,6 +76,18 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+func TestDenials(t *testing.T) {
+	f := summarize(record(func(r *history.Recorder, i int) int64 {
+		if i == 1 || i == 6 || i == 7 || i == history.Steps {
+			r.CountDenied(2)
+		}
+		return 1 << 30
+	}), noon, 1<<20)
+	if f.Denied.LastMinute != 4 || f.Denied.LastHour != 8 || f.RefusedWrites != 0 {
+		t.Errorf("%+v", f)
+	}
+}
+
 func TestDiskForecast(t *testing.T) {
 	const gib = 1 << 30
 	for _, tt := range []struct {

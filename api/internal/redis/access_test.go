@@ -5,6 +5,7 @@ package redis_test
 import (
 	"crypto/tls"
 	"encoding/json"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -81,6 +82,28 @@ func checkRight(r *client, command string, permitted bool) {
 			r.t.Errorf("%s: reply %d is %s", command, i, got)
 		}
 	}
+}
+
+// TestHealthCountsDeniedRequests sends what the token does not permit to both ports.
+func TestHealthCountsDeniedRequests(t *testing.T) {
+	s, clientTLS := secured(t)
+	inCluster(t, s, func(c *testCluster) {
+		r, token := c.dialTLS(clientTLS), c.newToken(`{"name":"app","read":["a"],"write":["a"]}`).Token
+		r.run("GET a → -NOAUTH…", "AUTH "+token+" → +OK", "SET a 1 → +OK")
+		r.pipeline("SET b 1 → -NOPERM…", "SET b 2 → -NOPERM…")
+		c.http("POST", "/v1/batch", `{"ops":[{"op":"get","key":"a"},{"op":"get","key":"b"}]}`, "Authorization", "Bearer "+token)
+		for _, credential := range []string{token, "wrong"} {
+			put := httptest.NewRequestWithContext(t.Context(), "PUT", "/v1/kv/b", nil)
+			put.Header.Set("Authorization", "Bearer "+credential)
+			c.nodes[0].server.ServeHTTP(httptest.NewRecorder(), put)
+		}
+		time.Sleep(30 * time.Second) // on synctest's clock
+		health := c.http("GET", "/v1/cluster/health", "").Body.String()
+		if !strings.Contains(health, `{"code":"denied_requests","state":"ok","summary":"6 in the last minute, 6 in the last hour"}`) {
+			t.Errorf("health is %s", health)
+		}
+		c.wantMetrics("ringkv_refused_writes_total 0")
+	})
 }
 
 func TestCredentials(t *testing.T) {
