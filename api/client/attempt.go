@@ -186,12 +186,16 @@ func (cl *call) failed(e *endpoint, v attemptResult) *Error {
 }
 
 // attempt sends cl to e once. otherNodes says that there are nodes that this call has not tried yet.
-func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes bool) attemptResult {
+func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes bool) (v attemptResult) {
 	if ctx.Err() != nil {
 		return attemptResult{err: endOf(ctx), outcome: cl.notSentOutcome(), ended: endOf(ctx)}
 	}
 	if !cl.keepsToken {
 		cl.req.token = c.auth.token()
+	}
+	if cl.isTxn {
+		began := e.txns.begin()
+		defer func() { e.txns.end(began, !v.retry && v.outcome != api.Unknown) }()
 	}
 	resp, sent, err := c.exchange(ctx, cl, e, otherNodes)
 	return c.judge(ctx, cl, e, resp, sent, err)

@@ -34,6 +34,7 @@ type endpoint struct {
 	probeAt     atomic.Int64 // time of the next probe
 
 	lanes lanes
+	txns  txnLoad
 }
 
 func newEndpoint(scheme, addr string) *endpoint {

@@ -36,18 +36,28 @@ const (
 
 // callQueue merges the reads, or the writes, to one node. It is safe for concurrent use.
 type callQueue struct {
-	mu    sync.Mutex // guards what follows, and waiter.flight
-	round uint64     // its number
-	began time.Time
-	open  int           // calls of the round without an answer; a round that never gets them all ends by its age
-	skip  int           // calls that go alone
-	usual time.Duration // moving average of the time that requests take
-	least time.Duration // the shortest such time; it rises slowly, in case the way to the node gets longer
+	mu        sync.Mutex // guards what follows, and waiter.flight
+	round     uint64     // its number
+	began     time.Time
+	open      int // calls of the round without an answer; a round that never gets them all ends by its age
+	skip      int // calls that go alone
+	durations     // of requests
 
 	queue   []*waiter
 	bytes   int         // of the queue's keys and values
 	timer   *time.Timer // sends the queue; nil if it is empty
 	leaving bool        // a goroutine is about to take the queue
+}
+
+// durations describes how long recent requests have taken.
+type durations struct {
+	usual time.Duration // their moving average
+	least time.Duration // the shortest; it rises slowly, in case the way to the node gets longer
+}
+
+func (d *durations) add(took time.Duration) {
+	d.usual += (took - d.usual) / 16
+	d.least = min(took, cmp.Or(d.least, took)+(took-d.least)/256)
 }
 
 // waiter is an attempt in a queue or in a shared request.
@@ -172,9 +182,7 @@ func (q *callQueue) beginRound(now time.Time, calls int) {
 func (q *callQueue) finish(round uint64, calls int, took time.Duration, large bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	took = min(took, 2*maxHold)
-	q.usual += (took - q.usual) / 16
-	q.least = min(took, cmp.Or(q.least, took)+(took-q.least)/256)
+	q.add(min(took, 2*maxHold))
 	if large {
 		q.skip = afterLargeValue
 	}

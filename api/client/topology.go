@@ -119,6 +119,9 @@ func (c *Client) route(cl *call) route {
 		r.first = replicas[i : i+1]
 	} else if t.leaders[p] != nil {
 		r.first = t.leaders[p : p+1]
+		if cl.isTxn && len(t.leaders) == 1 {
+			r.first = []*endpoint{coordinator(t.leaders[p], replicas), t.leaders[p]}
+		}
 	}
 	return r
 }

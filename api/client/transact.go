@@ -94,7 +94,7 @@ func (c *Client) transact(ctx context.Context, op string, t *Txn) (*TxnResult, e
 // call returns the request for t.
 func (t *Txn) call(ctx context.Context, op string) *call {
 	const slack = 5 * time.Second // for the node's response after the transaction's timeout
-	cl := &call{op: op, routingKey: t.routingKey(), write: !t.readOnly(), req: request{
+	cl := &call{op: op, routingKey: t.routingKey(), isTxn: true, write: !t.readOnly(), req: request{
 		method: http.MethodPost, target: api.PathTxn, body: t.raw,
 		header: http.Header{api.HeaderContentType: {api.TypeJSON}},
 	}}

@@ -11,7 +11,8 @@ const (
 	coresPeriod = 250 * time.Millisecond
 	// headroom lets a node that uses all of its estimate find out whether it gets more.
 	headroom = 1.5
-	// leastCores is the estimate of an idle node.
+	// leastCores is the estimate of an idle node, and of one with a smaller quota. Such a node needs as many requests at once, because they
+	// share its messages and fsyncs. With a quota of 0.15 cores and an estimate of as much, it commits under half as many transactions.
 	leastCores = 2
 )
 

@@ -1,0 +1,68 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api/client"
+)
+
+// Computing takes no virtual time. So admission makes a leader busy here: with a twentieth of a core, it runs few transactions at once.
+func TestOtherNodesCoordinateForABusyLeader(t *testing.T) {
+	for _, c := range []struct {
+		name                string
+		partitions, callers int
+		cores               float64
+		roundTrip           time.Duration
+		least, most         float64 // of the transactions at the leader
+	}{
+		{"busy leader", 1, 48, 0.05, 300 * time.Microsecond, 0.4, 0.6},
+		{"few callers", 1, 4, 0.05, 300 * time.Microsecond, 1, 1},
+		{"idle leader at a distance", 1, 48, 2, 100 * time.Millisecond, 0.99, 1},
+		{"several partitions", 8, 48, 0.05, 300 * time.Microsecond, 1, 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := distantShape(3, c.partitions, c.roundTrip)
+			s.cores = c.cores
+			s.fsync = 5 * time.Millisecond
+			playScript(t, s, func(w *world) {
+				lasts := max(time.Second, 60*c.roundTrip)
+				if got := w.partAtLeader(c.callers, lasts); got < c.least || got > c.most {
+					w.fail("the leader has coordinated %.3f of the transactions, want %v to %v", got, c.least, c.most)
+				}
+			})
+		})
+	}
+}
+
+// partAtLeader has callers of one client add within one partition. It returns the part of their transactions that its leader has got.
+func (w *world) partAtLeader(callers int, lasts time.Duration) float64 {
+	leader, _ := w.leaderOf("{shop}")
+	var all, atLeader atomic.Int64
+	hook := func(ctx context.Context, call *client.Call) (context.Context, func()) {
+		return ctx, func() {
+			if call.Op == "transact" && call.Err == nil {
+				all.Add(1)
+				atLeader.Add(int64(count(call.Node == leader.http())))
+			}
+		}
+	}
+	c := w.newClient(w.net.Host(clientIP(1)), client.Config{Nodes: []string{leader.http()}, Hook: hook})
+	_, err := c.Put(w.within(patience), "{shop}open", nil)
+	w.must(err)
+	w.pass(time.Second) // the client learns the leaders
+	stop := repeatRequests(w, callers, func(ctx context.Context, i int) {
+		if _, err := c.Transact(ctx, client.NewTxn().Add(fmt.Sprint("{shop}", i), 1)); err != nil && ctx.Err() == nil {
+			w.fail("add: %v", err)
+		}
+	})
+	w.pass(lasts)
+	stop()
+	w.t.Logf("%d of %d at the leader", atLeader.Load(), all.Load())
+	return float64(atLeader.Load()) / float64(all.Load())
+}
