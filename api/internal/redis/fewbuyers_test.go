@@ -15,9 +15,7 @@ func TestFewBuyersAtEachNodeShareCommits(t *testing.T) {
 		order := func(n int) string {
 			return fmt.Sprintf("EVAL 2 stock wallet:%d | redis.call('DECR', KEYS[2]) return redis.call('DECR', KEYS[1])", n)
 		}
-		c.crowd(18, 5, order) // the nodes find the bottleneck
-		if _, aborted := c.crowd(18, 5, order); aborted > 0 {
-			c.t.Errorf("%d of 90 orders were refused", aborted)
-		}
+		c.tryCrowd(18, 5, order) // the nodes find the bottleneck
+		c.crowd(18, 5, order)
 	})
 }

@@ -62,8 +62,16 @@ func TestScriptsBlockNobody(t *testing.T) {
 	})
 }
 
-// crowd has clients of all nodes send some commands each. It returns the integers among the replies, and how many were ABORTED.
-func (c *testCluster) crowd(clients, each int, command func(n int) string) (replies []string, aborted int) {
+// crowd has clients of all nodes send some commands each. It fails the test unless all replies are integers.
+func (c *testCluster) crowd(clients, each int, command func(n int) string) {
+	c.t.Helper()
+	if _, aborted := c.tryCrowd(clients, each, command); aborted > 0 {
+		c.t.Errorf("%d of %d commands got ABORTED", aborted, clients*each)
+	}
+}
+
+// tryCrowd is crowd for commands that may get ABORTED. It returns the integers among the replies, and how many were ABORTED.
+func (c *testCluster) tryCrowd(clients, each int, command func(n int) string) (replies []string, aborted int) {
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	start := make(chan struct{})
@@ -97,7 +105,7 @@ func TestFlashSale(t *testing.T) {
 		const stock = 1500
 		r := c.dial(0)
 		r.run(fmt.Sprintf("SET stock %d → +OK", stock))
-		replies, aborted := c.crowd(600, 3, func(n int) string {
+		replies, aborted := c.tryCrowd(600, 3, func(n int) string {
 			return fmt.Sprintf("EVAL 2 stock order:%d | if tonumber(redis.call('GET', KEYS[1])) < 1 then return -1 end "+
 				"redis.call('SET', KEYS[2], 1) return redis.call('DECR', KEYS[1])", n)
 		})
@@ -128,12 +136,10 @@ func TestTransfersAmongFewAccounts(t *testing.T) {
 				r.pipeline("MULTI → +OK", fmt.Sprintf("DECR k%d → …", i%8), fmt.Sprintf("INCR k%d → …", (i+3)%8), "EXEC → *[…")
 			}
 		})
-		_, aborted := c.crowd(30, 5, func(n int) string {
+		c.crowd(30, 5, func(n int) string {
 			return fmt.Sprintf("EVAL 2 k%d k%d | redis.call('DECR', KEYS[1]) return redis.call('INCR', KEYS[2])", n%8, n*n%7)
 		})
-		if blind.Wait(); aborted > 0 {
-			c.t.Errorf("%d transfers were refused", aborted)
-		}
+		blind.Wait()
 		r.run("EVAL 8 " + manyKeys(8) + " | local n = 0 for _, k in ipairs(KEYS) do n = n + redis.call('GET', k) end return n → :0")
 	})
 }
@@ -196,11 +202,9 @@ func TestReadKeyChangesOnce(t *testing.T) {
 			time.Sleep(400 * time.Millisecond)
 			r.run("SET limit 5 → +OK")
 		})
-		if _, aborted := c.crowd(90, 5, func(n int) string {
+		c.crowd(90, 5, func(n int) string {
 			return fmt.Sprintf("EVAL 2 limit user:%d | redis.call('GET', KEYS[1]) return redis.call('INCR', KEYS[2])", n)
-		}); aborted > 0 {
-			c.t.Errorf("%d scripts were refused", aborted)
-		}
+		})
 	})
 }
 

@@ -14,12 +14,9 @@ func TestCrowdWithLargeValues(t *testing.T) {
 	inCluster(t, settings{nodes: 2}, func(c *testCluster) {
 		c.delay(5 * time.Millisecond) // with twice that, the last order can wait for 1.6 s, and then gets ABORTED
 		value := strings.Repeat("x", 1<<20)
-		_, aborted := c.crowd(20, 1, func(n int) string {
+		c.crowd(20, 1, func(n int) string {
 			return fmt.Sprintf("EVAL 2 stock order:%d %s | redis.call('SET', KEYS[2], ARGV[1]) return redis.call('DECR', KEYS[1])", n, value)
 		})
-		if aborted > 0 {
-			c.t.Errorf("%d orders got ABORTED", aborted)
-		}
 		c.dial(0).run(`GET stock → "-20"`, "STRLEN order:11 → :1048576")
 	})
 }
