@@ -23,11 +23,18 @@ type pendingCommand struct {
 func (t *task) send(s *txn.Command) {
 	c := &pendingCommand{task: t, command: *s}
 	c.command.Txn.Watermark = t.s.watermarkFor(s.Txn.ID, s.To)
-	if t.s.isUnavailable(s.To) {
+	if t.s.isUnavailable(s.To) && !t.asksForClient(s) {
 		t.s.spawn(func(ctx context.Context) { c.retry(ctx, true) })
 		return
 	}
 	t.s.cfg.Groups.BeginTransact(s.To, c.encode(), s.Deadline, c.firstTryDone)
+}
+
+// asksForClient reports whether s asks for an outcome that a client may still await. Such a command does not wait for the probe of an
+// unavailable group. Often the group is healthy, and only this transaction's prepare has timed out there. The probe would then add up to
+// three round trips, and the client may have time for only the two of the command.
+func (t *task) asksForClient(s *txn.Command) bool {
+	return s.Kind == command.KindRefuse && t.s.sched.Now().Before(t.answerBy)
 }
 
 func (c *pendingCommand) encode() []byte {

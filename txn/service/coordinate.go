@@ -119,7 +119,7 @@ func (s *Service) coordinate(ctx context.Context, plan *txn.Plan, t *ticket, dea
 		s.contention.leave(t, s.sched.Now())
 		return nil, err
 	}
-	c.task.request = traffic.Of(ctx)
+	c.task.request, c.task.answerBy = traffic.Of(ctx), deadline.Add(txn.DefaultGrace)
 	c.task.step(txn.Start{})
 	if s.sched.Wait(c.answered, ctx.Done(), s.ctx.Done()) == 1 {
 		c.task.step(txn.Cancel{})

@@ -17,6 +17,7 @@
 // A group that did not answer until a command's deadline is unavailable (unavailable.go). Transactions with it wait before they
 // start, and end without effect at their deadline or when a probe finds no majority. Otherwise each retry of a client would leave
 // another unfinished transaction, with locks in other groups. Recoveries that need such a group get half of the places.
+// Commands for it wait for the probe too, except a Refuse with which a coordinator asks for the outcome that its client awaits.
 //
 // Limits of a node: 8,192 unfinished transactions with 256 MiB of keys and values, 8,192 that wait for an unavailable group,
 // and 8,192 that wait for a contended key; beyond these ErrOverloaded.

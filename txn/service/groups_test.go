@@ -40,6 +40,8 @@ type groups struct {
 	applied map[command.Kind]int
 	alone   bool                      // no partition has a leader: commands certainly are not proposed
 	lost    map[ring.PartitionID]bool // these have no leader
+
+	readTime time.Duration // of ReadKeys; set before the first transaction
 }
 
 var errNoLeader = errors.New("no leader")
@@ -197,6 +199,7 @@ func (g *groups) get(key string) string {
 }
 
 func (g *groups) ReadKeys(ctx context.Context, p ring.PartitionID, keys, locks [][]byte) (command.ReadSet, error) {
+	time.Sleep(g.readTime)
 	for {
 		set, free, err := g.tryRead(p, keys, locks, budget.Of(ctx))
 		if free || err != nil {

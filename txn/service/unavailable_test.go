@@ -1,12 +1,15 @@
 package service_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -145,4 +148,38 @@ func TestFewWaitForALostPartition(t *testing.T) {
 			t.Errorf("%d were refused when it was back", refused)
 		}
 	})
+}
+
+// TestOutcomeWaitsForNoProbe: a prepare waits for a lock until its deadline, so its group counts as unavailable until a probe returns. The
+// coordinator must ask that group for the outcome meanwhile, because its client waits.
+func TestOutcomeWaitsForNoProbe(t *testing.T) {
+	const timeout, queueTime = 800 * time.Millisecond, 750 * time.Millisecond // the prepare's deadline is 700 ms
+	for name, keys := range map[string]int{"one partition": 1, "two partitions": 2} {
+		testnet.Run(t, name, func(t *testing.T) {
+			g := newGroups(t)
+			g.readTime = 300 * time.Millisecond
+			k := g.apart(keys)
+			var tries atomic.Int64
+			g.refuse = func(p ring.PartitionID, c *command.Command) error {
+				if p != g.ring.Partition([]byte(k[0])) || c.Txn == nil || c.Txn.Prepare == nil {
+					return nil
+				}
+				if tries.Add(1) > 1 { // the first try must not block
+					time.Sleep(queueTime)
+				}
+				return context.DeadlineExceeded
+			}
+			s := g.start(1, 1)
+			defer s.Close()
+			r := &txn.Request{Timeout: timeout}
+			for _, key := range k {
+				r.Then = append(r.Then, put(key, "x"))
+			}
+			began := time.Now()
+			_, err := s.Transact(t.Context(), r)
+			if took := time.Since(began); err == nil || errors.Is(err, txn.ErrUnknownOutcome) || took != timeout {
+				t.Errorf("got %v after %v, want an abort after %v", err, took, timeout)
+			}
+		})
+	}
 }
