@@ -71,7 +71,7 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 	text := clusterText(&cluster)
 	health, healthErr := c.Health(ctx)
 	if healthErr == nil {
-		all.Health, text = &health, text+archivesText(&health)+groupsText(&health)+noteText(&health)+"\n"+healthText(&health)
+		all.Health, text = &health, text+archivesText(&health)+groupsText(&health)+denialsText(&health)+noteText(&health)+"\n"+healthText(&health)
 	}
 	if err := a.PrintResult(all, "%s", text); err != nil {
 		return err
@@ -103,6 +103,9 @@ func archivesText(h *api.Health) string {
 
 // groupsText counts the monitored consumer groups, if there are any.
 func groupsText(h *api.Health) string { return checkText(h, "consumer_groups", "consumer groups: ") }
+
+// denialsText counts the requests of the last hour that were refused for their token, if there are any.
+func denialsText(h *api.Health) string { return checkText(h, "denied_requests", "denied requests: ") }
 
 // noteText says that there are too few partitions for the nodes, if that is so.
 func noteText(h *api.Health) string { return checkText(h, "partitions", "note: ") }

@@ -23,3 +23,10 @@ func TestStatusCountsConsumerGroups(t *testing.T) {
 		t.Errorf("with groups: %q", got)
 	}
 }
+
+func TestStatusCountsDeniedRequests(t *testing.T) {
+	h := api.Health{Checks: []api.HealthCheck{{Code: "denied_requests", Summary: "3 in the last minute, 557 in the last hour"}}}
+	if got := denialsText(&h); got != "denied requests: 3 in the last minute, 557 in the last hour\n" {
+		t.Errorf("got %q", got)
+	}
+}
