@@ -82,6 +82,7 @@ func (c *redisClient) Login(ctx context.Context, password string) error {
 		return nil
 	}
 	now := time.Now()
+	password = strings.TrimSpace(password) // a token from a file or a Kubernetes Secret ends with a line feed
 	sender, err := c.server.access.authenticate(ctx, password)
 	if errors.Is(err, api.ErrUnauthorized) {
 		return c.server.guesses.refuse(c.addr, password, err)

@@ -106,6 +106,16 @@ func TestHealthCountsDeniedRequests(t *testing.T) {
 	})
 }
 
+func TestPasswordMayEndWithALineFeed(t *testing.T) {
+	s, clientTLS := secured(t)
+	inCluster(t, s, func(c *testCluster) {
+		r, token := c.dialTLS(clientTLS), c.newToken(`{"name":"app","read":["a"]}`)
+		r.write(encode("AUTH", token.Token+"\n"))
+		r.expect("AUTH", "+OK")
+		r.run("GET a → nil")
+	})
+}
+
 func TestCredentials(t *testing.T) {
 	var audit testlog.Log
 	s, clientTLS := secured(t)
