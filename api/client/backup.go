@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -67,7 +68,7 @@ func (c *Client) restore(ctx context.Context, target string, backup io.Reader) (
 	return done, nil
 }
 
-// GiveUpRestore ends an interrupted restore and deletes what it brought. Errors: *Error.
+// GiveUpRestore ends an interrupted restore and deletes what it brought. Errors: *Error, with ErrUnknownOutcome if it may have done so.
 func (c *Client) GiveUpRestore(ctx context.Context) error {
 	resp, err := c.stream(ctx, "undo restore", http.MethodDelete, api.PathRestore, nil)
 	if err != nil {
@@ -85,7 +86,14 @@ func readOnce(body io.Reader) bool {
 	return body != nil && !isJSON
 }
 
-// stream sends a request without a time limit to a node that responds. With a body that may be a pipe, it is not repeated.
+// changesCluster reports whether a request of stream is a write. Backups use POST, but only read.
+func changesCluster(method, target string) bool {
+	path, _, _ := strings.Cut(target, "?")
+	return method != http.MethodGet && path != api.PathBackup && path != api.PathChanges
+}
+
+// stream sends a request without a time limit to a node that responds. With a body that may be a pipe, it is not repeated. If any attempt
+// of a write may have taken effect, an error has an unknown outcome, even if a later attempt was refused.
 func (c *Client) stream(ctx context.Context, op, method, target string, body io.Reader) (_ *http.Response, err error) {
 	ctx, o := c.observe(ctx, op, "")
 	defer o.end(&err)
@@ -93,12 +101,16 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 		return nil, &Error{Op: op, Err: err}
 	}
 	route := c.route(&call{op: op})
-	var answered *Error // the last refusal by a node, or a mismatch: it says more than that another node is down
+	var (
+		answered *Error      // the last refusal by a node, or a mismatch: it says more than that another node is down
+		outcome  api.Outcome // "" or api.Unknown
+	)
+	write := changesCluster(method, target)
 	for n := 1; ; n++ {
 		e, last := route.next(), n >= c.cfg.MaxAttempts
 		resp, err := c.pingAndStream(ctx, e, method, target, body)
 		c.noteService(ctx, e, err)
-		c.observerOf(ctx).attempted(n, e.addr, err == nil && (readOnce(body) || method == http.MethodDelete || method == http.MethodPut))
+		c.observerOf(ctx).attempted(n, e.addr, err == nil && write)
 		if answered == nil && isMismatch(err) {
 			answered = &Error{Op: op, Node: e.addr, Err: err}
 		}
@@ -106,6 +118,10 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 			continue
 		}
 		_, isUnsent := errors.AsType[*unreachableError](err)
+		isLost := errors.Is(err, ErrUnavailable) && !isUnsent && !isAnswer(err)
+		if write && (isLost || errors.Is(err, ErrUnknownOutcome)) {
+			outcome = api.Unknown
+		}
 		tryAnother := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNotReady)
 		if tryAnother && (!readOnce(body) || isUnsent) && !last && ctx.Err() == nil {
 			if isAnswer(err) {
@@ -120,7 +136,7 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 				err = fmt.Errorf("%w: %s", ErrUnknownOutcome, err.Error()) // the node may have taken some of it
 			}
 			if answered != nil && !isAnswer(err) && !errors.Is(err, ErrUnknownOutcome) {
-				answered.Attempts = n
+				answered.Attempts, answered.Outcome = n, outcome
 				if ctx.Err() != nil {
 					answered.Err = withCause(answered.Err, endOf(ctx))
 				}
@@ -128,7 +144,7 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 			}
 		}
 		if err != nil {
-			return nil, &Error{Op: op, Node: e.addr, Attempts: n, Err: err}
+			return nil, &Error{Op: op, Node: e.addr, Attempts: n, Outcome: outcome, Err: err}
 		}
 		return resp, nil
 	}
@@ -172,7 +188,7 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, method, target str
 		end()
 		unsent := source.withdraw() && !sent
 		switch {
-		case canceled(ctx) && readOnce(body) && !unsent:
+		case canceled(ctx) && changesCluster(method, target) && !unsent:
 			return nil, fmt.Errorf("%w: %w", ErrUnknownOutcome, endOf(ctx))
 		case unsent && !canceled(ctx):
 			return nil, &unreachableError{err}
@@ -188,20 +204,16 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, method, target str
 	if c.auth.replaced(token, resp.StatusCode) && repeatable {
 		return c.streamWith(ctx, e, method, target, body)
 	}
-	return nil, c.streamError(resp, repeatable)
-}
-
-// streamError returns the error for a response in place of a stream. The request is repeatable unless an upload has begun.
-func (c *Client) streamError(resp *http.Response, repeatable bool) error {
 	v := c.refusal(resp)
+	harmless := !changesCluster(method, target) || readOnce(body) && repeatable // an upload does nothing without its body
 	switch {
 	case isAnswer(v.err):
+	case !harmless && writeOutcome(resp.StatusCode, nil) == api.Unknown:
+		return nil, fmt.Errorf("%w: %w", ErrUnknownOutcome, v.err)
 	case repeatable && asksToRetry(resp.StatusCode):
-		return &throttledError{v.err, v.after}
-	case !repeatable && writeOutcome(resp.StatusCode, nil) == api.Unknown:
-		return fmt.Errorf("%w: %w", ErrUnknownOutcome, v.err)
+		return nil, &throttledError{v.err, v.after}
 	}
-	return v.err
+	return nil, v.err
 }
 
 // refusal reads the error that a node has sent in place of a stream.

@@ -18,8 +18,10 @@ func (c *Client) Losses(ctx context.Context) ([]api.Loss, error) {
 }
 
 // GiveUpLoss gives up the loss with an id of Losses, and returns what it has given up. Those keys become absent, and can be written again.
-// That cannot be undone. The partition serves nothing meanwhile. It needs the right "admin". Errors: *Error, with ErrGiveUpRefused if nothing
-// was done. After ErrUnknownOutcome, call Losses and give up what it returns: the partition may serve nothing until then.
+// That cannot be undone. The partition serves nothing meanwhile. It needs the right "admin".
+//
+// Errors: *Error. After ErrUnknownOutcome, call Losses and give up what it returns: the partition may serve nothing until then. Otherwise
+// ErrGiveUpRefused means that nothing was done.
 func (c *Client) GiveUpLoss(ctx context.Context, id string) (api.Loss, error) {
 	return fetchUntimed[api.Loss](ctx, c, "accept loss", http.MethodDelete, api.PathLost+"/"+url.PathEscape(id), nil)
 }
