@@ -125,14 +125,15 @@ func (c *Client) lock(ctx context.Context, name string, l lockOptions) (*Lock, e
 		isHeld := errors.As(err, &held)
 		isLost := errors.Is(err, ErrUnknownOutcome)
 		doubt = doubt || isLost
+		if doubt && (!isHeld || held.Holder.Owner == l.owner) {
+			err = outcomeUnknown(err)
+		}
 		again := newToken || isHeld && !l.waitOver() || (isLost || errors.Is(err, api.ErrLockLost)) && (!l.waitOver() || n < c.cfg.MaxAttempts)
 		switch {
 		case err == nil:
 			return lock, nil
 		case contextError(ctx, time.Now()) != nil, again && !pauseAfterConflict(ctx, n):
 			return nil, cutShort(err, held, c.whyStopped(ctx))
-		case !again && isHeld && doubt && held.Holder.Owner == l.owner:
-			return nil, outcomeUnknown(err)
 		case !again:
 			return nil, err
 		}
@@ -156,8 +157,8 @@ func cutShort(err error, held *api.LockHeldError, why error) error {
 	return err
 }
 
-// outcomeUnknown marks the outcome of err as unknown. The lock is held under our own name, perhaps by a request of
-// ours that got no response.
+// outcomeUnknown marks the outcome of err as unknown, because an earlier request that got no response may have taken effect.
+// It returns nil for nil.
 func outcomeUnknown(err error) error {
 	if last, ok := errors.AsType[*Error](err); ok {
 		last.Outcome = api.Unknown

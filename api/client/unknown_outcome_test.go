@@ -107,3 +107,19 @@ func TestDownloadHasNoOutcome(t *testing.T) {
 		})
 	}
 }
+
+// The first request may have taken the lock, whatever becomes of the second.
+func TestRefusalAfterALostRequestForALock(t *testing.T) {
+	for name, answers := range map[string][]http.HandlerFunc{
+		"408, then 403":       {errorOfProxy(408), errorOfNode(api.ErrForbidden)},
+		"no answer, then 503": {noAnswer, errorOfNode(api.ErrUnavailable)},
+	} {
+		testnet.Run(t, name, func(t *testing.T) {
+			c, _ := answering(t, answers...)
+			_, err := c.TryLock(t.Context(), "l")
+			if failed, ok := errors.AsType[*client.Error](err); !ok || failed.Outcome != api.Unknown {
+				t.Errorf("%v, want an unknown outcome", err)
+			}
+		})
+	}
+}
