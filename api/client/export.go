@@ -68,9 +68,13 @@ func (e *export) run(ctx context.Context) error {
 			failures, retry = 0, retry && !e.list.Snapshot // another stream would have another moment
 		}
 		failures++
+		var v attemptResult
+		if throttled, ok := errors.AsType[*throttledError](err); ok {
+			retry, v.after = true, throttled.after
+		}
 		if ctx.Err() != nil {
 			err = withCause(err, endOf(ctx))
-		} else if retry && failures < c.cfg.MaxAttempts && c.pause(ctx, failures, attemptResult{}, route.hasUntried()) {
+		} else if retry && failures < c.cfg.MaxAttempts && c.pause(ctx, failures, v, route.hasUntried()) {
 			continue
 		}
 		return &Error{Op: e.op, Key: c.space.short([]byte(e.list.Prefix)), Node: node.addr, Attempts: failures, Err: err}

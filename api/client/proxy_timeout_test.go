@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
@@ -70,6 +71,23 @@ func TestDownloadOutlastsA408Or429OfAProxy(t *testing.T) {
 				t.Fatal(err)
 			}
 			_ = backup.Close()
+		})
+	}
+}
+
+func TestExportOutlastsA408Or429OfAProxy(t *testing.T) {
+	for _, status := range []int{http.StatusRequestTimeout, http.StatusTooManyRequests} {
+		testnet.Run(t, http.StatusText(status), func(t *testing.T) {
+			node := newCluster(t, 1).Nodes[0]
+			var refusedAt time.Time
+			c, _ := answering(t, func(w http.ResponseWriter, r *http.Request) {
+				refusedAt = time.Now()
+				w.Header().Set("Retry-After", "2")
+				errorOfProxy(status)(w, r)
+			}, node.ServeHTTP)
+			if _, err := c.Export(t.Context(), io.Discard, client.ExportOptions{}); err != nil || time.Since(refusedAt) < 2*time.Second {
+				t.Errorf("%v, %v after the refusal", err, time.Since(refusedAt))
+			}
 		})
 	}
 }
