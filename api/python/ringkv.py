@@ -762,6 +762,8 @@ class Client:
             self._token = "" if self._token_file else _checked_token(env("RINGKV_TOKEN", ""), "RINGKV_TOKEN")
         else:
             self._token_file, self._token = token_file or "", _checked_token(token, "the token")
+        if self._token_file:
+            self._token_file = os.path.abspath(self._token_file)  # the program may change its directory
         if self._token_file and not self._token:
             self._token = self._read_token()
         self._timeout, self._exactly_once = _seconds(timeout), exactly_once
@@ -1381,7 +1383,7 @@ class Client:
             with open(self._token_file, "rb") as file:
                 raw = file.read(65537)
         except OSError as e:
-            e.filename = _redacted(str(self._token_file))  # the token itself may have been given in place of its file
+            e.filename = _redacted(self._token_file)  # the token itself may have been given in place of its file
             raise
         if len(raw) > 65536:
             raise ValueError(f"the token file {self._token_file} is larger than 65536 bytes")

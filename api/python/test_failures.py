@@ -392,6 +392,21 @@ class TestFailures(unittest.TestCase):
         file.write_text("new")
         return kv
 
+    def test_token_file_is_found_after_chdir(self) -> None:
+        server = Fake(self, problem(401, "unauthorized", "aborted"), COMMITTED)
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.addCleanup(os.chdir, os.getcwd())
+        file = pathlib.Path(directory.name, "token")
+        file.write_text("old")
+        os.chdir(directory.name)
+        with mock.patch.object(ringkv, "_TLS", return_value=None), ringkv.Client(server.address, token_file="token") as kv:
+            os.mkdir("other")
+            os.chdir("other")
+            file.write_text("new")
+            kv.put("a", "1")
+        self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer old", "Bearer new"])
+
     def test_token_file_follows_a_given_token(self) -> None:
         server = Fake(self, problem(401, "unauthorized", "aborted"), COMMITTED)
         with tempfile.TemporaryDirectory() as directory, mock.patch.object(ringkv, "_TLS", return_value=None):
