@@ -8,18 +8,19 @@ import (
 // With one partition, one node leads all keys. Coordinating a transaction costs more CPU time than leading its log entry, so a leader that
 // gets all requests limits the cluster while the other nodes are nearly idle.
 //
-// So a transaction goes to another node if that runs less than half as many of this client's transactions as the leader, and if the
-// detour is short. The leader thus keeps half of them. Equal parts would relieve it more, but each detour costs two messages, and nodes
-// that share their cores would lose a tenth of their rate.
+// So a transaction takes a detour through another replica if both of these hold:
 //
-// The detour is short if the other node's fastest transactions take at most a quarter longer than the leader's usual ones. That is so
-// while they queue at the leader. An idle leader that is 100 ms from the other nodes answers a nearby client in 100 ms, however many
-// callers that has. The other nodes need 300 ms, so they get only the transactions that measure them.
+//   - The replica runs less than half as many of this client's transactions as the leader. With three replicas, the leader thus keeps
+//     half of them. Equal parts would relieve it more, but each detour costs two messages, and nodes that share their cores would lose a
+//     tenth of their rate.
+//   - The replica's fastest transactions take at most a quarter longer than the leader's average. That is so while transactions queue at
+//     the leader, but not if the replica is far away. Suppose the client is beside an idle leader, and 100 ms from the replicas. A
+//     transaction then takes 100 ms at the leader, and 300 ms with a detour. A replica then gets only one every detourMemory, as a probe.
 
 const (
-	// crowdedLeader is how many transactions run at the leader before any goes to another node.
-	crowdedLeader = 8
-	// detourMemory is how long the times of a node count. After that, one transaction measures it again.
+	// busyLeader is how many transactions run at the leader before any goes to another node.
+	busyLeader = 8
+	// detourMemory is how long the measured times of a node stay valid. After that, one transaction probes it again.
 	detourMemory = 2 * time.Second
 )
 
@@ -36,7 +37,7 @@ func coordinator(leader *endpoint, replicas []*endpoint) *endpoint {
 	leader.txns.mu.Lock()
 	atLeader, usual := leader.txns.running, leader.txns.times.usual
 	leader.txns.mu.Unlock()
-	if atLeader < crowdedLeader {
+	if atLeader < busyLeader {
 		return leader
 	}
 	best, fewest := leader, atLeader/2
@@ -66,7 +67,7 @@ func (l *txnLoad) begin() time.Time {
 	return time.Now()
 }
 
-// end undoes begin. A node that has refused the attempt, or has not answered, gets no detour until it has served another.
+// end undoes begin. A node that has not served the attempt gets no detour for detourMemory, unless it serves another one meanwhile.
 func (l *txnLoad) end(began time.Time, served bool) {
 	now := time.Now()
 	l.mu.Lock()

@@ -26,7 +26,8 @@ type identity struct {
 // errNotRingkv is wrapped if another program has responded.
 var errNotRingkv = errors.New("is not a ringkv HTTP address")
 
-// throttledError is returned if a proxy answers 429 before a node has shown itself at its address, or asks to retry a stream.
+// throttledError is a proxy's refusal after which the request may be retried: a 429 before a node has answered at that address, or a 408
+// or 429 in place of a stream.
 type throttledError struct {
 	error
 	after time.Duration // its Retry-After
