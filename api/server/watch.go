@@ -91,9 +91,12 @@ func (h *watchHandler) watch(c echo.Context) error {
 		c.Response().Header().Set("Connection", "close") // its client tries again too soon for the connection to count as idle
 		return tooManyWatches(h.conns)
 	}
-	conn, err := h.connect(c, &q)
+	conn, err := h.connect(ctx, c, &q)
 	if err != nil {
 		h.conns.EndWatch(open)
+		if ctx.Err() != nil { // another connection has replaced this one
+			c.Response().Header().Set("Connection", "close")
+		}
 		end(nil)
 		return err
 	}
@@ -105,10 +108,11 @@ func tooManyWatches(l *conns.Limiter) error {
 	return &api.QuotaError{What: "connections with a watch on this node", Limit: int64(l.Watches())}
 }
 
-// connect starts a watch, and takes the connection of its request.
-func (h *watchHandler) connect(c echo.Context, q *watchQuery) (*watchConn, error) {
+// connect starts a watch, and takes the connection of its request. It gives up when life, the context of the watch, ends.
+func (h *watchHandler) connect(life context.Context, c echo.Context, q *watchQuery) (*watchConn, error) {
 	ctx, cancel := h.cfg.withTimeout(c.Request())
 	defer cancel()
+	defer context.AfterFunc(life, cancel)()
 	var (
 		w    Watch
 		fill FillingWatch

@@ -1,0 +1,68 @@
+package server_test
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringkv/ringkv/api/server"
+)
+
+// slowStore returns a store whose linearizable gets and whose puts take 8 s, or until their contexts end.
+func slowStore() *fakeStore {
+	store := newFakeStore()
+	store.before = func(ctx context.Context, op string) error {
+		if op == "put" || strings.HasPrefix(op, "get ") && op != "get stale" {
+			select {
+			case <-time.After(8 * time.Second):
+			case <-ctx.Done():
+			}
+		}
+		return nil
+	}
+	return store
+}
+
+// Requests for a slowStore.
+const (
+	slowGet  = "/v1/kv/a"
+	quickGet = "/v1/kv/a?consistency=stale"
+)
+
+// keepBusy sends a request on each of n new connections, and returns those without waiting for the responses.
+func (p *program) keepBusy(all *sync.WaitGroup, n int, request string) (conns []net.Conn) {
+	for range n {
+		conn := p.dial()
+		all.Go(func() { status(p.t, conn, request) })
+		synctest.Wait()
+		conns = append(conns, conn)
+	}
+	return conns
+}
+
+// stuckWatches are watches that do not begin, as for a partition without a leader.
+type stuckWatches struct{ server.Watches }
+
+func (stuckWatches) Watch(ctx context.Context, _ []byte, _ string) (server.Watch, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestDisplacedWatchThatHasNotBegunFreesItsConnection(t *testing.T) {
+	bubble(t, server.Config{MaxConns: 64}, slowStore(), func(t *testing.T, _ *server.Server, l *pipeListener) {
+		jobs, shop := &program{t: t, l: l, name: "jobs"}, &program{t: t, l: l, name: "shop"}
+		var all sync.WaitGroup
+		defer all.Wait()
+		jobs.keepBusy(&all, 48, jobs.request("/v1/watch?prefix=a"))
+		jobs.keepBusy(&all, 16, jobs.request(slowGet)) // the last 7 are beyond its share, and replace watches
+		began := time.Now()
+		if got := status(t, shop.dial(), shop.request(quickGet)); got != http.StatusNotFound || time.Since(began) > 0 {
+			t.Errorf("another client gets %d after %v", got, time.Since(began))
+		}
+	}, server.WithWatches(stuckWatches{}))
+}
