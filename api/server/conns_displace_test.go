@@ -66,3 +66,23 @@ func TestDisplacedWatchThatHasNotBegunFreesItsConnection(t *testing.T) {
 		}
 	}, server.WithWatches(stuckWatches{}))
 }
+
+// The second client has got its share before the third one came. The first one has the most connections, and none of them is idle.
+func TestSecondClientBeyondItsShareRenewsItsPool(t *testing.T) {
+	bubble(t, server.Config{MaxConns: 512}, slowStore(), func(t *testing.T, s *server.Server, l *pipeListener) {
+		first, second, third := &program{t: t, l: l, name: "first"}, &program{t: t, l: l, name: "second"}, &program{t: t, l: l, name: "third"}
+		var all sync.WaitGroup
+		defer all.Wait()
+		first.keepBusy(&all, 280, first.request(slowGet))
+		second.keepBusy(&all, 200, second.request(quickGet))
+		third.keepBusy(&all, 28, third.request(slowGet))
+		time.Sleep(3 * time.Second)
+		began := time.Now()
+		if got := status(t, second.dial(), second.request(quickGet)); got != http.StatusNotFound || time.Since(began) > time.Second {
+			t.Errorf("a client with 200 idle connections gets %d after %v", got, time.Since(began))
+		}
+		if got := metric(t, s, "ringkv_http_displaced_connections_total"); got != "1" {
+			t.Errorf("%s displaced connections, want 1", got)
+		}
+	})
+}

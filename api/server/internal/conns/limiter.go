@@ -61,8 +61,8 @@ type Open struct {
 	place    chan struct{} // closed when it gets a place for which it waits
 	closed   bool
 	request  Request
-	// replaces says that the client with the most connections has lost one for this one, which may therefore take any free place. Without
-	// that, a client far beyond its share could not renew its pool, however many of its connections were idle.
+	// replaces says that its own client or the one with the most connections has lost one for this one, which may therefore take any free
+	// place. Without that, a client far beyond its share could not renew its pool, however many of its connections were idle.
 	replaces bool
 	owner    *owner // nil until it has a place
 }

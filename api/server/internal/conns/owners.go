@@ -14,6 +14,9 @@ type owner struct {
 	watches map[*Open]func() // its connections with a watch, each with the function that ends the watch
 }
 
+// has reports whether conn belongs to o. It needs no lock, because Open.owner is set before isClient, and stays.
+func (o *owner) has(conn net.Conn) bool { return IsClient(conn) && OfConn(conn).owner == o }
+
 // Request is the first accepted request of a connection.
 type Request struct {
 	Client  admission.Client
@@ -136,24 +139,28 @@ func (l *Limiter) EndWatch(c *Open) {
 
 // makeRoom has a connection closed for c, and reports whether it has found one. The client with the most connections loses an idle one,
 // or else a watch, and c replaces it. It loses no watch to another of its own, because that would return and end the next one. If that
-// client has neither, any idle connection is closed, and its place is free for all. But a client that has half of all places closes none of
-// another client. Otherwise its requests that wait for a place would keep closing the pools of all others.
+// client has neither, c replaces an idle connection of its own client. Failing that, any idle connection is closed, and its place is free
+// for all. But a client that has half of all places closes none of another client. Otherwise its requests that wait for a place would keep
+// closing the pools of all others.
 func (l *Limiter) makeRoom(c *Open, closeIdle CloseIdle) bool {
 	l.mu.Lock()
 	most := l.most(func(o *owner) int { return o.conns })
+	own := l.owners[c.request.Client]
 	l.mu.Unlock()
 	if most == nil {
 		return false
 	}
-	ofMost := func(conn net.Conn) bool { return IsClient(conn) && OfConn(conn).owner == most } // owner is set before isClient, and stays
-	closed := closeIdle(ofMost)
+	closed := closeIdle(most.has)
 	l.mu.Lock()
-	closed = closed || (most.id != c.request.Client || !c.request.IsWatch) && l.endWatch(most)
+	closed = closed || (most != own || !c.request.IsWatch) && l.endWatch(most)
+	l.mu.Unlock()
+	closed = closed || own != nil && own != most && closeIdle(own.has)
+	l.mu.Lock()
 	if closed {
 		c.replaces = true
 		l.serveWaiting()
 	}
-	hasHalf := most.id == c.request.Client && most.conns >= l.clientLimit/2
+	hasHalf := most == own && most.conns >= l.clientLimit/2
 	l.mu.Unlock()
 	return closed || !hasHalf && closeIdle(IsClient)
 }
