@@ -86,3 +86,19 @@ func TestSecondClientBeyondItsShareRenewsItsPool(t *testing.T) {
 		}
 	})
 }
+
+// Both clients have 32 connections, and 4 are free. When the first one closes a connection, each may have a further one.
+func TestClosedConnectionServesAllWhoMayHaveAPlace(t *testing.T) {
+	bubble(t, server.Config{MaxConns: 68}, slowStore(), func(t *testing.T, _ *server.Server, l *pipeListener) {
+		first, second := &program{t: t, l: l, name: "first"}, &program{t: t, l: l, name: "second"}
+		var all sync.WaitGroup
+		defer all.Wait()
+		first.keepBusy(&all, 31, first.request(slowGet))
+		last := first.keepBusy(&all, 1, first.request(quickGet))[0]
+		second.keepBusy(&all, 33, second.request(slowGet)) // the last one waits
+		time.AfterFunc(100*time.Millisecond, func() { _ = last.Close() })
+		if got := status(t, first.dial(), first.request(quickGet)); got != http.StatusNotFound {
+			t.Errorf("a client with 31 connections gets %d, although 4 are free", got)
+		}
+	})
+}

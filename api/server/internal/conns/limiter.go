@@ -178,9 +178,14 @@ func (l *Limiter) remove(c *Open) {
 	l.serveWaiting()
 }
 
-// serveWaiting gives a place to the first waiting connection that may have one. mu is held.
+// serveWaiting gives places to the waiting connections that may have one, in their order. One closed connection can let in two: it frees
+// a place, and its client then needs fewer free ones. mu is held.
 func (l *Limiter) serveWaiting() {
-	if i := slices.IndexFunc(l.waiting, l.hasPlaceFor); i >= 0 {
+	for {
+		i := slices.IndexFunc(l.waiting, l.hasPlaceFor)
+		if i < 0 {
+			return
+		}
 		next := l.waiting[i]
 		l.addClient(next)
 		close(next.place)
