@@ -2,10 +2,12 @@ package server_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -99,6 +101,58 @@ func TestClosedConnectionServesAllWhoMayHaveAPlace(t *testing.T) {
 		time.AfterFunc(100*time.Millisecond, func() { _ = last.Close() })
 		if got := status(t, first.dial(), first.request(quickGet)); got != http.StatusNotFound {
 			t.Errorf("a client with 31 connections gets %d, although 4 are free", got)
+		}
+	})
+}
+
+// renewal returns the renewal of an ephemeral key.
+func (p *program) renewal() string {
+	return fmt.Sprintf("PUT /v1/kv/web?ttl=1m HTTP/1.1\r\nHost: x\r\nRingkv-Client: %s\r\n"+
+		"Content-Type: text/plain; ringkv-holder=a\r\nContent-Length: 1\r\n\r\n1", p.name)
+}
+
+// The client has its share of 57 connections, and opens more than the 16 that may be without a place.
+func TestRenewalWithoutAPlaceKeepsItsConnection(t *testing.T) {
+	bubble(t, server.Config{MaxConns: 64}, slowStore(), func(t *testing.T, _ *server.Server, l *pipeListener) {
+		jobs := &program{t: t, l: l, name: "jobs"}
+		var all sync.WaitGroup
+		defer all.Wait()
+		jobs.keepBusy(&all, 57, jobs.request(slowGet))
+		conn := jobs.dial()
+		all.Go(func() {
+			if got := status(t, conn, jobs.renewal()); got != http.StatusCreated {
+				t.Errorf("the renewal gets %d", got)
+			}
+		})
+		time.Sleep(time.Second)
+		jobs.keepBusy(&all, 20, jobs.request(slowGet))
+	})
+}
+
+// The client has its share of 57 connections. Commits are slow, and it has many ephemeral keys.
+func TestRenewalsWithoutAPlaceAreBounded(t *testing.T) {
+	store := slowStore()
+	var puts atomic.Int32
+	slow := store.before
+	store.before = func(ctx context.Context, op string) error {
+		if op == "put" {
+			puts.Add(1)
+			defer puts.Add(-1)
+		}
+		return slow(ctx, op)
+	}
+	bubble(t, server.Config{MaxConns: 64}, store, func(t *testing.T, _ *server.Server, l *pipeListener) {
+		jobs := &program{t: t, l: l, name: "jobs"}
+		var all sync.WaitGroup
+		defer all.Wait()
+		jobs.keepBusy(&all, 57, jobs.request(slowGet))
+		began := time.Now()
+		jobs.keepBusy(&all, 50, jobs.renewal())
+		if got := puts.Load(); got > 16 {
+			t.Errorf("%d renewals run, and only 16 connections may be without a place", got)
+		}
+		if got := status(t, jobs.dial(), jobs.request("/healthz")); got != http.StatusOK || time.Since(began) > 6*time.Second {
+			t.Errorf("/healthz gets %d, %v after the first renewal", got, time.Since(began))
 		}
 	})
 }

@@ -192,19 +192,22 @@ func (l *Limiter) serveWaiting() {
 	}
 }
 
-// oldestStranger returns a stranger to close if there are too many: full reports that. It returns nil while all may still stay.
+// oldestStranger returns a stranger to close if there are too many: full reports that. It returns nil while all may still stay. It spares
+// those on which a renewal runs, up to a quarter of the limit: with more, renewals could keep all new connections out.
 func (l *Limiter) oldestStranger() (c *Open, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.unauthenticated.Len()+len(l.waiting) < l.strangerLimit {
 		return nil, false
 	}
-	now := time.Now()
+	now, spared := time.Now(), 0
 	for e := l.unauthenticated.Front(); e != nil; e = e.Next() {
 		c, _ := e.Value.(*Open)
 		switch age := now.Sub(c.since); {
 		case age < silentGrace:
 			return nil, true
+		case c.request.IsRenewal && spared < l.strangerLimit/4 && !c.isSilent():
+			spared++
 		case age >= heardGrace || c.isSilent():
 			return c, true
 		}
