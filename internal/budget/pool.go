@@ -31,7 +31,8 @@ type Pool struct {
 	refused atomic.Uint64
 	evicted atomic.Uint64
 
-	quotaBytes atomic.Int64 // the sum of used of all quotas
+	quotaBytes atomic.Int64 // the sum of used of all quotas, less what they have postponed
+	postponed  atomic.Int64 // of a quota: the part of used that waits for the limit of its client, and has no memory yet
 
 	mu     sync.Mutex // guards the fields below
 	queue  list.List  // of *waiter: those that hold bytes, then the others in the order of arrival
@@ -62,7 +63,7 @@ func (p *Pool) capacity() int64 {
 	if p.owner == nil {
 		return p.size
 	}
-	others := p.owner.quotaBytes.Load() - p.used.Load()
+	others := p.owner.quotaBytes.Load() - (p.used.Load() - p.postponed.Load())
 	return max(p.size-others, 0) / 3 * 2
 }
 

@@ -47,13 +47,26 @@ func (c *Claim) WaitForBody(ctx context.Context, n int64, timeout time.Duration)
 			return quotaError(ctx)
 		}
 		if timeout > 0 { // all waits together may take three quarters of it
-			if b.Bytes() > b.Pool.capacity() && traffic.Of(ctx).AwaitAllowance(ctx, timeout/4*3-time.Since(began)) != nil {
+			if b.Bytes() > b.Pool.capacity() && b.awaitAllowance(ctx, n, timeout/4*3-time.Since(began)) != nil {
 				return quotaError(ctx)
 			}
 			timeout = max(timeout-time.Since(began)/3*4, 1)
 		}
 	}
 	return c.WaitWithin(ctx, n, timeout)
+}
+
+// awaitAllowance waits for the limit of the client, before n of the bytes of b take memory. Meanwhile they keep further bodies of that
+// client out of its quota, but do not shrink the quotas of others.
+func (b *body) awaitAllowance(ctx context.Context, n int64, patience time.Duration) error {
+	b.quota.postpone(n)
+	defer b.quota.postpone(-n)
+	return traffic.Of(ctx).AwaitAllowance(ctx, patience)
+}
+
+func (q *quota) postpone(n int64) {
+	q.postponed.Add(n)
+	q.owner.quotaBytes.Add(-n)
 }
 
 // TakeForBody is Take for the body of the request of ctx. It must not run beside other calls. Errors: ErrQuota, and those of Take.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/traffic"
 )
@@ -77,5 +79,42 @@ func TestBodyWaitsOnlyForItsOwnClient(t *testing.T) {
 		if err := <-served; err != nil {
 			t.Errorf("after one of its bodies has ended: %v", err)
 		}
+	})
+}
+
+// Each job has used its limit for the next 5 s, and sends a body that exceeds its quota.
+func TestBodiesThatWaitForALimitLeaveQuotasToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, board := budget.NewPool(48*mib), traffic.NewBoard()
+		board.Gate = admission.New(func() admission.Capacity { return admission.Capacity{Cores: 2} })
+		var jobs sync.WaitGroup
+		for job := range 2 {
+			r := requestOf(t, fmt.Sprint("job", job))
+			r.Board = board
+			board.Gate.SetLimit(r.Sender.Client(), 1000)
+			share, _, err := board.Gate.Enter(r, &admission.Request{Client: r.Sender.Client(), Work: 6000, Timeout: time.Minute})
+			if err != nil {
+				t.Fatal(err)
+			}
+			share.End(6000)
+			jobs.Go(func() {
+				c := &budget.Claim{Pool: p}
+				defer c.Release()
+				if err := c.WaitForBody(r, 30*mib, time.Minute); err != nil {
+					t.Errorf("job %d: %v", job, err)
+				}
+			})
+			synctest.Wait()
+		}
+		wantWholeQuota := func(when string) {
+			claims := takeBodies(requestOf(t, "shop"), t, p)
+			defer releaseAll(claims)
+			if len(claims) != 21 {
+				t.Errorf("%s, another client gets %d MiB, want 21", when, len(claims))
+			}
+		}
+		wantWholeQuota("while the jobs wait")
+		jobs.Wait()
+		wantWholeQuota("after the jobs")
 	})
 }
