@@ -102,7 +102,7 @@ func (s *Server) refuseConnection(client admission.Client) error {
 		s.cfg.Logger.Warn("a client gets no further connection", "client", client.String(), "largest_client", largest.String(), "held", held, "limit", limit)
 	})
 	why := fmt.Sprintf("the %d client connections of this node have none to spare: use another node", limit)
-	if largest == client {
+	if largest == client && held >= limit/2 {
 		why = fmt.Sprintf("this client has %d of the %d client connections of this node, and the rest is for others: use fewer", held, limit)
 	}
 	return earlyRefusal{detailed{api.ErrOverloaded, why + ", or raise the node's limit of open files (ulimit -n) and --memory-bytes"}}

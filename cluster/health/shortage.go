@@ -27,7 +27,7 @@ func checkShortage(f *Facts) (Check, []Problem) {
 		Effect: join(fmt.Sprintf("That failed %s, the last %s ago. Nothing was changed by them.", count(sum.total, "request"), about(sum.latest)),
 			fmt.Sprintf("The client %s had the most connections: %d of the %d of %s.", largest.Client, largest.Held, largest.Limit, f.Nodes[node].Name)),
 		Steps: []Step{
-			{Text: "Have " + largest.Client + " use fewer connections. Look for a pool without a limit, for many requests that wait for locks, " +
+			{Text: "Check whether " + largest.Client + " needs so many. Look for a pool without a limit, for many requests that wait for locks, " +
 				"and for Redis connections that were left after WATCH or MULTI."},
 			{Text: "If all are needed, raise --memory-bytes and the limit of open files. A node allows one connection for each 128 KiB."},
 		},
