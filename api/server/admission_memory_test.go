@@ -104,6 +104,8 @@ func TestSeveralLimitedUploadersLeaveMemoryToOthers(t *testing.T) {
 
 // Limited jobs have one caller each. They send transactions of 7 values of 1 MiB, which is within the limits.
 func TestFewLimitedJobsLeaveMemoryToOthers(t *testing.T) {
+	tier.Long(t)
+	tier.NoRace(t)
 	for _, jobs := range []int{2, 3} {
 		t.Run(fmt.Sprint(jobs, " jobs"), func(t *testing.T) {
 			testnet.Virtual(t, func(t *testing.T) { getBesideLimitedJobs(t, jobs, 1) })
@@ -113,6 +115,7 @@ func TestFewLimitedJobsLeaveMemoryToOthers(t *testing.T) {
 
 func TestLimitedJobsWithSeveralCallersLeaveMemoryToOthers(t *testing.T) {
 	tier.Search(t)
+	tier.NoRace(t)
 	testnet.Virtual(t, func(t *testing.T) { getBesideLimitedJobs(t, 5, 3) })
 }
 
