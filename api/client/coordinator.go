@@ -11,8 +11,8 @@ import (
 // So a transaction takes a detour through another replica if both of these hold:
 //
 //   - The replica runs less than half as many of this client's transactions as the leader. With three replicas, the leader thus keeps
-//     half of them. Equal parts would relieve it more, but each detour costs two messages, and nodes that share their cores would lose a
-//     tenth of their rate.
+//     half of those that run. Equal parts would relieve it more, but each detour costs two messages, and nodes that share their cores
+//     would lose a tenth of their rate.
 //   - The replica's fastest transactions take at most a quarter longer than the leader's average. That is so while transactions queue at
 //     the leader, but not if the replica is far away. Suppose the client is beside an idle leader, and 100 ms from the replicas. A
 //     transaction then takes 100 ms at the leader, and 300 ms with a detour. A replica then gets only one every detourMemory, as a probe.

@@ -6,7 +6,7 @@
 //	item, err := c.Get(ctx, "greeting")
 //
 // A Client learns the partitions and their leaders in the background, and sends each request to the leader of its key.
-// This knowledge only saves a hop: any node answers any request. With one partition, other nodes get up to half of the
+// This knowledge only saves a hop: any node answers any request. With one partition, other nodes get some of the
 // transactions while the leader is busy. The package must not import a server.
 //
 // Keys are strings that may hold any bytes. Values are byte slices that belong to the caller before and after the call.

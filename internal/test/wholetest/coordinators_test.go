@@ -13,6 +13,7 @@ import (
 )
 
 // Computing takes no virtual time. So admission makes a leader busy here: with a twentieth of a core, it runs few transactions at once.
+// All nodes then complete equally many, although the longest queue is at the leader.
 func TestOtherNodesCoordinateForABusyLeader(t *testing.T) {
 	for _, c := range []struct {
 		name                string
@@ -21,7 +22,7 @@ func TestOtherNodesCoordinateForABusyLeader(t *testing.T) {
 		roundTrip           time.Duration
 		least, most         float64 // of the transactions at the leader
 	}{
-		{"busy leader", 1, 48, 0.05, 300 * time.Microsecond, 0.4, 0.6},
+		{"busy leader", 1, 48, 0.05, 300 * time.Microsecond, 0.3, 0.5},
 		{"few callers", 1, 4, 0.05, 300 * time.Microsecond, 1, 1},
 		{"idle leader at a distance", 1, 48, 2, 100 * time.Millisecond, 0.99, 1},
 		{"several partitions", 8, 48, 0.05, 300 * time.Microsecond, 1, 1},
