@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -183,6 +184,9 @@ func (c *sharedCluster) run(ctx context.Context, f *flood, shape floodShape) (*r
 		clients: shape.clients, valueBytes: f.valueBytes, step: f.step, noMemory: true, countsWork: true,
 		warmup:   warmup * time.Duration(1+shape.clients/500), // TLS handshakes take long
 		duration: c.cfg.duration,
+	}
+	if c.cfg.cores > runtime.NumCPU() { // the nodes' threads then leave this process little CPU time for its handshakes
+		l.warmup *= time.Duration(1 + shape.clients/1000)
 	}
 	switch {
 	case shape.limit > 0:
