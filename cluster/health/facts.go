@@ -103,7 +103,7 @@ type Figures struct {
 	WrongAddresses []WrongAddress `json:",omitempty"` // of other members, as this node has found them
 
 	// HangUps are the clients of its Redis port that have recently left without the replies to executed writes.
-	HangUps []traffic.HangUps `json:",omitempty"`
+	HangUps []traffic.Incidents `json:",omitempty"`
 
 	Saturation *admission.Saturation `json:",omitempty"` // nil unless one client keeps it saturated
 	Shortage   *traffic.Shortage     `json:",omitempty"` // nil unless it has recently refused connections

@@ -133,7 +133,7 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.ConsumerGroups = append(f.ConsumerGroups, group("a/", time.Hour, 1, 0, 1)) },
 	func(f *health.Facts) { f.Nodes[1].Figures.FailingJobs = []jobs.Failure{{Job: jobs.Scrub}} },
 	func(f *health.Facts) { f.Nodes[1].Figures.ThrottledFor = time.Hour },
-	func(f *health.Facts) { f.Nodes[1].Figures.HangUps = []traffic.HangUps{{Client: "shop", Count: 1}} },
+	func(f *health.Facts) { f.Nodes[1].Figures.HangUps = []traffic.Incidents{{Client: "shop", Count: 1}} },
 	func(f *health.Facts) {
 		f.Nodes[1].Figures.Shortage = &traffic.Shortage{Refused: []traffic.Incidents{{Client: "shop", Count: 1}}}
 	},

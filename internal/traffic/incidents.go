@@ -27,10 +27,7 @@ type Incidents struct {
 	Ago    time.Duration `json:"ago"`   // of the last one
 }
 
-// HangUps are the Incidents in which a client has closed a connection without reading the replies to executed writes.
-type HangUps = Incidents
-
-// HungUp counts a hang-up of a client. It does nothing on a nil Board.
+// HungUp counts that a client has closed a connection without reading the replies to executed writes. It does nothing on a nil Board.
 func (b *Board) HungUp(s *Sender) {
 	if b == nil {
 		return
@@ -43,7 +40,7 @@ func (b *Board) HungUp(s *Sender) {
 }
 
 // HangUps returns the clients that have hung up within HangUpMemory, the most frequent first.
-func (b *Board) HangUps() []HangUps { return b.hangUps.recent(HangUpMemory) }
+func (b *Board) HangUps() []Incidents { return b.hangUps.recent(HangUpMemory) }
 
 // Connections says that Client has the most connections of a node: Held out of Limit.
 type Connections struct {

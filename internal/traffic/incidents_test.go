@@ -17,7 +17,7 @@ func TestHangUpsAreBoundedAndForgotten(t *testing.T) {
 			b.HungUp(&traffic.Sender{Token: "often"})
 			time.Sleep(time.Second)
 		}
-		if got := b.HangUps(); len(got) != 16 || got[0] != (traffic.HangUps{Client: "often", Count: 100, Ago: time.Second}) {
+		if got := b.HangUps(); len(got) != 16 || got[0] != (traffic.Incidents{Client: "often", Count: 100, Ago: time.Second}) {
 			t.Errorf("got %v", got)
 		}
 		time.Sleep(traffic.HangUpMemory)
