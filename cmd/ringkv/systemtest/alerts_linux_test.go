@@ -360,15 +360,15 @@ func (w *alertWatch) takeAllConnections(n *fleet.Node) {
 	t := w.f.T
 	t.Helper()
 	_, password := fleet.Credentials()
-	for reply := ""; !strings.HasPrefix(reply, "-ABORTED this client has"); {
+	for reply := "+OK\r\n"; reply == "+OK\r\n"; {
 		conn, err := n.DialRedis(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		fmt.Fprintf(conn, "AUTH %s\r\nCLIENT SETNAME leak\r\nWATCH k\r\n", password)
+		fmt.Fprintf(conn, "*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\n*2\r\n$5\r\nWATCH\r\n$1\r\nk\r\n", len(password), password)
 		replies := bufio.NewReader(conn)
-		for range 3 {
+		for range 2 {
 			if reply, err = replies.ReadString('\n'); err != nil {
 				t.Fatal(err)
 			}
