@@ -137,32 +137,41 @@ func (l *Limiter) EndWatch(c *Open) {
 	}
 }
 
-// makeRoom has a connection closed for c, and reports whether it has found one. The client with the most connections loses an idle one,
-// or else a watch, and c replaces it. It loses no watch to another of its own, because that would return and end the next one. If that
-// client has neither, c replaces an idle connection of its own client. Failing that, any idle connection is closed, and its place is free
-// for all. But a client that has half of all places closes none of another client. Otherwise its requests that wait for a place would keep
-// closing the pools of all others.
+// makeRoom has a connection closed for c, and reports whether it has found one. It takes the first of these that exists:
+//
+//  1. An idle connection of the client with the most connections.
+//  2. A watch of that client, but not for another watch of its own: the ended one would return, and end the next.
+//  3. An idle connection of c's own client.
+//  4. Any idle connection, unless c's client has half of all places. Its waiting requests would keep closing the pools of all others.
+//
+// In the first three cases, c replaces the closed connection. In the last, the place is free for all.
 func (l *Limiter) makeRoom(c *Open, closeIdle CloseIdle) bool {
 	l.mu.Lock()
 	most := l.most(func(o *owner) int { return o.conns })
 	own := l.owners[c.request.Client]
+	hasHalf := own != nil && own == most && own.conns >= l.clientLimit/2
 	l.mu.Unlock()
-	if most == nil {
+	switch {
+	case most == nil:
 		return false
+	case closeIdle(most.has):
+	case (own != most || !c.request.IsWatch) && l.takeWatch(most):
+	case own != nil && own != most && closeIdle(own.has):
+	default:
+		return !hasHalf && closeIdle(IsClient)
 	}
-	closed := closeIdle(most.has)
 	l.mu.Lock()
-	closed = closed || (most != own || !c.request.IsWatch) && l.endWatch(most)
-	l.mu.Unlock()
-	closed = closed || own != nil && own != most && closeIdle(own.has)
+	defer l.mu.Unlock()
+	c.replaces = true
+	l.serveWaiting()
+	return true
+}
+
+// takeWatch is endWatch for a caller that does not hold mu.
+func (l *Limiter) takeWatch(o *owner) bool {
 	l.mu.Lock()
-	if closed {
-		c.replaces = true
-		l.serveWaiting()
-	}
-	hasHalf := most == own && most.conns >= l.clientLimit/2
-	l.mu.Unlock()
-	return closed || !hasHalf && closeIdle(IsClient)
+	defer l.mu.Unlock()
+	return l.endWatch(o)
 }
 
 // Largest returns the client with the most connections, and their number.
