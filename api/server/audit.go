@@ -10,6 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/secret"
 )
 
 // auditEntry is one line of the audit log. Clients that are refused determine none of its text except their address.
@@ -113,7 +114,7 @@ func (s *Server) action(c echo.Context, m *routeMetrics) string {
 
 // write writes one line. An error is counted by the writer.
 func (a *auditLog) write(e *auditEntry) {
-	_, _ = a.out.Write(append([]byte(redact(string(mustJSON(e)))), '\n'))
+	_, _ = a.out.Write(append([]byte(secret.Redact(string(mustJSON(e)))), '\n'))
 }
 
 // count writes the first request of a series at once, and counts further ones.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/capability"
+	"github.com/ringkv/ringkv/internal/secret"
 )
 
 // Backups backs up and restores the whole cluster.
@@ -83,7 +84,7 @@ func (h *backupHandler) send(c echo.Context, write func(ctx context.Context, sta
 	long.allowWrite(backupStall) // a refusal may come after a long wait
 	err = long.end(err)
 	if err != nil && c.Response().Committed {
-		h.log.Warn("backup ended early", slog.String("error", redact(err.Error())))
+		h.log.Warn("backup ended early", slog.String("error", secret.Redact(err.Error())))
 		_ = long.conn.Flush() // the stream says why at its end
 	}
 	return err

@@ -18,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -217,7 +218,7 @@ func (h *batchHandler) result(c echo.Context, index int, op *cluster.BatchOp, to
 		return r
 	default:
 		r.Problem = h.s.problem(c.Request(), err, !op.Get)
-		r.Status, r.Problem.Detail = r.Problem.Status, redact(r.Problem.Detail)
+		r.Status, r.Problem.Detail = r.Problem.Status, secret.Redact(r.Problem.Detail)
 	}
 	h.operations.Inc()
 	m.observe(h.s.countedStatus(c, m, r.Status), took)

@@ -13,6 +13,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/secret"
 )
 
 // WithDiagnostics enables GET /v1/admin/diagnostics. Without it, the route returns 503 not_ready. describe fills in all but the
@@ -73,9 +74,9 @@ func (h *diagnosticsHandler) getDiagnostics(c echo.Context) error {
 	d := h.diagnose()
 	settings := make(map[string]string, len(d.Settings))
 	for name, value := range d.Settings {
-		settings[name] = redact(value)
+		settings[name] = secret.Redact(value)
 	}
-	log := convert(d.Log, func(line *string) string { return redact(*line) })
+	log := convert(d.Log, func(line *string) string { return secret.Redact(*line) })
 	var goroutines strings.Builder
 	const counts = 1 // each stack once, without arguments
 	if err := pprof.Lookup("goroutine").WriteTo(&goroutines, counts); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/secret"
 )
 
 // Constant values of headers, which are allocated once. They must not be modified.
@@ -102,8 +103,8 @@ func (s *Server) problem(r *http.Request, err error, write bool) *api.Problem {
 	p.Retryable = p.Retryable && !errors.Is(err, errNoTokens) // its code is released, but waiting does not help
 	explainOutage(s.monitor, p)
 	if p.Status == http.StatusInternalServerError {
-		s.cfg.Logger.Error("request failed", slog.String("method", r.Method), slog.String("path", redact(r.URL.EscapedPath())),
-			slog.String("code", string(p.Code)), slog.String("error", redact(err.Error())))
+		s.cfg.Logger.Error("request failed", slog.String("method", r.Method), slog.String("path", secret.Redact(r.URL.EscapedPath())),
+			slog.String("code", string(p.Code)), slog.String("error", secret.Redact(err.Error())))
 	}
 	return p
 }
@@ -121,8 +122,8 @@ func (s *Server) failPanic(c echo.Context, reason any) any {
 
 // panicProblem logs and counts a panic, and returns its problem document. Call it from the deferred function, for the stack.
 func (s *Server) panicProblem(r *http.Request, reason any) *api.Problem {
-	s.cfg.Logger.Error("handler panicked", slog.String("method", r.Method), slog.String("path", redact(r.URL.EscapedPath())),
-		slog.String("reason", redact(fmt.Sprint(reason))), slog.String("stack", string(debug.Stack())))
+	s.cfg.Logger.Error("handler panicked", slog.String("method", r.Method), slog.String("path", secret.Redact(r.URL.EscapedPath())),
+		slog.String("reason", secret.Redact(fmt.Sprint(reason))), slog.String("stack", string(debug.Stack())))
 	s.metrics.panics.Inc()
 	return api.NewProblem(api.ErrInternal, isWrite(r.Method))
 }
@@ -131,7 +132,7 @@ func writeProblem(c echo.Context, p *api.Problem) {
 	if isRefusal(p.Status) || isWrite(c.Request().Method) {
 		c.Set(auditCode, string(p.Code))
 	}
-	p.Where, p.Detail = redact(p.Where), redact(p.Detail)
+	p.Where, p.Detail = secret.Redact(p.Where), secret.Redact(p.Detail)
 	h := c.Response().Header()
 	if asksForPause(p) {
 		h[api.HeaderRetryAfter] = valueRetryAfter

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -165,7 +166,7 @@ func (h *txnBatchHandler) run(t *batchedTxn, req *txn.Request, background bool) 
 }
 
 func (t *batchedTxn) fail(p *api.Problem) {
-	p.Where, p.Detail = redact(p.Where), redact(p.Detail)
+	p.Where, p.Detail = secret.Redact(p.Where), secret.Redact(p.Detail)
 	t.head.Status, t.code, t.values = p.Status, p.Code, nil
 	if asksForPause(p) {
 		t.head.RetryAfter = 1
