@@ -203,7 +203,7 @@ func scriptExits(ts *testscript.TestScript, neg bool, args []string) {
 
 // scriptAnswer implements "answer NODE CODE [OUTCOME]": the node responds to all further requests with this error code. With
 // "answer NODE cut" it closes the connection, with "answer NODE never" it does not respond, and with "answer NODE foreign" it
-// responds like another server.
+// responds like another server. With "answer NODE gateway_limit" it responds with the 429 of a gateway.
 func scriptAnswer(ts *testscript.TestScript, _ bool, args []string) {
 	cluster := ts.Value(clusterKey{}).(*clienttest.Cluster)
 	n := cluster.Nodes[args[0][0]-'1']
@@ -220,6 +220,12 @@ func scriptAnswer(ts *testscript.TestScript, _ bool, args []string) {
 		return
 	case "foreign":
 		n.Intercept(func(w http.ResponseWriter, r *http.Request) bool { http.NotFound(w, r); return true })
+		return
+	case "gateway_limit":
+		n.Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
+			w.WriteHeader(http.StatusTooManyRequests)
+			return true
+		})
 		return
 	}
 	err := api.Code(args[1]).Sentinel()

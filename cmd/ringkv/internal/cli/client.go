@@ -208,6 +208,8 @@ func (a *App) Explain(err error, addrs []string) error {
 	case errors.Is(err, client.ErrUnavailable):
 		return fmt.Errorf("%w\nNo node responds at %s. Start one (ringkv dev, ringkv serve), or name a running node with --node",
 			err, strings.Join(addrs, ", "))
+	case errors.Is(err, api.ErrTooManyRequests): // not a problem document
+		return fmt.Errorf("%w\nA proxy or gateway at %s limits the requests: raise its limit, or name a node with --node", err, failed.Node)
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%w\nTimed out; check that a majority of the nodes run (ringkv status)", err)
 	case errors.Is(err, api.ErrInvalid) && failed.Attempts > 0: // a response, but not a problem document
