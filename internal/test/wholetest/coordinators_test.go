@@ -5,6 +5,7 @@ package wholetest
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,24 +17,28 @@ import (
 // All nodes then complete equally many, although the longest queue is at the leader.
 func TestOtherNodesCoordinateForABusyLeader(t *testing.T) {
 	for _, c := range []struct {
-		name                string
-		partitions, callers int
-		cores               float64
-		roundTrip           time.Duration
-		least, most         float64 // of the transactions at the leader
+		name                          string
+		replicas, partitions, callers int
+		cores                         float64
+		roundTrip                     time.Duration
+		least, most                   float64 // of the transactions at the leader
 	}{
-		{"busy leader", 1, 48, 0.05, 300 * time.Microsecond, 0.3, 0.5},
-		{"few callers", 1, 4, 0.05, 300 * time.Microsecond, 1, 1},
-		{"idle leader at a distance", 1, 48, 2, 100 * time.Millisecond, 0.99, 1},
-		{"several partitions", 8, 48, 0.05, 300 * time.Microsecond, 1, 1},
+		{"busy leader", 3, 1, 48, 0.05, 300 * time.Microsecond, 0.3, 0.5},
+		{"one replica", 1, 1, 48, 0.05, 300 * time.Microsecond, 1, 1},
+		{"two replicas", 2, 1, 48, 0.05, 300 * time.Microsecond, 0.45, 0.67},
+		{"five replicas", 5, 1, 48, 0.05, 300 * time.Microsecond, 0.18, 0.34},
+		{"few callers", 3, 1, 4, 0.05, 300 * time.Microsecond, 1, 1},
+		{"idle leader at a distance", 3, 1, 48, 2, 100 * time.Millisecond, 0.99, 1},
+		{"several partitions", 3, 8, 48, 0.05, 300 * time.Microsecond, 1, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := distantShape(3, c.partitions, c.roundTrip)
+			s := distantShape(max(c.replicas, 3), c.partitions, c.roundTrip)
+			s.replicas = c.replicas
 			s.cores = c.cores
 			s.fsync = 5 * time.Millisecond
 			playScript(t, s, func(w *world) {
 				lasts := max(time.Second, 60*c.roundTrip)
-				if got := w.partAtLeader(c.callers, lasts); got < c.least || got > c.most {
+				if got := w.partAtLeader(c.callers, func() { w.pass(lasts) }); got < c.least || got > c.most {
 					w.fail("the leader has coordinated %.3f of the transactions, want %v to %v", got, c.least, c.most)
 				}
 			})
@@ -41,8 +46,39 @@ func TestOtherNodesCoordinateForABusyLeader(t *testing.T) {
 	}
 }
 
-// partAtLeader has callers of one client add within one partition. It returns the part of their transactions that its leader has got.
-func (w *world) partAtLeader(callers int, lasts time.Duration) float64 {
+// A follower that coordinates for the leader loses its replica to a fourth node. No transaction may fail.
+func TestCoordinatorOfABusyLeaderIsDrained(t *testing.T) {
+	s := distantShape(4, 1, 300*time.Microsecond)
+	s.cores = 0.05
+	s.fsync = 5 * time.Millisecond
+	playScript(t, s, func(w *world) {
+		replicas := func() []string {
+			at, err := w.nodes[0].admin.Locate(w.within(patience), "{shop}")
+			w.must(err)
+			return at.Replicas
+		}
+		_, others := w.leaderOf("{shop}")
+		follower := others[slices.IndexFunc(others, func(n *node) bool { return slices.Contains(replicas(), n.name) })]
+		got := w.partAtLeader(48, func() {
+			w.pass(300 * time.Millisecond)
+			w.drainNode(follower)
+			w.timed("the move", patience, func() error {
+				if slices.Contains(replicas(), follower.name) {
+					return fmt.Errorf("%v still has a replica", follower)
+				}
+				return nil
+			})
+			w.pass(500 * time.Millisecond)
+		})
+		if got > 2.0/3 {
+			w.fail("the leader has coordinated %.3f of the transactions, want at most two thirds", got)
+		}
+	})
+}
+
+// partAtLeader has callers of one client add within one partition until meanwhile returns. It returns the part of their transactions that
+// the partition's leader has got.
+func (w *world) partAtLeader(callers int, meanwhile func()) float64 {
 	leader, _ := w.leaderOf("{shop}")
 	var all, atLeader atomic.Int64
 	hook := func(ctx context.Context, call *client.Call) (context.Context, func()) {
@@ -62,7 +98,7 @@ func (w *world) partAtLeader(callers int, lasts time.Duration) float64 {
 			w.fail("add: %v", err)
 		}
 	})
-	w.pass(lasts)
+	meanwhile()
 	stop()
 	w.t.Logf("%d of %d at the leader", atLeader.Load(), all.Load())
 	return float64(atLeader.Load()) / float64(all.Load())
