@@ -42,7 +42,7 @@ func TestFewWritersWaitBriefly(t *testing.T) {
 			defer mu.Unlock()
 			took = append(took, time.Since(began))
 		})
-		w.pass(5 * time.Minute)
+		w.pass(15 * time.Minute) // the SDK draws its pauses without a seed, and a percentile of fewer calls varies too much
 		stop()
 		slices.Sort(took)
 		p99 := took[len(took)*99/100]
