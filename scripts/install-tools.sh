@@ -38,6 +38,7 @@ if [ "${1-}" = search ]; then
 	php -r 'curl_init();' >/dev/null 2>&1 || missing+=(php-cli php-curl)
 	/usr/bin/python3 -c 'import requests' 2>/dev/null || missing+=(python3-requests)
 	/usr/bin/python3 -c 'import pip, setuptools, wheel' 2>/dev/null || missing+=(python3-pip python3-setuptools python3-wheel)
+	ruby -e 'require "redis"' 2>/dev/null || missing+=(ruby-redis) # runs the manual's settings for redis-rb
 fi
 
 if [ "${#missing[@]}" -eq 0 ]; then
