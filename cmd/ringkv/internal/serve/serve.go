@@ -138,7 +138,7 @@ func (a *app) serve(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("serve: %w", err)
 	}
 	if !gcPercentIsSet(a.Env) {
-		defer routine.Start(ctx, tuneGC)()
+		defer routine.Start(ctx, func(ctx context.Context) { tuneGC(ctx, cfg.MemoryBytes) })()
 	}
 	log.Info("node is up", "name", cfg.Name, "http", cfg.HTTP, "data_dir", cfg.DataDir, "memory_bytes", cfg.MemoryBytes)
 	a.notify(log, "READY=1\nSTATUS="+cfg.Name+" serves "+cfg.HTTP)
