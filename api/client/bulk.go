@@ -49,8 +49,9 @@ type bulk struct {
 
 // bulkItem is an operation with the condition that it depends on.
 type bulkItem struct {
-	op   api.TxnOp
-	when api.TxnCondition // none if Test is 0
+	op    api.TxnOp
+	when  api.TxnCondition // none if Test is 0
+	leads bool             // no later operation is sent until it has ended, even in another partition
 }
 
 // lane has the next batch of a partition.
@@ -129,6 +130,12 @@ func (b *bulk) add(it bulkItem) {
 	}
 	l.batch, l.bytes, b.waiting = append(l.batch, it), l.bytes+size, b.waiting+size
 	switch {
+	case it.leads:
+		b.flush(p)
+		select {
+		case <-l.sent:
+		case <-b.failed.Done():
+		}
 	case len(l.batch) >= bulkBatchOps:
 		b.flush(p)
 	case b.waiting > bulkWaitingBytes:

@@ -41,6 +41,8 @@ const (
 // A call that has run for 30s is reported as failing too. It goes on, and may still commit. Its context is canceled only once it cannot
 // commit any more, as after "ringkv journal resume --skip". So give outside calls a timeout.
 //
+// If the folder g.Positions is deleted while the worker runs, journals without a position wait until it is restored, or a worker starts.
+//
 // The token needs read for g.Journals, and read and write for g.Positions. Once the worker has reached the cluster, it outlasts outages;
 // see Config.OnOutage. The hook gets one call for each transaction.
 //

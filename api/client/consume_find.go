@@ -148,7 +148,32 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 		advanced = time.Now()
 		return nil
 	}
-	return w.outlastScan(ctx, &advanced, s.run)
+	return w.outlastScan(ctx, &advanced, func(ctx context.Context) error {
+		if err := w.awaitFolder(ctx); err != nil {
+			return err
+		}
+		return s.run(ctx)
+	})
+}
+
+// awaitFolder waits while journalsKey is gone, and reports that. A delete by prefix may then have removed positions too, so a journal
+// without one may have been handled. Meanwhile the request for the scan counts as lag, so health warns.
+func (w *worker) awaitFolder(ctx context.Context) error {
+	for reported := (time.Time{}); ; {
+		if stored, err := w.c.checkStoredFolder(ctx, &w.group); stored || err != nil {
+			return err
+		}
+		if time.Since(reported) >= stallTime {
+			reported = time.Now()
+			cause := fmt.Errorf("the key %q is gone, and positions may have been deleted with it, so journals without a position wait. "+
+				"If that was a mistake, stop the workers and restore the keys. A worker that starts before then handles those journals "+
+				"from their beginning", w.group.Positions+journalsKey)
+			w.report(JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause})
+		}
+		if !routine.Sleep(ctx, maxPause) {
+			return ctx.Err()
+		}
+	}
 }
 
 // outlastScan is outlast. It reports the error once stallTime has passed since the scan has last advanced.

@@ -33,6 +33,8 @@ type sharedRead struct {
 type turnStart struct {
 	status JournalStatus
 	view   *journalView // nil if the turn must list the entries
+
+	folderStored bool // journalsKey has existed after the status was read
 }
 
 // shareRead gives waiting journals one read. The mutex of their queue is held.
@@ -52,7 +54,10 @@ func (r *sharedRead) startOf(ctx context.Context, w *worker, name string) *turnS
 		return nil
 	}
 	if !r.begun.Swap(true) {
-		w.readEntries(ctx, r.readStatuses(ctx, w))
+		folderStored := w.readEntries(ctx, r.readStatuses(ctx, w))
+		for _, start := range r.found {
+			start.folderStored = folderStored
+		}
 		r.ended = time.Now()
 		close(r.done)
 	}
@@ -85,8 +90,9 @@ func (r *sharedRead) readStatuses(ctx context.Context, w *worker) (short []*turn
 	return short
 }
 
-// readEntries gets the entries from the position to the counter, and gives a view to each journal that has them all.
-func (w *worker) readEntries(ctx context.Context, short []*turnStart) {
+// readEntries gets the entries from the position to the counter, and gives a view to each journal that has them all. It also reports
+// whether journalsKey exists.
+func (w *worker) readEntries(ctx context.Context, short []*turnStart) (folderStored bool) {
 	var keys []string
 	ends := make([]int, len(short)+1)
 	for i, s := range short {
@@ -96,10 +102,11 @@ func (w *worker) readEntries(ctx context.Context, short []*turnStart) {
 		}
 		ends[i+1] = len(keys)
 	}
-	results := w.getBriefly(ctx, keys)
+	results := w.getBriefly(ctx, append(keys, w.group.Positions+journalsKey))
 	for i, s := range short {
 		s.view = viewOf(s.status, results[ends[i]:ends[i+1]])
 	}
+	return results[len(keys)].Err == nil
 }
 
 // viewOf takes the entries of a journal from its position to its counter. It returns nil if one is missing or was replaced.

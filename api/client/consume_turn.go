@@ -99,6 +99,15 @@ func (t *turn) run(ctx context.Context, start *turnStart) turnResult {
 	case !t.group.FromFirstLeft || start.view != nil:
 		t.reader.at = JournalStart()
 	}
+	if status.Position == nil && !start.folderStored { // the journal is new only if the group's keys have not been deleted
+		switch stored, err := t.c.checkStoredFolder(background, &t.group); {
+		case err != nil:
+			return t.readFailed(background, status, err)
+		case !stored:
+			t.requestScan(false) // it waits for the key, and then finds this journal again
+			return turnIgnored
+		}
+	}
 	if t.stored.emptied() {
 		if result, moved := t.beginAgain(background); moved {
 			return result

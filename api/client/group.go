@@ -91,7 +91,7 @@ const (
 
 // JournalProblem is the reason why a group does not advance in a journal.
 type JournalProblem struct {
-	Name   string // as in GroupEntry; "" if the scan for journals keeps failing
+	Name   string // as in GroupEntry; "" if the scan for journals keeps failing, or waits for the group's deleted keys
 	Kind   ProblemKind
 	Reason string
 	Err    error // the cause, if it is known; a stored problem has none

@@ -400,7 +400,7 @@ class GroupEntry(Entry):
 class JournalProblem:
     """Why a consumer group does not advance in a journal."""
 
-    name: str  # as in GroupEntry; it ends with "/" for a folder that belongs to no journal, and is "" if the scan keeps failing
+    name: str  # as in GroupEntry; it ends with "/" for a folder that belongs to no journal, and is "" for the whole group
     kind: str  # "failing" if the next entry is retried or slow; "trimmed" or "changed" if stopped; "invalid" for no journal, or a bad position
     reason: str
     error: Optional[Exception] = None  # the cause, if this worker has just met it
@@ -1033,6 +1033,10 @@ class Client:
                 return e.version == 0
 
         while items := list(itertools.islice(listing, 1000)):
+            for item in items:
+                if f"/{item.key}".endswith("/" + _FOLDER):  # it goes first, so that workers take no deleted position for a new journal
+                    with contextlib.suppress(ConditionFailedError):
+                        self.delete(item.key, if_version=item.version, timeout=timeout)
             ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
             gone += sum(_all(self._many(_quoted("delete_prefix", prefix), ops, lambda _, result: True, delete, timeout)))
         return gone
@@ -1353,6 +1357,8 @@ class Client:
         A call of handle that has run for 30 s is reported as failing too. It goes on, and may still commit, unless it has exceeded a
         timeout that is given here. That also limits each request of a transaction. Threads handle concurrency journals at a time. The
         default is 8, and up to 64 further ones with such a call.
+
+        If the folder positions is deleted while it runs, journals without a position wait until it is restored, or a worker starts.
 
         With max_lag, which is at least takeover, the group reports to the cluster. Health then warns if an entry has waited longer, if
         no worker has reported for that long, or if a journal needs an operator.
@@ -3288,6 +3294,7 @@ class _Status:
         self.position: Optional[Position] = None
         self.problem: Optional[JournalProblem] = None
         self.restarted = False  # the counter has been seen below the position
+        self.folder_stored = False  # _FOLDER has existed after these were read
         self.unstored = False  # problem is such a counter, or an absent one, and no worker has stored that yet
         try:
             self.last = _Journal(group.client, "consume", group.journals + name, None).count(counter)
@@ -3643,7 +3650,10 @@ class _SharedRead:
             if not status.problem and status.last and status.last - status.handled <= _SHORT_BACKLOG
         }
         keys = [_entry_key(_bytes(group.journals + name, "key"), number) for name in numbers for number in numbers[name]]
-        results = iter(group.client._get_each(keys, _SHARED_READ, batched=True))
+        results = iter(group.client._get_each([group.positions + _FOLDER, *keys], _SHARED_READ, batched=True))
+        folder = next(results)
+        for status in self._statuses.values():
+            status.folder_stored = isinstance(folder, Item)
         for name in numbers:
             found, at = {number: next(results) for number in numbers[name]}, self._statuses[name].position or Position.START
             handled = found.pop(at.number, None)
@@ -3835,7 +3845,7 @@ class _Worker:
         """Yields the events of a watch, which ends with the worker. It logs that the watch has no stream."""
         watch = self.client.watch(prefix, initial=initial)
         if not initial:
-            self._request_scan(True)  # for the changes before the watch began
+            self.request_scan(True)  # for the changes before the watch began
         self._watches[prefix] = watch
 
         def events() -> Iterator[Event]:
@@ -3883,7 +3893,7 @@ class _Worker:
             self._view = view
             self._succeeds = self._succeeds or left
             if anew or left:
-                self._request_scan(True)
+                self.request_scan(True)
             self._others = {name: figures for name, figures in workers.items() if name != self._id}
         if changed:
             self.due.retain(self.owns)
@@ -3979,7 +3989,7 @@ class _Worker:
 
     def wake(self, name: str, number: int) -> None:
         if not self.due.add(name, number):
-            self._request_scan(False)
+            self.request_scan(False)
 
     def _recheck_stopped(self) -> None:
         """Notices repairs that no watch shows, such as the delete of a position."""
@@ -3988,7 +3998,7 @@ class _Worker:
         for name in random.sample(stopped, min(len(stopped), _MOST_SHARING)):
             self.due.add(name, 0)
 
-    def _request_scan(self, takeover: bool) -> None:
+    def request_scan(self, takeover: bool) -> None:
         with self._state:
             takeover = takeover or self._requested.takeover
             self._requested = _ScanRequest(min(self._requested.since, time.monotonic()), takeover, takeover and self._succeeds)
@@ -4014,7 +4024,7 @@ class _Worker:
         """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
         with self._reporting:
             self._reported.clear()
-        self.group.check_folder()
+        self._await_folder()
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
         for name, counter, position, problem in self._listings():
             if self.ended.is_set():
@@ -4031,6 +4041,21 @@ class _Worker:
                 continue
             if due and self.owns(name):
                 self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
+
+    def _await_folder(self) -> None:
+        """Waits while _FOLDER is gone, and reports that. Meanwhile the request for the scan counts as lag, so health warns."""
+        reported = -math.inf
+        while not self.group.check_folder():
+            if time.monotonic() >= reported + _STALL:
+                reported = time.monotonic()
+                reason = (
+                    f"the key {self.positions + _FOLDER!r} is gone, and positions may have been deleted with it, so journals without a "
+                    "position wait. If that was a mistake, stop the workers and restore the keys. A worker that starts before then handles "
+                    "those journals from their beginning"
+                )
+                self.report(JournalProblem("", "failing", reason))
+            if self.ended.wait(1.0):
+                return
 
     def _listings(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item], Optional[Item]]]:
         """Yields the names directly below the journals, the positions and the problems in their order, each with its item in all three."""
@@ -4131,6 +4156,9 @@ class _JournalTurn:
                 return self._fail(status.problem, restarted=status.restarted)
             if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
                 return self._rest(status.problem, status.is_journal())
+            if not status.position and not status.folder_stored and not group.check_folder():  # its position may have been deleted too
+                self._worker.request_scan(False)  # it waits for the key, and then finds this journal again
+                return "ignored"
             if status.emptied() and (moved := self._begin_again()):
                 return moved
             self._worker.due.advanced(self._due, status.handled, status.last)

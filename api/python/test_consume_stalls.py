@@ -56,6 +56,37 @@ class TestStalls(CommandTest):
         eventually("no backlog", lambda: "backlog 0," in self.command("journal", "list", *group).stdout or time.sleep(2))
         self.assertEqual(self.points(), journals * entries)
 
+    def test_worker_waits_while_the_positions_are_deleted(self):
+        """A mistaken delete removes the positions and the effects. Then appends wake the journals, most of which share their reads."""
+        names = [f"{{{i}}}" for i in range(12)]
+        for name in names:
+            self.append(name, "ab")
+        self.addCleanup(self.command, "journal", "forget", "--positions", self.at + "at/")
+        self.start(concurrency=1, takeover=1, max_lag=1)
+        self.await_seen(dict.fromkeys(names, "ab"))
+        self.kv.delete(f"j/{{0}}/{1:019}")  # without a position it would stop at "start"
+        delete, restore, appends = self.kv.txn(), self.kv.txn(), self.kv.txn()
+        for item in [*self.kv.list("at/{"), *self.kv.list("at/group/"), *self.kv.list("seen/")]:
+            delete.delete(item.key)
+            restore.put(item.key, item.value)
+        for name in [*names, "{new}"]:
+            appends.append("j/" + name, "c")
+        delete.commit()
+        appends.commit()
+        self.await_problems({"": "failing"})
+        self.assertIn("'at/group/journals' is gone", self.problems[0].reason)
+        eventually("health warns", lambda: f"{self.at}at/ is " in " ".join(self.command("status").stdout.split()))
+        self.assertEqual((self.values("at/"), self.values("seen/")), ({}, {}))
+        restore.commit()
+        self.await_seen({**dict.fromkeys(names, "abc"), "{new}": "c"})
+
+    def test_delete_prefix_begins_a_group_with_the_key_of_its_folder(self):
+        self.kv.put_many({"at/group/journals": "../j/", "at/live/workers/a": "", "at/{1}": "1.0"})
+        many, folders = self.kv._many, []
+        with mock.patch.object(self.kv, "_many", lambda *args: folders.append(self.values("at/group/")) or many(*args)):
+            self.assertEqual(self.kv.delete_prefix("at/"), 3)
+        self.assertEqual(folders, [{}])
+
     def test_shared_transaction_that_keeps_losing(self):
         """handle takes 2 ms and reads a balance that changes every 20 ms, so most entries would commit alone."""
         done = threading.Event()

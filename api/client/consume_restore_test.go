@@ -1,0 +1,107 @@
+package client_test
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/testnet"
+)
+
+// deleteKeys deletes the keys with a prefix. It returns a transaction that restores them.
+func (m *market) deleteKeys(prefix string) (restore *client.Txn) {
+	m.t.Helper()
+	restore, remove := client.NewTxn(), client.NewTxn()
+	for item, err := range m.c.List(m.t.Context(), client.ListOptions{Prefix: prefix}) {
+		if err != nil {
+			m.t.Fatal(err)
+		}
+		remove.Delete(item.Key)
+		if !strings.Contains(item.Key, "/live/") {
+			restore.Put(item.Key, item.Value)
+		}
+	}
+	m.commit(remove)
+	return restore
+}
+
+// A mistaken delete removes the positions and the effects. Appends wake the journals, and the loss of a worker's key starts a scan.
+func TestWorkersWaitWhileThePositionsAreDeleted(t *testing.T) {
+	for _, c := range []struct{ workers, journals int }{{1, 2}, {1, 12}, {2, 12}} { // many journals share their reads
+		testnet.Run(t, fmt.Sprintf("%+v", c), func(t *testing.T) {
+			m := newMarket(t)
+			g := pointsGroup
+			g.Concurrency = 1
+			for range c.workers {
+				m.start(m.newClient(), g, countEntry)
+			}
+			want := m.fill(c.journals, 2)
+			m.wantPoints(time.Second, want)
+			m.commit(client.NewTxn().Delete(client.EntryKey("ledger/{0}", 1))) // without a position it would stop at "start"
+
+			restore, appends := m.deleteKeys("points/"), client.NewTxn()
+			want["{new}"] = 0
+			for name := range want {
+				appends.Append("ledger/"+name, nil)
+				want[name]++
+			}
+			m.commit(appends)
+			time.Sleep(time.Minute)
+			for _, key := range m.keys() {
+				if strings.HasPrefix(key, "points/") && !strings.Contains(key, "/live/") {
+					t.Errorf("a worker has written %s", key)
+				}
+			}
+			m.wantReason(`"points/at/group/journals" is gone`)
+
+			m.commit(restore)
+			m.wantPoints(5*time.Second, want)
+		})
+	}
+}
+
+// The manual's way to replay: the worker that starts stores the folder again.
+func TestWorkerThatStartsAfterADeleteOfThePositionsBeginsAgain(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		stop := m.start(m.c, pointsGroup, countEntry)
+		m.wantPoints(time.Second, m.fill(1, 2))
+		m.deleteKeys("points/")
+		m.append("{0}", 1)
+		m.wantPoints(time.Hour, map[string]int64{"{0}": 0})
+		stop()
+		m.start(m.c, pointsGroup, countEntry)
+		m.wantPoints(time.Second, map[string]int64{"{0}": 3})
+	})
+}
+
+// The delete of a worker's key makes the other workers scan. By then they must be able to see that the group's keys are being deleted.
+func TestDeletePrefixBeginsAGroupWithTheKeyOfItsFolder(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		const folderKey = "points/at/group/journals"
+		m := newMarket(t)
+		m.start(m.c, pointsGroup, countEntry)
+		m.wantPoints(time.Second, m.fill(50, 1))
+		var left atomic.Int64
+		m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+			body, _ := io.ReadAll(r.Body)
+			r.Body = io.NopCloser(bytes.NewReader(body))
+			if r.URL.Path == api.PathTxn && bytes.Contains(body, []byte(folderKey)) {
+				time.Sleep(time.Second) // its partition is slow
+				positions, _ := m.c.Count(t.Context(), "points/at/{")
+				left.Store(int64(positions))
+			}
+			return false
+		})
+		if _, err := m.c.DeletePrefix(t.Context(), "points/at/"); err != nil || left.Load() != 50 {
+			t.Errorf("%d of 50 positions were left at the delete of %s: %v", left.Load(), folderKey, err)
+		}
+	})
+}
