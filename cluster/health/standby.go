@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/backup/standby"
@@ -14,6 +15,7 @@ type Standby struct {
 	Age, MaxLag time.Duration // of that restore point
 	Ahead       time.Duration // how far it lay in the future when it was loaded
 	State       standby.State // at partition 0; "" if that is unknown
+	HalfLoaded  bool          // a step has begun and is not complete, so only the archive or a salvage leads on
 	Problem     string        // what keeps failing in "ringkv standby run"; "" if nothing does
 
 	Keys       uint64 // in the partitions that have a leader
@@ -46,7 +48,10 @@ func checkStandby(f *Facts) (Check, []Problem) {
 	case standby.Undoing, standby.None:
 		return Check{"standby", Warning, "it is being given up"}, []Problem{{
 			Code: "standby_undoing", State: Warning, Summary: "The standby is being given up.", Effect: "It can't take over.",
-			Steps: []Step{{Text: `If "ringkv restore --undo" has ended, run it again.`}},
+			Steps: []Step{
+				{Text: `If the source and its archive are lost, stop the nodes now, and save the keys that are left with "ringkv salvage".`},
+				{Text: `Otherwise, if "ringkv restore --undo" has ended, run it again.`},
+			},
 		}}
 	}
 	var problems []Problem
@@ -54,37 +59,72 @@ func checkStandby(f *Facts) (Check, []Problem) {
 		problems = append(problems, Problem{
 			Code: "standby_clock", State: Warning, Summary: fmt.Sprintf("The standby has a restore point from %s in the future.", about(s.Ahead)),
 			Effect: "Its age counts from its load, so it may be older.",
-			Steps:  []Step{{Text: "Correct the clock of the archiver, or those of the standby's nodes."}},
+			Steps:  s.ifSourceIsLost(Step{Text: "If the source runs, correct the clock of the archiver, or those of the standby's nodes."}),
 		})
 	}
 	if s.Problem != "" {
 		problems = append(problems, Problem{
 			Code: "standby_failing", State: Warning, Summary: fmt.Sprintf("The standby keeps failing: %s.", s.Problem),
 			Effect: "It may lack writes of its source, and a promotion may be refused.",
-			Steps: []Step{
-				{Text: `If "ringkv standby run" logs an error, fix that. Restart it if it has exited.`},
-				{Text: `To rebuild the standby, stop that command, run "ringkv restore --undo", and start it with the current archive.`},
-			},
+			Steps:  s.failingSteps(),
 		})
 	}
-	follower := Step{Text: `Check that "ringkv standby run" is running, and read its log.`}
 	switch {
 	case !s.Loaded:
 		c.Summary = s.progress()
 		problems = append(problems, Problem{
 			Code: "standby_behind", State: Warning, Summary: "The standby has no complete restore point yet.",
 			Effect: "It can't be promoted before the first one is loaded: " + s.progress() + ".",
-			Steps:  []Step{{Text: "Wait while the number of keys rises."}, follower},
+			Steps: []Step{
+				{Text: "Wait while the number of keys rises, even if the source is lost: the load needs only the archive."},
+				{Text: `If it does not rise, check that "ringkv standby run" is running, and read its log.`},
+				{Text: `If the source and its archive are lost, stop the nodes, and save the keys that are loaded with "ringkv salvage".`},
+			},
 		})
 	case s.Age > s.MaxLag:
 		problems = append(problems, Problem{
 			Code: "standby_behind", State: Warning, Since: f.Now.Add(s.MaxLag - s.Age),
 			Summary: fmt.Sprintf("The data of the standby is %s old.", about(s.Age)),
 			Effect:  "A promotion takes longer, and loses all writes that the archive lacks.",
-			Steps:   []Step{follower, {Text: `Run "ringkv archive status". If the archive is behind too, look at the archiver and the source.`}},
+			Steps: s.ifSourceIsLost(
+				Step{Text: `If the source runs, check that "ringkv standby run" is running, and read its log.`},
+				Step{Text: `Run "ringkv archive status". If the archive is behind too, look at the archiver and the source.`},
+			),
 		})
 	}
 	return c, problems
+}
+
+// failingSteps returns the steps for the cause that the follower has reported.
+func (s *Standby) failingSteps() []Step {
+	const rebuild = `stop "ringkv standby run", delete the standby's keys with "ringkv restore --undo", and start it again`
+	switch {
+	case strings.HasPrefix(s.Problem, standby.SourceSuspended):
+		return s.ifSourceIsLost(
+			Step{Text: `If the source runs and no other standby has taken over, finish the switchover with "ringkv standby promote --planned". ` +
+				`At the source, "ringkv suspend" prints the ID again.`},
+			Step{Text: "Only if another standby has taken over and has an archive, rebuild this one: " + rebuild + " with that archive."},
+		)
+	case strings.HasPrefix(s.Problem, standby.CountsDiffer):
+		return s.ifSourceIsLost(
+			Step{Text: `Only if the source runs and "ringkv archive verify" accepts its archive, rebuild the standby: ` + rebuild + "."},
+		)
+	}
+	return s.ifSourceIsLost(Step{Text: `If the source runs, fix the error that "ringkv standby run" logs. Restart it if it has exited.`})
+}
+
+// ifSourceIsLost puts the steps for a lost source before the others. A standby cannot tell whether its source runs, and may have the
+// only copy of the data.
+func (s *Standby) ifSourceIsLost(otherwise ...Step) []Step {
+	const lost = "If the source is lost, and no other standby has taken over, "
+	steps := []Step{{Text: lost + `stop its clients and run "ringkv standby promote". If that is refused, its error names the way out.`}}
+	switch {
+	case !s.Loaded:
+		steps[0].Text = "If the source is lost, keep this cluster and the archive. The first load needs only the archive."
+	case s.HalfLoaded:
+		steps = append(steps, Step{Text: "A restore point is half loaded, and a promotion needs the archive to complete it. " + standby.SalvageAdvice + "."})
+	}
+	return append(steps, otherwise...)
 }
 
 // progress describes the first load.

@@ -1,6 +1,7 @@
 package health_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +35,40 @@ func TestStandby(t *testing.T) {
 		f.Nodes[1].Figures.Standby = true
 		if r := health.Judge(f); r.State != tt.state || !strings.Contains(r.Summary+" "+r.Effect, tt.says) {
 			t.Errorf("%s: %s: %s %s", name, r.State, r.Summary, r.Effect)
+		}
+	}
+}
+
+// A standby cannot tell whether its source runs, so every warning begins with that case. An undo is advised only where nothing else helps.
+func TestStepsOfAStandby(t *testing.T) {
+	const suspended = "its source is suspended. If another site has taken over, this standby lacks all writes since then"
+	for name, tt := range map[string]struct {
+		standby health.Standby
+		says    string
+		undoes  bool
+	}{
+		"behind":        {health.Standby{Loaded: true, Age: time.Hour}, "ringkv archive status", false},
+		"first load":    {health.Standby{HalfLoaded: true, Problem: standby.LoadsFail}, "needs only the archive", false},
+		"clock":         {health.Standby{Loaded: true, Ahead: time.Hour}, "correct the clock", false},
+		"loads fail":    {health.Standby{Loaded: true, Problem: "its follower cannot load restore points"}, "fix the error", false},
+		"unknown cause": {health.Standby{Loaded: true, Problem: "something new"}, "fix the error", false},
+		"half loaded":   {health.Standby{Loaded: true, Age: time.Hour, HalfLoaded: true}, "ringkv salvage", false},
+		"counts differ": {health.Standby{Loaded: true, Problem: "it has 2 keys of 9 bytes, but the source had 1 of 4"}, "archive verify", true},
+		"suspended":     {health.Standby{Loaded: true, Problem: suspended}, "promote --planned", true},
+		"being undone":  {health.Standby{Loaded: true, State: standby.Undoing}, "ringkv salvage", true},
+	} {
+		f := cluster(3)
+		f.Standby = tt.standby
+		f.Nodes[1].Figures.Standby = true
+		var all string
+		for _, p := range health.Judge(f).Problems {
+			if first := p.Steps[0].Text; !strings.Contains(first, "lost") || strings.Contains(first, "--undo") {
+				t.Errorf("%s: the first step of %s is %q", name, p.Code, first)
+			}
+			all += fmt.Sprint(p.Steps)
+		}
+		if !strings.Contains(all, tt.says) || strings.Contains(all, "--undo") != tt.undoes {
+			t.Errorf("%s: the steps are %s", name, all)
 		}
 	}
 }

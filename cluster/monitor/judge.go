@@ -121,6 +121,7 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 		defer cancel()
 		status, _ := m.cfg.StandbyStatus(ctx) // other checks report a partition that does not answer
 		f.Standby.State = status.State
+		f.Standby.HalfLoaded = status.Applying.Cursor != ""
 	}
 	if m.cfg.ConsumerGroups != nil {
 		f.ConsumerGroups = m.cfg.ConsumerGroups()

@@ -85,7 +85,8 @@ func (r *Report) missing(nodes []*Node) (lines []string) {
 		add("What only the replica of %s on %s had, which cannot be read: %v.", partitions([]ring.PartitionID{d.Partition}), d.Node.Name, d.Err)
 	}
 	if p := taken(r, func(t *Taken) bool { return t.Restoring }); len(p) > 0 {
-		add("Keys of %s: a backup was being restored, or the cluster was a standby. Restore that backup or its archive instead.", partitions(p))
+		add("Keys of %s: a backup was being restored, or the cluster was a standby. Restore that backup or its archive instead. "+
+			"If that is lost, use this file, but check its data: keys may be missing, and transactions may be torn.", partitions(p))
 	}
 	if p := taken(r, func(t *Taken) bool { return !t.Whole }); len(p) > 0 {
 		add("Writes that only lost nodes had, in %s: usually the most recent ones. If a node stopped long before the others, all later ones.",

@@ -17,7 +17,8 @@ import (
 )
 
 // errIsStandby is returned for a restore or an import into a standby.
-var errIsStandby = fmt.Errorf(`%w: it is a standby; promote it with "ringkv standby promote", or delete its keys with %s`, ErrNotEmpty, undoCommand)
+var errIsStandby = fmt.Errorf(`%w: it is a standby; if its source is lost, promote it with "ringkv standby promote"; `+
+	`only if its source runs, delete its keys with %s`, ErrNotEmpty, undoCommand)
 
 // refuseStandby returns errIsStandby if the cluster is one. Writes to a standby get an error that asks for a retry, and it lasts.
 func (r *Restorer) refuseStandby(ctx context.Context) error {

@@ -123,8 +123,8 @@ func (f *feed) advance(ctx context.Context) error {
 func (f *feed) waitForStep(ctx context.Context, cause error) error {
 	switch {
 	case f.end > 0:
-		return fmt.Errorf("%w, because its cluster was restored or rolled back to older data. The standby stays as it is. "+
-			`To follow the new archive, give it up with "ringkv restore --undo" first`, ErrEnded)
+		return fmt.Errorf("%w, because its cluster was restored or rolled back to older data. The standby stays as it is, "+
+			"and may have writes that its source has lost. %s", ErrEnded, RebuildAdvice)
 	case f.isFirst():
 		f.warnOfSilence(cause)
 		routine.Sleep(ctx, f.archive.listingPause())

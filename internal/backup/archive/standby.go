@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	standbys "github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -23,6 +24,10 @@ const (
 	// conflictPause lets another follower complete its step.
 	conflictPause = 100 * time.Millisecond
 )
+
+// RebuildAdvice goes with each error after which a standby can follow an archive only if it is emptied.
+const RebuildAdvice = `If the standby's source is lost, the standby may have the only copy: see "ringkv standby promote --help". ` +
+	`Only if a running cluster has all the data that you need, delete the standby's keys with "ringkv restore --undo", and follow that cluster's archive`
 
 var (
 	// ErrStandbyLost is returned when the archive lacks a file that the standby needs to go on.
@@ -100,8 +105,8 @@ func (s *standby) open(ctx context.Context) (source string, err error) {
 		return "", fmt.Errorf("%w: another program or a newer build of ringkv has loaded it", ErrOtherSource)
 	}
 	if c.cluster != source {
-		return "", fmt.Errorf(`%w: %v is of cluster %s, and the data of cluster %s. Check TARGET and --node. To follow a new source, `+
-			`empty the standby with "ringkv restore --undo"`, ErrOtherSource, s.Target, source, c.cluster)
+		return "", fmt.Errorf("%w: %v is of cluster %s, and the data of cluster %s. Check TARGET and --node. %s",
+			ErrOtherSource, s.Target, source, c.cluster, RebuildAdvice)
 	}
 	return source, nil
 }
@@ -304,7 +309,7 @@ func (r *runner) compareCounts(ctx context.Context) {
 	case got.Keys == want.Keys && got.Bytes == want.Bytes:
 		r.differs = ""
 	default:
-		r.differs = fmt.Sprintf("it has %d keys of %d bytes, but the source had %d of %d", got.Keys, got.Bytes, want.Keys, want.Bytes)
+		r.differs = fmt.Sprintf("%s%d keys of %d bytes, but the source had %d of %d", standbys.CountsDiffer, got.Keys, got.Bytes, want.Keys, want.Bytes)
 	}
 }
 
@@ -313,9 +318,9 @@ func (r *runner) compareCounts(ctx context.Context) {
 func (r *runner) problem() string {
 	switch at, _ := r.feed.current(); {
 	case at.suspension != "" && time.Since(r.servedAt) > r.maxLag:
-		return "its source is suspended. If another site has taken over, this standby lacks all writes since then, and must be rebuilt from that site's archive"
+		return standbys.SourceSuspended + ". If another site has taken over, this standby lacks all writes since then"
 	case r.differs == "" && r.failures.count >= lastingAttempts && r.failures.lasted() > r.maxLag:
-		return "its follower cannot load restore points"
+		return standbys.LoadsFail
 	}
 	return r.differs
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	standbys "github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -161,9 +162,14 @@ func (p *promoter) prepare(ctx context.Context) (api.Promotion, error) {
 // afterFailure names the way out if the archive cannot bring a failover further. The standby may be the only copy then. Force takes that
 // way only if files are damaged or gone: an unreachable archive may return, with later writes.
 func (p *promoter) afterFailure(ctx context.Context, cause error) (api.Promotion, error) {
-	if p.WithoutArchive || errors.As(cause, new(requestError)) || errors.Is(cause, api.ErrConflict) || errors.Is(cause, ErrOtherSource) ||
-		errors.Is(cause, ErrEnded) || p.Planned != "" || p.state.Applied == nil || p.state.Applying != nil {
+	if p.WithoutArchive || errors.Is(cause, api.ErrConflict) || errors.Is(cause, ErrOtherSource) || errors.Is(cause, ErrEnded) || p.Planned != "" {
 		return api.Promotion{}, cause
+	}
+	if errors.As(cause, new(requestError)) && !isTargetError(cause) && !isArchiveLoss(cause) { // the standby has failed, not the archive
+		return api.Promotion{}, cause
+	}
+	if errors.As(cause, new(requestError)) || p.state.Applied == nil || p.state.Applying != nil { // a step has begun
+		return api.Promotion{}, fmt.Errorf("%w\n%v", cause, p.halfLoaded())
 	}
 	at := FormatTime(p.state.Applied.Time)
 	switch {
@@ -186,11 +192,20 @@ func isArchiveLoss(err error) bool {
 		errors.As(err, new(*FileError)) && isDueToFiles(err) && !errors.Is(err, ErrWrongKey)
 }
 
+// halfLoaded names the ways out of a step that has begun and is not complete.
+func (p *promoter) halfLoaded() error {
+	const retry = `If "ringkv standby run" is loading it, or the archive can be reached again, try again`
+	if p.state.Applied == nil {
+		return fmt.Errorf(`the first restore point is half loaded, so the standby has only a part of the keys. %s. If the archive is lost for good, `+
+			`stop the standby's nodes, and save that part with "ringkv salvage". Its transactions may be torn`, retry)
+	}
+	return fmt.Errorf("a step is half loaded, so the standby has a mix of two restore points. %s. %s", retry, standbys.SalvageAdvice)
+}
+
 // asItIs returns a promotion that needs no file. The nodes have the highest version of the last step.
 func (p *promoter) asItIs(ctx context.Context) (api.Promotion, error) {
 	if p.state.Applying != nil || p.state.Applied == nil {
-		return api.Promotion{}, errors.New("a step is half loaded, so the standby has a mix of two restore points. Only the archive can complete it. " +
-			`If "ringkv standby run" is loading it, try again`)
+		return api.Promotion{}, p.halfLoaded()
 	}
 	if p.state.State != api.StandbyPromoted {
 		p.Logger.Warn("the source's access tokens are lost without the archive, and the counts of keys are not compared: create new tokens")

@@ -21,6 +21,17 @@ var (
 // MaxClockSkew is how far a restore point may lie in the future without a warning.
 const MaxClockSkew = 5 * time.Second
 
+// The problems that a follower reports begin with these texts, by which health tells their causes apart. Released followers send them too.
+const (
+	SourceSuspended = "its source is suspended"
+	LoadsFail       = "its follower cannot load restore points"
+	CountsDiffer    = "it has "
+)
+
+// SalvageAdvice is the way out for a standby that has a half-loaded restore point, and has lost its archive.
+const SalvageAdvice = `If the archive is lost for good, stop the standby's nodes, save their keys with "ringkv salvage", and restore that file ` +
+	`into a new cluster. Transactions between the two restore points may be torn, so check the data before clients use it`
+
 // State says whether a cluster is a standby. The HTTP API has the same texts.
 type State string
 

@@ -24,7 +24,10 @@ func (a *app) standbyCommand() *cobra.Command {
 		Long: `A standby is a cluster that keeps restoring the archive of another cluster, its
 source. It serves no keys until it is promoted. It may have any number of nodes,
 partitions and replicas, and needs no connection to the source. The archive must
-be at the standby's site. "ringkv restore --undo" gives a standby up.
+be at the standby's site.
+
+"ringkv restore --undo" gives a standby up, and deletes its keys. If the source
+is lost, they may be the only copy, so promote the standby instead.
 
 ` + targetHelp,
 		Example: cli.Examples("ringkv standby run /mnt/safe/ringkv --node b1:8080", "ringkv standby promote /mnt/safe/ringkv --node b1:8080"),
@@ -53,9 +56,6 @@ func (a *app) withStandby(cmd *cobra.Command, args []string, f *archiveFlags, fn
 	}
 	return err
 }
-
-const lostAdvice = `If the source still runs, give the standby up with "ringkv restore --undo", and run this command again. ` +
-	`Otherwise the standby may be the only copy: see "ringkv standby promote --help"`
 
 func (a *app) standbyRunCommand() *cobra.Command {
 	var f archiveFlags
@@ -88,7 +88,7 @@ standby keeps its keys in all these cases. It is also 4 after "restore --undo".
 			return a.withStandby(cmd, args, &f, func(ctx context.Context, _ *client.Client, cfg archive.StandbyConfig) error {
 				err := archive.RunStandby(ctx, cfg, maxLag)
 				if errors.Is(err, archive.ErrStandbyLost) {
-					return fmt.Errorf("%w\n%s", err, lostAdvice)
+					return fmt.Errorf("%w\n%s", err, archive.RebuildAdvice)
 				}
 				return err
 			})
@@ -117,6 +117,9 @@ and prints each check that it waives.
 
 If the archive cannot be reached, --without-archive promotes the standby as it
 is. The source's access tokens are then lost.
+
+No flag promotes a restore point that is half loaded. If the archive is lost,
+"ringkv salvage" saves the keys, but transactions may be torn.
 
 ` + targetHelp
 
