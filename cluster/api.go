@@ -85,6 +85,10 @@ func (n *Node) Import(ctx context.Context, backup io.Reader, prefix, into []byte
 	return n.restores.Import(ctx, backup, prefix, into)
 }
 
+// SetTransactor gives the node its coordinator of transactions, which starts after it. With it, Import writes the counter of a journal
+// together with its first entries.
+func (n *Node) SetTransactor(t backups.Transactor) { n.restores.SetTransactor(t) }
+
 // GiveUpRestore ends an interrupted restore, if there is one. Errors: ErrNotEmpty if a part of the keys is in use already.
 func (n *Node) GiveUpRestore(ctx context.Context) error { return n.restores.GiveUp(ctx) }
 

@@ -38,6 +38,7 @@ func ForNode(n *cluster.Node, hooks *Hooks, logger *slog.Logger) *Service {
 	g := nodeGroups{n}
 	s := New(Config{Groups: g, Identify: g.identify, Level: n.Level, Pauses: n.Pauses(), MaxRunningBytes: n.Memory().TxnBytes, Logger: logger})
 	hooks.service.Store(s)
+	n.SetTransactor(s)
 	return s
 }
 

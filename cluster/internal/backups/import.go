@@ -75,7 +75,7 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []by
 
 func (r *Restorer) write(ctx context.Context, s *selection) (Restored, error) {
 	var restarted []string
-	live := newLiveCluster(&r.cfg)
+	live := r.newLiveCluster()
 	res, err := liverestore.Run(ctx, liverestore.Config{
 		Cluster: live, Workers: live.writers, TempDir: r.cfg.DataDir,
 		Prefix: string(s.prefix), Into: string(s.into), BackupPrefix: string(s.header.Prefix),

@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"sync/atomic"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/router"
@@ -18,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/txn"
 )
 
 const (
@@ -30,15 +33,25 @@ const (
 	importPageBytes = 64 << 10
 )
 
+// Transactor runs transactions. The coordinator in package txn/service is one.
+type Transactor interface {
+	Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error)
+}
+
+// SetTransactor lets imports write the counter of a journal together with its entries.
+func (r *Restorer) SetTransactor(t Transactor) { r.txns.Store(t) }
+
 // liveCluster implements liverestore.Cluster for one import.
 type liveCluster struct {
 	cfg     *Config
+	txns    Transactor // nil if the node coordinates no transactions
 	writers int
 	room    *semaphore.Weighted // importBytes, shared by all calls of Create
 }
 
-func newLiveCluster(cfg *Config) *liveCluster {
-	return &liveCluster{cfg: cfg, writers: importWriters * cfg.readsAtOnce(), room: semaphore.NewWeighted(importBytes)}
+func (r *Restorer) newLiveCluster() *liveCluster {
+	txns, _ := r.txns.Load().(Transactor)
+	return &liveCluster{cfg: &r.cfg, txns: txns, writers: importWriters * r.cfg.readsAtOnce(), room: semaphore.NewWeighted(importBytes)}
 }
 
 // Get implements liverestore.Cluster.
@@ -110,10 +123,64 @@ func (c *liveCluster) Create(ctx context.Context, items iter.Seq2[liverestore.It
 	return liverestore.Counts{Keys: written.Load(), Bytes: bytes.Load(), Skipped: skipped.Load()}, err
 }
 
-// Swap implements liverestore.Cluster.
-func (c *liveCluster) Swap(ctx context.Context, it liverestore.Item, version uint64) (bool, error) {
+// Swap implements liverestore.Cluster. It writes the keys one by one only if the node has no coordinator, or if an entry is so large
+// that no append can have written it.
+func (c *liveCluster) Swap(ctx context.Context, it liverestore.Item, version uint64, entries ...liverestore.Item) (bool, error) {
+	if len(entries) > 0 && c.txns != nil {
+		if ok, err := c.transact(ctx, swapRequest(it, version, entries)); !errors.Is(err, txn.ErrTooLarge) {
+			return ok, err
+		}
+	}
 	ok, _, err := c.put(ctx, it, command.Version(version))
+	for i := 0; ok && i < len(entries); i++ {
+		ok, _, err = c.put(ctx, entries[i], 0)
+	}
 	return ok, err
+}
+
+func swapRequest(it liverestore.Item, version uint64, entries []liverestore.Item) *txn.Request {
+	var r txn.Request
+	for _, w := range append([]liverestore.Item{it}, entries...) {
+		key := []byte(w.Key)
+		r.If = append(r.If, command.TxnCondition{Test: command.TestVersion, Key: key})
+		put := command.TxnOp{Kind: command.OpPut, Key: key, Value: w.Value, ContentType: []byte(w.ContentType)}
+		if w.TTL > 0 {
+			put.TTL = command.Millis(w.TTL.Milliseconds()) + 1 // the clock of a partition is rounded down
+		}
+		r.Then = append(r.Then, put)
+	}
+	r.If[0].Want = command.Version(version)
+	return &r
+}
+
+// transact reports whether the conditions of a transaction have held. They also keep a retry from writing twice.
+func (c *liveCluster) transact(ctx context.Context, r *txn.Request) (ok bool, err error) {
+	_, err = retry(ctx, func(ctx context.Context) error {
+		outcome, err := c.txns.Transact(ctx, r)
+		ok = err == nil && outcome.Decision == command.DecideThen
+		return asWriteError(err)
+	})
+	return ok, err
+}
+
+// asWriteError adds to the error of a transaction the sentinel that the write of a single key would return.
+func asWriteError(err error) error {
+	var sentinel error
+	switch {
+	case err == nil || errors.Is(err, txn.ErrTooLarge):
+		return err
+	case errors.Is(err, txn.ErrUnknownOutcome):
+		sentinel = router.ErrUnknownOutcome
+	case errors.Is(err, txn.ErrDiskFull):
+		sentinel = diskspace.ErrFull
+	case errors.Is(err, txn.ErrSuspended):
+		sentinel = worker.ErrSuspended
+	case errors.Is(err, txn.ErrUpgradePending):
+		sentinel = keys.ErrUpgradePending
+	default:
+		sentinel = router.ErrUnavailable
+	}
+	return fmt.Errorf("%w: %s", sentinel, err.Error())
 }
 
 // put writes a key if it has this version, or for 0 is absent.

@@ -55,6 +55,7 @@ type Restorer struct {
 	cfg     Config
 	cluster restoreTarget
 	running atomic.Int64 // restores and imports
+	txns    atomic.Value // has the Transactor, once the node has one
 }
 
 // NewRestorer returns the Restorer of a node.

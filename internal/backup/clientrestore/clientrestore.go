@@ -133,25 +133,33 @@ func (c cluster) write(ctx context.Context, items iter.Seq2[liverestore.Item, er
 	return liverestore.Counts{Keys: uint64(done.Written), Skipped: uint64(done.Existed)}, cmp.Or(err, failed)
 }
 
-// Swap implements liverestore.Cluster.
-func (c cluster) Swap(ctx context.Context, it liverestore.Item, version uint64) (bool, error) {
+// Swap implements liverestore.Cluster. Unlike a batch of Import, it is no background transaction: a node would delay each of those for
+// the restore's own reads.
+func (c cluster) Swap(ctx context.Context, it liverestore.Item, version uint64, entries ...liverestore.Item) (bool, error) {
+	txn := client.NewTxn()
 	if version == 0 {
-		return c.put(ctx, client.NewTxn().IfAbsent(it.Key), it)
+		txn.IfAbsent(it.Key)
+	} else {
+		txn.IfVersion(it.Key, api.Version(version))
 	}
-	return c.put(ctx, client.NewTxn().IfVersion(it.Key, api.Version(version)), it)
+	addPut(txn, it)
+	for _, e := range entries {
+		addPut(txn.IfAbsent(e.Key), e)
+	}
+	return c.commit(ctx, txn)
 }
 
 // Raise implements liverestore.Overwriter.
 func (c cluster) Raise(ctx context.Context, it liverestore.Item, limit int64) (bool, error) {
-	written, err := c.put(ctx, client.NewTxn().IfNumber(it.Key, client.AtMost(limit-1)), it)
+	written, err := c.commit(ctx, addPut(client.NewTxn().IfNumber(it.Key, client.AtMost(limit-1)), it))
 	if errors.Is(err, api.ErrUpgradePending) { // such a cluster has no appends either, so the next Swap can succeed
 		return false, nil
 	}
 	return written, err
 }
 
-func (c cluster) put(ctx context.Context, condition *client.Txn, it liverestore.Item) (bool, error) {
-	txn := addPut(condition, it)
+// commit reports whether the conditions of a transaction have held.
+func (c cluster) commit(ctx context.Context, txn *client.Txn) (bool, error) {
 	_, err := retry(ctx, func() (*client.TxnResult, error) { return c.c.Transact(ctx, txn) }) // the condition prevents a second write
 	if errors.Is(err, client.ErrConditionFailed) || errors.Is(err, client.ErrConflict) {
 		return false, nil
@@ -178,7 +186,7 @@ func retry[T any](ctx context.Context, request func() (T, error)) (T, error) {
 }
 
 func isTemporary(err error) bool {
-	if errors.Is(err, client.ErrConflict) || errors.Is(err, api.ErrUpgradePending) { // put and Raise handle these
+	if errors.Is(err, client.ErrConflict) || errors.Is(err, api.ErrUpgradePending) { // commit and Raise handle these
 		return false
 	}
 	answer, answered := errors.AsType[*api.Problem](err)

@@ -21,6 +21,7 @@ type fakeCluster struct {
 	items   map[string]Item
 	version uint64
 	written []string // the keys that the restore has written, in their order
+	commits []int    // how many of them each transaction has written
 	// beforeWrite runs with mu held. Its error fails the write.
 	beforeWrite func(key string) error
 }
@@ -38,16 +39,6 @@ func parse(text string) (items []Item) {
 		items = append(items, Item{Key: key, Value: []byte(value)})
 	}
 	return items
-}
-
-func withoutErrors(items []Item) iter.Seq2[Item, error] {
-	return func(yield func(Item, error) bool) {
-		for _, it := range items {
-			if !yield(it, nil) {
-				return
-			}
-		}
-	}
 }
 
 func newFakeCluster(text string) *fakeCluster {
@@ -106,19 +97,27 @@ func (c *fakeCluster) List(_ context.Context, _, start, end string) (page []Item
 	return page, "", nil
 }
 
-func (c *fakeCluster) put(it Item, holds func(old Item) bool) (bool, error) {
+// put writes an item and creates entries, all or nothing.
+func (c *fakeCluster) put(it Item, holds func(old Item) bool, entries ...Item) (bool, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.beforeWrite != nil {
+	all := append([]Item{it}, entries...)
+	for _, it := range all {
+		if c.beforeWrite == nil {
+			break
+		}
 		if err := c.beforeWrite(it.Key); err != nil {
 			return false, err
 		}
 	}
-	if !holds(c.items[it.Key]) {
+	if !holds(c.items[it.Key]) || slices.ContainsFunc(entries, func(e Item) bool { return c.items[e.Key].Version != 0 }) {
 		return false, nil
 	}
-	c.set(it)
-	c.written = append(c.written, it.Key)
+	c.set(all...)
+	for _, it := range all {
+		c.written = append(c.written, it.Key)
+	}
+	c.commits = append(c.commits, len(all))
 	return true, nil
 }
 
@@ -148,8 +147,8 @@ func (c *fakeCluster) Replace(_ context.Context, items iter.Seq2[Item, error]) (
 	return c.putAll(items, func(Item) bool { return true })
 }
 
-func (c *fakeCluster) Swap(_ context.Context, it Item, version uint64) (bool, error) {
-	return c.put(it, func(old Item) bool { return old.Version == version })
+func (c *fakeCluster) Swap(_ context.Context, it Item, version uint64, entries ...Item) (bool, error) {
+	return c.put(it, func(old Item) bool { return old.Version == version }, entries...)
 }
 
 func (c *fakeCluster) Raise(_ context.Context, it Item, limit int64) (bool, error) {

@@ -10,11 +10,21 @@ import (
 // an entry is no journal.
 const maxSwaps = 3
 
+// chunkKeys and chunkBytes limit the entries of one transaction. A larger entry forms a chunk of its own. Larger chunks would delay the
+// other requests of their partition.
+const (
+	chunkKeys  = 128
+	chunkBytes = 128 << 10
+)
+
 // journal restores one group, which may turn out to be ordinary keys.
 type journal struct {
 	*round
 	*group
 	named bool // it was reported as restarted
+
+	created     uint64 // how many absent entries it has written
+	lastCreated string // the key of the last entry that it has written in a chunk
 }
 
 // run compares both sides, and writes the counter on the condition that it has not changed since. If it has, an append may have begun
@@ -116,6 +126,9 @@ func (j *journal) name() {
 
 // raiseCounter reports whether the counter has reached the target. A counter that exists keeps its TTL: with that of the source it could
 // expire, and the journal would start again.
+//
+// The first absent entries commit together with the counter. A worker that found a counter without entries would take them for trimmed,
+// and might begin behind them.
 func (j *journal) raiseCounter(ctx context.Context, c *comparison) (bool, error) {
 	if c.counter >= c.target {
 		if j.counter != nil {
@@ -128,7 +141,14 @@ func (j *journal) raiseCounter(ctx context.Context, c *comparison) (bool, error)
 		it = *j.counter
 	}
 	it.Key, it.Value = j.key, strconv.AppendInt(nil, c.target, 10)
-	written, err := j.Cluster.Swap(ctx, it, c.live.Version)
+	first, err := j.firstChunk(ctx, c)
+	if err != nil {
+		return false, err
+	}
+	written, err := j.Cluster.Swap(ctx, it, c.live.Version, first...)
+	if written {
+		j.countCreated(first)
+	}
 	if err == nil && !written && j.named && c.isNumber {
 		// The source wins in any case, and a busy counter would fail every condition on its version.
 		written, err = j.Overwrite.Raise(ctx, it, c.target)
@@ -139,8 +159,19 @@ func (j *journal) raiseCounter(ctx context.Context, c *comparison) (bool, error)
 	return written, err
 }
 
+// firstChunk returns the entries that commit with the counter. There are none if entries must be replaced first.
+func (j *journal) firstChunk(ctx context.Context, c *comparison) ([]Item, error) {
+	if c.absent == 0 || c.unequal > 0 {
+		return nil, nil
+	}
+	for chunk, err := range j.absentChunks(ctx, c) {
+		return chunk, err
+	}
+	return nil, nil
+}
+
 func (j *journal) countWritten(it *Item) {
-	j.count(Counts{Keys: 1, Bytes: uint64(len(it.Key) + len(it.Value))})
+	j.count(Counts{Keys: 1, Bytes: it.size()})
 }
 
 // writeEntries replaces the unequal entries before it creates the absent ones. So a consumer finds its own entry changed before it can
@@ -154,20 +185,86 @@ func (j *journal) writeEntries(ctx context.Context, c *comparison) error {
 			return err
 		}
 	}
-	if c.absent == 0 {
+	if j.created == c.absent { // none is absent, or all have committed with the counter
 		return nil
 	}
-	done, err := j.Cluster.Create(ctx, j.entriesIn(ctx, absent, c))
-	j.countEntries(done)
-	if err != nil {
+	for chunk, err := range j.absentChunks(ctx, c) {
+		if err == nil {
+			err = j.create(ctx, chunk)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return j.checkUndisturbed(ctx, c, j.created == c.absent)
+}
+
+// create writes the entries of a chunk that are still absent.
+func (j *journal) create(ctx context.Context, chunk []Item) error {
+	written, err := j.Cluster.Swap(ctx, chunk[0], 0, chunk[1:]...)
+	if written {
+		j.countCreated(chunk)
+	}
+	if written || err != nil {
 		return err
 	}
-	return j.checkUndisturbed(ctx, c, done.Keys == c.absent)
+	done, err := j.Cluster.Create(ctx, withoutErrors(chunk))
+	j.countEntries(done)
+	j.created += done.Keys
+	return err
+}
+
+func withoutErrors(items []Item) iter.Seq2[Item, error] {
+	return func(yield func(Item, error) bool) {
+		for _, it := range items {
+			if !yield(it, nil) {
+				return
+			}
+		}
+	}
+}
+
+func (j *journal) countCreated(chunk []Item) {
+	done := Counts{Keys: uint64(len(chunk))}
+	for i := range chunk {
+		done.Bytes += chunk[i].size()
+		j.lastCreated = chunk[i].Key
+	}
+	j.countEntries(done)
+	j.created += done.Keys
 }
 
 func (j *journal) countEntries(done Counts) {
 	j.count(done)
 	j.update(func(res *Result) { res.Entries += done.Keys })
+}
+
+// absentChunks yields the entries that remain to be created, in ascending order, and as many at a time as one transaction takes.
+func (j *journal) absentChunks(ctx context.Context, c *comparison) iter.Seq2[[]Item, error] {
+	return func(yield func([]Item, error) bool) {
+		var chunk []Item
+		var bytes uint64
+		for it, err := range j.entriesIn(ctx, absent, c) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if it.Key <= j.lastCreated {
+				continue
+			}
+			if len(chunk) == chunkKeys || len(chunk) > 0 && bytes+it.size() > chunkBytes {
+				if !yield(chunk, nil) {
+					return
+				}
+				chunk, bytes = nil, 0
+			}
+			chunk = append(chunk, it)
+			bytes += it.size()
+		}
+		if len(chunk) > 0 {
+			yield(chunk, nil)
+		}
+	}
 }
 
 // entriesIn yields the entries of the source that have this state in the cluster.

@@ -22,6 +22,8 @@ type Item struct {
 	Version     uint64        // in the cluster; 0 if the key is absent there
 }
 
+func (it *Item) size() uint64 { return uint64(len(it.Key) + len(it.Value)) }
+
 // Counts says what was written.
 type Counts struct {
 	Keys    uint64
@@ -39,8 +41,9 @@ type Cluster interface {
 	// Create writes the items whose keys are absent. It may delay any write until the items end, and succeeds only when the cluster has
 	// acknowledged all. It returns its counts even after an error.
 	Create(ctx context.Context, items iter.Seq2[Item, error]) (Counts, error)
-	// Swap writes an item if its key has this version, or for 0 is absent. It may return false although it has written.
-	Swap(ctx context.Context, it Item, version uint64) (bool, error)
+	// Swap writes an item if its key has this version, or for 0 is absent. The same transaction creates the entries, which have the item's
+	// tag. It writes nothing if one of them exists. It may return false although it has written.
+	Swap(ctx context.Context, it Item, version uint64, entries ...Item) (bool, error)
 }
 
 // Overwriter replaces keys of the Cluster.

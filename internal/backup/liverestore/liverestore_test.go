@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,6 +19,9 @@ const (
 	id = "#1700000000000000000"
 )
 
+// large is abc with a first entry that fills a chunk.
+var large = strings.Replace(abc, "=a", "="+strings.Repeat("a", chunkBytes), 1)
+
 // rule is one case of a restore.
 type rule struct {
 	source, cluster string
@@ -28,6 +32,7 @@ type rule struct {
 
 var rules = map[string]rule{
 	"a deleted journal": {source: abc + " other=x", want: abc + " other=x"},
+	"several chunks":    {source: large, want: large},
 	"a longer journal":  {source: abc, cluster: "{j}=4 {j}#3=c {j}#4=d", want: "{j}=4 {j}#1=a {j}#2=b {j}#3=c {j}#4=d"},
 	"a shorter journal": {source: abc, cluster: "{j}=2 {j}#2=b", want: abc},
 	"a counter of 0":    {source: abc, cluster: "{j}=0", want: abc},
@@ -137,7 +142,7 @@ func TestInterruptedAndRepeated(t *testing.T) {
 		for writes := 0; ; writes++ {
 			c := newFakeCluster(r.cluster)
 			c.beforeWrite = func(string) error {
-				if len(c.written) == writes {
+				if len(c.commits) == writes {
 					return errCut
 				}
 				return nil
@@ -156,7 +161,7 @@ func TestInterruptedAndRepeated(t *testing.T) {
 }
 
 func TestAppendsDuringTheRestore(t *testing.T) {
-	first := entryKey("{j}", 1)
+	second := entryKey("{j}", 2)
 	for name, tc := range map[string]struct {
 		rule
 		before string // the key before whose write a client acts, once
@@ -169,9 +174,12 @@ func TestAppendsDuringTheRestore(t *testing.T) {
 		"before a counter without entries": {before: "{j}", rule: rule{
 			source: "{j}=3", restarted: "{j}", want: "{j}=1 {j}#1=x", overwritten: "{j}=3 {j}#1=x",
 		}},
-		"after the counter": {before: first, rule: rule{source: abc, want: "{j}=4 {j}#1=a {j}#2=b {j}#3=c {j}#4=x"}},
-		"after another delete": {before: first, reset: true, rule: rule{
-			source: abc, restarted: "{j}", want: "{j}=1 {j}#1=x {j}#2=b {j}#3=c",
+		"after the counter": {before: second, rule: rule{source: large, want: "{j}=4" + large[len("{j}=3"):] + " {j}#4=x"}},
+		"after another delete": {before: second, reset: true, rule: rule{
+			source: large, restarted: "{j}", want: "{j}=1 {j}#1=x {j}#2=b {j}#3=c",
+		}},
+		"after a delete, and before the first entries": {before: entryKey("{j}", 1), reset: true, rule: rule{
+			source: abc, cluster: "{j}=3", restarted: "{j}", want: "{j}=1 {j}#1=x {j}#2=b {j}#3=c",
 		}},
 	} {
 		for overwrite, want := range map[bool]string{false: tc.want, true: cmp.Or(tc.overwritten, tc.want)} {
@@ -195,7 +203,32 @@ func TestAppendsDuringTheRestore(t *testing.T) {
 	}
 }
 
-// An append comes before every write, so no condition on the version of the counter ever holds.
+// J7. The test lists how many keys each transaction writes.
+func TestCounterCommitsWithItsFirstEntries(t *testing.T) {
+	long := "{j}=300"
+	for n := 11; n <= 300; n++ {
+		long += fmt.Sprintf(" {j}#%d=a", n)
+	}
+	for name, tc := range map[string]struct {
+		source, cluster string
+		want            []int
+	}{
+		"a short journal":      {source: abc, want: []int{4}},
+		"a lower counter":      {source: abc, cluster: "{j}=1 {j}#1=a", want: []int{3}},
+		"a counter that stays": {source: abc, cluster: "{j}=3", want: []int{3}},
+		"a large entry":        {source: large, want: []int{2, 2}},
+		"a long journal":       {source: long, want: []int{1 + chunkKeys, chunkKeys, 290 - 2*chunkKeys}},
+	} {
+		c, source := newFakeCluster(tc.cluster), parse(tc.source)
+		_, _, err := c.restore(t, Config{}, false, source)
+		if err != nil || !slices.Equal(c.commits, tc.want) || !slices.IsSorted(c.written) {
+			t.Errorf("%s: transactions of %v keys, want %v; written %q: %v", name, c.commits, tc.want, c.written, err)
+		}
+		c.want(t, tc.source)
+	}
+}
+
+// An append comes before the write of every key, so no condition on the version of the counter ever holds.
 func TestOverwriteRaisesABusyCounter(t *testing.T) {
 	c := newFakeCluster("{j}=1 {j}#1=x")
 	c.beforeWrite = func(string) error {
@@ -205,7 +238,7 @@ func TestOverwriteRaisesABusyCounter(t *testing.T) {
 	if _, names, err := c.restore(t, Config{}, true, parse("{j}=100 {j}#100=a")); err != nil || names != "{j}" {
 		t.Errorf("restarted %q: %v", names, err)
 	}
-	c.want(t, "{j}=101 {j}#1=x {j}#2=x {j}#3=x {j}#100=a {j}#101=x")
+	c.want(t, "{j}=101 {j}#1=x {j}#2=x {j}#3=x {j}#4=x {j}#100=a {j}#101=x")
 }
 
 func TestValueThatIsNoCounter(t *testing.T) {

@@ -39,17 +39,23 @@ func (*emptyCluster) List(_ context.Context, _, _, _ string) ([]Item, string, er
 	return nil, "", nil
 }
 
-func (*emptyCluster) Swap(context.Context, Item, uint64) (bool, error) { return true, nil }
-
-func (c *emptyCluster) Create(_ context.Context, items iter.Seq2[Item, error]) (done Counts, _ error) {
-	for it, err := range items {
-		done.Keys++
-		if _, n := splitEntry(it.Key); err != nil || n != int64(done.Keys) || string(it.Value) != it.Key {
-			return done, errors.Join(err, fmt.Errorf("%s is %q, and comes in place %d", it.Key, it.Value, done.Keys))
+func (c *emptyCluster) Swap(_ context.Context, it Item, _ uint64, entries ...Item) (bool, error) {
+	_, previous := splitEntry(it.Key)
+	for _, e := range entries {
+		previous++
+		if _, n := splitEntry(e.Key); n != previous || string(e.Value) != e.Key {
+			return false, fmt.Errorf("%s is %q, and comes in place %d", e.Key, e.Value, previous)
 		}
 		c.sample()
 	}
-	return done, nil
+	return true, nil
+}
+
+func (*emptyCluster) Create(_ context.Context, items iter.Seq2[Item, error]) (Counts, error) {
+	for it, err := range items {
+		return Counts{}, errors.Join(err, fmt.Errorf("%s is written as an ordinary key", it.Key))
+	}
+	return Counts{}, nil
 }
 
 // manyJournals yields the entries in descending order, interleaved, and the counters last.

@@ -1,0 +1,126 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/backup/archive"
+	"github.com/ringkv/ringkv/internal/backup/clientrestore"
+)
+
+// ledgerShop is a service below "shop/": journals in "ledger/", a group with positions in "at/", and its totals in "points/".
+type ledgerShop struct {
+	*world
+	c     *client.Client
+	group client.Group
+}
+
+func ledgerShopScript(t *testing.T, partitions int, play func(*ledgerShop)) {
+	playScript(t, shape{
+		seed: 1, nodes: 1, replicas: 1, partitions: partitions, threads: 1,
+		deadAfter: time.Hour, scrubInterval: 24 * time.Hour, latency: time.Millisecond, fsync: time.Millisecond,
+	}, func(w *world) {
+		play(&ledgerShop{w, w.nodes[0].admin, client.Group{Journals: "shop/ledger/", Positions: "shop/at/", OnProblem: func(client.JournalProblem) {}}})
+	})
+}
+
+func (s *ledgerShop) fill(journals, entries int) {
+	for j := range journals {
+		for left := entries; left > 0; left -= api.MaxTxnAppends {
+			txn := client.NewTxn()
+			for range min(left, api.MaxTxnAppends) {
+				txn.Append(fmt.Sprintf("shop/ledger/{%d}", j), []byte("60"))
+			}
+			_, err := s.c.Transact(s.within(patience), txn)
+			s.must(err)
+		}
+	}
+}
+
+func (s *ledgerShop) backup() []byte {
+	stream, err := s.c.Backup(s.within(patience), "shop/")
+	s.must(err)
+	defer stream.Close()
+	file, err := io.ReadAll(stream)
+	s.must(err)
+	return file
+}
+
+func (s *ledgerShop) restore(file []byte, prefix string) {
+	done, err := s.c.ImportBackup(s.within(time.Hour), bytes.NewReader(file), prefix, "")
+	s.must(err)
+	if done.Journals != nil && done.Journals.RestartedCount > 0 {
+		s.t.Logf("the restore names %d journals", done.Journals.RestartedCount)
+	}
+}
+
+func (s *ledgerShop) restoreByTheCommand(file []byte) {
+	items := archive.Items(bytes.NewReader(file), "shop/", "shop/")
+	_, err := clientrestore.Run(s.within(time.Hour), s.c, items, clientrestore.Options{Prefix: "shop/", Into: "shop/"})
+	s.must(err)
+}
+
+// Keys that one transaction writes in a partition have the same version.
+func TestRestoredCounterCommitsWithItsFirstEntry(t *testing.T) {
+	const key, entries, firstLeft = "shop/ledger/{7}", 300, 11
+	ledgerShopScript(t, 4, func(s *ledgerShop) {
+		journal := []client.Item{{Key: key, Value: fmt.Append(nil, entries)}}
+		for n := int64(firstLeft); n <= entries; n++ {
+			journal = append(journal, client.Item{Key: client.EntryKey(key, n), Value: []byte("60"), ContentType: "text/plain", TTL: time.Hour})
+		}
+		_, err := s.c.Import(s.within(patience), func(yield func(client.Item, error) bool) {
+			for i := 0; i < len(journal) && yield(journal[i], nil); i++ {
+			}
+		}, client.ImportOptions{})
+		s.must(err)
+		file := s.backup()
+		for way, restore := range map[string]func(){
+			"a node":      func() { s.restore(file, "shop/") },
+			"the command": func() { s.restoreByTheCommand(file) },
+		} {
+			_, err := s.c.DeletePrefix(s.within(time.Hour), "shop/")
+			s.must(err)
+			restore()
+			counter, err := s.c.Get(s.within(patience), key)
+			s.must(err)
+			first, err := s.c.Get(s.within(patience), client.EntryKey(key, firstLeft))
+			s.must(err)
+			keys, err := s.c.Count(s.within(patience), key)
+			s.must(err)
+			if first.Version != counter.Version || first.ContentType != "text/plain" || first.TTL < 59*time.Minute || keys != len(journal) {
+				t.Errorf("%s has restored %d keys, the counter %+v, and the first entry %+v", way, keys, counter, first)
+			}
+		}
+	})
+}
+
+// "restore --overwrite", "--all-keys" and "--database 0" write through the SDK. The cluster has no other client.
+func TestRestoreByTheCommandKeepsUpWithANode(t *testing.T) {
+	for _, load := range []struct{ journals, entries int }{{300, 5}, {30, 500}} {
+		ledgerShopScript(t, 4, func(s *ledgerShop) {
+			s.fill(load.journals, load.entries)
+			file := s.backup()
+			rate := func(restore func()) float64 {
+				_, err := s.c.DeletePrefix(s.within(time.Hour), "shop/")
+				s.must(err)
+				s.pass(5 * time.Second)
+				began := time.Now()
+				restore()
+				return float64(load.journals) / time.Since(began).Seconds()
+			}
+			node := rate(func() { s.restore(file, "shop/") })
+			command := rate(func() { s.restoreByTheCommand(file) })
+			t.Logf("journals of %d entries a second: %.0f by a node, %.0f by the command", load.entries, node, command)
+			if command < node/4 {
+				t.Error("the command is over four times slower")
+			}
+		})
+	}
+}
