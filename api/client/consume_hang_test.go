@@ -3,8 +3,10 @@ package client_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -112,4 +114,36 @@ func TestConflictsDoNotRaiseTheDefaultConcurrency(t *testing.T) {
 			t.Errorf("%d calls have run at a time, and none was slow", most)
 		}
 	})
+}
+
+// G4: all other journals go on. Each call reads a tariff. It changes once, while the call for {hangs} runs, and the second run hangs.
+func TestHangingCallThatHasLostAConflictSlowsNoOtherJournal(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		testnet.Run(t, fmt.Sprint("lost ", lost), func(t *testing.T) {
+			m := newMarket(t)
+			var runs, handled atomic.Int64
+			m.start(m.newClient(), pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+				if _, err := tx.Get(ctx, "tariff"); err != nil {
+					return err
+				}
+				if e.Name != "{hangs}" {
+					handled.Add(1)
+					return countEntry(ctx, tx, e)
+				}
+				if runs.Add(1) == 1 && lost {
+					m.commit(client.NewTxn().Add("tariff", 1))
+					return nil
+				}
+				<-ctx.Done()
+				return ctx.Err()
+			})
+			m.append("{hangs}", 1)
+			time.Sleep(10 * time.Minute)
+			m.fill(1000, 1)
+			time.Sleep(10 * time.Second)
+			if got := handled.Load(); got < 1000 {
+				t.Errorf("after 10 s, %d of 1000 other journals are handled", got)
+			}
+		})
+	}
 }

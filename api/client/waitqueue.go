@@ -28,7 +28,7 @@ type waitQueues struct {
 	byKey   map[string]*waitQueue
 }
 
-// waitQueue serves one or more keys that are written together. It exists while a writer waits or runs in it.
+// waitQueue serves one or more keys that are written together. It exists while a writer waits or runs in it, until it is abandoned.
 type waitQueue struct {
 	keys     []string
 	waiting  []queuedWriter // in order of arrival
@@ -94,6 +94,7 @@ func (q *waitQueues) acquire(ctx context.Context, w *waitQueue, late time.Time) 
 				timer.Reset(left)
 				continue
 			}
+			q.abandon(w)
 		case <-ctx.Done():
 		}
 		return !q.cancel(w, slot)
@@ -105,6 +106,22 @@ func (q *waitQueues) sinceSlot(w *waitQueue) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return time.Since(w.lastSlot)
+}
+
+// abandon takes the keys away from w, so that later writers do not wait for one that hangs. Their next conflict opens a new queue.
+func (q *waitQueues) abandon(w *waitQueue) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.remove(w)
+}
+
+// remove deletes w from byKey. Its writers keep their slots and places. q.mu is held.
+func (q *waitQueues) remove(w *waitQueue) {
+	for _, k := range w.keys {
+		delete(q.byKey, k)
+	}
+	q.count.Add(-int32(len(w.keys)))
+	w.keys = nil
 }
 
 // cancel removes a waiting writer from w. It reports false if the writer has got its slot meanwhile.
@@ -130,11 +147,7 @@ func (q *waitQueues) grant(w *waitQueue) {
 		w.running++
 	}
 	if w.running == 0 {
-		for _, k := range w.keys {
-			delete(q.byKey, k)
-		}
-		q.count.Add(-int32(len(w.keys)))
-		w.keys = nil
+		q.remove(w)
 	}
 }
 

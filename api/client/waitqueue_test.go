@@ -115,6 +115,30 @@ func TestQueueTimeout(t *testing.T) {
 	})
 }
 
+// TestHangingWriterDelaysOnlyOneWait shows that later writers pass a writer that hangs with its slot, and still take turns among themselves.
+func TestHangingWriterDelaysOnlyOneWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := &waitQueues{}
+		hanging := openQueue(t, q)
+		begun := time.Now()
+		for range 10 {
+			r := q.newRetrier()
+			r.beforeRead(t.Context(), "a")
+			r.done()
+		}
+		if took := time.Since(begun); took != maxConflictPause {
+			t.Errorf("ten writers have waited for %v", took)
+		}
+		next := openQueue(t, q)
+		hanging.done()
+		if q.find("a") != next.slot {
+			t.Error("the end of the hanging writer has removed the new queue")
+		}
+		next.done()
+		checkClosed(t, q)
+	})
+}
+
 // TestWaitIsNotPartOfTheRun shows that a run waits for a slot only once, and that this time does not count as a part of the run when
 // retry estimates whether another run is possible before the deadline.
 func TestWaitIsNotPartOfTheRun(t *testing.T) {
