@@ -164,3 +164,9 @@ func (m *market) fill(journals, n int) map[string]int64 {
 	}
 	return last
 }
+
+func firstLeftGroup() client.Group {
+	g := pointsGroup
+	g.FromFirstLeft = true
+	return g
+}

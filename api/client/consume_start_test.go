@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -109,5 +110,48 @@ func TestSharedReadOfLargeEntriesIsBounded(t *testing.T) {
 		if most > 24*size {
 			t.Errorf("the worker has held %d MiB during a call", most/size)
 		}
+	})
+}
+
+// The key of the journal is allowed, but that of its problem is too long.
+func TestJournalWithALongNameIsHandledOrStopped(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		g := client.Group{Journals: "ledger/", Positions: "billing/notifier/at/"}
+		name := "{" + strings.Repeat("x", 995) + "}"
+		m.append(name, 1)
+		others := m.fill(20, 1)
+		m.start(m.c, g, func(_ context.Context, tx *client.Tx, e client.GroupEntry) error {
+			tx.Add("points/"+e.Name, 1)
+			return nil
+		})
+		m.wantPoints(10*time.Minute, others)
+		for j, err := range m.c.Journals(t.Context(), g) {
+			if err != nil || j.Backlog() > 0 && j.Problem == nil {
+				t.Errorf("a journal has a backlog of %d and no problem: %v", j.Backlog(), err)
+			}
+		}
+		if _, err := m.c.JournalStatus(t.Context(), g, name); err != nil && !errors.Is(err, client.ErrNotFound) {
+			t.Errorf("no command can resume or delete it: %v", strings.ReplaceAll(err.Error(), name, "NAME"))
+		}
+	})
+}
+
+// The name leaves room for the key of its problem, but not for the longer key with which Resume wakes the workers.
+func TestJournalWithTheLongestNameCanBeResumed(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		g := client.Group{Journals: "ledger/", Positions: "billing/notifier/at/"}
+		name := "{" + strings.Repeat("x", 993) + "}"
+		m.append(name, 2)
+		m.commit(client.NewTxn().Delete(client.EntryKey("ledger/"+name, 1)).Add("points/"+name, 1))
+		m.start(m.c, g, countEntry)
+		time.Sleep(time.Second)
+		m.wantReported(name + " trimmed")
+		status, err := m.c.JournalStatus(t.Context(), g, name)
+		if err := errors.Join(err, m.c.Resume(t.Context(), g, status, client.JournalPosition{Number: 1})); err != nil {
+			t.Fatal(err)
+		}
+		m.wantPoints(10*time.Second, map[string]int64{name: 2})
 	})
 }

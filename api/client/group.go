@@ -86,7 +86,7 @@ const (
 	ProblemFailing ProblemKind = "failing" // the next entry has failed and is retried, or takes long
 	ProblemTrimmed ProblemKind = "trimmed" // the next entry is gone; the journal has stopped
 	ProblemChanged ProblemKind = "changed" // the journal no longer has the position; it has stopped
-	ProblemInvalid ProblemKind = "invalid" // the key or folder is no journal, or its position cannot be parsed
+	ProblemInvalid ProblemKind = "invalid" // the key or folder is no journal, its name is too long, or its position cannot be parsed
 )
 
 // JournalProblem is the reason why a group does not advance in a journal.
@@ -128,9 +128,10 @@ func (c *Client) Resume(ctx context.Context, g Group, journal JournalStatus, aft
 	if journal.Problem != nil && journal.Problem.Stopped() && !journal.unstored {
 		t.IfValue(g.Positions+problemsFolder+journal.Name, journal.stored.problem.Value)
 	}
-	t.Put(g.Positions+journal.Name, []byte(after.String())).
-		Delete(g.Positions+problemsFolder+journal.Name).
-		Put(g.Positions+resumedFolder+journal.Name, nil, TTL(time.Minute)) // only its event matters
+	t.Put(g.Positions+journal.Name, []byte(after.String())).Delete(g.Positions + problemsFolder + journal.Name)
+	if signal := g.Positions + resumedFolder + journal.Name; c.space.check(signal) == nil { // without it, workers notice the position later
+		t.Put(signal, nil, TTL(time.Minute)) // only its event matters
+	}
 	_, err = c.transact(ctx, op, t)
 	return err
 }

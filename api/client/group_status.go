@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/ringkv/ringkv/api"
@@ -20,6 +21,7 @@ type JournalStatus struct {
 	stored     groupState
 	unstored   bool // Problem is a counter below the position, which no worker has stored yet
 	hasEntries bool // of a folder: it contains entries, which no worker will handle
+	tooLong    bool // it is a journal, but its name leaves no room for the group's keys
 }
 
 // Backlog returns the number of entries after the position.
@@ -33,15 +35,15 @@ func (s JournalStatus) handled() int64 {
 	return s.Position.Number
 }
 
-// NeedsOperator reports whether the group cannot go on by itself: the journal has stopped, its counter or position is damaged, or it is a
-// folder with entries that belong to none of the group's journals.
+// NeedsOperator reports whether the group cannot go on by itself: the journal has stopped, its counter or position is damaged, its name is
+// too long, or it is a folder with entries that belong to none of the group's journals.
 func (s JournalStatus) NeedsOperator() bool {
 	return s.Problem != nil && s.Problem.Kind != ProblemFailing && (s.isJournal() || s.hasEntries)
 }
 
 // isJournal reports whether the name is that of a journal, or was one when the group stored its position.
 func (s JournalStatus) isJournal() bool {
-	return s.Problem == nil || s.Problem.Kind != ProblemInvalid || s.stored.position.Version != 0
+	return s.Problem == nil || s.Problem.Kind != ProblemInvalid || s.stored.position.Version != 0 || s.tooLong
 }
 
 // absent reports whether there is neither a counter nor a position.
@@ -79,8 +81,23 @@ func (g *Group) statusKeys(name string) []string {
 	return []string{g.Journals + name, g.Positions + name, g.Positions + problemsFolder + name}
 }
 
+// checkRoom rejects a name that makes the key of the journal's problem too long. Error: *LimitError.
+func (c *Client) checkRoom(g *Group, name string) error {
+	if room := api.MaxKeyBytes - len(c.space) - len(g.Positions) - len(problemsFolder); g.Positions != "" && len(name) > room {
+		return &api.LimitError{What: "for the keys of the group, the journal's name", Limit: int64(max(room, 0)), Actual: int64(len(name))}
+	}
+	return nil
+}
+
 // readStatus reads a journal's counter, and what the group has stored about it. Errors: *Error.
 func (c *Client) readStatus(ctx context.Context, g *Group, name string) (JournalStatus, error) {
+	if c.checkRoom(g, name) != nil {
+		counter, err := c.Get(ctx, g.Journals+name)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return JournalStatus{}, err
+		}
+		return c.journalStatus(g, name, counter, groupState{}), nil
+	}
 	r, err := c.GetMany(ctx, g.statusKeys(name))
 	if err != nil {
 		return JournalStatus{}, err
@@ -113,6 +130,10 @@ func (c *Client) journalStatus(g *Group, name string, counter Item, stored group
 	err := c.checkJournalKey(g.Journals + name)
 	if err == nil && counter.Version != 0 {
 		status.Last, err = counterOf(counter)
+	}
+	if err == nil {
+		err = c.checkRoom(g, name)
+		status.tooLong = err != nil
 	}
 	if err != nil {
 		status.Problem = invalidJournal(name, err)

@@ -69,6 +69,8 @@ type journalDelete struct {
 	entries []string // the key of the last entry, if that exists
 	others  []string // the keys of the counter, the positions and the problems; none if there is nothing to delete
 	outcome DeleteJournalResult
+
+	hadEntry bool // a position has the version of an entry. FromFirstLeft and Resume give a balance a position too, but none with a version
 }
 
 func (d *journalDelete) run(ctx context.Context) error {
@@ -133,6 +135,7 @@ func (d *journalDelete) planGroups(ctx context.Context) error {
 			return nil
 		}
 		if status.Position != nil && (exists || d.opts.OlderThan.IsZero()) { // retention must not take positions that wait for a restore
+			d.hadEntry = d.hadEntry || status.handled() > 0 && status.Position.Version != 0
 			g, name := d.inGroup(group)
 			d.anchors = append(d.anchors, anchor{g.Positions + name, status.stored.position.Version})
 			d.others = append(d.others, g.statusKeys(name)[1:]...)
@@ -151,7 +154,7 @@ func (d *journalDelete) planEntries(ctx context.Context) error {
 		return &api.InvalidError{Where: "the counter", Detail: fmt.Sprintf("is absent or behind entry %d: set it to that number first", highest)}
 	case d.counter.Version == 0:
 		return nil
-	case highest == 0 && d.opts.NoConsumers:
+	case highest == 0 && !d.hadEntry:
 		return &api.InvalidError{Where: "the key", Detail: "has no entries, so it may be a balance: if it is a counter, delete it as an ordinary key"}
 	case highest > 0 && highest == d.last:
 		d.entries = []string{EntryKey(d.key, d.last)}

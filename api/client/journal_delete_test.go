@@ -280,3 +280,31 @@ func TestTrimNamesAStampThatIsNotOld(t *testing.T) {
 		})
 	}
 }
+
+// A balance lies beside its journal. Nobody has ever appended to it.
+func TestJournalDeleteKeepsABalance(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.append("{7}", 2)
+		m.commit(client.NewTxn().Add("ledger/{7}:balance", 90))
+		m.start(m.c, firstLeftGroup(), countEntry)
+		time.Sleep(time.Minute)
+		m.wantReported()
+		result, err := m.c.DeleteJournal(t.Context(), "ledger/{7}:balance", client.DeleteJournalOptions{Positions: []string{pointsGroup.Positions}})
+		if got := m.number("ledger/{7}:balance"); got != 90 {
+			t.Errorf("the balance is %d, want 90; DeleteJournal returned %+v, %v", got, result, err)
+		}
+	})
+}
+
+func TestJournalWhoseHandledEntriesHaveExpiredCanBeDeleted(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.start(m.c, pointsGroup, countEntry)
+		m.wantPoints(time.Second, m.fill(1, 2))
+		m.commit(client.NewTxn().DeleteRange(client.Range{Prefix: "ledger/{0}/"}))
+		if r, err := m.c.DeleteJournal(t.Context(), "ledger/{0}", client.DeleteJournalOptions{Positions: []string{pointsGroup.Positions}}); !r.Deleted {
+			t.Errorf("got %+v, %v", r, err)
+		}
+	})
+}

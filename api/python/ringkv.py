@@ -1328,7 +1328,7 @@ class Client:
         condition that nothing was appended. After an error, call it again. The token needs read and write for the positions too.
 
         If the journal was deleted in another way, and there is no older_than, it deletes the positions that are left. It refuses a
-        number without entries unless a group has a position there, because that may be a balance.
+        number without entries unless a group has handled one there, because that may be a balance.
 
         Upgrade all workers first: a slow one of release 0.7.0 could repeat the first entry of a deleted journal.
         """
@@ -2885,6 +2885,7 @@ class _Retention(_Journal):
 
     def _delete_if_ended(self, counter: Optional[Item], last: int) -> DeleteJournalResult:
         others: List[Data] = [self.key] if counter else []
+        had_entry = False  # from_first_left and "journal resume" give a balance a position too, but none with a version
         for group in self._groups:
             status = self._status(group) if counter else self._valid_status(group)
             if counter and (not status.position or status.handled < last):
@@ -2892,11 +2893,12 @@ class _Retention(_Journal):
             if status.position and (counter or not self._since):  # retention must not take positions that wait for a restore
                 self._unchanged.if_version(group.positions + self._name, _version(status.stored_position))
                 others += group.keys(self._name)[1:]
+                had_entry = had_entry or bool(status.handled and status.position.version)
         keys = self._client.list(self.key + b"/", end=self.key + b"/:", keys_only=True, reverse=True, timeout=self._timeout)
         highest = next(filter(None, (_entry_number(self.key, _bytes(item.key, "key")) for item in keys)), 0)
         if highest > last:
             raise InvalidRequestError(f"{self.op}: the counter is absent or behind entry {highest}: set it to that number first")
-        if counter and not highest and not self._groups:
+        if counter and not highest and not had_entry:
             raise InvalidRequestError(f"{self.op}: the key has no entries, so it may be a balance: if it is a counter, delete it as an ordinary key")
         if counter and self._since and not 0 < highest == last:
             raise InvalidRequestError(f"{self.op}: the last entry is gone, so the age of the journal is unknown: delete it without older_than")

@@ -28,6 +28,11 @@ class CommandTest(GroupTest):
         done = subprocess.run([testcluster.binary(), *args], env=env, capture_output=True, text=True)
         return done
 
+    def must(self, *args):
+        done = self.command(*args)
+        self.assertEqual(done.returncode, 0, done.stderr[-500:])
+        return done.stdout
+
     def points(self):
         return sum(item.number for item in self.kv.list("points/"))
 
@@ -327,6 +332,47 @@ class TestEndOfAJournal(CommandTest):
         self.append("{1}", "c")
         self.await_seen({"{1}": "abc"})
         self.assertEqual(self.problems, [])
+
+    def test_positions_of_many_deleted_journals_can_be_removed(self):
+        """The journals were deleted as ordinary keys, which was the only way in 0.7.0."""
+        for j in range(50):
+            self.kv.append(f"j/{{{j}}}", {"paid": 60}, stamp="at")
+        self.start(count)
+        eventually("all entries are handled", lambda: self.points() == 50)
+        self.must("delete", "--prefix", self.at + "j/", "--yes")
+        said = self.must("journal", "delete", "--prefix", self.at + "j/", "--positions", self.at + "at/", "--yes")
+        self.assertEqual(len(self.values("at/")), 0, f"positions are left; the command has said: {said}")
+
+    def test_journal_delete_keeps_a_balance(self):
+        """The group does not use from_first_left. The operator follows the advice of the warning group_stopped."""
+        group = [self.at + "j/", "--positions", self.at + "at/"]
+        self.kv.txn().append("j/{7}", "60").add("j/{7}:balance", 90).commit()
+        self.start(count)
+        self.await_problems({"{7}:balance": "trimmed"})
+        self.must("journal", "resume", *group, "--yes")
+        self.command("journal", "delete", "--prefix", *group, "--yes")
+        self.assertIsNotNone(self.kv.get("j/{7}:balance"), "the balance is gone")
+        self.assertRaisesRegex(ringkv.InvalidRequestError, "may be a balance", self.kv.delete_journal, "j/{7}:balance", positions="at/")
+
+    def test_journal_whose_handled_entries_have_expired_can_be_deleted(self):
+        self.kv.put("at/{1}", str(self.append("{1}", "ab")))
+        self.kv.delete_prefix("j/{1}/")
+        self.assertTrue(self.kv.delete_journal("j/{1}", positions="at/").deleted)
+
+    def test_journal_with_a_long_name_needs_an_operator(self):
+        """The key of the journal is allowed, but that of its problem is too long."""
+        name, others = "{" + "x" * (995 - len(self.at)) + "}", [f"{{{i}}}" for i in range(20)]
+        group = [self.at + "j/", "--positions", self.at + "billing/notifier/at/"]
+        for journal in (name, *others):
+            self.append(journal, "a")
+        self.start(positions="billing/notifier/at/")
+        self.await_seen(dict.fromkeys(others, "a"))
+        self.await_problems({name: "invalid"})
+        listed = self.command("journal", "list", *group, "--problems")
+        self.assertEqual(listed.returncode, 4)
+        self.assertRegex(listed.stdout, r"invalid: for the keys of the group, the journal's name of \d+ bytes is larger")
+        self.assertIn("give the journal a shorter name", self.command("journal", "resume", *group, "--yes").stdout)
+        self.assertEqual(self.command("journal", "delete", "--prefix", *group, "--yes").stdout, "deleted 20 journals with 20 entries\n")
 
     def test_monitor_notices_entries_that_no_worker_will_handle(self):
         self.append("{DE/1}", "a")

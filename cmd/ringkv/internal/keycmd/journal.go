@@ -60,6 +60,18 @@ func (a *app) warnOfUnknownJournals(positions, journals string) {
 	a.Warn(fmt.Sprintf("there is no journal at %q: check PREFIX for a typo before you change a position of the group %q", journals, positions))
 }
 
+// folderKey is the key below a group's positions in which its first worker stores the folder of the journals.
+const folderKey = "group/journals"
+
+// hasStoredFolder reports whether the group has folderKey. Only then does the SDK refuse a wrong folder of journals.
+func hasStoredFolder(ctx context.Context, c *client.Client, positions string) (bool, error) {
+	_, err := c.Get(ctx, positions+folderKey)
+	if errors.Is(err, client.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // entryAfter returns the entry that follows a position; the zero Entry at the end of the journal.
 func entryAfter(ctx context.Context, c *client.Client, key string, after client.JournalPosition) (client.Entry, error) {
 	for entry, err := range c.Entries(ctx, key, after) {

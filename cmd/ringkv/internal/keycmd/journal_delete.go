@@ -22,8 +22,11 @@ a named group has not handled, and one that is appended to meanwhile. With
 and no --older-than it asks first.
 
 It trims a journal, and then deletes the rest in one transaction. After an
-error, run it again. If KEY was deleted in another way, it removes the positions
-that are left.
+error, run it again. It skips a number without entries, which may be a balance,
+unless a named group has handled an entry there.
+
+Without --older-than, it also removes the positions of journals that were
+deleted in another way. If you want to restore those journals, do that first.
 
 Upgrade all workers first: a slow one of release 0.7.0 could repeat the first
 entry of a deleted journal.
@@ -54,6 +57,7 @@ func (a *app) journalDeleteCommand() *cobra.Command {
 			if err := d.confirm(cmd.Context()); err != nil {
 				return err
 			}
+			d.withDeleted = d.opts.OlderThan.IsZero() // retention must not take positions that wait for a restore
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return d.run(ctx, c, args, d.delete, d.print) })
 		},
 	})
@@ -66,7 +70,7 @@ func (d *deleteRun) confirm(ctx context.Context) error {
 	if d.prefix == "" || !d.opts.OlderThan.IsZero() || d.opts.DryRun || d.yes {
 		return nil
 	}
-	return d.Confirm(ctx, fmt.Sprintf("Delete every journal in %q that no group needs, however recent?", d.prefix))
+	return d.Confirm(ctx, fmt.Sprintf("Delete every journal in %q that no group needs, however recent, and the positions of those that are gone?", d.prefix))
 }
 
 // delete deletes one journal, and adds it to the totals.

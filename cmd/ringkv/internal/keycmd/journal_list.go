@@ -25,14 +25,15 @@ of workers.
   failing  the next entry has failed and is retried, or has run for 30 s
   trimmed  the next entry is gone; the journal has stopped
   changed  entries were replaced, as by a restore; the journal has stopped
-  invalid  the key or folder is no journal, or the position cannot be parsed
+  invalid  it is no journal, its name is too long, or the position is damaged
 
 Most reasons are stored by workers, so they appear only after one has run.
 The list is no snapshot.
 
 Exit code 4 if the group needs an operator: a journal has stopped, its counter or
-position is damaged, or a folder that is no journal has entries. --problems
-prints only these rows, those of failing journals, and the totals.`
+position is damaged, its name is too long, or a folder that is no journal has
+entries. --problems prints only these rows, those of failing journals, and the
+totals.`
 
 const (
 	// rowsPerTable bounds the memory of the list: columns are aligned within so many rows.
@@ -85,20 +86,37 @@ func (a *app) listJournals(ctx context.Context, c *client.Client, g client.Group
 	if err := a.PrintResult(&totals, "%v\n", &totals); err != nil || g.Positions == "" {
 		return err
 	}
-	if totals.Journals > 0 && !totals.hasPosition {
-		a.warnOfUnknownGroup(g.Positions, g.Journals)
-	}
-	if totals.hasOnlyPositions() {
-		a.warnOfUnknownJournals(g.Positions, g.Journals)
-	}
-	if totals.Stopped == 0 {
-		return nil
+	if err := a.warnOfMissingKeys(ctx, c, g, &totals); err != nil || totals.Stopped == 0 {
+		return err
 	}
 	if more := totals.Stopped - len(totals.stoppedNames); more > 0 {
 		totals.stoppedNames = append(totals.stoppedNames, fmt.Sprintf("and %d more", more))
 	}
 	return conditionFailed{fmt.Errorf("the group has stopped at %s\nTo see how it can continue, run: %s",
 		strings.Join(totals.stoppedNames, ", "), resumeLine(g))}
+}
+
+// warnOfMissingKeys explains why positions or journals may be absent.
+func (a *app) warnOfMissingKeys(ctx context.Context, c *client.Client, g client.Group, totals *journalTotals) error {
+	if totals.hasOnlyPositions() {
+		a.warnOfUnknownJournals(g.Positions, g.Journals)
+	}
+	if totals.Workers > 0 && totals.lacksPosition {
+		stored, err := hasStoredFolder(ctx, c, g.Positions)
+		if err != nil {
+			return err
+		}
+		if !stored {
+			a.Warn(fmt.Sprintf("the key %q is gone, and positions may have been deleted with it, so workers leave journals without a position "+
+				"waiting. If that was a mistake, stop the workers and restore the keys. A worker that starts before then handles those journals "+
+				"from their beginning. Workers of release 0.7.0 never store that key", g.Positions+folderKey))
+			return nil
+		}
+	}
+	if totals.Journals > 0 && !totals.hasPosition {
+		a.warnOfUnknownGroup(g.Positions, g.Journals)
+	}
+	return nil
 }
 
 // writeJournals writes a row for each journal, and adds it to totals.
@@ -185,8 +203,9 @@ type groupTotals struct {
 	Stopped int   `json:"stopped"` // journals and folders that need an operator
 	Workers int   `json:"workers"`
 
-	stoppedNames []string // the first ones
-	hasPosition  bool
+	stoppedNames  []string // the first ones
+	hasPosition   bool     // some journal has a position
+	lacksPosition bool     // some journal has a backlog and no position
 }
 
 func (t *journalTotals) add(j client.JournalStatus) {
@@ -201,6 +220,7 @@ func (t *journalTotals) add(j client.JournalStatus) {
 	}
 	t.Backlog += j.Backlog()
 	t.hasPosition = t.hasPosition || j.Position != nil
+	t.lacksPosition = t.lacksPosition || j.Position == nil && j.Backlog() > 0
 	switch {
 	case hasProblem(j, client.ProblemFailing):
 		t.Failing++

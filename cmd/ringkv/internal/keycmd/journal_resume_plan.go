@@ -52,6 +52,8 @@ func (r *resumeRun) plan(ctx context.Context, p *resumption) error {
 	switch j := p.journal; {
 	case strings.HasSuffix(j.Name, "/"):
 		p.refusal = "no worker of this group handles its entries: move or delete them, or restore their counter"
+	case hasProblem(j, client.ProblemInvalid) && errors.Is(j.Problem.Err, client.ErrTooLarge):
+		p.refusal = "no worker of this group handles its entries: give the journal a shorter name"
 	case hasProblem(j, client.ProblemInvalid) && j.Position != nil:
 		p.refusal = "its counter was overwritten: stop the writers, and set it to the number of the highest entry"
 	case hasProblem(j, client.ProblemInvalid): // the key may be the user's own data, so it is not overwritten

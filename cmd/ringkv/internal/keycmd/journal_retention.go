@@ -26,6 +26,8 @@ type retention struct {
 	prefix string
 	opts   client.TrimOptions
 
+	withDeleted bool // the walk also visits the journals of which only positions are left
+
 	mu       sync.Mutex // guards the fields below, those of the embedding run, and standard error
 	progress *cli.Progress
 	entries  int64          // that were deleted
@@ -121,18 +123,64 @@ func (t *retention) walk(ctx context.Context, each func(context.Context, string)
 	}
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(journalsAtOnce)
+	visit := func(name string) {
+		calls.Go(func() error { return t.skipAfter(each(ctx, t.prefix+name)) })
+	}
 	var listErr error
-	for j, err := range t.c.Journals(ctx, client.Group{Journals: t.prefix}) {
-		switch key := t.prefix + j.Name; {
-		case err != nil:
-			listErr = err
-		case j.Problem != nil:
-			t.warn(fmt.Sprintf("%q is no journal: %s", key, j.Problem.Reason))
-		default:
-			calls.Go(func() error { return t.skipAfter(each(ctx, key)) })
-		}
+	if t.withDeleted {
+		listErr = t.visitDeleted(ctx, visit)
+	}
+	if listErr == nil {
+		listErr = t.visitJournals(ctx, visit)
 	}
 	return cmp.Or(calls.Wait(), listErr)
+}
+
+func (t *retention) visitJournals(ctx context.Context, visit func(name string)) error {
+	for j, err := range t.c.Journals(ctx, client.Group{Journals: t.prefix}) {
+		switch {
+		case err != nil:
+			return err
+		case j.Problem != nil:
+			t.warn(fmt.Sprintf("%q is no journal: %s", t.prefix+j.Name, j.Problem.Reason))
+		default:
+			visit(j.Name)
+		}
+	}
+	return nil
+}
+
+// visitDeleted visits the journals that have a position but no counter. It visits none unless all groups have stored their folder,
+// because with a misspelled prefix every position looks like that.
+func (t *retention) visitDeleted(ctx context.Context, visit func(name string)) error {
+	deleted := map[string]bool{}
+	unsure := "" // a group that has not stored its folder
+	for _, positions := range t.opts.Positions {
+		stored, err := hasStoredFolder(ctx, t.c, positions)
+		if err != nil {
+			return err
+		}
+		if !stored {
+			unsure = positions
+		}
+		for j, err := range t.c.Journals(ctx, client.Group{Journals: t.prefix, Positions: positions}) {
+			if err != nil {
+				return err
+			}
+			if j.Position != nil && j.Last == 0 && !hasProblem(j, client.ProblemInvalid) {
+				deleted[j.Name] = true
+			}
+		}
+	}
+	if unsure != "" && len(deleted) > 0 {
+		t.warn(fmt.Sprintf("kept the positions of %s, because the group %q has not stored its folder: check PREFIX and --positions for a typo. "+
+			"A worker of release 0.8.0 or later stores it", cli.Counted(len(deleted), "missing journal"), unsure))
+		return nil
+	}
+	for name := range deleted {
+		visit(name)
+	}
+	return nil
 }
 
 // checkGroup refuses folders that cannot form a group, and warns of a group without any position.
@@ -156,7 +204,7 @@ func (t *retention) skipAfter(err error) error {
 	if errors.Is(err, client.ErrNotFound) { // it was deleted after the listing
 		return nil
 	}
-	if !changed && !errors.As(err, new(*api.InvalidError)) {
+	if !changed && !errors.As(err, new(*api.InvalidError)) && !errors.As(err, new(*api.LimitError)) {
 		return err
 	}
 	t.warn(fmt.Sprintf("skipped: %v", err))
