@@ -37,10 +37,23 @@ type ChangesRequest struct {
 // MaxArchiveNameBytes limits the name of an archive. It has letters, digits, ".", "_" and "-", and begins with a letter or a digit.
 const MaxArchiveNameBytes = 64
 
+// MaxArchiveTargetBytes limits ArchiveReport.Target.
+const MaxArchiveTargetBytes = 256
+
 // ArchiveReport is what an archiver says of its archive.
 type ArchiveReport struct {
 	LagMs    int64 `json:"lag_ms"`     // since the last moment that the archive can restore
 	MaxLagMs int64 `json:"max_lag_ms"` // beyond it the cluster warns
 	// Problem says what keeps failing, in up to 256 bytes of printable characters. Everybody who may read health sees it.
 	Problem string `json:"problem,omitempty"`
+
+	// Target says where the archive is, in up to MaxArchiveTargetBytes of printable characters. Health shows it. The cluster keeps one
+	// report for each name, Target and StartedMs. Reports without a Target are told apart only by their names. It needs feature level 17.
+	Target string `json:"target,omitempty"`
+	// StartedMs is when the archive began, in milliseconds since 1970. It is 0 until the archiver has stored a restore point, and then
+	// the report is about the newest archive with this name and Target. It needs a Target.
+	StartedMs int64 `json:"started_ms,omitempty"`
+	// Continues says that the cluster may know this archive under another name, at another Target, or without a Target. If the cluster
+	// does not know it as it is now, this report replaces that one. An archiver sets it only in its first report with StartedMs.
+	Continues bool `json:"continues,omitempty"`
 }

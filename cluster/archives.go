@@ -16,15 +16,21 @@ func (n *Node) BackupChanges(ctx context.Context, since []byte, start func() io.
 	return n.backups.WriteChanges(ctx, since, start)
 }
 
+// ArchiveReport is what an archiver reports.
+type ArchiveReport = backups.ArchiveReport
+
+// Archives takes the reports of archivers, for the server of this module.
+func (n *Node) Archives() *backups.Archives { return n.archives }
+
 // ReportArchive records how far an archive is behind. Health warns once that has grown beyond maxLag. Errors: ErrUpgradePending, and those
 // of a write.
 func (n *Node) ReportArchive(ctx context.Context, name string, lag, maxLag time.Duration) error {
-	return n.archives.Report(ctx, backups.Archive{Name: name, Lag: lag, MaxLag: maxLag})
+	return n.archives.Report(ctx, ArchiveReport{Name: name, Lag: lag, MaxLag: maxLag})
 }
 
 // ReportArchiveProblem is ReportArchive with a text that says what keeps failing. Health shows it until a report has none.
 func (n *Node) ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error {
-	return n.archives.Report(ctx, backups.Archive{Name: name, Lag: lag, MaxLag: maxLag, Problem: problem})
+	return n.archives.Report(ctx, ArchiveReport{Name: name, Lag: lag, MaxLag: maxLag, Problem: problem})
 }
 
 // ForgetArchive deletes what ReportArchive has recorded. Errors: ErrNotFound, and those of a write.
@@ -32,7 +38,7 @@ func (n *Node) ForgetArchive(ctx context.Context, name string) error {
 	return n.archives.Forget(ctx, name)
 }
 
-// ArchiveNames returns the sorted names of the archives that this node knows.
+// ArchiveNames returns the sorted names under which health shows the archives that this node knows.
 func (n *Node) ArchiveNames() (names []string) {
 	for _, a := range n.archives.List() {
 		names = append(names, a.Name)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -107,6 +108,78 @@ func TestFailingArchiverDoesNotLowerTheLag(t *testing.T) {
 			if got := n.archiveLags()[0].Lag.Round(time.Minute); got != r.want {
 				t.Errorf("%+v: the lag is %v", r, got)
 			}
+		}
+	})
+}
+
+// The reports of a case have different lags, so the metric shows which of them stay.
+func TestArchivesWithOneName(t *testing.T) {
+	t.Parallel()
+	at := func(hours time.Duration, target string, started int64) ArchiveReport {
+		return ArchiveReport{Name: "default", Lag: hours * time.Hour, MaxLag: time.Minute, Target: target, StartedMs: started}
+	}
+	continued := func(r ArchiveReport) ArchiveReport {
+		r.Continues = true
+		return r
+	}
+	released, offSite := at(1, "", 0), at(2, "/off-site", 10)
+	renamed, unopened := continued(at(0, "/off-site", 10)), at(1, "/off-site", 0)
+	renamed.Name, unopened.Problem = "far", "no changes are stored"
+	cases := []struct {
+		name    string
+		reports []ArchiveReport
+		want    string
+	}{
+		{"a second target", []ArchiveReport{offSite, at(0, "/standby", 20)}, "default 2h, default@ 0h"},
+		{"the same path on another machine", []ArchiveReport{offSite, continued(at(0, "/off-site", 20))}, "default 2h, default@ 0h"},
+		{"a new archive beside a released archiver", []ArchiveReport{released, at(0, "/standby", 20)}, "default 1h, default@ 0h"},
+		{"a released archiver keeps its label", []ArchiveReport{offSite, released}, "default 1h, default@ 2h"},
+		{"an upgraded archiver", []ArchiveReport{released, continued(offSite)}, "default 2h"},
+		{"a restart beside a released archiver", []ArchiveReport{released, offSite, continued(offSite)}, "default 1h, default@ 2h"},
+		{"a moved archive", []ArchiveReport{released, offSite, continued(at(0, "/moved", 10))}, "default 1h, default@ 0h"},
+		{"a renamed archive", []ArchiveReport{offSite, renamed}, "far 0h"},
+		{"a restart without the target", []ArchiveReport{offSite, unopened}, "default 2h"},
+		{"a first start without the target", []ArchiveReport{unopened, at(0, "/standby", 20)}, "default 0h, default@ 1h"},
+		{"a target that opens late", []ArchiveReport{unopened, offSite}, "default 2h"},
+	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(c *Config) { c.Tick = 100 * time.Millisecond })
+		c.beginArchive()
+		n, hash := c.nodes[0], regexp.MustCompile(`@[0-9a-f]{8} `)
+		for _, tt := range cases {
+			for _, r := range tt.reports {
+				c.must(tt.name, n.Archives().Report(t.Context(), r))
+			}
+			var series []string
+			for _, s := range n.monitor.Local(t.Context()).Metrics() {
+				if s.Name == "ringkv_archive_lag_seconds" {
+					series = append(series, fmt.Sprintf("%s %.0fh", s.Labels[1], s.Value/3600))
+				}
+			}
+			if got := hash.ReplaceAllString(strings.Join(series, ", "), "@ "); got != tt.want {
+				t.Errorf("%s: the series are %q, want %q", tt.name, series, tt.want)
+			}
+			for _, name := range n.ArchiveNames() { // the second name must work although the first is forgotten
+				c.must(tt.name, n.ForgetArchive(t.Context(), name))
+			}
+			if left := n.ArchiveNames(); len(left) > 0 {
+				t.Fatalf("%s: %q are not forgotten", tt.name, left)
+			}
+		}
+	})
+}
+
+// Nodes of an older build would show the key of a report with a target as its name.
+func TestArchiveTargetWaitsForItsFeatureLevel(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := newRoster(t, 1)
+		s := r.firstState(1)
+		s.Nodes[0].Incarnation = 1 // it has run an older build, so the level does not rise at once
+		r.foundAt(s, feature.ArchiveTargets-1)
+		r.start(1)
+		r.awaitReady()
+		if err := r.running[1].Archives().Report(t.Context(), ArchiveReport{Name: "a", Target: "/mnt/a"}); !errors.Is(err, ErrUpgradePending) {
+			t.Errorf("a report with a target: %v", err)
 		}
 	})
 }

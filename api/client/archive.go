@@ -36,14 +36,21 @@ func (c *Client) ReportArchive(ctx context.Context, name string, lag, maxLag tim
 // ReportArchiveProblem is ReportArchive with a text that says what keeps failing. The cluster warns until a report has none. Errors:
 // *Error, with ErrUpgradePending below feature level 13, and ErrInvalid from nodes of older builds.
 func (c *Client) ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error {
-	body, err := json.Marshal(api.ArchiveReport{LagMs: lag.Milliseconds(), MaxLagMs: maxLag.Milliseconds(), Problem: problem})
+	return c.SendArchiveReport(ctx, name, api.ArchiveReport{LagMs: lag.Milliseconds(), MaxLagMs: maxLag.Milliseconds(), Problem: problem})
+}
+
+// SendArchiveReport is ReportArchiveProblem with all members of a report, so that archives with the same name are kept apart. Errors:
+// *Error. A report with a Target gets ErrUpgradePending below feature level 17, and ErrInvalid from nodes of older builds.
+func (c *Client) SendArchiveReport(ctx context.Context, name string, r api.ArchiveReport) error {
+	body, err := json.Marshal(r)
 	if err != nil {
 		return &Error{Op: "report archive", Err: err}
 	}
 	return c.change(ctx, "report archive", http.MethodPut, api.PathArchives+"/"+url.PathEscape(name), body)
 }
 
-// ForgetArchive ends the warnings and the metric of an archive. It needs the right admin. Errors: *Error, with ErrNotFound.
+// ForgetArchive ends the warnings and the metric of the archive that health shows under a name. It needs the permission admin.
+// Errors: *Error, with ErrNotFound.
 func (c *Client) ForgetArchive(ctx context.Context, name string) error {
 	return c.change(ctx, "forget archive", http.MethodDelete, api.PathArchives+"/"+url.PathEscape(name), nil)
 }

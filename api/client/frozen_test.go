@@ -230,6 +230,9 @@ var steps = map[string]step{
 	"ReportArchiveProblem": {call: func(ctx context.Context, c *client.Client) error {
 		return expect(c.ReportArchiveProblem(ctx, "a", 0, time.Minute, "full backups fail"), api.ErrNoRoute)
 	}},
+	"SendArchiveReport": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.SendArchiveReport(ctx, "a", api.ArchiveReport{MaxLagMs: 1, Target: "/mnt/a"}), api.ErrNoRoute)
+	}},
 	"ForgetArchive": {call: func(ctx context.Context, c *client.Client) error {
 		return expect(c.ForgetArchive(ctx, "a"), api.ErrNoRoute)
 	}},

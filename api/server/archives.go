@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"regexp"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/backup/position"
 )
 
@@ -31,16 +33,27 @@ type archiveProblemStore interface {
 	ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error
 }
 
+// archiveTargetStore is an archiveStore that also takes reports with a target.
+type archiveTargetStore interface {
+	ReportArchiveAt(ctx context.Context, name string, r api.ArchiveReport) error
+}
+
 const (
 	maxChangesBody  = 256 << 10 // bytes; a position has up to 30 bytes for each partition
 	maxReportBody   = 2 << 10
-	maxProblemBytes = 256 // of api.ArchiveReport.Problem
+	maxTargetJSON   = 6 * api.MaxArchiveTargetBytes // each byte may be escaped
+	maxProblemBytes = 256                           // of api.ArchiveReport.Problem
 
 	needsArchives        = "an archive"                // feature.Archives
 	needsArchiveProblems = "the problem of an archive" // feature.ArchiveProblems
+	needsArchiveTargets  = "the target of an archive"  // feature.ArchiveTargets
 )
 
-var archiveName = regexp.MustCompile(fmt.Sprintf(`^[A-Za-z0-9][A-Za-z0-9._-]{0,%d}$`, api.MaxArchiveNameBytes-1))
+var (
+	archiveName = regexp.MustCompile(fmt.Sprintf(`^[A-Za-z0-9][A-Za-z0-9._-]{0,%d}$`, api.MaxArchiveNameBytes-1))
+	// archiveSuffix is what health adds to the name of an archive if another one has that name too.
+	archiveSuffix = regexp.MustCompile(`@[0-9a-f]{8}$`)
+)
 
 // archives returns the store of archives. It fails if there is none, or the request has a query.
 func (h *backupHandler) archives(c echo.Context) (archiveStore, error) {
@@ -70,7 +83,11 @@ func (h *backupHandler) changes(c echo.Context) error {
 func (h *backupHandler) archive(c echo.Context) (archiveStore, string, error) {
 	store, err := h.archives(c)
 	name := c.Param("*")
-	if err == nil && !archiveName.MatchString(name) {
+	given := name // by the archiver
+	if c.Request().Method == http.MethodDelete {
+		given = archiveSuffix.ReplaceAllString(name, "")
+	}
+	if err == nil && !archiveName.MatchString(given) {
 		return nil, "", &api.InvalidError{Where: "name", Detail: fmt.Sprintf(
 			`must be 1 to %d letters, digits, ".", "_" or "-", and begin with a letter or a digit`, api.MaxArchiveNameBytes)}
 	}
@@ -84,9 +101,12 @@ func (h *backupHandler) reportArchive(ctx context.Context, c echo.Context) error
 	if err != nil {
 		return err
 	}
-	r, err := decodeBody(c.Request(), maxReportBody, decodeObject[api.ArchiveReport])
-	if err := cmp.Or(err, checkFigure("lag_ms", r.LagMs, api.MaxTTL.Milliseconds()), checkReport(r.MaxLagMs, r.Problem)); err != nil {
+	r, err := decodeBody(c.Request(), maxReportBody+maxTargetJSON, decodeObject[api.ArchiveReport])
+	if err := cmp.Or(err, checkFigure("lag_ms", r.LagMs, api.MaxTTL.Milliseconds()), checkReport(r.MaxLagMs, r.Problem), h.checkTarget(&r)); err != nil {
 		return err
+	}
+	if r.Target != "" {
+		return reply(c, nil, h.targets.ReportArchiveAt(ctx, name, r))
 	}
 	lag, maxLag := time.Duration(r.LagMs)*time.Millisecond, time.Duration(r.MaxLagMs)*time.Millisecond
 	if r.Problem == "" {
@@ -98,13 +118,31 @@ func (h *backupHandler) reportArchive(ctx context.Context, c echo.Context) error
 	return reply(c, nil, h.problems.ReportArchiveProblem(ctx, name, lag, maxLag, r.Problem))
 }
 
+// checkTarget checks the members that say which archive a report is about.
+func (h *backupHandler) checkTarget(r *api.ArchiveReport) error {
+	switch {
+	case r.Target != "" && h.targets == nil:
+		return &api.InvalidError{Where: "target", Detail: "is not known to this node's store"}
+	case r.StartedMs < 0, r.StartedMs > 0 && r.Target == "":
+		return &api.InvalidError{Where: "started_ms", Detail: "must not be negative, and needs a target"}
+	case r.Continues && r.StartedMs == 0:
+		return &api.InvalidError{Where: "continues", Detail: "needs started_ms"}
+	}
+	return checkPrintable("target", r.Target, api.MaxArchiveTargetBytes)
+}
+
 // checkReport checks the members that the reports of archives, consumer groups and a standby share.
 func checkReport(maxLagMs int64, problem string) error {
-	switch most := api.MaxTTL.Milliseconds(); {
-	case maxLagMs < 1 || maxLagMs > most:
+	if most := api.MaxTTL.Milliseconds(); maxLagMs < 1 || maxLagMs > most {
 		return &api.InvalidError{Where: "max_lag_ms", Detail: fmt.Sprintf("must be from 1 to %d", most)}
-	case len(problem) > maxProblemBytes || strings.ContainsFunc(problem, func(c rune) bool { return !unicode.IsPrint(c) }):
-		return &api.InvalidError{Where: "problem", Detail: fmt.Sprintf("must be up to %d bytes of printable characters", maxProblemBytes)}
+	}
+	return checkPrintable("problem", problem, maxProblemBytes)
+}
+
+// checkPrintable checks a text that health shows to operators.
+func checkPrintable(member, text string, maxBytes int) error {
+	if len(text) > maxBytes || strings.ContainsFunc(text, func(c rune) bool { return !unicode.IsPrint(c) }) {
+		return &api.InvalidError{Where: member, Detail: fmt.Sprintf("must be up to %d bytes of printable characters", maxBytes)}
 	}
 	return nil
 }
@@ -150,6 +188,13 @@ func (n node) ReportArchive(ctx context.Context, name string, lag, maxLag time.D
 
 func (n node) ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error {
 	return nodeErrorOf(needsArchiveProblems, n.Node.ReportArchiveProblem(ctx, name, lag, maxLag, problem))
+}
+
+func (n node) ReportArchiveAt(ctx context.Context, name string, r api.ArchiveReport) error {
+	return nodeErrorOf(needsArchiveTargets, n.Archives().Report(ctx, cluster.ArchiveReport{
+		Name: name, Lag: time.Duration(r.LagMs) * time.Millisecond, MaxLag: time.Duration(r.MaxLagMs) * time.Millisecond, Problem: r.Problem,
+		Target: r.Target, StartedMs: r.StartedMs, Continues: r.Continues,
+	}))
 }
 
 func (n node) ForgetArchive(ctx context.Context, name string) error {

@@ -45,6 +45,7 @@ type backupHandler struct {
 	backups      Backups             // may be nil
 	archiveStore archiveStore        // may be nil
 	problems     archiveProblemStore // may be nil
+	targets      archiveTargetStore  // may be nil
 	standbys     standbyStore        // may be nil
 	suspender    suspender           // may be nil
 	access       *access

@@ -42,6 +42,7 @@ type capabilities struct {
 	// Of Backups, Watches and Tokens.
 	archives        archiveStore
 	archiveProblems archiveProblemStore
+	archiveTargets  archiveTargetStore
 	standbys        standbyStore
 	suspender       suspender
 	opener          WatchOpener
@@ -69,6 +70,7 @@ func (s *Server) findCapabilities() capabilities {
 	c.txnMetrics, _ = s.txns.(metricSource)
 	c.archives, _ = s.backups.(archiveStore)
 	c.archiveProblems, _ = s.backups.(archiveProblemStore)
+	c.archiveTargets, _ = s.backups.(archiveTargetStore)
 	c.standbys, _ = s.backups.(standbyStore)
 	c.suspender, _ = s.backups.(suspender)
 	c.opener, _ = s.watches.(WatchOpener)
@@ -93,6 +95,7 @@ var (
 	_ metricSource        = (*service.Service)(nil)
 	_ archiveStore        = node{}
 	_ archiveProblemStore = node{}
+	_ archiveTargetStore  = node{}
 	_ standbyStore        = node{}
 	_ suspender           = node{}
 	_ WatchOpener         = node{}

@@ -1786,8 +1786,10 @@ paths:
       - name: name
         in: path
         required: true
-        description: Of the archive.
-        schema: {type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"}
+        description: >-
+          Of the archive. If several archives have one name, health adds `@` and eight hexadecimal digits to all but the oldest. Only a
+          `DELETE` takes such a name.
+        schema: {type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(@[0-9a-f]{8})?$"}
     put:
       operationId: reportArchive
       tags: [cluster]
@@ -1814,6 +1816,23 @@ paths:
                   description: >-
                     What keeps failing, in printable characters. Health shows it as `archive_failing` until a report has none. It needs
                     feature level 13.
+                target:
+                  type: string
+                  maxLength: 256
+                  description: >-
+                    Where the archive is, in printable characters. Health shows it. The cluster keeps one report for each name, `target`
+                    and `started_ms`. Reports without a target are told apart only by their names. It needs feature level 17.
+                started_ms:
+                  type: integer
+                  minimum: 0
+                  description: >-
+                    When the archive began, in milliseconds since 1970. Without it, the report is about the newest archive with this name
+                    and target. It needs `target`.
+                continues:
+                  type: boolean
+                  description: >-
+                    The cluster may know this archive under another name, at another target, or without a target. If it does not know the
+                    archive as it is now, this report replaces that one. It needs `started_ms`.
             example: {lag_ms: 1200, max_lag_ms: 60000}
       responses:
         "204": {description: The report is stored.}

@@ -64,7 +64,7 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 	admin := &adminHandler{s.cfg, s.store, s.optional.replicas, s.optional.regrouper}
 	tokens, diagnostics := &tokenHandler{s.access.tokens.stored, s.optional.limiter}, &diagnosticsHandler{s.diagnose, s.waitCtx}
 	backups := &backupHandler{
-		backups: s.backups, archiveStore: s.optional.archives, problems: s.optional.archiveProblems,
+		backups: s.backups, archiveStore: s.optional.archives, problems: s.optional.archiveProblems, targets: s.optional.archiveTargets,
 		standbys: s.optional.standbys, suspender: s.optional.suspender, access: s.access, log: s.cfg.Logger, fail: s.fail,
 	}
 	losses := newLossHandler(s.optional.losses, s.access)

@@ -8,11 +8,20 @@ import (
 
 // Archive is the last report of an archiver. Its lag grows until the next.
 type Archive struct {
-	Name        string
+	Name        string // unique
 	Lag, MaxLag time.Duration
 	Problem     string        // what keeps failing; "" if nothing does
 	ProblemFor  time.Duration // since the first report with a problem
 	Missing     bool          // it stands for the archive that a promoted cluster lacks; Lag counts from the promotion
+	Target      string        // where it is; "" if its archiver does not say
+}
+
+// title names an archive, and says where it is.
+func (a *Archive) title() string {
+	if a.Target == "" {
+		return a.Name
+	}
+	return a.Name + " in " + a.Target
 }
 
 // checkArchives finds archives whose archivers keep failing, or that are further behind than these allow.
@@ -20,22 +29,26 @@ func checkArchives(f *Facts) (Check, []Problem) {
 	var problems []Problem
 	var lags []string
 	for _, a := range f.Archives {
-		forget := Step{Text: "If the archive is no longer kept, make the cluster forget it.", Action: "archive forget " + a.Name}
+		forget := Step{Text: "If another target has replaced the archive, or it is no longer kept, make the cluster forget it.", Action: "archive forget " + a.Name}
 		if a.Missing {
 			lags = append(lags, "none since the promotion")
 			problems = append(problems, Problem{
 				Code: "archive_behind", State: Warning, Since: f.Now.Add(-a.Lag),
 				Summary: "The cluster has had no archive since its promotion.",
 				Effect:  "Clients are not affected. If the cluster is lost, so are all writes since then.",
-				Steps:   []Step{{Text: `Start "ringkv archive run" with a new target.`}, forget},
+				Steps:   []Step{{Text: `Start "ringkv archive run" with a new target.`}, {Text: "If the cluster needs no archive, end this warning.", Action: forget.Action}},
 			})
 			continue
 		}
-		lags = append(lags, fmt.Sprintf("%s is %s behind", a.Name, about(a.Lag)))
+		lag := fmt.Sprintf("%s is %s behind", a.Name, about(a.Lag))
+		if len(f.Archives) > 1 && a.Target != "" {
+			lag += " (" + a.Target + ")"
+		}
+		lags = append(lags, lag)
 		if a.Problem != "" {
 			problems = append(problems, Problem{
 				Code: "archive_failing", State: Warning, Since: f.Now.Add(-a.ProblemFor),
-				Summary: fmt.Sprintf("The archive %s keeps failing: %s.", a.Name, a.Problem),
+				Summary: fmt.Sprintf("The archive %s keeps failing: %s.", a.title(), a.Problem),
 				Effect:  "Clients are not affected. The archive may lack new writes, take longer to restore, or fill its target.",
 				Steps:   []Step{{Text: `Fix the error in the log of "ringkv archive run", and restart it if it has exited.`}, forget},
 			})
@@ -43,7 +56,7 @@ func checkArchives(f *Facts) (Check, []Problem) {
 		if a.Lag > a.MaxLag {
 			problems = append(problems, Problem{
 				Code: "archive_behind", State: Warning, Since: f.Now.Add(a.MaxLag - a.Lag),
-				Summary: fmt.Sprintf("The archive %s is %s behind.", a.Name, about(a.Lag)),
+				Summary: fmt.Sprintf("The archive %s is %s behind.", a.title(), about(a.Lag)),
 				Effect:  "Clients are not affected. If the cluster is lost, the archive may lack all writes of that time.",
 				Steps:   []Step{{Text: `Check that "ringkv archive run" is running, and read its log. Its target may be full or unreachable.`}, forget},
 			})

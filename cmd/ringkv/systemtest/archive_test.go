@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -276,6 +277,10 @@ func TestDisasterCommands(t *testing.T) {
 	says("archives: default is", "keeps failing: the archiver has ended, because its target has the archive of another cluster")
 	run(second, steps[2])
 	has(c, mended)
+	says("The archive default@", a.Target, "If another target has replaced the archive")
+	forget := regexp.MustCompile(`archive forget default@\w+`).FindString(a.Must(second, "status"))
+	a.Must(second, strings.Fields(forget)...)
+	says("archives: default is")
 	second.Eventually("the warning ends", func() bool { return !strings.Contains(a.Must(second, "status", "--json"), "archive_failing") })
 }
 

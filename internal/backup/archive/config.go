@@ -15,7 +15,7 @@ import (
 type Cluster interface {
 	Backup(ctx context.Context, prefix string) (io.ReadCloser, error)
 	Changes(ctx context.Context, since []byte) (io.ReadCloser, error)
-	ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error
+	SendArchiveReport(ctx context.Context, name string, r api.ArchiveReport) error
 }
 
 // Settings are the flags of "ringkv archive run".

@@ -67,11 +67,13 @@ type cluster struct {
 
 	fullRequests int
 
-	tooOld     bool          // a trimmed log gives 410, not a whole partition
-	refusal    error         // of every request
-	noProblems error         // of a report with a problem, from older nodes
-	breaks     map[bool]int  // streams that end early: of full backups, of changes
-	fullTime   time.Duration // between the header of a full backup and its end
+	tooOld     bool                // a trimmed log gives 410, not a whole partition
+	refusal    error               // of every request
+	noProblems error               // of a report with a problem, from older nodes
+	noTargets  error               // of a report with a target, from older nodes
+	sent       []api.ArchiveReport // all reports, even refused ones
+	breaks     map[bool]int        // streams that end early: of full backups, of changes
+	fullTime   time.Duration       // between the header of a full backup and its end
 }
 
 type report struct {
@@ -304,11 +306,16 @@ func (b *slowBody) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-func (c *cluster) ReportArchiveProblem(_ context.Context, _ string, lag, maxLag time.Duration, problem string) error {
+func (c *cluster) SendArchiveReport(_ context.Context, _ string, sent api.ArchiveReport) error {
+	lag, maxLag, problem := time.Duration(sent.LagMs)*time.Millisecond, time.Duration(sent.MaxLagMs)*time.Millisecond, sent.Problem
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.refusal != nil {
 		return c.refusal
+	}
+	c.sent = append(c.sent, sent)
+	if sent.Target != "" && c.noTargets != nil {
+		return c.noTargets
 	}
 	if problem != "" && c.noProblems != nil {
 		return c.noProblems

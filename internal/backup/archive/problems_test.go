@@ -1,10 +1,12 @@
 package archive_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -125,6 +127,7 @@ func TestOlderClustersWarnOfProblemsToo(t *testing.T) {
 	for _, refusal := range []error{api.ErrInvalid, api.ErrUpgradePending} {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.Interval, w.FullEvery, w.cluster.noProblems = 10*time.Second, time.Minute, refusal
+			w.cluster.noTargets = refusal
 			w.start()
 			for _, breaks := range []int{1 << 30, 0} {
 				w.cluster.change(func() { w.cluster.breaks[true] = breaks })
@@ -138,6 +141,65 @@ func TestOlderClustersWarnOfProblemsToo(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The cluster is upgraded while the archiver runs. Its first report with a target replaces the one without.
+func TestArchiverReportsItsTargetOnceTheClusterTakesIt(t *testing.T) {
+	for _, refusal := range []error{api.ErrInvalid, api.ErrUpgradePending} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.Interval, w.cluster.noTargets = 10*time.Second, refusal
+			w.start()
+			w.work(30)
+			w.isCurrent()
+			sent := w.takeReports()
+			if refused := count(sent, hasTarget); refused > 6 || len(sent)-refused < 30 {
+				t.Errorf("%v: in five minutes, %d of %d reports have a target", refusal, refused, len(sent))
+			}
+			w.cluster.change(func() { w.cluster.noTargets = nil })
+			w.work(10)
+			sent = w.takeReports()
+			first := slices.IndexFunc(sent, hasTarget)
+			if first < 0 || !sent[first].Continues || count(sent, continues) != 1 || count(sent, hasTarget) != len(sent)-first {
+				t.Errorf("%v: after the upgrade the reports are %+v", refusal, sent)
+			}
+		})
+	}
+}
+
+// A new archive must not replace the report of another one. A continued one may have been reported by an older build.
+func TestOnlyAContinuedArchiveReplacesAReport(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		var started int64
+		for run := range 2 {
+			w.start()
+			w.work(5)
+			w.stop()
+			sent := w.takeReports()
+			started = cmp.Or(started, sent[0].StartedMs)
+			same := count(sent, func(r api.ArchiveReport) bool { return r.Target == "memory" && r.StartedMs == started })
+			if started == 0 || same != len(sent) || count(sent, continues) != run {
+				t.Errorf("run %d has reported %+v", run, sent)
+			}
+		}
+	})
+}
+
+func hasTarget(r api.ArchiveReport) bool { return r.Target != "" }
+func continues(r api.ArchiveReport) bool { return r.Continues }
+
+func count(reports []api.ArchiveReport, has func(api.ArchiveReport) bool) (n int) {
+	for _, r := range reports {
+		if has(r) {
+			n++
+		}
+	}
+	return n
+}
+
+// takeReports returns the reports since the last call.
+func (w *world) takeReports() (sent []api.ArchiveReport) {
+	w.cluster.change(func() { sent, w.cluster.sent = w.cluster.sent, nil })
+	return sent
 }
 
 // The target has failed for three days, and the archiver is started again. The lag that the cluster shows must not fall.

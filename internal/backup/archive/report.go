@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -14,6 +17,8 @@ import (
 const (
 	reportTime     = 15 * time.Second
 	lastReportTime = 5 * time.Second // it delays the exit
+	// offerTargetEvery is how often a cluster that has refused a report with a target gets another one. It may have been upgraded.
+	offerTargetEvery = time.Minute
 )
 
 // reporter tells the cluster how old the archive's last moment is, and what keeps failing. The cluster lets that lag grow by itself, so an
@@ -22,19 +27,27 @@ type reporter struct {
 	cfg  *Config
 	wake chan struct{}
 
+	// Only the sender uses these fields.
+	offerTargetAt time.Time // until then, reports have no target
+	identified    bool      // the cluster has taken a report with started
+
 	mu       sync.Mutex    // guards the fields below
 	moment   time.Time     // the last that can be restored; without one, since when there should be one
 	problems [tasks]string // "" for a task that works
+	started  time.Time     // of the archive; zero until a stored restore point has shown that it is this cluster's
+	// reportedBefore is set if the cluster may have a report of this archive under another identity: from an earlier run, or without a target.
+	reportedBefore bool
 }
 
 func newReporter(cfg *Config) *reporter {
 	return &reporter{cfg: cfg, wake: make(chan struct{}, 1), moment: time.Now()}
 }
 
-// restorable reports a moment whose files are all stored.
-func (r *reporter) restorable(moment time.Time) {
+// restorable reports a moment whose files are all stored, in the archive that began at started.
+func (r *reporter) restorable(moment, started time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.started = started
 	if moment.After(r.moment) {
 		r.moment = moment
 	}
@@ -46,6 +59,13 @@ func (r *reporter) behindSince(moment time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.moment = moment
+}
+
+// noteEarlierReport lets the first report with the archive's identity replace one that lacks it.
+func (r *reporter) noteEarlierReport() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.reportedBefore = true
 }
 
 // setProblem changes the next report. One follows at least every half --max-lag, unless the lag is within that limit.
@@ -93,11 +113,55 @@ func (r *reporter) reportEnd(ctx context.Context, cause error) {
 	_ = r.send(ctx, max(lag, r.cfg.MaxLag), problemTexts[running]+because(cause)) // the exit's own message matters more
 }
 
-// send reports to the cluster. One below feature.ArchiveProblems refuses a problem, so it gets a limit that makes it warn of the lag.
+// send reports to the cluster. One below feature.ArchiveTargets refuses a target. One below feature.ArchiveProblems also refuses a
+// problem, so it gets a limit that makes it warn of the lag.
 func (r *reporter) send(ctx context.Context, lag time.Duration, problem string) error {
-	err := r.cfg.Cluster.ReportArchiveProblem(ctx, r.cfg.Name, lag, r.cfg.MaxLag, problem)
-	if problem != "" && (errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrUpgradePending)) {
-		return r.cfg.Cluster.ReportArchiveProblem(ctx, r.cfg.Name, lag, time.Millisecond, "")
+	report := api.ArchiveReport{LagMs: lag.Milliseconds(), MaxLagMs: r.cfg.MaxLag.Milliseconds(), Problem: problem}
+	if !time.Now().Before(r.offerTargetAt) {
+		if err := r.sendWithTarget(ctx, report); !isTooNew(err) {
+			return err
+		}
+		r.offerTargetAt = time.Now().Add(offerTargetEvery)
+	}
+	r.noteEarlierReport()
+	err := r.cfg.Cluster.SendArchiveReport(ctx, r.cfg.Name, report)
+	if problem != "" && isTooNew(err) {
+		return r.cfg.Cluster.SendArchiveReport(ctx, r.cfg.Name, api.ArchiveReport{LagMs: report.LagMs, MaxLagMs: 1})
 	}
 	return err
+}
+
+// sendWithTarget adds the archive's identity to a report. Only the first one may replace another: otherwise the archivers of two copies
+// of an archive would keep replacing each other's.
+func (r *reporter) sendWithTarget(ctx context.Context, report api.ArchiveReport) error {
+	report.Target = reportedTarget(r.cfg.Target.String())
+	r.mu.Lock()
+	if !r.started.IsZero() {
+		report.StartedMs = max(r.started.UnixMilli(), 1)
+		report.Continues = r.reportedBefore && !r.identified
+	}
+	r.mu.Unlock()
+	err := r.cfg.Cluster.SendArchiveReport(ctx, r.cfg.Name, report)
+	if err == nil && report.StartedMs > 0 {
+		r.identified = true
+	}
+	return err
+}
+
+// isTooNew reports whether the cluster has refused a member of a report that it does not know.
+func isTooNew(err error) bool {
+	return errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrUpgradePending)
+}
+
+// reportedTarget makes the name of a target fit a report. A long one keeps its end, where the targets of one site differ.
+func reportedTarget(name string) string {
+	if excess := len(name) - api.MaxArchiveTargetBytes; excess > 0 {
+		name = "..." + name[excess+len("..."):]
+	}
+	return strings.Map(func(c rune) rune {
+		if c == utf8.RuneError || !unicode.IsPrint(c) {
+			return '?'
+		}
+		return c
+	}, name)
 }

@@ -67,7 +67,7 @@ func (a *archiver) run(ctx context.Context) error {
 
 // restorable notes a moment whose files are all stored.
 func (a *archiver) restorable(moment time.Time) {
-	a.reporter.restorable(moment)
+	a.reporter.restorable(moment, a.label.Started)
 	a.lag.restorable(moment)
 }
 
@@ -99,6 +99,9 @@ func (a *archiver) resume(ctx context.Context) (*writer, error) {
 		return nil, err
 	case found.Ended:
 		return nil, endedError(a.Target)
+	}
+	if a.label == nil { // an earlier run has begun the archive
+		a.reporter.noteEarlierReport()
 	}
 	w.recorded, w.pruneIfFull = found.recorded(), true
 	w.archive, a.label = &Archive{target: found.target, label: found.label, cipher: found.cipher}, &found.label

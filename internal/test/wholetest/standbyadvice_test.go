@@ -37,6 +37,40 @@ func stepsOf(h *api.Health) string {
 	return strings.Join(texts, " ")
 }
 
+// docs/production.md starts an archiver, and docs/standby.md starts one for another target. Neither gives --name.
+func TestArchiverDoesNotHideTheEndOfAnother(t *testing.T) {
+	playSource(t, 1, 2, false, func(w *world) {
+		offSite, forStandby := w.newArchive(), w.newArchive()
+		stop := offSite.start()
+		defer forStandby.start()()
+		stop()
+		_, err := w.nodes[0].admin.Put(w.within(patience), "payment", []byte("1"))
+		w.must(err)
+		w.pass(10 * time.Minute)
+		m, err := offSite.latest()
+		w.must(err)
+		if h := w.healthAt(w.nodes[0]); h.State == api.HealthOK {
+			w.fail("an archive with a --max-lag of %v is %v behind, and health says: %s", offSite.MaxLag, time.Since(m.Time).Round(time.Second), h.Summary)
+		}
+	})
+}
+
+// The archiver is restarted with another target. The warning about the old one names it, and its last step ends the warning.
+func TestWarningOfAReplacedTargetNamesTheWayOut(t *testing.T) {
+	playSource(t, 1, 2, false, func(w *world) {
+		old, n := w.newArchive(), w.nodes[0]
+		stop := old.start()
+		w.pass(time.Second)
+		stop()
+		defer w.newArchive().start()()
+		w.pass(2 * time.Minute)
+		w.wantHealth(n, "The archive default in "+old.dir+" is 2 minutes behind.", "archive_behind")
+		steps := w.healthAt(n).Problems[0].Steps
+		w.must(n.admin.ForgetArchive(w.within(patience), strings.TrimPrefix(steps[len(steps)-1].Action, "archive forget ")))
+		w.wantHealth(n, "default is")
+	})
+}
+
 var errBucketGone = errors.New("connection refused")
 
 // failingBucket becomes unreachable when gone is set, or in the middle of the second read of a large file if cutsFile is.

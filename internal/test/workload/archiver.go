@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/backup/archive"
 	"github.com/ringkv/ringkv/internal/backup/archive/target"
@@ -113,8 +114,8 @@ func (l *Workload) ArchiveLag() time.Duration {
 	return l.run.Now() - time.Duration(l.archiver.target.stored.Load())
 }
 
-func (a *archiver) ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error {
-	err := a.Client.ReportArchiveProblem(ctx, name, lag, maxLag, problem)
+func (a *archiver) SendArchiveReport(ctx context.Context, name string, r api.ArchiveReport) error {
+	err := a.Client.SendArchiveReport(ctx, name, r)
 	if err == nil {
 		a.reported.Store(true)
 	}

@@ -154,9 +154,11 @@ func (a *app) archiveForgetCommand() *cobra.Command {
 		Use:   "forget NAME",
 		Short: "Clear the warning about an archive that is no longer kept",
 		Long: `Make the cluster forget an archive. This clears its warning and its metric. NAME
-is the --name of its archiver. Stop the archiver first, or it reports the
-archive again. The files of the archive are not changed. This command needs the
-permission "admin".`,
+is the name that "ringkv status" shows: the --name of its archiver, with a suffix
+such as @3fa85f64 if an older archive has that name too.
+
+Stop the archiver first, or it reports the archive again. The files of the
+archive are not changed. This command needs the permission "admin".`,
 		Example: cli.Examples("ringkv archive forget default"),
 		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
