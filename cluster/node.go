@@ -144,6 +144,7 @@ func Start(cfg Config) (*Node, error) {
 		cfg: cfg, logger: cfg.Logger, startTime: startTime, memory: budget.New(cfg.MemoryBytes), proc: proc, ctx: proc.Context(),
 		router: router.New(proc.ID), traffic: traffic.NewBoard(), stopped: make(chan struct{}),
 	}
+	n.router.SetCatchingUp(true)
 	n.traffic.Gate = admission.New(n.capacity)
 	n.executor = executor.New(executor.Config{Tick: cfg.Tick, StartTime: startTime, Router: n.router, QueueBytes: n.memory.QueueBytes})
 	// The node makes no promise before begin. So both searches for another process with its identity come first, and the one at its

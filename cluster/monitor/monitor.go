@@ -118,7 +118,7 @@ type Monitor struct {
 func New(cfg Config) *Monitor {
 	m := &Monitor{cfg: cfg, started: time.Now(), since: make(map[string]time.Time)}
 	cfg.Router.SetMajority(m.HasMajority)
-	cfg.Router.SetSick(func(id ring.NodeID) bool { return m.verdict(id).Node == id })
+	cfg.Router.SetSick(func(id ring.NodeID) bool { return m.verdict(id).Node == id || slices.Contains(cfg.LowDisk(), id) })
 	m.method = router.RegisterJSON(cfg.Router, router.NumberReport, m.report)
 	return m
 }

@@ -30,10 +30,16 @@ type reach struct {
 	known atomic.Pointer[worker.Reachability]
 	stale chan struct{} // holds a token when all nodes should be asked again
 	news  sync.Map      // has the ring.NodeID of each node that has said that its streams have changed, until it is asked
+
+	catchingUp atomic.Bool // this node has not caught up since its start
+	lagging    sync.Map    // has the ring.NodeID of each node that has said so in its last answer
 }
 
 // streamsChanged follows the partition in a question.
 const streamsChanged = 1
+
+// stillCatchingUp follows the numbers of the nodes in an answer, which have four bytes each. Since feature.CatchUpReports.
+const stillCatchingUp = 1
 
 func newReach() *reach { return &reach{stale: make(chan struct{}, 1)} }
 
@@ -48,6 +54,9 @@ func (r *reach) refresh() { routine.Signal(r.stale) }
 
 // StreamChanged must be called when a stream to a node is up or gone.
 func (r *Router) StreamChanged() { r.reach.refresh() }
+
+// SetCatchingUp says whether this node's replicas may lack writes from before its start. Meanwhile other nodes do not prefer it for stale reads.
+func (r *Router) SetCatchingUp(is bool) { r.reach.catchingUp.Store(is) }
 
 // WatchReach finds out which nodes the other nodes reach, until ctx ends. It reports changes.
 func (r *Router) WatchReach(ctx context.Context, changed func(worker.Reachability)) {
@@ -119,6 +128,11 @@ func (r *Router) askNodeForReach(ctx context.Context, id ring.NodeID, changed bo
 		return nil, err
 	}
 	r.NoteRoundTrip(id, time.Since(sent))
+	if len(resp)%4 == 1 && resp[len(resp)-1] == stillCatchingUp {
+		r.reach.lagging.Store(id, true)
+	} else {
+		r.reach.lagging.Delete(id)
+	}
 	return decodeNodes(resp), nil
 }
 
@@ -126,7 +140,11 @@ func (r *Router) answerReach(_ context.Context, from ring.NodeID, _ ring.Partiti
 	if len(body) > 0 && body[0] == streamsChanged {
 		r.reach.news.Store(from, true)
 	}
-	return appendNodes(nil, r.connected()), nil
+	answer := appendNodes(nil, r.connected())
+	if r.reach.catchingUp.Load() && r.peers.ClusterLevel() >= feature.CatchUpReports {
+		answer = append(answer, stillCatchingUp)
+	}
+	return answer, nil
 }
 
 // connected are the nodes that this node has a stream to, in order.

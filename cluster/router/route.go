@@ -144,7 +144,8 @@ func (r *Router) replicaInZone(placed []ring.NodeID, leader ring.NodeID) ring.No
 
 // canStandIn reports whether a node would answer a stale read about as well as the leader. Without a stream to the leader it gets no writes.
 func (r *Router) canStandIn(id, leader ring.NodeID) bool {
-	if !r.peers.Connected(id) || r.isSick != nil && r.isSick(id) {
+	_, lags := r.reach.lagging.Load(id)
+	if lags || !r.peers.Connected(id) || r.isSick != nil && r.isSick(id) {
 		return false
 	}
 	return leader == 0 || slices.Contains(r.reach.load()[id], leader) && r.RoundTrip(id) <= r.RoundTrip(leader)+zoneDetour

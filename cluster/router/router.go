@@ -69,8 +69,8 @@ func (r *Router) Connect(peers *transport.Transport) { r.peers = peers }
 // are sent.
 func (r *Router) SetMajority(has func(ring.PartitionID) bool) { r.hasMajority = has }
 
-// SetSick sets a function that reports whether a node is sick, so that stale reads do not prefer it. It must be called before requests
-// are sent.
+// SetSick sets a function that reports whether a node is sick or short of disk space, so that stale reads do not prefer it. It must be called
+// before requests are sent.
 func (r *Router) SetSick(is func(ring.NodeID) bool) { r.isSick = is }
 
 // Handler answers another node's request. body is what follows the partition.

@@ -139,6 +139,7 @@ func (r *Readiness) CatchUp() {
 	_ = g.Wait() // no function returns an error
 	if r.Process.Context().Err() == nil {
 		r.caughtUp.Store(true)
+		r.Router.SetCatchingUp(false)
 		r.Process.Logger.Info("caught up with the leaders", "replicas", len(own))
 	}
 }
