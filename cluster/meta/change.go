@@ -76,6 +76,9 @@ func (s *State) Admit(a JoinRequest, alive func(ring.NodeID) bool) (*State, Node
 			ErrWrongCluster, a.ClusterID, s.ClusterID)
 	}
 	c := s.clone()
+	if a.Zone != "" && !slices.ContainsFunc(s.Present(), func(n Node) bool { return n.Zone != "" }) {
+		c.ZonesPending = true
+	}
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		if n.UUID == a.UUID {

@@ -24,6 +24,7 @@ func (s *State) placeBy(place placer) (*State, error) {
 // placeFrom raises the epoch, and places all replicas as near to start as possible.
 func (s *State) placeFrom(place placer, start ring.Placement) (*State, error) {
 	s.Epoch++
+	s.ZonesPending = s.ZonesPending && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.acceptsReplicas() && n.Zone == "" })
 	next, err := place(s.Partitions, s.Replicas, s.ringMembers(), start)
 	if err != nil {
 		return nil, fmt.Errorf("place replicas: %w", err)
@@ -72,6 +73,9 @@ func (s *State) ringMembers() []ring.Member {
 			continue
 		}
 		m := ring.Member{ID: n.ID, Zone: n.Zone, Weight: n.Weight}
+		if s.ZonesPending {
+			m.Zone = ""
+		}
 		if n.State == Draining || n.Down && up >= s.Replicas {
 			m.Weight = 0
 		}

@@ -82,6 +82,13 @@ type State struct {
 	// those members. It only saves copies, so it may be dropped. Since feature.FormerPlacements.
 	Former [][]ring.NodeID `json:"former,omitempty"`
 
+	// ZonesPending is set when the first node of a cluster without zones gets one, and until every node that takes replicas has one.
+	// Meanwhile partitions ignore zones. Otherwise the first node with a zone would get a replica of every partition.
+	//
+	// It is not derived from the nodes, because a cluster with zones must go on using them when a node starts without one. Since
+	// feature.PendingZones.
+	ZonesPending bool `json:"zones_pending,omitempty"`
+
 	// FirstLevel is set only while a cluster forms: the highest feature level that all founders understand, 0 if one has not told. The
 	// metadata group does not store it. Released builds drop it, and all founders must store the same bytes.
 	FirstLevel feature.Level `json:"first_level,omitempty"`

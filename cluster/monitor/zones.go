@@ -18,7 +18,7 @@ type zoneCounts struct {
 func countZones(s *meta.State, groups []worker.GroupMembers, up map[ring.NodeID]bool) zoneCounts {
 	layout := zones.Of(s.Present(), func(n *meta.Node) (string, string) { return n.Name, n.Zone })
 	c := zoneCounts{missing: len(layout.Missing)}
-	if !layout.Protects(s.Replicas) {
+	if !layout.Protects(s.Replicas) || s.ZonesPending {
 		return c
 	}
 	locate := func(id ring.NodeID) (string, bool) {

@@ -123,12 +123,14 @@ func (c *ClusterState) changeUpgrade(ctx context.Context, fn func(*meta.Upgrade)
 }
 
 func (c *ClusterState) write(ctx context.Context, s *meta.State, version command.Version) (done bool, err error) {
+	stored := *s
 	if c.level() < feature.FormerPlacements {
-		older := *s
-		older.Former = nil
-		s = &older
+		stored.Former = nil
 	}
-	return c.replace(ctx, "cluster state", meta.Key, s.Encode, version)
+	if c.level() < feature.PendingZones {
+		stored.ZonesPending = false
+	}
+	return c.replace(ctx, "cluster state", meta.Key, stored.Encode, version)
 }
 
 func (c *ClusterState) writeUpgrade(ctx context.Context, u *meta.Upgrade, version command.Version) (done bool, err error) {

@@ -35,3 +35,16 @@ func TestFormerPlacementWaitsForItsLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestPendingZonesWaitForTheirLevel(t *testing.T) {
+	for level, want := range map[feature.Level]bool{feature.PendingZones - 1: false, feature.PendingZones: true} {
+		store := &lastWrite{}
+		c := &ClusterState{store: store, level: func() feature.Level { return level }}
+		if _, err := c.write(t.Context(), &meta.State{ZonesPending: true}, 1); err != nil {
+			t.Fatal(err)
+		}
+		if bytes.Contains(store.value, []byte(`"zones_pending"`)) != want {
+			t.Errorf("level %d stores %s", level, store.value)
+		}
+	}
+}

@@ -19,7 +19,7 @@ func zoneWarnings(now, next *meta.State) (warnings []string) {
 			"Give every node a --zone.", strings.Join(after.Missing, ", ")))
 	}
 	vital := vitalZones(next)
-	if len(vital) == 0 || !layoutOf(now.Present()).Protects(now.Replicas) && !after.Protects(next.Replicas) {
+	if len(vital) == 0 || next.ZonesPending || !layoutOf(now.Present()).Protects(now.Replicas) && !after.Protects(next.Replicas) {
 		return warnings
 	}
 	if len(vital) > 2 {
