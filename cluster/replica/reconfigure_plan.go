@@ -19,6 +19,10 @@ type Target struct {
 	// Avoid are nodes that should not lead. A leader on one of them yields to the first voter that can lead and is on none. They
 	// should be the last of Voters.
 	Avoid []ring.NodeID
+	// Down are nodes that have been dead for --dead-after. They stay in the target if there are no other nodes for their replicas.
+	Down []ring.NodeID
+	// Removed are the nodes that an operator is removing from the cluster.
+	Removed []ring.NodeID
 	// Zones has the zone of each node, even of one that has left. Nodes without a zone share one, as in ring.Place.
 	Zones map[ring.NodeID]string
 }

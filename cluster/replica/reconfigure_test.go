@@ -153,7 +153,8 @@ func ids(list []uint64) string {
 }
 
 // parseGroup parses arguments such as self=1.1 voters=(1.1,2.1) learners=(…) outgoing=(…) target=(…) readers=(…) lowdisk=(…)
-// any, and input lines such as "2.1 behind", "2.1 silent" or "2.1 probed". zones=abca puts nodes 1 and 4 into zone a.
+// down=(…) removed=(…) any, and input lines such as "2.1 behind", "2.1 silent" or "2.1 probed".
+// zones=abca puts nodes 1 and 4 into zone a.
 func parseGroup(t *testing.T, d *datadriven.TestData) *group {
 	g := &group{t: t, conf: &raftpb.ConfState{}, members: make(map[replica.ID]replica.Member)}
 	for _, arg := range d.CmdArgs {
@@ -181,9 +182,11 @@ func parseGroup(t *testing.T, d *datadriven.TestData) *group {
 		case "readers":
 			g.target.Learners = list
 		case "lowdisk":
-			for _, id := range list {
-				g.target.LowDisk = append(g.target.LowDisk, id.Node())
-			}
+			g.target.LowDisk = replica.Nodes(list)
+		case "down":
+			g.target.Down = replica.Nodes(list)
+		case "removed":
+			g.target.Removed = replica.Nodes(list)
 		case "any":
 			g.target.AnyLeader = true
 		default:

@@ -101,12 +101,21 @@ type placement struct {
 	advice  leaders.Advice
 	weights leaders.Weights
 	zones   map[ring.NodeID]string // includes nodes that have left, since a group may still count their votes
+
+	down, removed []ring.NodeID // see replica.Target
 }
 
 func (pl *placement) setState(s *meta.State) {
 	weights := make(leaders.Weights, len(s.Nodes))
+	pl.down, pl.removed = nil, nil
 	for _, n := range s.Present() {
 		weights[n.ID] = n.Weight
+		if n.Down {
+			pl.down = append(pl.down, n.ID)
+		}
+		if n.Removing {
+			pl.removed = append(pl.removed, n.ID)
+		}
 	}
 	pl.state, pl.weights = s, weights.IfUneven()
 	pl.zones = make(map[ring.NodeID]string, len(s.Nodes))
@@ -124,6 +133,7 @@ func (pl *placement) target(p ring.PartitionID) replica.Target {
 		t = pl.state.MetaTarget()
 	}
 	t.LowDisk, t.Zones = pl.lowDisk, pl.zones
+	t.Down, t.Removed = pl.down, pl.removed
 	return t
 }
 

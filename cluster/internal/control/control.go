@@ -151,17 +151,14 @@ func (c *Controller) watchMembers(ctx context.Context, s *meta.State) {
 			}
 			continue
 		}
-		if m.Removing {
-			c.FinishRemove(ctx, s, m)
-			continue
-		}
-		since, known := c.goneSince[m.ID]
-		if !known {
+		if _, known := c.goneSince[m.ID]; !known {
 			c.goneSince[m.ID] = c.Scheduler.Now()
-			continue
 		}
-		if !m.Down && c.Scheduler.Now().Sub(since) > c.DeadAfter {
+		switch {
+		case !m.Down && c.Scheduler.Now().Sub(c.goneSince[m.ID]) > c.DeadAfter: // groups drop a removed voter unreplaced only if it is down
 			c.setDown(ctx, m, true)
+		case m.Removing:
+			c.FinishRemove(ctx, s, m)
 		}
 	}
 }
