@@ -38,11 +38,13 @@ var jobRemedies = map[jobs.Name]string{
 	jobs.Log:         "Look at the program that reads the node's standard error, or at the disk to which that goes.",
 }
 
+const keepOldDisk = `Keep the old one until "ringkv status" shows all replicas, because it may have the only copy of some keys.`
+
 // causeWords end the sentence about a failing job, and say what to do.
 var causeWords = map[jobs.Cause]struct{ because, remedy string }{
 	jobs.NoSpace:    {": it lacks disk space", "Free space on the disk, or enlarge it. Look for a quota, and for a lack of inodes."},
-	jobs.Damage:     {": it meets damaged data", "Look at the kernel's log for errors of the disk. If the damage stays, replace the disk."},
-	jobs.DiskError:  {": the disk returns errors", "Look at the kernel's log, and at whether the disk is mounted read-only. Replace a disk that fails."},
+	jobs.Damage:     {": it meets damaged data", "Look at the kernel's log for errors of the disk. If the damage stays, replace the disk. " + keepOldDisk},
+	jobs.DiskError:  {": the disk returns errors", "Look at the kernel's log, and at whether the disk is mounted read-only. Replace a disk that fails. " + keepOldDisk},
 	jobs.Permission: {": access to a file is denied", "Give all files in the data directory to the user who runs the node."},
 	jobs.OpenFiles:  {": too many files are open", "Raise the limit of open files (ulimit -n), and restart the node."},
 	jobs.Peers:      {": other nodes do not take part", "Look at the logs of the other nodes, and at the network between them."},

@@ -217,7 +217,8 @@ func TestSentences(t *testing.T) {
 			},
 			summary: "n2 is slow: its fsyncs take 100 times as long as usual, up to 240 ms.",
 			effect:  "Writes to the 2 partitions that it leads may wait for its disk. No data is at risk.",
-			steps:   "Drain n2. Its leaders move within seconds, its replicas later.|Look at its disk, and at what else uses it. The machine is 10.0.0.1:8080.|",
+			steps: "Look at its disk, and at what else uses it. The machine is 10.0.0.1:8080.|" +
+				"If that lasts, drain n2. Its leaders move within seconds, its replicas later.|",
 		},
 		{
 			name: "slow fsyncs of all nodes", nodes: 4, state: health.Warning, code: "slow_fsync",
@@ -228,7 +229,8 @@ func TestSentences(t *testing.T) {
 			},
 			summary: "n1 is slow: its fsyncs take up to 240 ms.",
 			effect:  "Writes to the 2 partitions that it leads may wait for its disk. No data is at risk.",
-			steps:   "Look at its disk, and at what else uses it. The machine is 10.0.0.1:8080.|",
+			steps: "Look at its disk, and at what else uses it. The machine is 10.0.0.1:8080.|" +
+				"Don't drain n1 yet: the cluster could survive fewer failures. Start another node first.|",
 		},
 		{
 			name: "a sick node that still leads", nodes: 4, state: health.Warning, code: "sick_node",
@@ -247,7 +249,8 @@ func TestSentences(t *testing.T) {
 			},
 			summary: "n3 is degraded by a lossy network: 55 % of its messages are late or lost, and 0 % of those of the other nodes.",
 			effect:  "It leads no partition, so only its own clients wait for it while the other replicas run. No data is at risk.",
-			steps:   "Look at its network for lost packets, and at whether its process gets enough CPU. The machine is 10.0.0.1:8080.|",
+			steps: "Look at its network for lost packets, and at whether its process gets enough CPU. The machine is 10.0.0.1:8080.|" +
+				"Don't drain n3 yet: the cluster could survive fewer failures. Start another node first.|",
 		},
 		{
 			name: "a node on probation", nodes: 3, state: health.Warning, code: "sick_node",

@@ -36,7 +36,7 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 	taking := f.takers()
 	if missing := f.Replicas - taking; missing > 0 {
 		p.Effect = join(fmt.Sprintf("Only %s %s data.", count(taking, "node"), either(taking == 1, "takes", "take")), tolerance(f), copyProgress(f))
-		p.Steps = []Step{{Text: fmt.Sprintf("Start %s with --join.", either(missing == 1, "another node", fmt.Sprintf("%d more nodes", missing)))}}
+		p.Steps = []Step{f.startMissingNodes(missing)}
 		for i := range f.Nodes {
 			if n := &f.Nodes[i]; n.Alive && n.Draining {
 				p.Steps = append(p.Steps, Step{Text: "Or undo the drain of " + n.Name + ".", Action: "drain " + n.Name + " --undo"})
@@ -76,14 +76,14 @@ func (f *Facts) weakGroups() []Problem {
 // checkCopySpace finds nodes that refuse a copy of a replica because it does not fit. checkDisks reports those that are nearly full.
 func checkCopySpace(f *Facts) (Check, []Problem) {
 	const twice = "While it is installed, a replica needs about twice its size above the reserve."
-	lacking := alike{summary: "The disks of %s lack space to receive replicas.", effect: "Transfers wait. " + twice, steps: moreSpaceOnMany()}
+	lacking := alike{summary: "The disks of %s lack space to receive replicas.", effect: "Transfers wait. " + twice, steps: f.moreSpaceOnMany()}
 	for _, i := range f.nodesWhere(func(_ int, n *Node) bool { return n.LacksForCopies > 0 && n.diskLevel() == 0 }) {
 		n := &f.Nodes[i]
 		lacking.add(Problem{
 			Code: "disk_space", State: Warning, Subject: n.Name,
 			Summary: fmt.Sprintf("The disk of %s lacks %s to receive a replica.", n.Name, size(n.LacksForCopies)),
 			Effect:  "The transfer waits. " + twice,
-			Steps:   moreSpace(n.Name),
+			Steps:   f.moreSpace(n),
 		})
 	}
 	return Check{}, lacking.grouped()

@@ -22,8 +22,8 @@ func checkDisks(f *Facts) (Check, []Problem) {
 	c := Check{Code: "disk_space", State: OK}
 	var fullest *Node
 	refusing := f.refusesPuts()
-	low := alike{summary: "The disks of %s are nearly full.", effect: f.effectOfLowDisks(refusing), steps: moreSpaceOnMany()}
-	filling := alike{summary: "The disks of %s will be full within 3 days.", effect: "That is at the recent pace. Clients are not affected yet.", steps: moreSpaceOnMany()}
+	low := alike{summary: "The disks of %s are nearly full.", effect: f.effectOfLowDisks(refusing), steps: f.moreSpaceOnMany()}
+	filling := alike{summary: "The disks of %s will be full within 3 days.", effect: "That is at the recent pace. Clients are not affected yet.", steps: f.moreSpaceOnMany()}
 	for i := range f.Nodes {
 		n := &f.Nodes[i]
 		g := n.Figures
@@ -33,7 +33,7 @@ func checkDisks(f *Facts) (Check, []Problem) {
 		case g.DiskLevel > 0:
 			low.add(diskLow(f, i, refusing))
 		case g.DiskFullIn > 0 && g.DiskFullIn < horizon(g.DiskTrend):
-			filling.add(diskFillsUp(n))
+			filling.add(diskFillsUp(f, n))
 		}
 		if fullest == nil || g.DiskFree < fullest.Figures.DiskFree {
 			fullest = n
@@ -71,7 +71,7 @@ func horizon(trend time.Duration) time.Duration {
 }
 
 // diskFillsUp is the problem of a node whose free space falls steadily.
-func diskFillsUp(n *Node) Problem {
+func diskFillsUp(f *Facts, n *Node) Problem {
 	g := n.Figures
 	pace := "the pace of the last " + either(g.DiskTrend >= time.Hour, "hour", about(g.DiskTrend))
 	p := Problem{
@@ -79,7 +79,7 @@ func diskFillsUp(n *Node) Problem {
 		Summary: fmt.Sprintf("The disk of %s will be full in about %s.", n.Name, about(g.DiskFullIn)),
 		Effect: fmt.Sprintf("That is at %s: %s are free. Clients are not affected yet.",
 			either(g.DiskTrend > 0, pace, "the recent pace"), size(g.DiskFree)),
-		Steps: moreSpace(n.Name),
+		Steps: f.moreSpace(n),
 	}
 	if grown := max(0, g.DataGrowth); grown < g.DiskUsed/4 {
 		p.Steps = slices.Insert(p.Steps, 0, Step{Text: fmt.Sprintf(
@@ -97,7 +97,7 @@ func diskLow(f *Facts, node, refusing int) Problem {
 		Code: "disk_space", State: Warning, Subject: n.Name, Since: g.DiskSince,
 		Summary: fmt.Sprintf("The disk of %s is nearly full: %s are free.", n.Name, size(g.DiskFree)),
 		Effect:  "Other nodes lead its partitions now, and clients are not affected.",
-		Steps:   moreSpace(n.Name),
+		Steps:   f.moreSpace(n),
 	}
 	if f.leads(node) > 0 {
 		p.Effect = "It hands the partitions that it leads over to other nodes, and clients are not affected."
@@ -132,20 +132,6 @@ func (n *Node) diskLevel() int {
 // RefusesPuts reports whether a partition takes no puts: half of its replicas or more are low on space, so that its leader refuses them, or
 // no majority stores them. low and stores count replicas that run: those of nodes with a DiskLevel above 0, and with one below 2.
 func RefusesPuts(replicas, low, stores int) bool { return 2*low >= replicas || 2*stores <= replicas }
-
-func moreSpace(name string) []Step {
-	return []Step{
-		{Text: "Free space on the disk of " + name + `, or enlarge it. No restart is needed. "ringkv du" shows the largest prefixes.`},
-		{Text: "Or start another node: it takes a share of the data."},
-	}
-}
-
-func moreSpaceOnMany() []Step {
-	return []Step{
-		{Text: `Free space on their disks, or enlarge them. No restart is needed. "ringkv du" shows the largest prefixes.`},
-		{Text: "Or start more nodes: they take a share of the data."},
-	}
-}
 
 func subjects(problems []Problem) []string {
 	out := make([]string, len(problems))
@@ -196,19 +182,9 @@ func slowFsync(f *Facts, node int) Problem {
 	if times := int(g.Fsync / max(g.FsyncUsual, 1)); g.FsyncUsual > 0 && times > 1 {
 		p.Summary = fmt.Sprintf("%s is slow: its fsyncs take %d times as long as usual, up to %s.", n.Name, times, millis(g.Fsync))
 	}
-	if f.canDrain(node) {
-		p.Steps = append(p.Steps, Step{Text: "Drain " + n.Name + ". Its leaders move within seconds, its replicas later.", Action: "drain " + n.Name})
-	}
-	p.Steps = append(p.Steps, Step{Text: fmt.Sprintf("Look at its disk, and at what else uses it. The machine is %s.", n.HTTP)})
+	p.Steps = []Step{{Text: fmt.Sprintf("Look at its disk, and at what else uses it. The machine is %s.", n.HTTP)}}
+	p.Steps = append(p.Steps, f.drainSteps(node, "If that lasts, drain "+n.Name+". Its leaders move within seconds, its replicas later.")...)
 	return p
-}
-
-// canDrain reports whether enough other nodes with fast disks remain for all replicas.
-func (f *Facts) canDrain(node int) bool {
-	others := f.nodesWhere(func(i int, n *Node) bool {
-		return i != node && n.Alive && !n.Draining && n.Sick == nil && (n.Figures == nil || n.Figures.FsyncSlowSince.IsZero())
-	})
-	return len(others) >= f.Replicas && !f.Nodes[node].Draining
 }
 
 // checkWrites finds nodes that refused writes in the last minute.
@@ -342,6 +318,6 @@ func checkVersions(f *Facts) (Check, []Problem) {
 		Code: "mixed_versions", State: Warning,
 		Summary: fmt.Sprintf("%s %s another version of ringkv than the other nodes.", list(f.names(others), "and"), either(len(others) == 1, "runs", "run")),
 		Effect:  fmt.Sprintf("Clients are not affected. New features wait until all nodes run the same build. Most run %s.", versions[0]),
-		Steps:   []Step{{Text: "Finish the upgrade: restart the nodes one by one with the new build, as docs/upgrades.md says."}},
+		Steps:   f.restartSteps("Finish the upgrade: restart the nodes one by one with the new build, as docs/upgrades.md says."),
 	}}
 }

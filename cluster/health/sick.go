@@ -122,8 +122,6 @@ func sickNode(f *Facts, node int) Problem {
 	}
 	p.Summary = fmt.Sprintf("%s is degraded by %s: %s.", n.Name, cause, p.Summary)
 	p.Steps = []Step{{Text: fmt.Sprintf("%s The machine is %s.", look, n.HTTP)}}
-	if f.canDrain(node) {
-		p.Steps = append(p.Steps, Step{Text: "If that lasts, drain " + n.Name + ", so that its replicas move as well.", Action: "drain " + n.Name})
-	}
+	p.Steps = append(p.Steps, f.drainSteps(node, "If that lasts, drain "+n.Name+", so that its replicas move as well.")...)
 	return p
 }

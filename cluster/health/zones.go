@@ -15,13 +15,17 @@ func checkMissingZones(f *Facts) (Check, []Problem) {
 		return Check{}, nil
 	}
 	one := len(names) == 1
+	effect := fmt.Sprintf("Replicas are placed as if %s in a separate zone. The loss of the zone in which %s may make keys unavailable.",
+		either(one, "it were", "they were"), either(one, "it runs", "one of them runs"))
+	if f.ZonesPending {
+		effect = "Replicas are spread over the zones only when every node has one. Until then, the loss of a zone may make keys unavailable."
+	}
 	return Check{}, []Problem{{
 		Code: "missing_zone", State: Warning, Subject: subject(names),
 		Summary: fmt.Sprintf("%s %s no zone, but other nodes have one.", list(names, "and"), have(len(names))),
-		Effect: fmt.Sprintf("Replicas are placed as if %s in a separate zone. The loss of the zone in which %s may make keys unavailable.",
-			either(one, "it were", "they were"), either(one, "it runs", "one of them runs")),
-		Steps: []Step{{Text: fmt.Sprintf("Restart %s with --zone (RINGKV_ZONE)%s. A node needs it at every start.", list(names, "and"),
-			either(one, "", ", one at a time"))}},
+		Effect:  effect,
+		Steps: f.restartSteps(fmt.Sprintf("Restart %s with --zone (RINGKV_ZONE)%s. A node needs it at every start.", list(names, "and"),
+			either(one, "", ", one at a time"))),
 	}}
 }
 
@@ -31,7 +35,7 @@ func checkVitalZones(f *Facts) (Check, []Problem) {
 		return Check{}, nil
 	}
 	groups, byZone := f.dependent(f.expectedVoters())
-	if len(groups) == 0 {
+	if len(groups) == 0 || f.ZonesPending { // checkMissingZones has said that
 		return Check{}, nil
 	}
 	vital := slices.Sorted(maps.Keys(byZone))
@@ -52,6 +56,9 @@ func checkVitalZones(f *Facts) (Check, []Problem) {
 func (f *Facts) whyDependent(groups []*Partition, vital []string) (cause string, steps []Step) {
 	placedSo := func(p *Partition) bool { return len(zones.Vital(f.placedVoter, p.Target)) > 0 }
 	if !slices.ContainsFunc(groups, placedSo) {
+		if down := f.awaitedNodes(groups); len(down) > 0 {
+			return f.whyWaiting(down)
+		}
 		cause = "Their replicas are still being copied" + f.timeLeft() + "."
 		if full := f.behindForSpace(); len(full) > 0 {
 			cause = "Their replicas wait for disk space on " + list(f.names(full), "and") + "."
@@ -73,6 +80,20 @@ func (f *Facts) whyDependent(groups []*Partition, vital []string) (cause string,
 	return "Too few nodes in the other zones take data.", []Step{
 		{Text: `Start more nodes in the zones that have the fewest. "ringkv plan --add NAME=ZONE" warns if that is not enough.`},
 	}
+}
+
+// awaitedNodes are the nodes that are down, and on which one of these groups should have a voter but has none.
+func (f *Facts) awaitedNodes(groups []*Partition) []int {
+	return f.nodesWhere(func(i int, n *Node) bool {
+		return !n.Alive && slices.ContainsFunc(groups, func(p *Partition) bool { return slices.Contains(p.Target, i) && !p.votes(i) })
+	})
+}
+
+// whyWaiting is whyDependent for groups whose new replicas belong on nodes that are down.
+func (f *Facts) whyWaiting(down []int) (cause string, steps []Step) {
+	names := list(f.names(down), "and")
+	another := either(len(down) == 1, "another node"+inZoneOf(&f.Nodes[down[0]]), "other nodes in their zones")
+	return fmt.Sprintf("Their replicas wait for %s, which %s down.", names, are(len(down))), []Step{{Text: fmt.Sprintf("Start %s, or %s.", names, another)}}
 }
 
 // whyUnused is whyDependent for a zone in which no node takes data.

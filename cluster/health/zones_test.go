@@ -64,6 +64,20 @@ func TestZones(t *testing.T) {
 			"disk_space " + strings.Replace(one, "are still being copied", "wait for disk space on n3", 1),
 		},
 		{
+			"a copy waits for a dead node", inZones("abcc", 0, 1, 3),
+			func(f *health.Facts) {
+				stop(f, 2, 3)
+				f.Nodes[2].Draining, f.Nodes[2].Removing, f.Partitions[0].Voters = true, true, []int{0, 1, 2}
+			},
+			"node_down vital_zone: 1 raft group depends on zone a or b. The loss of zone a would stop 1 of 8 partitions. The loss of zone b would " +
+				"stop 1 of 8 partitions. Their replicas wait for n4, which is down. Start n4, or another node in zone c.",
+		},
+		{
+			"zones are being introduced", inZones("abca-", 0, 1, 3), func(f *health.Facts) { f.ZonesPending = true },
+			"missing_zone: n5 has no zone, but other nodes have one. Replicas are spread over the zones only when every node has one. Until then, " +
+				"the loss of a zone may make keys unavailable. Restart n5 with --zone (RINGKV_ZONE). A node needs it at every start.",
+		},
+		{
 			"only the metadata group", inZones("abcabc", 0, 1, 2), func(f *health.Facts) { f.Metadata.Voters = []int{0, 1, 3} },
 			"vital_zone: 1 raft group depends on zone a. The loss of zone a would stop the metadata group. " + copying,
 		},

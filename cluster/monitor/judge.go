@@ -88,6 +88,7 @@ func (m *Monitor) remember(problems []health.Problem, now time.Time) {
 // facts puts together what the nodes have answered.
 func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.Facts {
 	f := &health.Facts{Now: now, Self: -1, Replicas: s.Replicas, Archives: m.archives(), Unreached: make(map[int]map[int]time.Duration)}
+	f.ZonesPending = s.ZonesPending
 	index := make(map[ring.NodeID]int, len(answers))
 	for i := range answers {
 		index[answers[i].node.ID] = i

@@ -40,6 +40,25 @@ func (l Layout) Unfit(replicas int) bool {
 	return n >= Least && 2*((replicas+n-1)/n) >= replicas
 }
 
+// MostInOne returns how many replicas of a partition the placement may put into one zone. takers has the zone of each node that takes
+// replicas. With fewer nodes than replicas the result is the number of replicas.
+func MostInOne(takers []string, replicas int) int {
+	nodes := make(map[string]int)
+	for _, zone := range takers {
+		nodes[zone]++
+	}
+	for most := 1; most < replicas; most++ {
+		room := 0
+		for _, n := range nodes {
+			room += min(n, most)
+		}
+		if room >= replicas {
+			return most
+		}
+	}
+	return replicas
+}
+
 // Vital returns the zones without which one of the sets of voters has no majority, sorted. A group in a joint configuration has two
 // sets. locate returns the zone of a voter, and whether it runs. A voter without a zone is lost with none.
 func Vital[V any](locate func(V) (zone string, runs bool), sets ...[]V) []string {
