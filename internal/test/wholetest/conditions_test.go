@@ -42,6 +42,9 @@ func (o *oracle) checkRequests(p *observed) error {
 	if i < 0 || !o.isReady(p) {
 		return nil
 	}
+	if errors.Is(errs[i], client.ErrSuspended) {
+		return &cause{kind: "the cluster is suspended", codes: []string{"suspended"}}
+	}
 	return fmt.Errorf("at %s: %w", p.name, errs[i])
 }
 
@@ -51,15 +54,33 @@ func (o *oracle) isReady(p *observed) bool {
 	return p.runsAsMember() && p.node.Load().Ready(ctx) == nil
 }
 
-// domain names what fails together with a member.
-type domain func(meta.Node) string
+// domain is what fails together.
+type domain struct {
+	nameOf func(meta.Node) string
+	// causeOf returns what health must say about groups that need the domain with a name, if the run has no injected fault.
+	causeOf func(name string, replicasMissing bool) *cause
+}
 
-func byNode(n meta.Node) string { return n.Name }
-func byZone(n meta.Node) string { return n.Zone }
+var (
+	byNode = domain{
+		func(n meta.Node) string { return n.Name },
+		func(string, bool) *cause { return missingReplicas },
+	}
+	byZone = domain{
+		func(n meta.Node) string { return n.Zone },
+		func(zone string, replicasMissing bool) *cause {
+			if replicasMissing {
+				return missingReplicas
+			}
+			return &cause{"groups depend on a zone", []string{"vital_zone"}, []string{zone}}
+		},
+	}
+	missingReplicas = &cause{kind: "replicas are missing", codes: []string{"few_replicas"}}
+)
 
 // checkGroups returns an error if a cluster with three or more replicas and domains has a raft group that would not survive the loss
 // of one domain.
-func (o *oracle) checkGroups(domainOf domain) error {
+func (o *oracle) checkGroups(by domain) error {
 	running := map[ring.NodeID]*observed{}
 	var s *meta.State // the newest
 	for _, p := range o.members() {
@@ -73,7 +94,7 @@ func (o *oracle) checkGroups(domainOf domain) error {
 	}
 	domains := map[string][]ring.NodeID{}
 	for _, n := range s.Present() {
-		domains[domainOf(n)] = append(domains[domainOf(n)], n.ID)
+		domains[by.nameOf(n)] = append(domains[by.nameOf(n)], n.ID)
 	}
 	if len(domains) < 3 {
 		return nil
@@ -83,9 +104,10 @@ func (o *oracle) checkGroups(domainOf domain) error {
 		return fmt.Errorf("only %d of %d groups have a leader", len(led), s.Partitions+1)
 	}
 	for _, p := range slices.Sorted(maps.Keys(led)) {
-		for name, lost := range domains {
-			if !slices.ContainsFunc(led[p], func(g worker.GroupMembers) bool { return o.survives(g, lost, running) }) {
-				return fmt.Errorf("group %d needs %s: %+v", p, name, led[p][0])
+		for _, name := range slices.Sorted(maps.Keys(domains)) {
+			if !slices.ContainsFunc(led[p], func(g worker.GroupMembers) bool { return o.survives(g, domains[name], running) }) {
+				g := led[p][0]
+				return fmt.Errorf("%w: group %d needs %s: %+v", by.causeOf(name, len(g.Voters)-len(g.Behind) < s.Replicas), p, name, g)
 			}
 		}
 	}

@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	groupPrefix   = "group/"
-	groupJournals = 3
-	groupHost     = workers + 3 // the first of two; the workload's clients have those before
+	groupPrefix    = "group/"
+	groupPositions = groupPrefix + "at/"
+	groupJournals  = 3
+	groupHost      = workers + 3 // the first of two; the workload's clients have those before
 
 	// maxLag is the limit of the archive, the standby and the consumer group in random runs. It is short, so that faults outlast it.
 	maxLag = 20 * time.Second
@@ -107,7 +108,7 @@ func (g *consumerGroup) appendTo(ctx context.Context, c *client.Client, rng *ran
 
 // work runs one worker. An entry that takes effect twice makes the count of its journal too high.
 func (g *consumerGroup) work(ctx context.Context, c *client.Client) {
-	group := client.Group{Journals: groupPrefix + "journals/", Positions: groupPrefix + "at/", MaxLag: maxLag, OnProblem: g.onProblem}
+	group := client.Group{Journals: groupPrefix + "journals/", Positions: groupPositions, MaxLag: maxLag, OnProblem: g.onProblem}
 	err := c.Consume(ctx, group, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
 		if e.Journal == groupJournal(0) {
 			routine.Sleep(ctx, time.Duration(g.hangsUntil.Load())-g.now())

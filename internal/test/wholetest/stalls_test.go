@@ -30,7 +30,7 @@ func (w *world) linger() bool {
 }
 
 // stall stops the progress of the consumer group, the archive or the standby for so long that health must show it. Half the time all other
-// faults end first, because any problem satisfies the oracle.
+// faults end first, so that health must name the cause.
 func (w *world) stall() bool {
 	if !w.mayWait() {
 		return false

@@ -24,7 +24,6 @@ type standbySite struct {
 	archive      *siteArchive
 	follower     *timedFollower
 	stopFollower func()
-	oracle       *oracle
 }
 
 // timedFollower is a follower's client that knows the newest restore point that it has sent. The standby cannot have a newer one.
@@ -75,8 +74,8 @@ func (w *world) startStandby() bool {
 	if err := w.await(s.checkLoaded); err != nil {
 		w.fail("the first load of the standby: %v", err)
 	}
-	s.oracle, w.standby = s.startOracle(false), s
-	s.oracle.requireLag("the standby", maxLag, s.follower.age)
+	w.standby = s
+	s.startOracle(false).requireLag("the standby", s.follower.age, "standby_behind")
 	return true
 }
 
@@ -99,7 +98,7 @@ func (s *standbySite) startFollower() {
 
 // takeOver promotes the standby beside its follower. It must then equal the archive's last restore point. The archiver must have ended.
 func (s *standbySite) takeOver() {
-	s.oracle.stop()
+	s.stopOracle()
 	s.mendNetwork()
 	promoted, err := archive.Promote(s.within(5*time.Minute), s.archive.config(s.world, s.operator()), archive.PromoteOptions{})
 	if err != nil {
@@ -114,7 +113,7 @@ func (s *standbySite) takeOver() {
 const countPromoted = "promoted standbys that equal their archives"
 
 func (s *standbySite) end() {
-	s.oracle.stop()
+	s.stopOracle()
 	s.stopFollower()
 	s.world.end()
 }

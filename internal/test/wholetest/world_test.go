@@ -58,8 +58,8 @@ type world struct {
 	group        *consumerGroup
 	standby      *standbySite // nil until an action starts it
 	liveRestores []*liveRestore
-	waits        int         // see mayWait
-	onStart      func(*node) // tells the oracle; nil while there is none
+	waits        int     // see mayWait
+	oracle       *oracle // nil while there is none
 
 	replicas      int   // the cluster's number; shape.replicas is the first one, and stays the flag of all nodes
 	maybeReplicas []int // the numbers that it may have after a change of unknown outcome, until it is whole
@@ -143,8 +143,8 @@ func (w *world) run() {
 func (w *world) playFaults() {
 	w.group = w.startConsumerGroup()
 	oracle := w.startOracle(true)
-	oracle.requireLag("the archive", maxLag, w.load.ArchiveLag)
-	oracle.requireLag("the consumer group", maxLag, func() time.Duration { return w.group.lag(oracle.ctx) })
+	oracle.requireLag("the archive", w.load.ArchiveLag, "archive_behind", "default")
+	oracle.requireLag("the consumer group", func() time.Duration { return w.group.lag(oracle.ctx) }, "group_behind", groupPositions)
 	for step := 0; step < w.shape.steps && !w.failed(); step++ {
 		w.rng = rand.New(rand.NewPCG(w.shape.seed, uint64(step)+2))
 		w.pass(pick(w.rng, 0, between(w.rng, 0, time.Second), between(w.rng, 0, 5*time.Second), between(w.rng, 0, 15*time.Second)))
@@ -155,7 +155,7 @@ func (w *world) playFaults() {
 	}
 	w.pass(3 * time.Second)
 	whole := !w.failed() && w.makeWhole()
-	oracle.stop()
+	w.stopOracle()
 	w.load.Stop()
 	if whole {
 		w.checkConsumerGroup()
@@ -278,8 +278,8 @@ func (w *world) start(n *node) {
 		n.admin = w.newAdmin(n)
 	}
 	n.process, n.restartAt = w.startProcess(n), time.Time{}
-	if w.onStart != nil {
-		w.onStart(n)
+	if w.oracle != nil {
+		w.oracle.started(n)
 	}
 }
 
@@ -316,7 +316,7 @@ func (w *world) pass(d time.Duration) {
 				w.start(n)
 			}
 		}
-		if !time.Now().Before(end) || w.failed() {
+		if w.tellOracle(); !time.Now().Before(end) || w.failed() {
 			return
 		}
 		time.Sleep(min(time.Until(end), 500*time.Millisecond))
