@@ -231,6 +231,9 @@ func checkWrites(f *Facts) (Check, []Problem) {
 			{Text: "Another node does not help if transactions wait for the same keys: give hot keys that change together one {tag}."},
 		},
 	}
+	if f.isStandby() {
+		p.Steps = []Step{{Text: "A standby takes no writes until it is promoted. Point the programs that write to it at the source."}}
+	}
 	return c, []Problem{p}
 }
 

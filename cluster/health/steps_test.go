@@ -47,6 +47,10 @@ func TestStepsRegardTheWholeCluster(t *testing.T) {
 			"few_replicas", 0, "Start another node in zone b with --join.",
 		},
 		{"two zones of one node", "ab", func(f *health.Facts) { f.Replicas = 3 }, "few_replicas", 0, "Start another node in a new zone with --join."},
+		{
+			"a program writes to a standby", "---", func(f *health.Facts) { f.Nodes[0].Figures.Standby, f.Nodes[0].Figures.RefusedWrites = true, 1 },
+			"refused_writes", 0, "A standby takes no writes until it is promoted.",
+		},
 		{"a restart while a node is down", "abc-", func(f *health.Facts) { stop(f, 1) }, "missing_zone", 0, "Don't restart a running node while n2 is down."},
 		{
 			"an upgrade while a node is down", "---", func(f *health.Facts) { f.Nodes[0].Version = "1.3.9"; stop(f, 1) },

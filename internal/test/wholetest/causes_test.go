@@ -135,10 +135,12 @@ func (o *oracle) forgetCauses() {
 
 // oneFault gives a whole cluster one kind of fault, for so long that health must name it.
 func (w *world) oneFault() bool {
+	// The fault is drawn first, because the number of draws in makeWhole depends on the order of goroutines.
+	inject := pick(w.rng, w.killOne, w.cut, w.oneWayCut, w.slowDisk, w.fullDisk, w.suspendOnce, w.powerOffZone, w.drainZone)
 	if w.ruined || w.flipped != nil || !w.mayWait() || !w.makeWhole() {
 		return false
 	}
-	pick(w.rng, w.killOne, w.cut, w.oneWayCut, w.slowDisk, w.fullDisk, w.suspendOnce, w.powerOffZone, w.drainZone)()
+	inject()
 	w.pass(oracleGrace + 6*oracleInterval)
 	return true
 }

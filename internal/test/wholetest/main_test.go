@@ -52,6 +52,7 @@ var fixedRuns = []struct {
 	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},
 	{"two operators and revocations", 12, "two-commands,restore-and-undo,revoke-during-cut"},
 	{"zones", 458, "lose-zone,regroup"},
+	{"one fault at a time", 458, "one-fault"},
 	{"standby, suspension, limits and live restores", 3, "standby,stall,suspend,limit-token,live-restore"},
 }
 
@@ -124,6 +125,9 @@ func TestWholeNodes(t *testing.T) {
 				}
 				if passed && strings.Contains(r.only, "standby") && (total[countPromoted] == 0 || total[countHealthy] == 0) {
 					t.Error("no standby was promoted, or the oracle has judged no healthy answer")
+				}
+				if passed && r.only == "one-fault" && total[countNamed+"a node is down"] == 0 {
+					t.Error("the oracle has not held health against a node that is down")
 				}
 				if passed {
 					checkThresholds(t, drawShape(r.seed, r.only).thresholds, total)

@@ -59,7 +59,7 @@ func (w *world) startProcess(n *node) *process {
 		Partitions: w.shape.partitions, Replicas: w.shape.replicas,
 		DeadAfter: w.shape.deadAfter, ScrubInterval: w.shape.scrubInterval,
 		MinFreeBytes: minFreeBytes, RaftLogBytes: cmp.Or(w.shape.raftLogBytes, cluster.MinRaftLogBytes),
-		MemoryBytes: w.shape.memory, CopyBytesPerSecond: w.shape.copyRate, Logger: log,
+		MemoryBytes: w.shape.memory, CopyBytesPerSecond: w.shape.copyRate, Logger: log, Version: n.version,
 		Machine: machine.Of(machine.Parts{
 			Network: network.Of(p.host), LogFS: logFS,
 			FreeBytes:      func(string) (int64, error) { return p.disk.free.Load(), nil },

@@ -75,6 +75,7 @@ type world struct {
 // node is a machine, and what the operator wants of it.
 type node struct {
 	name, zone string
+	version    string // of its build; "" for the default
 	ip         netip.Addr
 	join       []string
 	expect     int
