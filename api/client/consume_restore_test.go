@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -102,6 +103,67 @@ func TestDeletePrefixBeginsAGroupWithTheKeyOfItsFolder(t *testing.T) {
 		})
 		if _, err := m.c.DeletePrefix(t.Context(), "points/at/"); err != nil || left.Load() != 50 {
 			t.Errorf("%d of 50 positions were left at the delete of %s: %v", left.Load(), folderKey, err)
+		}
+	})
+}
+
+// restoreFirst writes what the first transaction of a journal's restore does: the counter, together with the first entry.
+func (m *market) restoreFirst(name string, counter int) {
+	m.commit(client.NewTxn().Put("ledger/"+name, fmt.Append(nil, counter)).Put(client.EntryKey("ledger/"+name, 1), nil))
+}
+
+// The worker restarts between a restore's first transaction and its other entries.
+func TestRestoredEntriesOfAnEmptiedJournalAreHandledOrKept(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		stop := m.start(m.c, firstLeftGroup(), countEntry)
+		m.restoreFirst("{1}", 2)
+		time.Sleep(time.Second)
+		stop()
+		m.commit(client.NewTxn().Put(client.EntryKey("ledger/{1}", 2), nil))
+		m.start(m.c, firstLeftGroup(), countEntry)
+		time.Sleep(time.Hour)
+		result, err := m.c.DeleteJournal(t.Context(), "ledger/{1}", client.DeleteJournalOptions{Positions: []string{pointsGroup.Positions}})
+		m.wantListed("{1} trimmed")
+		m.resume("{1}", 1)
+		time.Sleep(time.Second)
+		if got := m.number("points/{1}"); got != 2 {
+			t.Errorf("%d of 2 entries are handled; DeleteJournal returned %+v, %v", got, result, err)
+		}
+	})
+}
+
+// Appends continue while a restore runs. One comes between its first transaction and its other entries, while the worker runs.
+func TestAppendDuringARestoreHidesNoEntry(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.start(m.c, firstLeftGroup(), countEntry)
+		m.restoreFirst("{1}", 2)
+		time.Sleep(time.Second)
+		m.append("{1}", 1)
+		time.Sleep(time.Second)
+		m.commit(client.NewTxn().Put(client.EntryKey("ledger/{1}", 2), nil))
+		m.wantPoints(time.Second, map[string]int64{"{1}": 1})
+		m.wantListed("{1} trimmed")
+		m.resume("{1}", 1)
+		m.wantPoints(time.Hour, map[string]int64{"{1}": 3})
+	})
+}
+
+// A worker of 0.8.0 has begun at the end of a journal without entries, and has stored a mark in place of a problem.
+func TestMarkOfAnEmptiedJournalIsNoProblem(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.commit(client.NewTxn().Add("ledger/{1}", 2).Add("points/{1}", 2).
+			Put("points/at/{1}", []byte("2.0")).Put("points/at/problems/{1}", []byte(`{"emptied":true}`)))
+		m.start(m.c, firstLeftGroup(), countEntry)
+		time.Sleep(time.Second)
+		m.wantListed("{1} 0")
+		m.append("{1}", 1)
+		m.wantPoints(time.Second, map[string]int64{"{1}": 3})
+		m.wantReported()
+		if slices.Contains(m.keys(), "points/at/problems/{1}") {
+			t.Error("the commit has left the mark")
 		}
 	})
 }

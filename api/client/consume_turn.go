@@ -108,11 +108,6 @@ func (t *turn) run(ctx context.Context, start *turnStart) turnResult {
 			return turnIgnored
 		}
 	}
-	if t.stored.emptied() {
-		if result, moved := t.beginAgain(background); moved {
-			return result
-		}
-	}
 	t.queue.advanced(t.due, t.reader.at.Number, status.Last)
 	view := start.view
 	if view == nil {
@@ -141,28 +136,10 @@ func (t *turn) rest(status JournalStatus) turnResult {
 	return turnIgnored
 }
 
-// beginAtTheEnd stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed.
+// beginAtTheEnd stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed. A
+// journal that is being restored never looks like that, because its counter commits with its first entries.
 func (t *turn) beginAtTheEnd(ctx context.Context, status JournalStatus) turnResult {
-	write := NewTxn().IfVersion(t.reader.key, status.version).Put(t.problemKey(), []byte(emptiedMark))
-	return t.begin(ctx, write, JournalPosition{Number: status.Last})
-}
-
-// beginAgain moves the position of beginAtTheEnd back if earlier entries have appeared: a restore writes the counter first. The group
-// has handled none of them. It returns false if there is none.
-func (t *turn) beginAgain(ctx context.Context) (_ turnResult, moved bool) {
-	first, err := t.reader.firstAfter(ctx, 0)
-	switch number := first.Position.Number; {
-	case err != nil:
-		return t.readFailed(ctx, JournalStatus{}, err), true
-	case number == 0 || number > t.reader.at.Number:
-		return turnDone, false
-	}
-	return t.begin(ctx, NewTxn().Delete(t.problemKey()), positionBefore(first.Position.Number)), true
-}
-
-// begin commits a write together with a position that follows no handled entry.
-func (t *turn) begin(ctx context.Context, write *Txn, at JournalPosition) turnResult {
-	write.IfVersion(t.positionKey(), t.stored.position.Version).Put(t.positionKey(), []byte(at.String()))
+	write := t.ifUnmoved(NewTxn()).Put(t.positionKey(), []byte(JournalPosition{Number: status.Last}.String()))
 	if _, err := t.c.Transact(ctx, write); err != nil && !errors.Is(err, ErrConditionFailed) {
 		return t.readFailed(ctx, JournalStatus{}, err)
 	}

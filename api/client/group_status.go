@@ -168,15 +168,6 @@ type storedProblem struct {
 	Restarted bool        `json:"restarted,omitempty"`
 }
 
-// emptiedMark takes the place of a problem beside a position at which a group has begun because no entry was left. Without a position of
-// its own it counts as no problem, and the first commit deletes it.
-const emptiedMark = `{"emptied":true}`
-
-// emptied reports whether the mark was written with the position. A restore can put it beside a later one, which must not go back.
-func (s groupState) emptied() bool {
-	return string(s.problem.Value) == emptiedMark && s.problem.Version == s.position.Version
-}
-
 // decode returns the position, nil if there is none, and the problem at that position, nil if there is none.
 func (s groupState) decode(name string) (*JournalPosition, *JournalProblem) {
 	if s.position.Version == 0 {

@@ -127,27 +127,6 @@ func TestSlowWorkerLeavesNoTraceOfADeletedJournal(t *testing.T) {
 	}
 }
 
-// A restore writes the counter before the entries, so the journal first looks emptied.
-func TestGroupThatBeginsAtWhatIsLeftHandlesRestoredEntries(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		m := newMarket(t)
-		g := pointsGroup
-		g.FromFirstLeft = true
-		m.start(m.c, g, countEntry)
-		m.commit(client.NewTxn().Put("ledger/{1}", []byte("2")))
-		time.Sleep(time.Second)
-		m.wantListed("{1} 0")
-		m.commit(client.NewTxn().Put(client.EntryKey("ledger/{1}", 1), nil).Put(client.EntryKey("ledger/{1}", 2), nil))
-		m.wantPoints(time.Second, map[string]int64{"{1}": 2})
-
-		// The restore of an older backup brings the mark back, beside a position that follows handled entries.
-		m.commit(client.NewTxn().Put(g.Positions+"problems/{1}", []byte(`{"emptied":true}`)))
-		m.commit(client.NewTxn().Append("ledger/{1}", nil))
-		m.wantPoints(time.Second, map[string]int64{"{1}": 3})
-		m.wantReported()
-	})
-}
-
 // The counter has passed the position before the worker's next turn, so only its watch has seen it below.
 func TestCounterBelowThePositionIsNotedFromTheWatch(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {

@@ -104,7 +104,6 @@ _STALL = 30.0  # how long a call of handle may run, or reads may fail, until a w
 _SPARE = 64  # turns with such a call that do not count towards the default concurrency
 _REPORT = 3.0  # the longest time between two reports of a monitored group
 _FOLDER = "group/journals"  # the key below the positions of a group that has the path to its journals
-_EMPTIED = b'{"emptied":true}'  # stands in place of a problem beside a position at which a group has begun because no entry was left
 _PROBLEMS, _LIVE = "problems/", "live/"  # folders below the positions of a group, as in the Go SDK
 _WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
 
@@ -3328,11 +3327,6 @@ class _Status:
             if self.stored_problem and (stored := self.stored_problem.json())["position"] == position.text:
                 self.problem, self.restarted = JournalProblem(name, stored["kind"], stored["reason"]), bool(stored.get("restarted"))
 
-    def emptied(self) -> bool:
-        """Whether _EMPTIED was written with the position. A restore can put it beside a later one, which must not go back."""
-        mark = self.stored_problem
-        return mark is not None and mark.value == _EMPTIED and mark.version == _version(self.stored_position)
-
     def is_journal(self) -> bool:
         """Whether the name is that of a journal, or was one when the group stored its position."""
         return not self.problem or self.problem.kind != "invalid" or self.stored_position is not None
@@ -4038,7 +4032,7 @@ class _Worker:
                 journals.append(name)
                 # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
                 ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
-                due = bool(problem and problem.value != _EMPTIED) or not (position and position.value in ends)
+                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)  # 0.8.0 also stores a mark there
             else:  # another key of the group
                 continue
             if due and self.owns(name):
@@ -4161,8 +4155,6 @@ class _JournalTurn:
             if not status.position and not status.folder_stored and not group.check_folder():  # its position may have been deleted too
                 self._worker.request_scan(False)  # it waits for the key, and then finds this journal again
                 return "ignored"
-            if status.emptied() and (moved := self._begin_again()):
-                return moved
             self._worker.due.advanced(self._due, status.handled, status.last)
             storable, more = status.position is not None and status.last > status.handled, False
             if entries is None:
@@ -4198,20 +4190,8 @@ class _JournalTurn:
 
     def _begin_at_the_end(self) -> _TurnResult:
         """Stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed."""
-        txn = self._worker.client.txn().if_version(self._key, _version(self._status.counter)).put(self._problem_key, _EMPTIED)
-        return self._begin(txn, Position(self._status.last, 0))
-
-    def _begin_again(self) -> Optional[_TurnResult]:
-        """Moves that position back if earlier entries have appeared: a restore writes the counter first. The group has handled none."""
-        first = _Journal(self._worker.client, "consume", self._key, None)._first(1, self._at.number)
-        if first is None:
-            return None
-        return self._begin(self._worker.client.txn().delete(self._problem_key), Position(first.number - 1, 0) if first.number > 1 else Position.START)
-
-    def _begin(self, txn: Txn, at: Position) -> _TurnResult:
-        """Commits txn together with a position that follows no handled entry."""
         with contextlib.suppress(ConditionFailedError):
-            txn.if_version(self._position_key, _version(self._status.stored_position)).put(self._position_key, str(at)).commit()
+            self._if_unmoved(self._worker.client.txn()).put(self._position_key, f"{self._status.last}.0").commit()
         return "more"
 
     def _handle(self, entries: List[Entry], more: bool) -> _TurnResult:

@@ -179,11 +179,34 @@ class TestStalls(CommandTest):
         self.kv.delete_prefix("j/{1}/")
         self.start(from_first_left=True)
         eventually("it has a position", lambda: self.values("at/") == {"{1}": "3.0"})
-        self.kv.txn().put(f"j/{{1}}/{2:019}", "b").put(f"j/{{1}}/{3:019}", "c").commit()  # a restore writes the entries last
-        self.await_seen({"{1}": "bc"})
-        self.kv.put("at/problems/{1}", '{"emptied":true}')  # the restore of an older backup brings the mark back
         self.append("{1}", "d")
-        self.await_seen({"{1}": "bcd"})
+        self.await_seen({"{1}": "d"})
+
+    def test_mark_of_an_emptied_journal_is_no_problem(self):
+        """A worker of 0.8.0 has begun at the end of a journal without entries, and has stored a mark in place of a problem."""
+        self.kv.put_many({"j/{1}": "2", "at/{1}": "2.0", "at/problems/{1}": '{"emptied":true}'})
+        self.append("{2}", "a")
+        with mock.patch.object(ringkv, "_JournalTurn", wraps=ringkv._JournalTurn) as turns:
+            self.start(from_first_left=True, concurrency=1)
+            self.await_seen({"{2}": "a"})
+        self.assertEqual({call.args[1].name for call in turns.call_args_list}, {"{2}"})
+        self.append("{1}", "c")
+        self.await_seen({"{1}": "c", "{2}": "a"})
+        self.assertEqual((self.problems, self.values("at/problems/")), ([], {}))
+
+    def test_append_during_a_restore_hides_no_entry(self):
+        """A restore commits the counter with the first entries. An append and a restart of the worker precede the other entries."""
+        worker = self.start(from_first_left=True)
+        self.kv.txn().put("j/{1}", "2").put(f"j/{{1}}/{1:019}", "a").commit()
+        self.await_problems({"{1}": "trimmed"})
+        self.append("{1}", "c")
+        worker.stop.set()
+        worker.result(PATIENCE)
+        self.kv.put(f"j/{{1}}/{2:019}", "b")
+        self.start(from_first_left=True)
+        self.assertEqual(self.kv.delete_journal("j/{1}", positions="at/").held_by, "at/")
+        self.must("journal", "resume", self.at + "j/", "--positions", self.at + "at/", "--yes")
+        self.await_seen({"{1}": "abc"})
 
     def test_counter_below_the_position_is_noted_from_the_watch(self):
         released = threading.Event()
