@@ -74,7 +74,6 @@ type worker struct {
 	mu                sync.Mutex
 	view              string                   // names the members; "" until they are known
 	others            map[string]workerFigures // by their IDs
-	succeeds          bool                     // the group has had an earlier worker, or one has left
 	requested, during scanRequest              // of the next scan, and of the one that runs
 
 	reporting sync.Mutex          // guards reported, and orders the calls of OnProblem
@@ -145,7 +144,6 @@ func (w *worker) checkOrClaimFolder(ctx context.Context) error {
 		slog.Warn("ringkv: a worker waits for a limit before it joins its group", "group", w.group.Positions, "error", err)
 		stored, err = w.c.checkStoredFolder(ctx, &w.group)
 	}
-	w.succeeds = stored
 	if err != nil || stored {
 		return err
 	}

@@ -51,7 +51,7 @@ func hasMoved(err error, first int) bool {
 // commit runs the function for the first of the turn's remaining entries, in one transaction with the new position. It returns for how
 // many it has run.
 func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err error) {
-	entries := remaining[:min(t.due.pace.most(), len(remaining))]
+	entries := remaining[:min(t.due.pace.share, len(remaining))]
 	t.witness = t.entryItem(remaining[len(remaining)-1].Position) // the first ones may be about to expire
 	began := time.Now()
 	var last *Tx

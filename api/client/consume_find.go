@@ -25,7 +25,6 @@ const (
 type scanRequest struct {
 	since    time.Time // what the scan finds has waited at least since then
 	takeover bool      // it may have waited much longer: the worker has gained journals, or its watch has missed events
-	suspect  bool      // it may have killed an earlier worker
 }
 
 // watchJournals wakes the journals that change. It requests a scan for the changes before its watch began.
@@ -95,7 +94,7 @@ func (w *worker) requestScan(takeover bool) {
 
 func (w *worker) requestScanLocked(takeover bool) {
 	takeover = takeover || w.requested.takeover
-	w.requested = scanRequest{since: cmp.Or(w.requested.since, time.Now()), takeover: takeover, suspect: takeover && w.succeeds}
+	w.requested = scanRequest{since: cmp.Or(w.requested.since, time.Now()), takeover: takeover}
 	routine.Signal(w.scanDue)
 }
 

@@ -149,7 +149,6 @@ func (w *worker) watchGroup(ctx context.Context) error {
 // setMembers records the group's workers. After the watch's initial state, or after another worker has left, it requests a scan.
 func (w *worker) setMembers(workers map[string]workerFigures, anew, left bool) {
 	w.mu.Lock()
-	w.succeeds = w.succeeds || left
 	if anew || left {
 		w.requestScanLocked(true)
 	}

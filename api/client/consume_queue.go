@@ -131,7 +131,7 @@ func (q *journalQueue) tryAdd(name string, number int64, scan scanRequest) bool 
 	case len(q.waiting) >= maxDueJournals:
 		return false
 	default:
-		j = &dueJournal{name: name, pace: newJournalPace(scan.suspect), lag: journalLag{tracked: time.Now()}}
+		j = &dueJournal{name: name, pace: newJournalPace(scan.takeover), lag: journalLag{tracked: time.Now()}}
 		q.journals[name] = j
 		q.enqueue(j)
 	}
@@ -241,12 +241,11 @@ func (q *journalQueue) endRetry(j *dueJournal) {
 	}
 }
 
-// abandon lets a journal have further turns, although a slow one that cannot commit still runs. They handle their first entries singly.
+// abandon lets a journal have further turns, although a slow one that cannot commit still runs. They begin with a single entry.
 func (q *journalQueue) abandon(j *dueJournal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	next := &dueJournal{name: j.name, lag: j.lag, pace: newJournalPace(false)}
-	next.pace.goSingly()
+	next := &dueJournal{name: j.name, lag: j.lag, pace: newJournalPace(true)}
 	next.lag.failing = false
 	j.lag = journalLag{}
 	q.journals[j.name] = next

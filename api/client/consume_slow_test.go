@@ -43,7 +43,6 @@ func TestFunctionThatTakesAMinuteStillCommits(t *testing.T) {
 	for _, slow := range []int64{1, 2} {
 		testnet.Run(t, fmt.Sprint("entry ", slow), func(t *testing.T) {
 			m := newMarket(t)
-			want := m.fill(1, 3)
 			var runs atomic.Int64
 			m.start(m.c, pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
 				runs.Add(1)
@@ -52,6 +51,8 @@ func TestFunctionThatTakesAMinuteStillCommits(t *testing.T) {
 				}
 				return errors.Join(ctx.Err(), countEntry(ctx, tx, e))
 			})
+			time.Sleep(time.Second) // after its start, the worker lets the first entries share a transaction
+			want := m.fill(1, 3)
 			time.Sleep(31 * time.Second)
 			p := m.status("{0}").Problem
 			if p == nil || p.Reason != fmt.Sprintf("entry %d: the function has run for 30s", slow) || (p.Entry == 2) != (slow == 2) {
@@ -95,7 +96,6 @@ func TestHangingCallsAreBounded(t *testing.T) {
 func TestHangingEntryCanBeSkipped(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
-		m.append("{1}", 3)
 		g := pointsGroup
 		g.Concurrency = 1
 		m.start(m.c, g, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
@@ -104,7 +104,9 @@ func TestHangingEntryCanBeSkipped(t *testing.T) {
 			}
 			return countEntry(ctx, tx, e)
 		})
-		time.Sleep(40 * time.Second)
+		time.Sleep(time.Second)
+		m.append("{1}", 3)
+		m.wantPoints(40*time.Second, map[string]int64{"{1}": 0})
 		m.resume("{1}", 0) // as "resume --skip" advises, because entry 1 shares the transaction
 		m.wantPoints(40*time.Second, map[string]int64{"{1}": 1})
 		if p := m.status("{1}").Problem; p == nil || p.Entry != 0 {
@@ -129,6 +131,31 @@ func TestEntryThatKeepsLosingIsReported(t *testing.T) {
 		})
 		m.wantPoints(4*time.Minute, want)
 		m.wantReason("other writers keep changing what the function reads")
+	})
+}
+
+// Entry 12 fails. A transaction is written as its first and last entry.
+func TestTransactionsDoubleAfterAStartAndAfterAFailure(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.append("{1}", 20)
+		var last *client.Tx
+		var spans [][2]int64
+		stop := m.start(m.c, pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+			if tx != last {
+				last, spans = tx, append(spans, [2]int64{e.Position.Number})
+			}
+			spans[len(spans)-1][1] = e.Position.Number
+			if e.Position.Number == 12 {
+				return errors.New("no such parcel")
+			}
+			return countEntry(ctx, tx, e)
+		})
+		m.wantPoints(time.Second, map[string]int64{"{1}": 11})
+		stop()
+		if got, want := fmt.Sprint(spans), "[[1 1] [2 3] [4 7] [8 12] [8 8] [9 10] [11 12] [11 11] [12 12] [12 12]"; !strings.HasPrefix(got, want) {
+			t.Errorf("the transactions were %s, want %s…", got, want)
+		}
 	})
 }
 

@@ -357,7 +357,7 @@ func TestIdleWorkerSendsFewRequests(t *testing.T) {
 func TestHookSeesEachTransactionOfAGroup(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
-		want := m.fill(3, 2)
+		want := m.fill(3, 3) // the second and the third entry share a transaction
 		var log callLog
 		c := newClient(t, client.Config{Nodes: m.cluster.Addrs(), Hook: log.hook})
 		m.start(c, pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
@@ -374,7 +374,7 @@ func TestHookSeesEachTransactionOfAGroup(t *testing.T) {
 		for _, call := range calls {
 			ops[call.Op]++
 		}
-		if fmt.Sprint(ops) != "map[exists:1 list:1 txn:3]" || open != 0 {
+		if fmt.Sprint(ops) != "map[exists:1 list:1 txn:6]" || open != 0 {
 			t.Errorf("the hook got %v, and %d calls that have not ended", ops, open)
 		}
 	})

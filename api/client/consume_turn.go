@@ -153,7 +153,7 @@ func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
 	handled := 0
 	defer func() { pace.turnEnded(handled, len(view.entries)) }()
 	if t.stored.problem.Version != 0 {
-		pace.goSingly()
+		pace.share = 1
 	}
 	for handled < len(view.entries) {
 		entries := view.entries[handled:]
@@ -162,7 +162,7 @@ func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
 		case errors.Is(err, errMoved):
 			return turnMore
 		case err != nil && tried > 1 && ctx.Err() == nil:
-			pace.goSingly()
+			pace.share = 1
 			if t.due.ending {
 				return turnMore
 			}
@@ -190,35 +190,22 @@ func (t *turn) entryFailed(ctx context.Context, e Entry, err error, advanced boo
 	return result
 }
 
-// journalPace sizes the pages and the transactions of a due journal.
+// journalPace sizes the pages and the transactions of a due journal. After a start, a takeover or a failure, a transaction takes one entry,
+// and each next one twice as many. So each attempt brings the position nearer to an entry that fails, hangs, or kills its worker.
 type journalPace struct {
-	page    int // items of its next listing, with the entry at the position
-	share   int // the most entries of its next transaction
-	singles int // entries that must first be handled one by one
+	page  int // items of its next listing, with the entry at the position
+	share int // the most entries of its next transaction
 }
 
-// newJournalPace begins with a single entry if one of the entries may have killed an earlier worker. Each new start then brings the
-// position nearer to that entry.
-func newJournalPace(suspect bool) journalPace {
-	if suspect {
+func newJournalPace(single bool) journalPace {
+	if single {
 		return journalPace{page: turnEntries, share: 1}
 	}
 	return journalPace{page: turnEntries, share: sharedEntries}
 }
 
-func (p *journalPace) most() int {
-	if p.singles > 0 {
-		return 1
-	}
-	return p.share
-}
-
-// goSingly follows a failure. It covers all entries of the transaction that has failed, so the position stops just before the cause.
-func (p *journalPace) goSingly() { p.singles = sharedEntries }
-
 // committed notes a transaction of so many entries. lost says that a longer one has lost a conflict.
 func (p *journalPace) committed(entries int, lost bool) {
-	p.singles = max(p.singles-1, 0)
 	p.share = min(2*p.share, sharedEntries)
 	if lost {
 		p.share = entries

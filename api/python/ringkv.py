@@ -3336,13 +3336,12 @@ class _Status:
 class _ScanRequest:
     since: float = math.inf  # what the scan finds has waited at least since then; infinite if there is no request
     takeover: bool = False  # it may have waited much longer: the worker has gained journals, or its watch has missed events
-    suspect: bool = False  # it may have killed an earlier worker
 
 
 class _Due:
     """A journal that is waiting, running or paused. The mutex of its queue guards it, except for what only its turn uses."""
 
-    def __init__(self, name: str, suspect: bool) -> None:
+    def __init__(self, name: str, single: bool) -> None:
         self.name = name
         self.at: Optional[float] = None  # when its next turn is due; None while one runs
         self.pause = 0.0  # the bound of its last pause; 0 unless its last turn has failed
@@ -3362,10 +3361,10 @@ class _Due:
         self.failing = False  # a problem was reported since it last advanced
         self.phase, self.inherited = _CURRENT, 0  # inherited is the last entry from before the takeover
 
-        # Only its turn uses these. If an entry may have killed a worker, each new start must bring the position nearer to it.
+        # Only its turn uses these. After a start, a takeover or a failure, share is 1, and then doubles. So each attempt brings the
+        # position nearer to an entry that fails, hangs, or kills its worker.
         self.page = _ROUND_ENTRIES  # items of its next listing
-        self.share = 1 if suspect else _SHARED  # the most entries of its next transaction
-        self.singles = 0  # entries that must first be handled one by one, so that the position stops just before a failure
+        self.share = 1 if single else _SHARED  # the most entries of its next transaction
         self.unreadable = math.inf  # since when its reads fail
 
     def saw(self, number: int, since: float) -> None:
@@ -3407,7 +3406,7 @@ class _DueJournals:
             if journal := self._journals.get(name):
                 journal.woken = True
             else:
-                journal = self._journals[name] = _Due(name, bool(scan and scan.suspect))
+                journal = self._journals[name] = _Due(name, bool(scan and scan.takeover))
                 self._push(name, 0.0)
             if scan and scan.takeover and journal.tracked >= scan.since:
                 journal.inherited = number
@@ -3502,8 +3501,7 @@ class _DueJournals:
     def abandon(self, journal: _Due) -> None:
         """Lets a journal have further turns, although a slow one that cannot commit still runs."""
         with self._changed:
-            successor = self._journals[journal.name] = _Due(journal.name, False)
-            successor.singles = _SHARED
+            successor = self._journals[journal.name] = _Due(journal.name, True)
             successor.seen, successor.inherited = journal.seen, journal.inherited
             self._set_phase(successor, journal.phase)
             self._forget(journal)
@@ -3712,7 +3710,6 @@ class _Worker:
         self._state = threading.RLock()  # guards what follows
         self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
         self._view = ""  # names the members; workers agree on it if they divide the journals alike
-        self._succeeds = False  # the group has had an earlier worker, or one has left
         self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
 
     def run(self, due: _DueJournals, ttl: float, max_lag: float, stop: threading.Event) -> None:
@@ -3746,8 +3743,7 @@ class _Worker:
         """Raises if the group consumes another folder. Its first request is retried only after a 429, so a wrong address fails."""
         while True:
             try:
-                self._succeeds = self.group.check_folder()
-                return self._succeeds or self._outlast(self.group.claim_folder, stop, scans=True)
+                return self.group.check_folder() or self._outlast(self.group.claim_folder, stop, scans=True)
             except UnavailableError as e:
                 if e.code != "too_many_requests":
                     raise
@@ -3887,7 +3883,6 @@ class _Worker:
         with self._state:
             changed = view != self._view
             self._view = view
-            self._succeeds = self._succeeds or left
             if anew or left:
                 self.request_scan(True)
             self._others = {name: figures for name, figures in workers.items() if name != self._id}
@@ -3997,7 +3992,7 @@ class _Worker:
     def request_scan(self, takeover: bool) -> None:
         with self._state:
             takeover = takeover or self._requested.takeover
-            self._requested = _ScanRequest(min(self._requested.since, time.monotonic()), takeover, takeover and self._succeeds)
+            self._requested = _ScanRequest(min(self._requested.since, time.monotonic()), takeover)
             self._scan_due.set()
 
     def _scan_when_due(self) -> None:
@@ -4198,20 +4193,20 @@ class _JournalTurn:
         """Commits entries. It sizes the next page by this one, so that a slow handle does not read the same entries again and again."""
         worker, due, began, handled = self._worker, self._due, time.monotonic(), 0
         if self._status.stored_problem:
-            due.singles = _SHARED
+            due.share = 1
         if entries:
             self._take_witness(entries[-1].position)  # the first ones may be about to expire
         try:
             while handled < len(entries) and not worker.ended.is_set():
                 try:
-                    self._commit(entries[handled : handled + (1 if due.singles else due.share)])
+                    self._commit(entries[handled : handled + due.share])
                 except Exception as e:
                     if self._abandoned or self._has_moved(e):
                         return "more"
                     if self._tried <= 1:
                         result = self._fail(self._problem("failing", f"entry {entries[handled].number}: {type(e).__name__}: {e}", e))
                         return "failed anew" if result == "failed" and handled else result
-                    due.singles = _SHARED
+                    due.share = 1
                     continue  # the turn must not end here, or each turn could end before a single entry is tried
                 handled += self._tried
                 worker.due.advanced(due, self._at.number, self._status.last)
@@ -4245,7 +4240,6 @@ class _JournalTurn:
         self._status.stored_position = result.get(-1) if result else None
         self._status.stored_problem = None
         due.failing = False
-        due.singles = max(due.singles - 1, 0)
         due.share = self._tried if runs > 1 else min(2 * due.share, _SHARED)
 
     def _call_first(self, tx: Tx, entries: List[Entry]) -> None:

@@ -99,14 +99,29 @@ class TestConsume(GroupTest):
                 tx.get("count")
                 tx.add("count")
 
-        self.kv.put("money", "100")
-        self.append("{1}", ["unchecked", "checked"])
+        self.kv.put("money", "200")
+        self.append("{1}", ["unchecked", "unchecked", "checked"])  # after a start, the first entry has a transaction of its own
         self.start(withdraw)
         self.await_problems({"{1}": "failing"})
-        self.assertEqual((self.kv.get("money").number, self.values("at/")["{1}"][:2]), (0, "1."))
+        self.assertEqual((self.kv.get("money").number, self.values("at/")["{1}"][:2]), (0, "2."))
         self.start(count, positions="at2/")
-        eventually("both entries are handled", lambda: self.values("at2/").get("{1}", "").startswith("2."))
-        self.assertEqual(self.kv.get("count").number, 2)
+        eventually("all entries are handled", lambda: self.values("at2/").get("{1}", "").startswith("3."))
+        self.assertEqual(self.kv.get("count").number, 3)
+
+    def test_transactions_double_after_a_start_and_after_a_failure(self):
+        numbers = collections.defaultdict(list)
+
+        def handle(tx, entry):
+            numbers[tx].append(entry.number)
+            if entry.number == 12:
+                raise ValueError("no such parcel")
+
+        self.append("{1}", "x" * 20)
+        with mock.patch.object(ringkv, "_SHARED_TIME", PATIENCE):
+            self.start(handle)
+            self.await_problems({"{1}": "failing"})
+        spans = [(shared[0], shared[-1]) for shared in list(numbers.values())]
+        self.assertEqual(spans[:9], [(1, 1), (2, 3), (4, 7), (8, 12), (8, 8), (9, 10), (11, 12), (11, 11), (12, 12)])
 
     def test_problems_are_contained_and_stored(self):
         broken = {"!"}

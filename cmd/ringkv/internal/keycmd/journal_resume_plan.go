@@ -131,8 +131,8 @@ func (r *resumeRun) planSkip(ctx context.Context, p *resumption) error {
 		return nil
 	}
 	if slow := p.journal.Problem.Entry; slow != 0 {
-		p.refusal = fmt.Sprintf("entry %d shares its transaction with earlier ones, which must not be skipped. Let the workers handle them "+
-			"one by one, and skip it when it fails again: %s", slow, resumeLine(r.group, "--name", p.journal.Name, "--after", fmt.Sprint(p.after.Number)))
+		p.refusal = fmt.Sprintf("entry %d shares its transaction with earlier ones, which must not be skipped. Let the workers begin again "+
+			"with a single entry, and repeat this command when it hangs again: %s", slow, resumeLine(r.group, "--name", p.journal.Name, "--after", fmt.Sprint(p.after.Number)))
 		return nil
 	}
 	entry, err := entryAfter(ctx, r.c, p.key, p.after)
