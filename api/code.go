@@ -57,6 +57,7 @@ const (
 	CodeSuspended Code = "suspended"
 
 	CodeOtherHistory Code = "other_history"
+	CodeWouldRepeat  Code = "would_repeat"
 
 	CodeCursorTooOld    Code = "cursor_too_old"
 	CodeTooManyRequests Code = "too_many_requests"
@@ -106,6 +107,7 @@ var codeTable = [...]codeInfo{
 	{CodeRestoring, http.StatusServiceUnavailable, "Restoring a backup", true, Aborted, ErrRestoring},
 	{CodeSuspended, http.StatusServiceUnavailable, "Cluster suspended", true, Aborted, ErrSuspended},
 	{CodeNotEmpty, http.StatusConflict, "Cluster not empty", false, Aborted, ErrNotEmpty},
+	{CodeWouldRepeat, http.StatusConflict, "Effects would be repeated", false, Aborted, ErrWouldRepeat},
 	{CodeOtherHistory, http.StatusConflict, "Another history", false, Aborted, ErrOtherHistory},
 	{CodeCursorTooOld, http.StatusGone, "Cursor too old", false, Aborted, ErrCursorTooOld},
 	{CodeTooManyRequests, http.StatusTooManyRequests, "Too many requests", true, Aborted, ErrTooManyRequests},

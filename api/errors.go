@@ -73,6 +73,8 @@ var (
 	ErrSuspended = errors.New("the cluster is suspended")
 	// ErrNotEmpty is returned for a restore if the cluster has keys, or if another backup is being restored.
 	ErrNotEmpty = errors.New("the cluster is not empty")
+	// ErrWouldRepeat is returned for a restore into a live cluster that would make a consumer group repeat effects. Nothing was written.
+	ErrWouldRepeat = errors.New("a consumer group would repeat effects")
 	// ErrOtherHistory is returned for the changes since a position that is not in the cluster's past: it is of another cluster, or the
 	// cluster was restored or put back to old copies of its disks.
 	ErrOtherHistory = errors.New("the position belongs to another history")

@@ -119,6 +119,8 @@ const (
 	QueryTime        = "time"      // of a standby's step: the time of the next one
 	QueryBrief       = "brief"     // of a standby's state: ask only partition 0, and count no keys
 	QueryAt          = "at"        // of a promotion: the cursor of the last restore point
+
+	QueryAllowRepeats = "allow_repeats" // of a restore: write even if a consumer group would repeat effects
 )
 
 // Limits of version 1.

@@ -79,7 +79,8 @@ func RefuseTokens(ctx context.Context, refusal error) context.Context {
 
 // Import writes the keys of a backup that begin with prefix, with into in its place, beside those that the cluster has. Keys that exist
 // are left as they are, but the counters of journals rise. The result names the journals that have started again, and were not restored.
-// Errors: ErrBadBackup, ErrDiskFull, ErrUnavailable, ErrOverloaded, ErrNotMember: nothing was done;
+// Errors: ErrBadBackup, ErrDiskFull, ErrUnavailable, ErrOverloaded, ErrNotMember, and a refusal because a consumer group would repeat
+// effects: nothing was done;
 // ErrUnknownOutcome: some keys were written, and the backup may be sent again.
 func (n *Node) Import(ctx context.Context, backup io.Reader, prefix, into []byte) (Restored, error) {
 	return n.restores.Import(ctx, backup, prefix, into)

@@ -44,14 +44,30 @@ func (c *Client) Restore(ctx context.Context, backup io.Reader) (_ api.Restored,
 // A journal that has started again since the backup is not restored, and that is no error: check the result's Journals.
 //
 // Errors: *Error, with ErrInvalid for an invalid backup, and ErrUnknownOutcome if some keys were written: then the same backup may be
-// sent again.
-func (c *Client) ImportBackup(ctx context.Context, backup io.Reader, prefix, into string) (_ api.Restored, err error) {
-	ctx, o := c.observe(ctx, "import backup", prefix)
+// sent again. With ErrWouldRepeat nothing was written, and the text says what to do instead.
+func (c *Client) ImportBackup(ctx context.Context, backup io.Reader, prefix, into string) (api.Restored, error) {
+	return c.ImportBackupWith(ctx, backup, ImportBackupOptions{Prefix: prefix, Into: into})
+}
+
+// ImportBackupOptions are the options of ImportBackupWith. It needs one of Prefix and Into.
+type ImportBackupOptions struct {
+	Prefix, Into string // as for ImportBackup
+	// AllowRepeats restores even if a consumer group would repeat effects. Nodes of 0.8.0 and earlier never check that, and refuse this
+	// option with ErrInvalid.
+	AllowRepeats bool
+}
+
+// ImportBackupWith is ImportBackup with options.
+func (c *Client) ImportBackupWith(ctx context.Context, backup io.Reader, opts ImportBackupOptions) (_ api.Restored, err error) {
+	ctx, o := c.observe(ctx, "import backup", opts.Prefix)
 	defer o.end(&err)
-	if prefix == "" && into == "" {
+	if opts.Prefix == "" && opts.Into == "" {
 		return api.Restored{}, &Error{Op: "import backup", Err: fmt.Errorf("%w: prefix and into are empty: Restore restores everything", ErrInvalid)}
 	}
-	q := url.Values{api.QueryPrefix: {prefix}, api.QueryInto: {into}}
+	q := url.Values{api.QueryPrefix: {opts.Prefix}, api.QueryInto: {opts.Into}}
+	if opts.AllowRepeats {
+		q.Set(api.QueryAllowRepeats, "true")
+	}
 	return c.restore(ctx, api.PathRestore+"?"+q.Encode(), backup)
 }
 

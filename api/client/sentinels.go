@@ -21,6 +21,8 @@ var (
 	ErrSuspended = api.ErrSuspended
 	// ErrNotEmpty is returned by Restore when the cluster has keys, or when another backup is being restored.
 	ErrNotEmpty = api.ErrNotEmpty
+	// ErrWouldRepeat is returned by ImportBackup when a consumer group would repeat effects. Nothing was written.
+	ErrWouldRepeat = api.ErrWouldRepeat
 	// ErrOtherHistory is returned by Changes for a position of another cluster, or from before a restore.
 	ErrOtherHistory = api.ErrOtherHistory
 	// ErrNameTaken is returned by a plan that adds a node with the name of a member that is alive.

@@ -11,6 +11,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/backup/liverestore"
 	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/secret"
 )
@@ -130,10 +131,14 @@ func (r stallingReader) Read(p []byte) (int, error) {
 
 func (h *backupHandler) restore(c echo.Context) error {
 	q, err := h.parse(c, importParams)
-	if err != nil {
+	allowRepeats := q.flag(api.QueryAllowRepeats)
+	if err := cmp.Or(err, q.err); err != nil {
 		return err
 	}
 	return h.receive(c, func(ctx context.Context, body io.Reader) (any, error) {
+		if allowRepeats {
+			ctx = liverestore.AllowRepeats(ctx)
+		}
 		if prefix, into := q.get(api.QueryPrefix), q.get(api.QueryInto); prefix != "" || into != "" {
 			return h.backups.Import(ctx, body, []byte(prefix), []byte(cmp.Or(into, prefix)))
 		}

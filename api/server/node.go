@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/backup/liverestore"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -278,6 +279,9 @@ func (n node) Restore(ctx context.Context, backup io.Reader) (api.Restored, erro
 
 func (n node) Import(ctx context.Context, backup io.Reader, prefix, into []byte) (api.Restored, error) {
 	done, err := n.Node.Import(ctx, backup, prefix, into)
+	if liverestore.IsRefusal(err) {
+		return api.Restored{}, detailed{api.ErrWouldRepeat, err.Error()}
+	}
 	return restored(done), nodeErrorOf(needsRedisForms, err)
 }
 

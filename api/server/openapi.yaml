@@ -1896,6 +1896,9 @@ paths:
         With `prefix` or `into` it is an import beside what is there: only absent keys are written, with new versions, after the whole
         backup is verified. Clients go on. The counter of a journal rises to the backup's, and is written before the entries. Nothing is
         restored of a journal that has started again since the backup. The status is 200 even then, so check `journals`.
+
+        An import gets 409 `would_repeat`, and writes nothing, if it would leave the position of a consumer group before an entry that the
+        group has handled. `detail` says what to do instead.
       parameters:
         - name: prefix
           in: query
@@ -1905,6 +1908,10 @@ paths:
           in: query
           description: Takes the place of `prefix` in the keys. By default they stay the same.
           schema: {type: string}
+        - name: allow_repeats
+          in: query
+          description: Import even if a consumer group would repeat effects.
+          schema: {type: boolean, default: false}
       requestBody:
         required: true
         content:
@@ -2955,7 +2962,9 @@ components:
             retryable: true
             outcome: aborted
     NotEmpty:
-      description: The cluster has keys, or another backup is being restored.
+      description: |
+        `not_empty`: the cluster has keys, or another backup is being restored. `would_repeat`: an import would make a consumer group
+        repeat effects.
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
@@ -4021,6 +4030,7 @@ components:
             - restoring
             - suspended
             - not_empty
+            - would_repeat
             - other_history
             - cursor_too_old
             - too_many_requests

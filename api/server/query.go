@@ -33,7 +33,7 @@ var (
 	statsParams   = paramNames{api.QueryMinutes}
 	watchParams   = paramNames{api.QueryPrefix, api.QueryCursor, api.QueryKey, api.QueryInitial}
 	backupParams  = paramNames{api.QueryPrefix}
-	importParams  = paramNames{api.QueryPrefix, api.QueryInto}
+	importParams  = paramNames{api.QueryPrefix, api.QueryInto, api.QueryAllowRepeats}
 	stepParams    = paramNames{api.QueryFrom, api.QueryTo, api.QueryTime}
 	standbyParams = paramNames{api.QueryBrief}
 	promoteParams = paramNames{api.QueryAt}

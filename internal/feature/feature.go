@@ -79,7 +79,7 @@ const (
 	AppendTokens    Level = 15 // tokens may have the permission to append; older nodes would refuse their appends
 
 	GroupReports  Level = 16 // consumer groups report their lag for health
-	JournalsLast  Level = 16 // the import of a backup writes journals after all other keys; for older nodes the command line does that
+	JournalsLast  Level = 16 // the import of a backup writes journals after all other keys
 	PacedCopies   Level = 16 // a node reports the progress of a raft snapshot to the leader, which slows writes for it
 	SharedFsyncs  Level = 16 // nodes tell each other how long an fsync takes, for the bound of admission
 	StandbyClocks Level = 16 // a standby notes how far its restore point lay in the future when it was loaded
@@ -92,6 +92,7 @@ const (
 	ReportedCopies  Level = 17 // a leader reports the members that receive a raft snapshot
 	ShortageReports Level = 17 // a node reports the clients that it has refused connections
 	BackupTokens    Level = 17 // tokens may have the permission to back up; older nodes would refuse their backups
+	CheckedImports  Level = 17 // an import refuses to repeat the effects of a consumer group; for older nodes the command line does that
 	DenialReports   Level = 17 // a node reports how many requests it has refused for their token
 	ArchiveTargets  Level = 17 // the report of an archiver says which archive it is about, and archives may share a name
 	CatchUpReports  Level = 17 // a node that names its streams also says if it has not caught up since its start

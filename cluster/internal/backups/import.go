@@ -39,7 +39,7 @@ type selection struct {
 
 // Import writes the keys of a backup that begin with prefix, with into in its place. Keys that exist are left as they are, except the
 // counters of journals: see package liverestore. Nothing is written before the whole backup has been verified: until then it is in a
-// temporary file of this node. After any error Import may be repeated.
+// temporary file of this node. Nor is anything written if liverestore.Check refuses. After any error Import may be repeated.
 func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []byte) (Restored, error) {
 	if r.cfg.Router.State() == nil {
 		return Restored{}, router.ErrNotMember
@@ -76,7 +76,7 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []by
 func (r *Restorer) write(ctx context.Context, s *selection) (Restored, error) {
 	var restarted []string
 	live := r.newLiveCluster()
-	res, err := liverestore.Run(ctx, liverestore.Config{
+	cfg := liverestore.Config{
 		Cluster: live, Workers: live.writers, TempDir: r.cfg.DataDir,
 		Prefix: string(s.prefix), Into: string(s.into), BackupPrefix: string(s.header.Prefix),
 		CheckSpace: func() error { return checkSpace(r.cfg.DiskUsage) },
@@ -85,7 +85,12 @@ func (r *Restorer) write(ctx context.Context, s *selection) (Restored, error) {
 				restarted = append(restarted, key)
 			}
 		},
-	}, s.items)
+	}
+	whole := &selection{file: s.file}
+	if err := liverestore.Check(ctx, cfg, whole.items); err != nil {
+		return Restored{}, err
+	}
+	res, err := liverestore.Run(ctx, cfg, s.items)
 	done := Restored{Keys: res.Keys, Bytes: res.Bytes, Skipped: res.Skipped}
 	if res.Restarted > 0 || res.Entries > 0 || res.CounterOmitted {
 		slices.Sort(restarted)
@@ -161,6 +166,7 @@ func (s *selection) items(yield func(liverestore.Item, error) bool) {
 	err := s.eachItem(func(it *command.RestoredItem) error {
 		item := liverestore.Item{
 			Key: string(it.Key), Value: slices.Clone(it.Value), ContentType: it.ContentType, TTL: time.Duration(it.TTL) * time.Millisecond,
+			Version: uint64(it.Version),
 		}
 		if !yield(item, nil) {
 			return stopped

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/backup/liverestore"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
@@ -27,6 +29,10 @@ const (
 	importWriters = 64               // keys that are written at the same time; more at a distance, see readsAtOnce
 	importBytes   = 8 << 20          // of their values
 	importRetries = 30 * time.Second // for one request
+
+	// importTxnKeys is how many keys of transactions take the place of one writer. No admission limits them, and the requests of clients
+	// wait behind them in the log.
+	importTxnKeys = 16
 
 	// importPageKeys and importPageBytes limit a page of entries. Each journal in progress holds one.
 	importPageKeys  = 500
@@ -46,7 +52,7 @@ type liveCluster struct {
 	cfg     *Config
 	txns    Transactor // nil if the node coordinates no transactions
 	writers int
-	room    *semaphore.Weighted // importBytes, shared by all calls of Create
+	room    *semaphore.Weighted // importBytes, shared by all writes
 }
 
 func (r *Restorer) newLiveCluster() *liveCluster {
@@ -73,12 +79,8 @@ func liveItem(it *keys.Item) liverestore.Item {
 
 // List implements liverestore.Cluster.
 func (c *liveCluster) List(ctx context.Context, prefix, start, end string) ([]liverestore.Item, string, error) {
-	var page listing.Page
-	_, err := retry(ctx, func(ctx context.Context) (err error) {
-		page, err = c.cfg.Lister.List(ctx, listing.List{
-			Prefix: []byte(prefix), Start: []byte(start), End: []byte(end), Limit: importPageKeys, MaxBytes: importPageBytes,
-		})
-		return err
+	page, err := c.list(ctx, listing.List{
+		Prefix: []byte(prefix), Start: []byte(start), End: []byte(end), Limit: importPageKeys, MaxBytes: importPageBytes,
 	})
 	items := make([]liverestore.Item, len(page.Items))
 	for i := range items {
@@ -87,9 +89,44 @@ func (c *liveCluster) List(ctx context.Context, prefix, start, end string) ([]li
 	return items, string(page.Next), err
 }
 
+// Names implements liverestore.Cluster.
+func (c *liveCluster) Names(ctx context.Context, folder string, limit int) (names []string, _ error) {
+	folders := storage.Folders{Delimiter: "/", PrefixBytes: len(folder)}
+	list := listing.List{
+		Prefix: []byte(folder), Start: []byte(folder), End: storage.PastFolder([]byte(folder), false), MaxBytes: importPageBytes,
+		KeysOnly: true, Delimiter: folders.Delimiter, PrefixBytes: folders.PrefixBytes,
+	}
+	for len(names) < limit {
+		list.Limit = limit - len(names)
+		page, err := c.list(ctx, list)
+		for i := range page.Items {
+			name := page.Items[i].Key
+			if sub := folders.Of(name); sub != nil {
+				name = sub
+				if bytes.HasPrefix(page.Next, sub) {
+					page.Next = storage.PastFolder(sub, false)
+				}
+			}
+			names = append(names, string(name))
+		}
+		if list.Start = page.Next; err != nil || page.Next == nil {
+			return names, err
+		}
+	}
+	return names, nil
+}
+
+func (c *liveCluster) list(ctx context.Context, list listing.List) (page listing.Page, err error) {
+	_, err = retry(ctx, func(ctx context.Context) (err error) {
+		page, err = c.cfg.Lister.List(ctx, list)
+		return err
+	})
+	return page, err
+}
+
 // Create implements liverestore.Cluster.
 func (c *liveCluster) Create(ctx context.Context, items iter.Seq2[liverestore.Item, error]) (liverestore.Counts, error) {
-	var written, bytes, skipped atomic.Uint64
+	var written, size, skipped atomic.Uint64
 	g, ctx := errgroup.WithContext(ctx)
 	create := func(it liverestore.Item) error {
 		ok, unsure, err := c.put(ctx, it, 0)
@@ -97,7 +134,7 @@ func (c *liveCluster) Create(ctx context.Context, items iter.Seq2[liverestore.It
 		case err != nil:
 		case ok || unsure: // a retry finds the key that an earlier attempt has written
 			written.Add(1)
-			bytes.Add(uint64(len(it.Key) + len(it.Value)))
+			size.Add(uint64(len(it.Key) + len(it.Value)))
 		default:
 			skipped.Add(1)
 		}
@@ -105,22 +142,22 @@ func (c *liveCluster) Create(ctx context.Context, items iter.Seq2[liverestore.It
 	}
 	g.Go(func() error {
 		for it, err := range items {
-			size := int64(min(max(len(it.Value), importBytes/c.writers), importBytes))
+			weight := int64(min(max(len(it.Value), importBytes/c.writers), importBytes))
 			if err == nil {
-				err = c.room.Acquire(ctx, size)
+				err = c.room.Acquire(ctx, weight)
 			}
 			if err != nil {
 				return err
 			}
 			g.Go(func() error {
-				defer c.room.Release(size)
+				defer c.room.Release(weight)
 				return create(it)
 			})
 		}
 		return nil
 	})
 	err := g.Wait()
-	return liverestore.Counts{Keys: written.Load(), Bytes: bytes.Load(), Skipped: skipped.Load()}, err
+	return liverestore.Counts{Keys: written.Load(), Bytes: size.Load(), Skipped: skipped.Load()}, err
 }
 
 // Swap implements liverestore.Cluster. It writes the keys one by one only if the node has no coordinator, or if an entry is so large
@@ -155,6 +192,11 @@ func swapRequest(it liverestore.Item, version uint64, entries []liverestore.Item
 
 // transact reports whether the conditions of a transaction have held. They also keep a retry from writing twice.
 func (c *liveCluster) transact(ctx context.Context, r *txn.Request) (ok bool, err error) {
+	weight := min(int64(len(r.Then)*importBytes/(c.writers*importTxnKeys)), importBytes)
+	if err := c.room.Acquire(ctx, weight); err != nil {
+		return false, err
+	}
+	defer c.room.Release(weight)
 	_, err = retry(ctx, func(ctx context.Context) error {
 		outcome, err := c.txns.Transact(ctx, r)
 		ok = err == nil && outcome.Decision == command.DecideThen

@@ -121,7 +121,7 @@ func (s *statements) restoreDeletedStatements() {
 func awaitJournalRestores(f *fleet.Fleet, c *client.Client) {
 	f.Eventually("the newest level", func() bool {
 		cluster, err := c.Cluster(f.T.Context())
-		return err == nil && cluster.Upgrade != nil && cluster.Upgrade.Level >= uint32(feature.JournalsLast)
+		return err == nil && cluster.Upgrade != nil && cluster.Upgrade.Level >= uint32(feature.CheckedImports)
 	})
 }
 

@@ -7,13 +7,14 @@ import (
 	"iter"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
 // Items yields the keys of a backup that begin with prefix, with into in its place. It yields an error last. Only then is the backup
-// verified, so check it first.
+// verified, so check it first. The items have the versions of the backup.
 func Items(backup io.Reader, prefix, into string) iter.Seq2[client.Item, error] {
 	return func(yield func(client.Item, error) bool) {
 		file, err := backupfile.NewReader(backup)
@@ -31,7 +32,7 @@ func Items(backup io.Reader, prefix, into string) iter.Seq2[client.Item, error] 
 				}
 				if !yield(client.Item{
 					Key: into + string(it.Key[len(prefix):]), Value: append([]byte{}, it.Value...), ContentType: it.ContentType,
-					TTL: time.Duration(it.TTL) * time.Millisecond,
+					TTL: time.Duration(it.TTL) * time.Millisecond, Version: api.Version(it.Version),
 				}, nil) {
 					return stopped
 				}

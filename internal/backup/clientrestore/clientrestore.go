@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	workers = 64
+	// workers is twice a node's number, because each request has a round trip more.
+	workers = 128
 	// pageKeys and pageBytes limit a page of entries. Each worker holds one.
 	pageKeys  = 500
 	pageBytes = 1 << 20
@@ -34,28 +35,41 @@ type Options struct {
 	Unreadable                 func(key string) bool
 }
 
+// Check is liverestore.Check. backup yields all keys of the backup under their own names, each time from the start.
+func Check(ctx context.Context, c *client.Client, backup iter.Seq2[client.Item, error], o Options) error {
+	return liverestore.Check(ctx, o.config(c), restoredItems(backup))
+}
+
 // Run restores items, which have their new keys. The result has no count of bytes, and is valid after an error too.
-func Run(ctx context.Context, c *client.Client, items iter.Seq2[client.Item, error], o Options) (liverestore.Result, error) {
-	b, err := newBatcher(ctx, c)
-	if err != nil {
+func Run(ctx context.Context, c *client.Client, items iter.Seq2[client.Item, error], o Options) (_ liverestore.Result, err error) {
+	cfg := o.config(c)
+	if cfg.Batcher, err = newBatcher(ctx, c); err != nil {
 		return liverestore.Result{}, err
 	}
+	res, err := liverestore.Run(ctx, cfg, restoredItems(items))
+	res.Bytes = 0
+	return res, err
+}
+
+func (o *Options) config(c *client.Client) liverestore.Config {
 	cfg := liverestore.Config{
-		Cluster: cluster{c}, Batcher: b, Workers: workers,
+		Cluster: cluster{c}, Workers: workers,
 		Prefix: o.Prefix, Into: o.Into, BackupPrefix: o.BackupPrefix, Restarted: o.Restarted, Unreadable: o.Unreadable,
 	}
 	if o.Overwrite {
 		cfg.Overwrite = cluster{c}
 	}
-	res, err := liverestore.Run(ctx, cfg, func(yield func(liverestore.Item, error) bool) {
+	return cfg
+}
+
+func restoredItems(items iter.Seq2[client.Item, error]) iter.Seq2[liverestore.Item, error] {
+	return func(yield func(liverestore.Item, error) bool) {
 		for it, err := range items {
 			if !yield(restoredItem(&it), err) {
 				return
 			}
 		}
-	})
-	res.Bytes = 0
-	return res, err
+	}
 }
 
 func restoredItem(it *client.Item) liverestore.Item {
@@ -100,6 +114,23 @@ func (c cluster) listPage(ctx context.Context, prefix, start, end string) (page 
 		}
 	}
 	return page, "", nil
+}
+
+// Names implements liverestore.Cluster. A node that cannot list folders is older than consumer groups.
+func (c cluster) Names(ctx context.Context, folder string, limit int) ([]string, error) {
+	names, err := retry(ctx, func() (names []string, _ error) {
+		for it, err := range c.c.List(ctx, client.ListOptions{Prefix: folder, Delimiter: "/", KeysOnly: true, Limit: limit}) {
+			if err != nil {
+				return nil, err
+			}
+			names = append(names, it.Key)
+		}
+		return names, nil
+	})
+	if errors.Is(err, client.ErrForbidden) || errors.Is(err, api.ErrUpgradePending) || errors.Is(err, client.ErrInvalid) {
+		return nil, nil
+	}
+	return names, err
 }
 
 // Create implements liverestore.Cluster.

@@ -17,11 +17,12 @@ var errCut = errors.New("the connection was cut")
 
 // fakeCluster is a Cluster and an Overwriter in memory.
 type fakeCluster struct {
-	mu      sync.Mutex
-	items   map[string]Item
-	version uint64
-	written []string // the keys that the restore has written, in their order
-	commits []int    // how many of them each transaction has written
+	mu       sync.Mutex
+	items    map[string]Item
+	version  uint64
+	written  []string // the keys that the restore has written, in their order
+	commits  []int    // how many of them each transaction has written
+	listings int      // calls of Names
 	// beforeWrite runs with mu held. Its error fails the write.
 	beforeWrite func(key string) error
 }
@@ -95,6 +96,20 @@ func (c *fakeCluster) List(_ context.Context, _, start, end string) (page []Item
 		page = append(page, c.items[key])
 	}
 	return page, "", nil
+}
+
+func (c *fakeCluster) Names(_ context.Context, folder string, limit int) (names []string, _ error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.listings++
+	for key := range c.items {
+		if rest, ok := strings.CutPrefix(key, folder); ok {
+			names = append(names, folder+strings.SplitAfter(rest, "/")[0])
+		}
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	return names[:min(len(names), limit)], nil
 }
 
 // put writes an item and creates entries, all or nothing.

@@ -1,6 +1,6 @@
 // Package liverestore writes the keys of a backup into a cluster that is in use. It owns the rules for journals, which DESIGN.md
 // explains: a restore never lowers a counter, reports each journal that has two histories, leaves equal entries as they are, and writes
-// the journals after all other keys.
+// the journals after all other keys. Check refuses a restore that would make a consumer group repeat effects.
 //
 // A node and the command line both use it, each with a Cluster of its own. It reads no backup and verifies none. Its memory does not
 // grow with the number of keys.
@@ -19,7 +19,7 @@ type Item struct {
 	Value       []byte
 	ContentType string
 	TTL         time.Duration // left; 0 means no expiry
-	Version     uint64        // in the cluster; 0 if the key is absent there
+	Version     uint64        // 0 if the key is absent in the cluster; only Check uses that of the source
 }
 
 func (it *Item) size() uint64 { return uint64(len(it.Key) + len(it.Value)) }
@@ -38,6 +38,9 @@ type Cluster interface {
 	// List returns the first keys in [start, end) with their values, and the start of the next page, "" after the last one. All keys of
 	// the range begin with prefix, which has a tag.
 	List(ctx context.Context, prefix, start, end string) (page []Item, next string, err error)
+	// Names returns the first keys and folders directly below a folder, up to limit. The folder may be "". If the caller may not list it,
+	// it has none.
+	Names(ctx context.Context, folder string, limit int) ([]string, error)
 	// Create writes the items whose keys are absent. It may delay any write until the items end, and succeeds only when the cluster has
 	// acknowledged all. It returns its counts even after an error.
 	Create(ctx context.Context, items iter.Seq2[Item, error]) (Counts, error)
@@ -94,6 +97,8 @@ type restore struct {
 	Config
 	// postponed collects the journals until all other keys are restored. From then on it is nil. It changes only between rounds.
 	postponed *sorter
+	// folderKeys collects the folderKey of each consumer group during the first round.
+	folderKeys *sorter
 
 	mu     sync.Mutex // guards result
 	result Result
@@ -112,13 +117,21 @@ func Run(ctx context.Context, cfg Config, source iter.Seq2[Item, error]) (Result
 
 // restoreOthers restores all keys that belong to no journal. It returns the sorted records of the journals, nil if there are none.
 func (r *restore) restoreOthers(ctx context.Context, source iter.Seq2[Item, error]) (*spill, error) {
-	r.postponed = newSorter(&r.Config)
+	r.postponed, r.folderKeys = newSorter(&r.Config), newSorter(&r.Config)
+	defer r.folderKeys.close()
 	defer func() {
 		r.postponed.close()
 		r.postponed = nil
 	}()
 	sorted, err := r.runRound(ctx, func(ctx context.Context, rd *round) error { return rd.readSource(ctx, source) })
 	if err != nil {
+		return nil, err
+	}
+	if err := r.restoreSorted(ctx, sorted); err != nil {
+		return nil, err
+	}
+	// Workers handle no journal without a position while this key is gone. So it follows all positions and effects.
+	if sorted, err = r.folderKeys.finish(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.restoreSorted(ctx, sorted); err != nil {

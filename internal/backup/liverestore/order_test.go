@@ -131,3 +131,13 @@ func TestPositionsAreRestoredBeforeNumbers(t *testing.T) {
 		t.Errorf("written %q, want %q: %v", c.written, want, err)
 	}
 }
+
+// A running worker waits while the key of its folder is gone. If that came first, it would handle the journals that still exist again.
+func TestKeyOfAGroupsFolderFollowsPositionsAndEffects(t *testing.T) {
+	c := batchingCluster{newFakeCluster("")}
+	source := parse("at/group/journals=../ledger/ ledger/{7}=1 ledger/{7}#1=a at/{7}=1.311 points/{7}=60")
+	_, err := Run(t.Context(), Config{Cluster: c, Batcher: c, Workers: 4}, withoutErrors(source))
+	if want := []string{"at/{7}", "points/{7}", "at/group/journals", "ledger/{7}", entryKey("ledger/{7}", 1)}; err != nil || !slices.Equal(c.written, want) {
+		t.Errorf("written %q, want %q: %v", c.written, want, err)
+	}
+}

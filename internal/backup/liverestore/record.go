@@ -36,7 +36,7 @@ func compareRecords(a, b *record) int {
 // appendRecord encodes a record behind its length.
 func appendRecord(dst []byte, r *record) []byte {
 	start := len(dst)
-	dst = codec.AppendUvarints(binary.BigEndian.AppendUint32(dst, 0), uint64(r.number), uint64(r.TTL))
+	dst = codec.AppendUvarints(binary.BigEndian.AppendUint32(dst, 0), uint64(r.number), uint64(r.TTL), r.Version)
 	dst = codec.AppendBytes(codec.AppendBytes(dst, []byte(r.Key)), []byte(r.ContentType))
 	dst = append(dst, r.Value...)
 	binary.BigEndian.PutUint32(dst[start:], uint32(len(dst)-start-4))
@@ -68,7 +68,7 @@ func (r *recordReader) next() (rec record, err error) {
 	}
 	r.offset += int64(len(length) + len(encoded))
 	d := codec.NewDecoder(encoded)
-	rec.number, rec.TTL = int64(d.Uvarint()), time.Duration(d.Uvarint())
+	rec.number, rec.TTL, rec.Version = int64(d.Uvarint()), time.Duration(d.Uvarint()), d.Uvarint()
 	rec.Key, rec.ContentType = string(d.Bytes()), string(d.Bytes())
 	rec.Value = d.Rest
 	if d.Err != nil {

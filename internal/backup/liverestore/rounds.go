@@ -75,7 +75,7 @@ type round struct {
 func (r *restore) restoreSorted(ctx context.Context, sorted *spill) (err error) {
 	for d := 0; err == nil && sorted != nil; d++ {
 		input := sorted
-		sorted, err = r.runRound(ctx, func(ctx context.Context, rd *round) error { return rd.readSorted(ctx, input, d) })
+		sorted, err = r.runRound(ctx, func(ctx context.Context, rd *round) error { return rd.readSorted(ctx, input, d, rd.start) })
 		input.close()
 	}
 	return err
@@ -134,6 +134,9 @@ func (r *round) sendOrdinary(ctx context.Context, it Item) error {
 
 // start restores a group in the background, or postpones it.
 func (r *round) start(ctx context.Context, g *group) error {
+	if g.entries == nil && consumerOf(g.counter) != nil {
+		return r.sendOrdinary(ctx, *g.counter)
+	}
 	if r.postponed != nil && g.isWholeJournal() {
 		return r.postpone(g, g.last) // saves the requests of a comparison
 	}
@@ -186,6 +189,9 @@ func (r *round) readSource(ctx context.Context, source iter.Seq2[Item, error]) e
 
 // route keeps the keys that may belong to journals for the next round, and restores the others.
 func (r *round) route(ctx context.Context, it Item) error {
+	if consumerOf(&it) != nil {
+		return r.folderKeys.add(record{Item: it})
+	}
 	key, number := splitEntry(it.Key)
 	if number > 0 && number <= maxAppended && len(key) < r.sharedBytes() {
 		r.update(func(res *Result) { res.CounterOmitted = true })
@@ -226,8 +232,8 @@ func (r *restore) sharedBytes() int {
 	return len(r.Into)
 }
 
-// readSorted starts the groups of one depth, and keeps the deeper ones.
-func (r *round) readSorted(ctx context.Context, sorted *spill, maxDepth int) error {
+// readSorted calls start for the groups up to a depth, and keeps the deeper ones.
+func (r *round) readSorted(ctx context.Context, sorted *spill, maxDepth int, start func(context.Context, *group) error) error {
 	var g *group
 	var begin int64 // of the entries of g
 	var previous record
@@ -250,7 +256,7 @@ func (r *round) readSorted(ctx context.Context, sorted *spill, maxDepth int) err
 			continue
 		}
 		if g != nil && g.key != rec.journal() {
-			if err := r.start(ctx, g); err != nil {
+			if err := start(ctx, g); err != nil {
 				return err
 			}
 			g = nil
@@ -268,5 +274,5 @@ func (r *round) readSorted(ctx context.Context, sorted *spill, maxDepth int) err
 	if g == nil {
 		return nil
 	}
-	return r.start(ctx, g)
+	return start(ctx, g)
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 
@@ -33,11 +34,16 @@ func (c *emptyCluster) sample() {
 	}
 }
 
-func (*emptyCluster) Get(context.Context, string) (Item, error) { return Item{}, nil }
+func (c *emptyCluster) Get(context.Context, string) (Item, error) {
+	c.sample()
+	return Item{}, nil
+}
 
 func (*emptyCluster) List(_ context.Context, _, _, _ string) ([]Item, string, error) {
 	return nil, "", nil
 }
+
+func (*emptyCluster) Names(context.Context, string, int) ([]string, error) { return nil, nil }
 
 func (c *emptyCluster) Swap(_ context.Context, it Item, _ uint64, entries ...Item) (bool, error) {
 	_, previous := splitEntry(it.Key)
@@ -100,6 +106,25 @@ func testMemory(t *testing.T, n int) {
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 			t.Errorf("files are left: %v, %v", left, err)
 		}
+	}
+}
+
+// The prefix omits the positions of all journals.
+func TestMemoryOfTheCheckIsBounded(t *testing.T) {
+	tier.Long(t)
+	const journals = 200_000
+	c := &emptyCluster{}
+	backup := func(yield func(Item, error) bool) {
+		c.manyJournals(journals, 1)(yield)
+		for j := range journals {
+			yield(Item{Key: fmt.Sprintf("at/{%d}", j), Value: []byte("1.311")}, nil)
+			c.sample()
+		}
+		yield(Item{Key: "at/" + folderKey, Value: []byte("../shop/")}, nil)
+	}
+	err := Check(t.Context(), Config{Cluster: c, Workers: 64, TempDir: t.TempDir(), Prefix: "shop/", Into: "shop/"}, backup)
+	if t.Logf("at most %d MiB", c.peak>>20); c.peak > 24<<20 || !IsRefusal(err) || !strings.Contains(err.Error(), "in 200000 journals") {
+		t.Errorf("%d MiB were in use: %v", c.peak>>20, err)
 	}
 }
 

@@ -9,6 +9,7 @@ const (
 	V040   = "9239a88a" // 0.4.0, the last one without sorted sets, numbered databases and batches of transactions
 	V060   = "ad9cd391" // 0.6.0, the last one that restores journals as ordinary keys
 	V070   = "737f11c0" // 0.7.0, the last one without reports of consumer groups
+	V080   = "09748b19" // 0.8.0, the last one whose import checks no consumer groups
 	Latest = "09748b19"
 )
 

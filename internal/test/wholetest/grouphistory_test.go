@@ -183,6 +183,10 @@ func (h *groupHistory) trim(name string) {
 	if !opts.NoConsumers {
 		opts.Positions = []string{"a/at/", "b/at/"}
 	}
+	h.trimWith(name, opts)
+}
+
+func (h *groupHistory) trimWith(name string, opts client.TrimOptions) {
 	result, err := h.app.Trim(h.within(patience), "j/"+name, opts)
 	h.step("trim %s with %+v: %+v, %v", name, opts.Positions, result, err)
 	h.counts["trimmed"] += int(result.Deleted)
@@ -232,6 +236,10 @@ func (h *groupHistory) restore() {
 	if way == "overwriting" {
 		h.stopWorkers()
 		defer h.startWorkers("slow")
+	}
+	if way != "overwriting" {
+		_, err := h.app.Transact(h.within(patience), client.NewTxn().Delete("a/at/group/journals").Delete("b/at/group/journals"))
+		h.must(err)
 	}
 	inBackup := map[string]bool{}
 	for item, err := range archive.Items(bytes.NewReader(h.backups[n]), h.prefix, h.prefix) {

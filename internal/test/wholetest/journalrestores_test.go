@@ -294,19 +294,24 @@ func (h *journalHistory) restore() {
 }
 
 func (h *journalHistory) send(file []byte, prefix, way string) (restarted []string) {
+	restarted, err := h.trySend(file, prefix, way)
+	h.must(err)
+	return restarted
+}
+
+func (h *journalHistory) trySend(file []byte, prefix, way string) (restarted []string, _ error) {
 	ctx := h.within(patience)
 	if way == "by a node" {
 		done, err := h.c.ImportBackup(ctx, bytes.NewReader(file), prefix, "")
-		if h.must(err); done.Journals == nil {
-			return nil
+		if done.Journals == nil {
+			return nil, err
 		}
-		return done.Journals.Restarted
+		return done.Journals.Restarted, err
 	}
-	_, err := clientrestore.Run(ctx, h.c, archive.Items(bytes.NewReader(file), prefix, prefix), clientrestore.Options{
+	err := restoreAsTheCommand(ctx, h.c, file, clientrestore.Options{
 		Prefix: prefix, Into: prefix, Overwrite: way == "overwriting", Restarted: func(key string) { restarted = append(restarted, key) },
 	})
-	h.must(err)
-	return restarted
+	return restarted, err
 }
 
 func (h *journalHistory) checkRestored(key string, source, before journalState, named, overwrite bool) {

@@ -83,18 +83,18 @@ func (m move) admitBackup(ctx context.Context, c *client.Client, in io.Reader) (
 
 // admitMoment returns an error if a moment has keys that the cluster may not store yet.
 func (m move) admitMoment(ctx context.Context, c *client.Client, moment *archive.Moment) error {
-	return belowRedisLevel(ctx, c, func() error { return m.checkMerged(ctx, moment, m.selection().Check) })
+	return belowRedisLevel(ctx, c, func() error { return checkMerged(ctx, moment, m.prefix, m.selection().Check) })
 }
 
-// checkMerged calls check with a moment as a backup.
-func (m move) checkMerged(ctx context.Context, moment *archive.Moment, check func(backup io.Reader) error) error {
+// checkMerged calls check with a backup of the keys of a moment that have a prefix.
+func checkMerged(ctx context.Context, moment *archive.Moment, prefix string, check func(backup io.Reader) error) error {
 	backup, w := io.Pipe()
 	checked := make(chan error, 1)
 	go func() {
 		checked <- check(backup)
 		_ = backup.Close() // ends the merge
 	}()
-	_, err := moment.Write(ctx, w, m.prefix, nil)
+	_, err := moment.Write(ctx, w, prefix, nil)
 	w.CloseWithError(err)
 	return <-checked
 }

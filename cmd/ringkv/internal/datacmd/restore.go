@@ -46,6 +46,10 @@ It restores journals after all other keys, so positions and effects come first.
 Before --overwrite, stop the workers of consumer groups: a position and its
 effect are rolled back at different times.
 
+If it can see that a consumer group would repeat effects, it writes nothing, and
+says what to do instead. For example, the prefix may cover deleted journals but
+omit their positions. --allow-repeats restores anyway.
+
 --database N does the same for the keys of one Redis database, for example to
 undo a FLUSHDB. Database 0 contains all keys that are in no other database.
 --prefix and --into then name prefixes within that database. --all-keys selects
@@ -94,6 +98,9 @@ func (a *app) restoreCommand() *cobra.Command {
 			if move.overwrite && !move.isPartial() {
 				return cli.UsageError(cmd, errors.New("--overwrite needs --prefix, --into, --database or --all-keys: without them, a restore needs an empty cluster"))
 			}
+			if move.allowRepeats && !move.isPartial() {
+				return cli.UsageError(cmd, errors.New("--allow-repeats needs --prefix, --into, --database or --all-keys: an empty cluster has no consumer groups"))
+			}
 			if move.overwrite {
 				a.Warn(stopWorkersWarning) // before the source is verified, which leaves time for Ctrl-C
 			}
@@ -111,6 +118,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	cmd.Flags().StringVar(&move.prefix, "prefix", "", "add only the keys with this prefix to the existing data")
 	cmd.Flags().StringVar(&move.into, "into", "", "prefix that replaces --prefix (default: the same)")
 	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into, --database or --all-keys, also replace keys that exist; stop consumer groups first")
+	cmd.Flags().BoolVar(&move.allowRepeats, "allow-repeats", false, "restore even if a consumer group would repeat effects")
 	cmd.Flags().IntVar(&database, "database", 0, "add only the keys of this Redis database, 0 to 15, to the existing data")
 	cmd.Flags().BoolVar(&move.allKeys, "all-keys", false, "add the keys of all Redis databases to the existing data")
 	cmd.Flags().BoolVar(&move.keepTTL, "keep-ttl", false, "use the TTLs of the restore point, even for keys that have expired since")
@@ -158,9 +166,10 @@ type move struct {
 	database0    bool // only keys of Redis database 0, which no prefix selects
 	overwrite    bool
 	keepTTL      bool
+	allowRepeats bool // the flag is set, or the command has checked the consumer groups
 
 	backupPrefix string                // with which the backup was taken
-	olderNodes   bool                  // the import of a node may lack the rules for journals
+	olderNodes   bool                  // the import of a node may lack the rules for journals and consumer groups
 	unreadable   func(key string) bool // reports the keys that the token may not read; may be nil
 }
 
@@ -200,7 +209,7 @@ func (m *move) checkNodes(ctx context.Context, c *client.Client) error {
 	}
 	cluster, err := c.Cluster(ctx)
 	upgrade := cli.UpgradeOf(&cluster)
-	m.olderNodes = max(upgrade.Level, upgrade.Next) < uint32(feature.JournalsLast)
+	m.olderNodes = max(upgrade.Level, upgrade.Next) < uint32(feature.CheckedImports)
 	return err
 }
 
@@ -256,6 +265,11 @@ func (a *app) restoreVerified(ctx context.Context, c *client.Client, in io.Reade
 		if err := a.checkRestoreRights(ctx, c, &m, readFile); err != nil {
 			return err
 		}
+		if m.writesItems() { // otherwise the node checks the same file
+			if err := m.checkGroups(ctx, c, readFile); err != nil {
+				return err
+			}
+		}
 	}
 	backup, release, err := m.admitBackup(ctx, c, in)
 	defer release()
@@ -297,11 +311,15 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	if err := m.checkNodes(ctx, c); err != nil {
 		return m.adviseMoment(err, f.at, moment)
 	}
-	readMoment := func(check func(io.Reader) error) error { return m.checkMerged(ctx, moment, check) }
+	readMoment := func(check func(io.Reader) error) error { return checkMerged(ctx, moment, m.prefix, check) }
 	if err := a.checkRestoreRights(ctx, c, &m, readMoment); err != nil {
 		return m.adviseMoment(err, f.at, moment)
 	}
 	if err := m.admitMoment(ctx, c, moment); err != nil {
+		return m.adviseMoment(err, f.at, moment)
+	}
+	readAll := func(check func(io.Reader) error) error { return checkMerged(ctx, moment, "", check) }
+	if err := m.checkGroups(ctx, c, readAll); err != nil { // a node gets only the keys with the prefix, so it cannot see the other positions
 		return m.adviseMoment(err, f.at, moment)
 	}
 	var written archive.Contents
@@ -363,7 +381,7 @@ func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, repo
 	case m.writesItems():
 		return m.writeItems(ctx, c, backup, report)
 	case m.isPartial():
-		done, err := c.ImportBackup(ctx, backup, m.prefix, m.into)
+		done, err := c.ImportBackupWith(ctx, backup, client.ImportBackupOptions{Prefix: m.prefix, Into: m.into, AllowRepeats: m.allowRepeats})
 		report.addf("restored %s; %d existed and were left as they are", contents(done.Keys, done.Bytes), done.Skipped)
 		report.addJournals(done.Journals)
 		return err
@@ -373,17 +391,49 @@ func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, repo
 	return err
 }
 
-func (m move) writeItems(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
-	done, err := clientrestore.Run(ctx, c, m.items(backup), clientrestore.Options{
-		Prefix: m.prefix, Into: cmp.Or(m.into, m.prefix), BackupPrefix: m.backupPrefix, Overwrite: m.overwrite, Restarted: report.name,
-		Unreadable: m.unreadable,
-	})
-	if errors.Is(err, liverestore.ErrTempFile) {
-		err = fmt.Errorf("%w; set TMPDIR to a directory with enough space", err)
+// checkGroups returns an error if a restore into a live cluster would make a consumer group repeat effects. readBackup must call its
+// argument with all keys of the backup, and return its result.
+func (m *move) checkGroups(ctx context.Context, c *client.Client, readBackup func(func(io.Reader) error) error) error {
+	if !m.isPartial() || m.allowRepeats {
+		return nil
 	}
+	whole := move{database0: m.database0}
+	err := clientrestore.Check(ctx, c, func(yield func(client.Item, error) bool) {
+		_ = readBackup(func(backup io.Reader) error { // the items include any error of reading
+			whole.items(backup)(yield)
+			return nil
+		})
+	}, m.options())
+	switch {
+	case errors.Is(err, api.ErrForbidden):
+		return fmt.Errorf("nothing was restored: %w\nUse a token that may read the group's positions and journals. %s", err, liverestore.Override)
+	case err != nil && !liverestore.IsRefusal(err):
+		return fmt.Errorf("%w\nNothing was restored", adviseTempDir(err))
+	}
+	m.allowRepeats = true
+	return err
+}
+
+func (m move) options() clientrestore.Options {
+	return clientrestore.Options{
+		Prefix: m.prefix, Into: cmp.Or(m.into, m.prefix), BackupPrefix: m.backupPrefix, Overwrite: m.overwrite, Unreadable: m.unreadable,
+	}
+}
+
+func adviseTempDir(err error) error {
+	if errors.Is(err, liverestore.ErrTempFile) {
+		return fmt.Errorf("%w; set TMPDIR to a directory with enough space", err)
+	}
+	return err
+}
+
+func (m move) writeItems(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
+	options := m.options()
+	options.Restarted = report.name
+	done, err := clientrestore.Run(ctx, c, m.items(backup), options)
 	switch {
 	case err != nil:
-		return report.interrupted(fmt.Errorf("%d keys were restored; run the command again, which is safe: %w", done.Keys, err))
+		return report.interrupted(fmt.Errorf("%d keys were restored; run the command again, which is safe: %w", done.Keys, adviseTempDir(err)))
 	case !m.overwrite:
 		report.addf("restored %d keys; %d existed and were left as they are", done.Keys, done.Skipped)
 	case done.Skipped > 0:
