@@ -330,7 +330,7 @@ func (h *journalHistory) checkRestored(key string, source, before journalState, 
 		counter = max(source.highest(), before.highest())
 		for n, it := range source.entries {
 			if !fits(n) {
-				want[n] = it // without a version
+				want[n] = client.Item{Value: it.Value} // with any version
 			}
 		}
 	}
