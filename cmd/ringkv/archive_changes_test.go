@@ -225,6 +225,18 @@ var feedCases = map[string]func(a *testArchive){
 		a.hasPoints(a.start("changes", "--since", "2", "--initial").exits(cli.ExitCondition, "full backup"), "reset 2 3")
 		a.start("changes", "--since", "6").exits(cli.ExitError, a.names[3])
 	},
+	"lost number": func(a *testArchive) {
+		a.Remove(a.names[2])
+		a.start("changes", "--since", "5", "--initial").exits(cli.ExitCondition, "gap between number 5 and the archive's next restore point")
+		a.addGap()
+		for _, name := range slices.Delete(a.names, 2, 3) {
+			a.Remove(name)
+		}
+		const gap = "gap between number 5 and 2030-01-31T00:00:08.000Z (number 7)"
+		a.hasPoints(a.start("changes", "--since", "5").exits(cli.ExitCondition, gap, "--initial"), "")
+		a.hasPoints(a.start("changes", "--since", "5", "--initial").exits(cli.ExitOK, gap), "reset 7 8")
+		a.start("changes", "--since", "9").exits(cli.ExitError, "no file has the number 9")
+	},
 	"pruned cursor": func(a *testArchive) {
 		cursor := a.cursorAt("6")
 		a.addGap()

@@ -79,7 +79,7 @@ var emptyFlags = map[string]struct {
 	"archive extract": {args: "ARCHIVE - --at=latest", refused: "at key-file"},
 	"standby":         {},
 	"standby run":     {args: "ARCHIVE", refused: "max-lag key-file node" + credentialFlags},
-	"standby promote": {args: "ARCHIVE", refused: "planned yes dry-run force without-archive json key-file node" + credentialFlags},
+	"standby promote": {args: "ARCHIVE", refused: "planned requested-at yes dry-run force without-archive json key-file node" + credentialFlags},
 	"archive forget":  {args: "default", refused: clientFlags + credentialFlags},
 	"token":           {},
 	"token create": {

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +25,54 @@ func TestPromotionRunsOnlyOnRequest(t *testing.T) {
 	if job.BackoffLimit == nil || *job.BackoffLimit != 0 || job.Template.Spec.RestartPolicy != core.RestartPolicyNever {
 		t.Errorf("a failed promotion is retried: backoffLimit %v, restartPolicy %s", job.BackoffLimit, job.Template.Spec.RestartPolicy)
 	}
+	if job.ActiveDeadlineSeconds != nil || job.Template.Spec.ActiveDeadlineSeconds != nil {
+		t.Error("a deadline could end every attempt to promote a large standby")
+	}
+}
+
+// promotionGuides have the commands for the Job.
+var promotionGuides = []string{"../../docs/standby.md", "../../deploy/kubernetes/standby/kustomization.yaml"}
+
+// findInGuide returns the first group of each match of a pattern. There must be one.
+func findInGuide(t *testing.T, guide, pattern string) (found []string) {
+	text, err := os.ReadFile(guide)
+	for _, match := range regexp.MustCompile(pattern).FindAllSubmatch(text, -1) {
+		found = append(found, string(match[1]))
+	}
+	if len(found) == 0 {
+		t.Fatalf("%s has no %s: %v", guide, pattern, err)
+	}
+	return found
+}
+
+// "kubectl create job --from" makes the CronJob the owner of the Job, whose log has the number of the restore point.
+func TestCleanUpKeepsTheLogOfThePromotion(t *testing.T) {
+	for _, guide := range promotionGuides {
+		for _, command := range findInGuide(t, guide, "(kubectl delete [^`\n]*cronjob[^`\n]*)") {
+			if command != "kubectl delete cronjob/ringkv-promote --cascade=orphan" {
+				t.Errorf("%s: %q deletes the Job too, or keeps the follower", guide, command)
+			}
+		}
+	}
+}
+
+// requested returns the variables that the guides set for a failover, with the changes.
+func requested(t *testing.T, changes ...string) map[string]string {
+	const pattern = `kubectl set env --local -f - -o yaml (.*) \| kubectl create`
+	words := findInGuide(t, promotionGuides[0], pattern)[0]
+	if other := findInGuide(t, promotionGuides[1], pattern)[0]; other != words {
+		t.Errorf("the guides set %q and %q", words, other)
+	}
+	out, err := exec.Command("sh", "-c", "echo "+words).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	set := make(map[string]string)
+	for _, word := range append(strings.Fields(string(out)), changes...) {
+		name, value, _ := strings.Cut(word, "=")
+		set[name] = value
+	}
+	return set
 }
 
 // TestPromotionIsLikeTheFollower shows that the Job has the follower's image, secrets, nodes and limits, and labels of its own.
@@ -66,17 +115,27 @@ func TestPromotion(t *testing.T) {
 		name, target string
 		set          func() map[string]string
 	}{
-		{"failover", target, func() map[string]string { return map[string]string{"MODE": "--yes"} }},
-		{"forced", t.TempDir(), func() map[string]string { return map[string]string{"MODE": "--yes", "FORCE": "true"} }},
-		{"without archive", lost, func() map[string]string { return map[string]string{"MODE": "--yes", "FROM": "--without-archive"} }},
-		{"switchover", target, func() map[string]string { return map[string]string{"MODE": "--planned=" + source.await("", "suspend")} }},
+		{"failover", target, func() map[string]string { return requested(t) }},
+		{"forced", t.TempDir(), func() map[string]string { return requested(t, "FORCE=true") }},
+		{"without archive", lost, func() map[string]string { return requested(t, "FROM=--without-archive") }},
+		{"switchover", target, func() map[string]string { return requested(t, "MODE=--planned="+source.await("", "suspend")) }},
 	} {
 		standby := c.startSite(2 + i)
 		stop := standby.background(standby.container(follower, target, nil))
 		standby.await("standby: its data", "status")
 		stop()
-		if out, err := standby.container(job, target, nil).CombinedOutput(); err != nil || !strings.Contains(string(out), "dry run") {
-			t.Fatalf("the unchanged Job: %v\n%s", err, out)
+		for _, try := range []struct {
+			name, says string
+			set        map[string]string
+		}{
+			{"the unchanged Job", "dry run", nil},
+			{"the check before a switchover", "dry run", requested(t, "MODE=--planned=next", "DRY_RUN=true")},
+			{"a pod that was pending", "promoted nothing", requested(t, "REQUESTED_AT="+time.Now().Add(-3*time.Hour).Format(time.RFC3339))},
+			{"a Job without its time", "promoted nothing", map[string]string{"MODE": "--yes"}},
+		} {
+			if out, err := standby.container(job, target, try.set).CombinedOutput(); (err == nil) != (try.says == "dry run") || !strings.Contains(string(out), try.says) {
+				t.Fatalf("%s: %v\n%s", try.name, err, out)
+			}
 		}
 		if out, err := standby.container(job, way.target, way.set()).CombinedOutput(); err != nil || !strings.Contains(string(out), "promoted with") {
 			t.Fatalf("%s: %v\n%s", way.name, err, out)

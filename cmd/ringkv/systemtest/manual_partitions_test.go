@@ -2,9 +2,10 @@ package systemtest
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -12,43 +13,81 @@ import (
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
-// testPartitionsGuide follows the guide from three nodes with one partition. A machine is a directory, a host name and some loopback
-// ports. A block with $ip runs on each machine.
+// testPartitionsGuide follows the guide from three nodes with one partition, which have an archiver already. A machine is a directory, a
+// name and some loopback ports.
 func testPartitionsGuide(t *testing.T) {
 	old, c := fleet.StartCluster(t, 3, "--partitions", "1")
 	if _, err := c.Put(t.Context(), "greeting", []byte("hello")); err != nil {
 		t.Fatal(err)
 	}
+	offSite := old.NewArchiver(t.TempDir(), "")
+	offSite.Start()
+	offSite.AwaitMoment(c)
 	var actual []string
 	for i, node := range old.Nodes {
 		actual = append(actual, fmt.Sprintf("10.0.0.%d:8080", i+1), node.HTTP)
-		for j, addr := range freeport.ForTest(t, 3) {
-			actual = append(actual, fmt.Sprintf("10.0.0.%d:%d", i+1, [...]int{9080, 8947, 8946}[j]), addr)
+		for j, addr := range freeport.ForTest(t, 4) {
+			actual = append(actual, fmt.Sprintf("10.0.0.%d:%d", i+1, [...]int{9080, 8947, 8946, 6380}[j]), addr)
 		}
 	}
-	env := append(os.Environ(), "PATH="+filepath.Dir(fleet.Binary(t))+":"+os.Getenv("PATH"), "RINGKV_SECRET_FILE="+fleet.SecretFile())
-	var machines []*manualCluster
-	for _, node := range old.Nodes {
-		machines = append(machines, &manualCluster{dir: t.TempDir(), actual: actual, env: append(slices.Clone(env), "RINGKV_NAME="+node.Name)})
-	}
-
 	_, guide, _ := strings.Cut(readFile(t, standbyGuide), partitionsGuide)
+	var m *manualCluster
+	for i := range old.Nodes {
+		m = &manualCluster{dir: t.TempDir(), actual: actual, env: securedEnv(t)}
+		m.startSecondService(t, guide, i+1)
+	}
 	for _, block := range blocks(guide, "console") {
-		on := machines[:1]
-		if strings.Contains(block, "$ip") {
-			on = machines
-		}
-		for i, m := range on {
-			block := strings.ReplaceAll(block, "$ip", fmt.Sprint("10.0.0.", i+1))
-			if strings.Contains(m.adapt(block), "10.0.0.") { // it would reach somebody else's machine
-				t.Fatalf("an address is none of this test's:\n%s", m.adapt(block))
-			}
-			m.runConsole(t, block)
-		}
+		m.runConsole(t, m.onLoopback(t, block))
 	}
 
 	for _, node := range old.Nodes {
 		node.Kill()
 	}
-	machines[2].runConsole(t, "$ ringkv get greeting --node 10.0.0.3:9080\nhello")
+	m.runConsole(t, "$ ringkv get greeting --node 10.0.0.3:9080\nhello")
+	redis, err := net.Dial("tcp", m.adapt("10.0.0.3:6380"))
+	if err != nil {
+		t.Fatalf("the new node has no Redis port: %v", err)
+	}
+	_ = redis.Close()
+}
+
+// securedEnv returns the environment of an operator who has the secret.
+func securedEnv(t *testing.T) []string {
+	return append(os.Environ(), "PATH="+filepath.Dir(fleet.Binary(t))+":"+os.Getenv("PATH"), "RINGKV_SECRET_FILE="+fleet.SecretFile())
+}
+
+// onLoopback returns a text of the guide with the addresses of this test. Any other would reach somebody else's machine.
+func (m *manualCluster) onLoopback(t *testing.T, text string) string {
+	text = m.adapt(text)
+	if strings.Contains(text, "10.0.0.") {
+		t.Fatalf("an address is none of this test's:\n%s", text)
+	}
+	return text
+}
+
+// startSecondService writes the guide's settings and unit for the machine with a number. Then it does what systemd would do.
+func (m *manualCluster) startSecondService(t *testing.T, guide string, number int) {
+	settings := regexp.MustCompile(`(?m)^(\w+): 10.0.0.1:`).ReplaceAllString(blocks(guide, "yaml")[0], fmt.Sprintf("$1: 10.0.0.%d:", number))
+	settings = strings.Replace(settings, "name: n1", fmt.Sprint("name: n", number), 1)
+	inDir := strings.NewReplacer("/etc/ringkv/", m.dir+"/", "/var/lib/", m.dir+"/", "/etc/systemd/system/", m.dir+"/",
+		"/usr/lib/systemd/system/", m.dir+"/", "/usr/bin/", "")
+	for name, text := range map[string]string{
+		"ringkv-64.yaml": inDir.Replace(m.onLoopback(t, settings)), "ringkv.service": readFile(t, "deploy/systemd/ringkv.service"),
+	} {
+		if err := os.WriteFile(filepath.Join(m.dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	script, service, _ := strings.Cut(blocks(guide, "sh")[0], "systemctl enable --now ")
+	unit, exitCode := m.shell(t, inDir.Replace(script)+"cat "+strings.TrimSpace(service)+".service", nil)
+	value := func(key string) string {
+		_, rest, _ := strings.Cut(unit, "\n"+key+"=")
+		line, _, _ := strings.Cut(rest, "\n")
+		return line
+	}
+	writable := "/var/lib/" + value("StateDirectory")
+	if exitCode != 0 || !strings.Contains(settings, "data-dir: "+writable+"\n") || value("WorkingDirectory") != writable {
+		t.Fatalf("the service cannot write to its data directory:\n%s", unit)
+	}
+	m.background(t, inDir.Replace(value("ExecStart")))
 }

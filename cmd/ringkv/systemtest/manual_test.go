@@ -146,8 +146,9 @@ func startManualCluster(t *testing.T) *manualCluster {
 		nodes = append(nodes, fmt.Sprintf("127.0.0.1:%d", httpPort+i))
 		m.actual = append(m.actual, fmt.Sprintf("127.0.0.1:%d", 8081+i), nodes[i], fmt.Sprint("-p ", 6381+i), fmt.Sprint("-p ", redisPort+i))
 	}
-	for i, addr := range freeport.ForTest(t, 3) { // of the standby
-		m.actual = append(m.actual, [...]string{"127.0.0.1:9081", "127.0.0.1:9101", "127.0.0.1:9201"}[i], addr)
+	standbys := []string{"9081", "9101", "9201", "7081", "7101", "7201"} // the ports of the standby, and of the one for the way back
+	for i, addr := range freeport.ForTest(t, len(standbys)) {
+		m.actual = append(m.actual, "127.0.0.1:"+standbys[i], addr)
 	}
 	python, err := filepath.Abs(checkout + "/api/python")
 	bin := t.TempDir()
@@ -202,7 +203,7 @@ func (m *manualCluster) runConsole(t *testing.T, block string) {
 			m.background(t, strings.TrimSuffix(command, " &"))
 		case command == "echo $?":
 			got, exitCode = strconv.Itoa(exitCode), 0
-		case strings.HasPrefix(command, "ringkv status"): // it takes the nodes some seconds to notice a change
+		case strings.HasPrefix(command, "ringkv status"), strings.HasPrefix(command, "ringkv archive status"): // a change takes some seconds
 			for start := time.Now(); !sameOutput(want, got) && time.Since(start) < fleet.Patience; {
 				got, exitCode = m.shell(t, command, nil)
 			}

@@ -140,6 +140,11 @@ func TestStandbyCommands(t *testing.T) {
 	expect(f, "", 1, "nothing was promoted", "standby", "promote", dir)
 	expect(f, "no\n", 1, "Are all clients of the source stopped?", "standby", "promote", dir)
 	expect(f, "", 0, "can be promoted", "standby", "promote", dir, "--dry-run")
+	expect(f, "", 2, "needs --dry-run", "standby", "promote", dir, "--planned", "next")
+	expect(f, "", 2, "--requested-at", "standby", "promote", dir, "--yes", "--requested-at", "soon")
+	for _, distance := range []time.Duration{-11 * time.Minute, time.Hour} {
+		expect(f, "", 2, "has promoted nothing", "standby", "promote", dir, "--yes", "--requested-at", time.Now().Add(distance).Format(time.RFC3339))
+	}
 
 	addStrayKey(t, standby)
 	expect(f, "", 4, "--force", "standby", "promote", dir, "--yes")

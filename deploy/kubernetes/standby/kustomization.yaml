@@ -10,16 +10,18 @@
 # A Job promotes, so the follower need not run. To fail over, stop the source's clients, and run:
 #
 #   kubectl create job promote-1 --from cronjob/ringkv-promote --dry-run=client -o yaml |
-#     kubectl set env --local -f - -o yaml MODE=--yes | kubectl create -f -
-#   kubectl logs -f job/promote-1
+#     kubectl set env --local -f - -o yaml MODE=--yes REQUESTED_AT="$(date -u +%FT%TZ)" | kubectl create -f -
+#   kubectl logs -f job/promote-1 | tee promote-1.log
 #
 # promote.yaml has the other variables. A failed Job is not retried: create another one, with a new name. After the promotion, replace this
-# component by archiver, with its secrets and a new target, and run:
+# component by archiver, with its secrets and a new target, and run these commands. The CronJob owns the Jobs, so --cascade=orphan keeps
+# their logs:
 #
-#   kubectl delete deployment/ringkv-standby cronjob/ringkv-promote
+#   kubectl delete deployment/ringkv-standby
+#   kubectl delete cronjob/ringkv-promote --cascade=orphan
 #
-# Kubernetes restarts the follower after any exit, and it would load an emptied cluster again. So before "ringkv restore --undo", run this,
-# and wait until its pod is gone:
+# "ringkv restore --undo" deletes the standby's keys, so use it only while the source runs. Kubernetes restarts the follower after any
+# exit, and it would load an emptied cluster again. So run this first, and wait until its pod is gone:
 #
 #   kubectl scale deployment ringkv-standby --replicas 0
 apiVersion: kustomize.config.k8s.io/v1alpha1

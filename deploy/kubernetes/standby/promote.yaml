@@ -14,6 +14,8 @@ spec:
     spec:
       # A retry could promote after the operator has given up, and has returned to the source.
       backoffLimit: 0
+      # There is no activeDeadlineSeconds: the time for loading grows with the data, and a deadline could end every attempt inside a
+      # restore point. REQUESTED_AT keeps a pod that was pending from promoting late.
       template:
         metadata:
           labels:
@@ -32,7 +34,7 @@ spec:
           containers:
           - name: promote
             image: ringkv
-            args: [standby, promote, $(FROM), $(MODE), --force=$(FORCE)]
+            args: [standby, promote, $(FROM), --dry-run=$(DRY_RUN), $(MODE), --force=$(FORCE), --requested-at=$(REQUESTED_AT)]
             envFrom:
             - secretRef:
                 name: ringkv-standby
@@ -41,6 +43,10 @@ spec:
               value: $(STANDBY_TARGET)
             - name: MODE # --yes for a failover, because a Job has no terminal; --planned=ID for a switchover
               value: --dry-run
+            - name: DRY_RUN # true makes any MODE a dry run, such as --planned=next
+              value: "false"
+            - name: REQUESTED_AT # when you created the Job; a pod that starts more than 10 minutes later promotes nothing
+              value: "1970-01-01T00:00:00Z"
             - name: FORCE
               value: "false"
             - name: RINGKV_NODES

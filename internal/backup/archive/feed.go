@@ -38,7 +38,12 @@ func (e *GapError) Error() string {
 	return fmt.Sprintf("gap between %s and %s: %s", describe(e.From), to, e.Reason)
 }
 
-func describe(f File) string { return fmt.Sprintf("%s (number %d)", FormatTime(f.Time), f.Number) }
+func describe(f File) string {
+	if f.Time.IsZero() {
+		return fmt.Sprint("number ", f.Number)
+	}
+	return fmt.Sprintf("%s (number %d)", FormatTime(f.Time), f.Number)
+}
 
 // Query selects restore points and keys. Its zero value starts and ends at the latest restore point.
 type Query struct {

@@ -93,6 +93,12 @@ func (f *feed) findSince(last int) (int, error) {
 			return i, nil
 		}
 	}
+	if i, gap := f.gapAtSince(); gap != nil && (!f.Initial || i == none) {
+		return none, fmt.Errorf("--since: %w", gap)
+	} else if gap != nil {
+		f.warn(gap)
+		return i, nil
+	}
 	if f.Since != nil {
 		return f.find("--since", *f.Since)
 	}
@@ -101,6 +107,27 @@ func (f *feed) findSince(last int) (int, error) {
 		err = waitError{err} // the next full backup makes the latest file a restore point
 	}
 	return i, err
+}
+
+// gapAtSince returns a gap if --since is a number that the archive has lost, and the first restore point after it, which may be none. The
+// standby of a deleted archive has such a number. Within a span, a number without a file is only mistyped.
+func (f *feed) gapAtSince() (next int, _ *GapError) {
+	if f.Since == nil || f.Since.number == nil || f.isHistory {
+		return none, nil
+	}
+	c, n := f.archive.Catalog, *f.Since.number
+	i := slices.IndexFunc(c.files, func(file File) bool { return file.Number >= n })
+	if i == none || c.files[i].Number == n || c.links[i].continues {
+		return none, nil
+	}
+	gap := &GapError{From: File{Number: n}, Reason: "the archive has no file with that number, and has lost the changes in between"}
+	for ; i < len(c.files); i++ {
+		if c.restorable(i) {
+			gap.To = c.files[i]
+			return i, gap
+		}
+	}
+	return none, gap
 }
 
 // find selects a restore point as a restore does, after Resolve.

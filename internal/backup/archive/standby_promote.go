@@ -27,6 +27,8 @@ type PromoteOptions struct {
 	Planned string // the ID of a suspension that the newest restore point must carry; "" for a failover
 	DryRun  bool   // load the remaining steps and make all checks, but do not promote
 	Force   bool   // promote even if the counts differ; in a failover, even if the archive is damaged or lost
+	// BeforeSwitchover makes a DryRun without Planned also check that a suspension would arrive, and refuse what only a failover accepts.
+	BeforeSwitchover bool
 	// WithoutArchive promotes the standby as it is. It needs no Target, and excludes Planned.
 	WithoutArchive bool
 	// Confirm, if set, is called after all checks. An error ends the command before the seal. The promotion may take a later restore point.
@@ -106,6 +108,10 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	}
 	request, err := p.prepare(ctx)
 	switch {
+	case p.BeforeSwitchover:
+		if err == nil {
+			err = p.checkSwitchover()
+		}
 	case err == nil:
 	case !already:
 		request, err = p.afterFailure(ctx, err)
@@ -117,7 +123,7 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	}
 	at, _ := p.feed.current()
 	result := Promoted{At: p.applied().file, Suspension: at.suspension, Keys: request.Keys, FirstVersion: p.state.FirstVersion, Already: already}
-	result.Age = max(time.Since(p.state.Applied.Time), time.Duration(p.state.AgeMs)*time.Millisecond)
+	result.Age = p.age()
 	if already {
 		return result, nil
 	}
@@ -126,6 +132,25 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	}
 	result.FirstVersion, err = p.seal(ctx, request)
 	return result, err
+}
+
+// age returns the age of the standby's restore point, and at least the time since it was loaded.
+func (p *promoter) age() time.Duration {
+	return max(time.Since(p.state.Applied.Time), time.Duration(p.state.AgeMs)*time.Millisecond)
+}
+
+// checkSwitchover returns why a switchover would not complete, although a failover would. The standby has the newest restore point.
+func (p *promoter) checkSwitchover() error {
+	switch {
+	case p.state.State != api.StandbyFollowing:
+		return fmt.Errorf("%w any more, because its promotion has begun: check --node", ErrNoStandby)
+	case p.feed.end > 0:
+		return fmt.Errorf("%w, so no suspension would reach it. Check TARGET", ErrEnded)
+	case p.age() > p.feed.maxLag:
+		return fmt.Errorf("the archive's newest restore point is %v old, which exceeds its --max-lag of %v. A switchover would wait for the archiver "+
+			"while no site serves clients. Start the archiver, or fix what it logs", p.age().Round(time.Second), p.feed.maxLag)
+	}
+	return nil
 }
 
 // prepare brings the standby to the newest restore point, unless it is sealed. It returns what the promotion needs of that restore point.

@@ -138,3 +138,25 @@ func TestReportFollowsAnUnreachableArchive(t *testing.T) {
 		s.wantProblem("after the next step", "")
 	})
 }
+
+// A failover needs no archiver, but a switchover would wait for it while no site serves clients.
+func TestDryRunBeforeASwitchoverNeedsACurrentArchive(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		opts := archive.PromoteOptions{DryRun: true, BeforeSwitchover: true}
+		w.stop()
+		w.MaxLag = 10 * time.Minute
+		w.start()
+		w.work(2)
+		w.stop()
+		w.pass(w.MaxLag / 2)
+		if _, err := s.promote(opts); err != nil || s.status.State != api.StandbyFollowing {
+			t.Fatalf("within --max-lag the standby is %s: %v", s.status.State, err)
+		}
+		w.pass(w.MaxLag)
+		s.promotionFails(opts, nil, "Start the archiver")
+		s.promotesToLatest(archive.PromoteOptions{})
+		if _, err := s.promote(opts); !errors.Is(err, archive.ErrNoStandby) {
+			t.Errorf("after the promotion: %v", err)
+		}
+	})
+}

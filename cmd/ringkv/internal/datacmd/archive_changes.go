@@ -39,8 +39,9 @@ but only the last value of each key. Lines may repeat an unchanged key.
 
 ` + restorePointHelp + `
 
-Exit code 4 at a gap in the archive, unless --initial is given. With --follow,
-Ctrl-C and SIGTERM end the command with 0.
+Exit code 4 at a gap in the archive, unless --initial is given. A number in
+--since whose file is lost is a gap too. With --follow, Ctrl-C and SIGTERM end
+the command with 0.
 
 ` + targetHelp,
 		Example: cli.Examples("ringkv archive changes /mnt/safe/ringkv --prefix acct/ --initial --follow",

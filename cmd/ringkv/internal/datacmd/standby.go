@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/backup/archive"
 	"github.com/ringkv/ringkv/internal/backup/standby"
+	"github.com/ringkv/ringkv/internal/timetext"
 )
 
 func (a *app) standbyCommand() *cobra.Command {
@@ -106,9 +107,14 @@ interrupted, run it again.
 In a failover, the writes after the newest restore point are lost. Nothing stops
 the source, so the command asks whether its clients are stopped.
 
-In a switchover, run "ringkv suspend" at the source, and give its ID to
---planned. The command waits until the archive has all writes. Never resume the
-source after that.
+Before a switchover, run the command with "--planned next --dry-run" while the
+source still serves. That also checks that the archive is current. Then run
+"ringkv suspend" at the source, and give its ID to --planned. The command waits
+until the archive has all writes. Never resume the source after that.
+
+--requested-at is for a scheduler that may start the command late, when the
+source has returned. Give it the time of your decision. The command then refuses
+to begin more than 10 minutes later, but does not limit its own duration.
 
 The exit code is 4 if the standby differs from its restore point in the number
 or size of its keys, or if the archive no longer has that restore point.
@@ -123,58 +129,101 @@ No flag promotes a restore point that is half loaded. If the archive is lost,
 
 ` + targetHelp
 
+const (
+	// nextSuspension stands for the ID of a suspension that has not begun.
+	nextSuspension = "next"
+	// maxStartDelay is how long after --requested-at a promotion may begin. It covers the pull of an image, and no work of the promotion.
+	maxStartDelay = 10 * time.Minute
+)
+
+// promoteFlags are the flags of "standby promote".
+type promoteFlags struct {
+	archiveFlags
+	archive.PromoteOptions
+	yes         bool
+	requestedAt string
+}
+
+// check returns the usage error of the flags, and completes the options.
+func (f *promoteFlags) check(hasTarget, planned bool) error {
+	f.Planned = strings.TrimSpace(f.Planned)
+	switch {
+	case f.WithoutArchive == hasTarget:
+		return errors.New("give either TARGET, or --without-archive if the archive is lost or cannot be reached")
+	case planned && f.WithoutArchive:
+		return errors.New("--planned excludes --without-archive: only the archive shows that no write is lost")
+	case planned && f.Planned == "":
+		return errors.New(`--planned needs the ID that "ringkv suspend" has printed`)
+	case planned && f.yes:
+		return errors.New("--planned excludes --yes: a switchover asks no question")
+	case f.Planned == nextSuspension && !f.DryRun:
+		return errors.New(`--planned next needs --dry-run. For the switchover itself, give the ID that "ringkv suspend" prints`)
+	case f.Planned == nextSuspension:
+		f.Planned, f.BeforeSwitchover = "", true
+	}
+	return f.checkStart()
+}
+
+// checkStart refuses a promotion that begins long after it was requested. A time far in the future would turn that check off.
+func (f *promoteFlags) checkStart() error {
+	if f.requestedAt == "" {
+		return nil
+	}
+	at, err := timetext.Parse(f.requestedAt, "the output of date -u +%FT%TZ")
+	if err != nil {
+		return fmt.Errorf("--requested-at: %w", err)
+	}
+	if f.DryRun || time.Since(at).Abs() <= maxStartDelay {
+		return nil
+	}
+	return fmt.Errorf("--requested-at %s is more than %.0f minutes from now, so this command has promoted nothing. If you still want the promotion, "+
+		"give the current time. In a Kubernetes Job, set REQUESTED_AT=$(date -u +%%FT%%TZ)", f.requestedAt, maxStartDelay.Minutes())
+}
+
 func (a *app) standbyPromoteCommand() *cobra.Command {
-	var (
-		f    archiveFlags
-		opts archive.PromoteOptions
-		yes  bool
-	)
+	var f promoteFlags
 	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "promote TARGET|--without-archive",
 		Short: "Let a standby take over",
 		Long:  promoteLong,
 		Example: cli.Examples("ringkv standby promote /mnt/safe/ringkv --node b1:8080 --dry-run", "ringkv standby promote /mnt/safe/ringkv --node b1:8080",
+			"ringkv standby promote /mnt/safe/ringkv --node b1:8080 --planned next --dry-run",
 			`ringkv standby promote /mnt/safe/ringkv --node b1:8080 --planned "$ID"`, "ringkv standby promote --without-archive --node b1:8080"),
 		Args:              cli.UsageArgs(cobra.MaximumNArgs(1)),
 		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.Planned = strings.TrimSpace(opts.Planned)
-			switch planned := cmd.Flags().Changed("planned"); {
-			case opts.WithoutArchive == (len(args) > 0):
-				return cli.UsageError(cmd, errors.New("give either TARGET, or --without-archive if the archive is lost or cannot be reached"))
-			case planned && opts.WithoutArchive:
-				return cli.UsageError(cmd, errors.New("--planned excludes --without-archive: only the archive shows that no write is lost"))
-			case planned && opts.Planned == "":
-				return cli.UsageError(cmd, errors.New(`--planned needs the ID that "ringkv suspend" has printed`))
-			case planned && yes:
-				return cli.UsageError(cmd, errors.New("--planned excludes --yes: a switchover asks no question"))
-			case !planned && !yes:
-				opts.Confirm = func(p archive.Promoted) error { return a.confirmFailover(cmd.Context(), p) }
+			planned := cmd.Flags().Changed("planned")
+			if err := f.check(len(args) > 0, planned); err != nil {
+				return cli.UsageError(cmd, err)
 			}
-			err := a.withStandby(cmd, args, &f, func(ctx context.Context, c *client.Client, cfg archive.StandbyConfig) error {
-				if opts.WithoutArchive || opts.Planned != "" {
+			if !planned && !f.yes {
+				f.Confirm = func(p archive.Promoted) error { return a.confirmFailover(cmd.Context(), p) }
+			}
+			err := a.withStandby(cmd, args, &f.archiveFlags, func(ctx context.Context, c *client.Client, cfg archive.StandbyConfig) error {
+				if f.WithoutArchive || planned {
 					a.warnOfStandby(ctx, c)
 				}
-				p, err := archive.Promote(ctx, cfg, opts)
+				p, err := archive.Promote(ctx, cfg, f.PromoteOptions)
 				if err != nil && ctx.Err() != nil {
 					return fmt.Errorf(`%w: the promotion was interrupted. Run the command again, or "ringkv status" to see the state`, err)
 				}
 				if err != nil {
 					return err
 				}
-				return a.printPromoted(p, opts.DryRun)
+				return a.printPromoted(p, f.DryRun)
 			})
-			if err != nil && opts.Planned != "" {
+			if err != nil && f.Planned != "" {
 				_, _ = fmt.Fprintln(a.Stderr, stillSuspended)
 			}
 			return err
 		},
 	})
-	cmd.Flags().StringVar(&opts.Planned, "planned", "", "switch over without loss: wait for the suspension with this `ID`")
-	cmd.Flags().BoolVar(&yes, "yes", false, "fail over without a question: the clients of the source are stopped")
-	cmd.Flags().BoolVar(&opts.DryRun, "dry-run", false, "load the remaining restore points and make all checks, but do not promote")
-	cmd.Flags().BoolVar(&opts.Force, "force", false, "promote even if the counts of keys differ, or the archive is damaged or lost")
-	cmd.Flags().BoolVar(&opts.WithoutArchive, "without-archive", false, "promote the standby as it is, without the source's access tokens")
+	cmd.Flags().StringVar(&f.Planned, "planned", "", "switch over without loss: wait for the suspension with this `ID`; next for a dry run")
+	cmd.Flags().StringVar(&f.requestedAt, "requested-at", "", "promote nothing if the command begins more than 10 minutes after this `TIME`")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "fail over without a question: the clients of the source are stopped")
+	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "load the remaining restore points and make all checks, but do not promote")
+	cmd.Flags().BoolVar(&f.Force, "force", false, "promote even if the counts of keys differ, or the archive is damaged or lost")
+	cmd.Flags().BoolVar(&f.WithoutArchive, "without-archive", false, "promote the standby as it is, without the source's access tokens")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	f.addKeyFile(cmd)
 	return cmd

@@ -16,6 +16,9 @@ const suspendLong = `Make the cluster refuse all requests for keys and locks, so
 take over without losing a write. The suspension outlasts restarts. Watches end,
 and archiving goes on.
 
+First check the standby with "ringkv standby promote --planned next --dry-run",
+because no site serves clients until the promotion succeeds.
+
 The command prints the ID of the suspension. Pass it to "ringkv standby promote
 --planned". If the cluster is suspended already, it prints the same ID again.
 
