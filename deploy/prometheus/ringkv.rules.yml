@@ -1,5 +1,8 @@
-# Alerts for ringkv: the problems that the dashboard and "ringkv status" show, in the same words. The runbook of each says what it
-# means for clients, and what to do. What is an outage there is critical here.
+# Alerts for ringkv: the problems that the dashboard and "ringkv status" show, in the same words. What is an outage there is
+# critical here. The description of each is its first step, which is safe to follow.
+#
+# docs/troubleshooting.md has the further steps. The project has no public address, so each runbook_url only names its section. To make the
+# links work, replace https://github.com/ringkv/ringkv/blob/main by the address of your copy.
 #
 # Every cluster needs a job of its own, with "ringkv" in its name: see prometheus.yml.
 groups:
@@ -12,6 +15,9 @@ groups:
           severity: critical
         annotations:
           summary: No node of {{ $labels.job }} answers.
+          description: >-
+            Request /healthz of a node from another machine. If it responds, fix Prometheus or its token. Otherwise start the nodes with
+            their own data directories.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#no-node-answers
 
       - alert: RingkvNoQuorum
@@ -28,6 +34,9 @@ groups:
             {{ $down := printf "sort_desc(max by (member) (ringkv_member_up{job=%q}) == 0)" $labels.job | query | sortByLabel "member" -}}
             {{ range $i, $n := $down }}{{ if $i }}{{ if eq (len (slice $down $i)) 1 }} and {{ else }}, {{ end }}{{ end }}{{ $n | label "member" }}{{ end }}
             {{- if not $down }}nodes with replicas were replaced{{ else if eq (len $down) 1 }} is down{{ else }} are down{{ end }}.
+          description: >-
+            Start the nodes that "ringkv status" names, with their own data directories. Do not remove them or empty their directories,
+            because the newest writes may exist only there.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#partitions-without-a-majority
 
       # A node that is cut off says so too, so all nodes must agree.
@@ -38,6 +47,7 @@ groups:
           severity: critical
         annotations:
           summary: The metadata group has no majority.
+          description: Start the voters that "ringkv status" names, with their own data directories. Do not restart other nodes meanwhile.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-metadata-group-has-no-majority
 
       - alert: RingkvNoLeader
@@ -51,6 +61,7 @@ groups:
           summary: >-
             {{ $value }} of {{ range printf "max(ringkv_cluster_partitions{job=%q})" $labels.job | query }}{{ . | value }}{{ end }}
             partitions {{ if eq $value 1.0 }}has{{ else }}have{{ end }} no leader right now.
+          description: Run "ringkv status". Check that all nodes reach each other at their peer ports, and look for a node that hangs.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#partitions-without-a-leader
 
       - alert: RingkvRestoring
@@ -60,6 +71,7 @@ groups:
           severity: critical
         annotations:
           summary: A backup is being restored.
+          description: Wait until "ringkv restore" ends. If it was interrupted, run it again with the same backup.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-restore-is-not-complete
 
       - alert: RingkvSuspended
@@ -69,6 +81,9 @@ groups:
           severity: critical
         annotations:
           summary: The cluster is suspended.
+          description: >-
+            Run "ringkv status" at the standby. If that was promoted, stop this cluster. Otherwise finish the switchover with "ringkv
+            standby promote --planned". Do not resume this cluster once a promotion has begun.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-cluster-is-suspended
 
       - alert: RingkvNodeDown
@@ -80,6 +95,7 @@ groups:
           summary: >-
             {{ $labels.member }} is down.
             {{- range printf "min(ringkv_partitions_without_leader{job=%q}) == 0 unless max(ringkv_damaged_replicas{job=%q}) > 0" $labels.job $labels.job | query }} All keys are available and no data is lost.{{ end }}
+          description: Read the end of the node's log, and start it with its own data directory. Do not stop another node meanwhile.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-down
 
       # Other nodes reach it, but Prometheus gets no metrics. The name is that of the last day's metrics from this address.
@@ -93,6 +109,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.member }} does not answer in time."
+          description: Check the node's load, disk and log, and that Prometheus reaches its HTTP port with a valid token.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-does-not-answer
 
       - alert: RingkvNoConnection
@@ -102,6 +119,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot reach a node that runs."
+          description: Run "ringkv status", which names the two nodes, and check the network between their peer ports.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#two-nodes-cannot-reach-each-other
 
       - alert: RingkvFewReplicas
@@ -115,6 +133,7 @@ groups:
           summary: >-
             {{ $value }} {{ if eq $value 1.0 }}partition has{{ else }}partitions have{{ end }} fewer than
             {{ range printf "max(ringkv_cluster_replicas{job=%q})" $labels.job | query }}{{ . | value }}{{ end }} replicas.
+          description: Run "ringkv status". It shows whether replicas are being copied, or where a node must be added.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#missing-replicas
 
       # While a node is down, its groups depend on the other zones. RingkvNodeDown reports that.
@@ -128,6 +147,7 @@ groups:
         annotations:
           summary: >-
             {{ $value }} raft {{ if eq $value 1.0 }}group depends{{ else }}groups depend{{ end }} on one zone. "ringkv status" says why.
+          description: Run "ringkv status", which names the zone, the cause and the remedy. Stop no node of that zone meanwhile.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#groups-depend-on-one-zone
 
       - alert: RingkvMissingZone
@@ -137,6 +157,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} {{ if eq $value 1.0 }}node has{{ else }}nodes have{{ end }} no zone, but other nodes have one."
+          description: Run "ringkv status", which names the nodes. If all other nodes run, restart them with --zone, one at a time.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-has-no-zone
 
       - alert: RingkvDiskNearlyFull
@@ -149,6 +170,9 @@ groups:
         annotations:
           summary: >-
             The disk of {{ $labels.member }} is nearly full: {{ $value | humanize | reReplaceAll "([a-zA-Z]?)$" " ${1}B" }} are free.
+          description: >-
+            Enlarge the disk, or move files of other programs off it. Do not delete files in the data directory. "ringkv status" says
+            whether another node would help.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-disk-fills-up
 
       - alert: RingkvRefusesPuts
@@ -160,6 +184,9 @@ groups:
           summary: >-
             Puts to {{ $value }} of {{ range printf "max(ringkv_cluster_partitions{job=%q})" $labels.job | query }}{{ . | value }}{{ end }}
             partitions are refused, because too few of their nodes have space.
+          description: >-
+            Run "ringkv status", which names the nodes that lack space, and enlarge their disks. Do not delete files in their data
+            directories.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-disk-fills-up
 
       # The seconds until only the reserve is left, at the pace of the last hour. Less than a thousandth of the space is noise.
@@ -177,6 +204,8 @@ groups:
           severity: warning
         annotations:
           summary: The disk of {{ $labels.member }} will be full in about {{ $value | humanizeDuration }}.
+          description: >-
+            Run "ringkv du" to see which keys take the space, and look for files of other programs. Enlarge the disk before it is full.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-disk-fills-up
 
       - alert: RingkvSlowFsync
@@ -190,6 +219,9 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.member }} is slow: its fsyncs take up to {{ $value | humanizeDuration }}."
+          description: >-
+            Find out what else uses the disk, and whether it is failing or throttled. Run "ringkv status" before you drain the node, and
+            drain it only if that offers it.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#slow-fsyncs
 
       - alert: RingkvCPUThrottled
@@ -201,6 +233,9 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.member }} is throttled by its CPU quota."
+          description: >-
+            Raise the node's CPU quota, or lower the load. If that needs a restart, first check with "ringkv status" that all other nodes
+            run.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-cpu-quota-throttles-a-node
 
       # A node that loses packets seems to be down now and then, and is left out of the metric meanwhile.
@@ -214,6 +249,9 @@ groups:
             {{ $labels.member }} is degraded by
             {{ if eq $labels.cause "slow_fsync" }}a slow disk{{ else if eq $labels.cause "lossy_network" }}a lossy network{{ else }}lost elections{{ end }},
             and transfers its leaderships.
+          description: >-
+            Take the node out of your load balancer, and fix the cause. Run "ringkv status" before you drain the node, and drain it only if
+            that offers it.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-degraded
 
       - alert: RingkvRefusedWrites
@@ -226,6 +264,8 @@ groups:
         annotations:
           summary: >-
             {{ $labels.member }} refused {{ $value | printf "%.0f" }} {{ if lt $value 1.5 }}write{{ else }}writes{{ end }} in the last minute.
+          description: >-
+            Run "ringkv status", and solve any other problem first. If there is none, "ringkv top" names the busiest clients and keys.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#refused-writes
 
       - alert: RingkvRefusedConnections
@@ -236,6 +276,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.member }} refused connections to a client."
+          description: Run "ringkv status", which names the client with the most connections, and limit that client's pool.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#refused-connections
 
       - alert: RingkvRedisHangUps
@@ -246,6 +287,9 @@ groups:
           severity: warning
         annotations:
           summary: A Redis client of {{ $labels.member }} hung up on executed writes.
+          description: >-
+            Run "ringkv status", which names the client. Check that program's data for writes that were applied twice, and turn its retries
+            off.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-redis-client-hung-up
 
       - alert: RingkvCertificateExpires
@@ -256,6 +300,7 @@ groups:
           severity: warning
         annotations:
           summary: The HTTPS certificate of {{ $labels.member }} expires in {{ $value | humanizeDuration }}.
+          description: Replace the files of --tls-cert and --tls-key. The node rereads them without a restart.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-certificate-expires
 
       - alert: RingkvCertificateExpired
@@ -266,6 +311,7 @@ groups:
           severity: critical
         annotations:
           summary: The HTTPS certificate of {{ $labels.member }} has expired.
+          description: Replace the files of --tls-cert and --tls-key. The node rereads them without a restart.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-certificate-expires
 
       # A node whose metadata are behind has an older report, so the lowest lag counts.
@@ -275,6 +321,8 @@ groups:
           severity: warning
         annotations:
           summary: The archive {{ $labels.archive }} is {{ $value | humanizeDuration }} behind.
+          description: >-
+            Run "ringkv status", which names the target. Check that its "ringkv archive run" is running, and read the log of that command.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-is-behind
 
       # Most nodes decide, since one whose metadata are behind has an older report.
@@ -284,6 +332,7 @@ groups:
           severity: warning
         annotations:
           summary: The archive {{ $labels.archive }} keeps failing. "ringkv status" says why.
+          description: Fix the error in the log of "ringkv archive run", and start it again if it has exited.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
 
       # As for archives, the lowest lag counts, and most nodes decide.
@@ -293,6 +342,9 @@ groups:
           severity: warning
         annotations:
           summary: The consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind.
+          description: >-
+            Start the group's workers if none runs. Otherwise "ringkv journal list PREFIX --positions P --problems" shows which journals
+            fail, and why.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-is-behind
 
       - alert: RingkvConsumerGroupStopped
@@ -301,6 +353,9 @@ groups:
           severity: warning
         annotations:
           summary: The consumer group {{ $labels.group }} has stopped journals.
+          description: >-
+            Run "ringkv journal list PREFIX --positions P --problems", which names the journals and the cause. Do not delete their
+            positions, or the group repeats its effects.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-has-stopped-journals
 
       # The lag is infinite until the first restore point is loaded.
@@ -312,6 +367,9 @@ groups:
           summary: >-
             {{ if lt $value 1e12 }}The data of the standby is {{ $value | humanizeDuration }} old.
             {{- else }}The standby has no complete restore point yet.{{ end }}
+          description: >-
+            If the source is lost, run "ringkv status" at the standby, which says how to promote it. Do not empty the standby, because it
+            may have the only copy. If the source runs, read the logs of "ringkv standby run" and of the archiver.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
 
       - alert: RingkvStandbyFailing
@@ -320,6 +378,9 @@ groups:
           severity: warning
         annotations:
           summary: The standby keeps failing. "ringkv status" says why.
+          description: >-
+            If the source is lost, run "ringkv status" at the standby, which says how to promote it. Do not empty the standby, because it
+            may have the only copy. If the source runs, that command names the cause and its remedy.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
 
       # A cluster cannot know that it should be a standby, so its job says that, with "standby" in its name. Rename the job after a promotion.
@@ -330,6 +391,9 @@ groups:
           severity: warning
         annotations:
           summary: The cluster of {{ $labels.job }} is no standby.
+          description: >-
+            If the cluster was promoted, rename its job in Prometheus. Otherwise start "ringkv standby run", or correct the target that its
+            log names.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-missing
 
       - alert: RingkvJobFailing
@@ -341,6 +405,9 @@ groups:
           severity: warning
         annotations:
           summary: The background job {{ $labels.name }} keeps failing on {{ $labels.member }} ({{ $labels.cause }}).
+          description: >-
+            Fix the error in the node's log line "a background job keeps failing". Do not restart the node first, because it may not start
+            again.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-background-job-keeps-failing
 
       - alert: RingkvMixedVersions
@@ -353,6 +420,8 @@ groups:
             {{ $others := printf "ringkv_build_info{job=%q} unless on (version) topk(1, count by (version) (ringkv_build_info{job=%q}))" $labels.job $labels.job | query | sortByLabel "member" -}}
             {{ range $i, $n := $others }}{{ if $i }}{{ if eq (len (slice $others $i)) 1 }} and {{ else }}, {{ end }}{{ end }}{{ $n | label "member" }}{{ end }}
             {{ if eq (len $others) 1 }}runs{{ else }}run{{ end }} another version of ringkv than the other nodes.
+          description: >-
+            Run "ringkv upgrade", which shows the build of each node. Upgrade the older nodes one at a time, while all others run.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#mixed-versions
 
       - alert: RingkvUnequalReplicas
@@ -361,6 +430,9 @@ groups:
           severity: warning
         annotations:
           summary: The replicas of {{ $value }} {{ if eq $value 1.0 }}partition{{ else }}partitions{{ end }} are not equal.
+          description: >-
+            Keep the data directories of all nodes as they are. Run "ringkv doctor" for a bug report, and search the logs for "the replicas
+            of a partition differ".
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#unequal-replicas
 
       # A difference that is repaired within seconds shows only here, perhaps before the first scrape after a start.
@@ -376,6 +448,9 @@ groups:
           summary: >-
             {{ $labels.member }} has replaced {{ $value | printf "%.0f" }} {{ if lt $value 1.5 }}replica{{ else }}replicas{{ end }}
             that differed from the others.
+          description: >-
+            Keep the node's directory replaced/, and run "ringkv doctor" for a bug report. If the same node differs again, test its memory
+            and disk.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#unequal-replicas
 
       - alert: RingkvDamagedReplicas
@@ -387,4 +462,7 @@ groups:
           severity: warning
         annotations:
           summary: The disk of {{ $labels.member }} has damaged {{ $value }} {{ if eq $value 1.0 }}replica{{ else }}replicas{{ end }}.
+          description: >-
+            Start all nodes that are down, because they may have a healthy replica, and run "ringkv status". Do not empty a data directory
+            or remove a node meanwhile.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#damaged-replicas

@@ -59,6 +59,9 @@ tests:
           - exp_labels: {job: ringkv, severity: critical}
             exp_annotations:
               summary: 64 of 64 partitions are unavailable because n2 and n3 are down.
+              description: >-
+                Start the nodes that "ringkv status" names, with their own data directories. Do not remove them or empty their directories,
+                because the newest writes may exist only there.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#partitions-without-a-majority
       - {alertname: RingkvNoLeader, eval_time: 2m, exp_alerts: []}
 
@@ -76,6 +79,9 @@ tests:
           - exp_labels: {job: ringkv, severity: critical}
             exp_annotations:
               summary: 5 of 64 partitions are unavailable because nodes with replicas were replaced.
+              description: >-
+                Start the nodes that "ringkv status" names, with their own data directories. Do not remove them or empty their directories,
+                because the newest writes may exist only there.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#partitions-without-a-majority
 
   - name: the metadata group of one cluster has no majority; in the other cluster one node is cut off
@@ -92,6 +98,8 @@ tests:
           - exp_labels: {job: ringkv, severity: critical}
             exp_annotations:
               summary: The metadata group has no majority.
+              description: >-
+                Start the voters that "ringkv status" names, with their own data directories. Do not restart other nodes meanwhile.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-metadata-group-has-no-majority
 
   - name: one node of two clusters is down, and seen by nodes that Prometheus reaches
@@ -111,6 +119,7 @@ tests:
           - exp_labels: {job: ringkv, member: n3, severity: warning}
             exp_annotations:
               summary: n3 is down. All keys are available and no data is lost.
+              description: Read the end of the node's log, and start it with its own data directory. Do not stop another node meanwhile.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-down
       - {alertname: RingkvNodeSilent, eval_time: 3m, exp_alerts: []}
       - {alertname: RingkvNoLeader, eval_time: 3m, exp_alerts: []}
@@ -129,6 +138,8 @@ tests:
           - exp_labels: {job: ringkv, instance: b, member: n2, severity: warning}
             exp_annotations:
               summary: The disk of n2 will be full in about 2d 0h 0m 0s.
+              description: >-
+                Run "ringkv du" to see which keys take the space, and look for files of other programs. Enlarge the disk before it is full.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-disk-fills-up
 
   - name: an upgrade that was not finished
@@ -145,6 +156,8 @@ tests:
           - exp_labels: {job: ringkv, severity: warning}
             exp_annotations:
               summary: n3 runs another version of ringkv than the other nodes.
+              description: >-
+                Run "ringkv upgrade", which shows the build of each node. Upgrade the older nodes one at a time, while all others run.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#mixed-versions
 
   - name: an archiver stops after five minutes
@@ -164,6 +177,9 @@ tests:
           - exp_labels: {job: ringkv, archive: default, severity: warning}
             exp_annotations:
               summary: The archive default is 2m 0s behind.
+              description: >-
+                Run "ringkv status", which names the target. Check that its "ringkv archive run" is running, and read the log of that
+                command.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-is-behind
 
   - name: full backups fail for five minutes, and two nodes are cut off in turn
@@ -180,6 +196,7 @@ tests:
           - exp_labels: {job: ringkv, archive: default, severity: warning}
             exp_annotations:
               summary: The archive default keeps failing. "ringkv status" says why.
+              description: Fix the error in the log of "ringkv archive run", and start it again if it has exited.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
       - {alertname: RingkvArchiveFailing, eval_time: 12m, exp_alerts: []}
 
@@ -200,6 +217,9 @@ tests:
           - exp_labels: {job: ringkv, group: points/at/, severity: warning}
             exp_annotations:
               summary: The consumer group points/at/ is 2m 0s behind.
+              description: >-
+                Start the group's workers if none runs. Otherwise "ringkv journal list PREFIX --positions P --problems" shows which journals
+                fail, and why.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-is-behind
 
   - name: three journals stop for five minutes, and two nodes are cut off in turn
@@ -216,6 +236,9 @@ tests:
           - exp_labels: {job: ringkv, group: points/at/, severity: warning}
             exp_annotations:
               summary: The consumer group points/at/ has stopped journals.
+              description: >-
+                Run "ringkv journal list PREFIX --positions P --problems", which names the journals and the cause. Do not delete their
+                positions, or the group repeats its effects.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-has-stopped-journals
       - {alertname: RingkvConsumerGroupStopped, eval_time: 12m, exp_alerts: []}
 
@@ -235,6 +258,9 @@ tests:
           - exp_labels: {job: ringkv, severity: warning}
             exp_annotations:
               summary: The standby has no complete restore point yet.
+              description: >-
+                If the source is lost, run "ringkv status" at the standby, which says how to promote it. Do not empty the standby, because
+                it may have the only copy. If the source runs, read the logs of "ringkv standby run" and of the archiver.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
       - {alertname: RingkvStandbyBehind, eval_time: 3m, exp_alerts: []}
       - {alertname: RingkvStandbyFailing, eval_time: 3m, exp_alerts: []}
@@ -244,6 +270,9 @@ tests:
           - exp_labels: {job: ringkv, severity: warning}
             exp_annotations:
               summary: The data of the standby is 2m 2s old.
+              description: >-
+                If the source is lost, run "ringkv status" at the standby, which says how to promote it. Do not empty the standby, because
+                it may have the only copy. If the source runs, read the logs of "ringkv standby run" and of the archiver.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
       - alertname: RingkvStandbyFailing
         eval_time: 5m
@@ -251,6 +280,9 @@ tests:
           - exp_labels: {job: ringkv, severity: warning}
             exp_annotations:
               summary: The standby keeps failing. "ringkv status" says why.
+              description: >-
+                If the source is lost, run "ringkv status" at the standby, which says how to promote it. Do not empty the standby, because
+                it may have the only copy. If the source runs, that command names the cause and its remedy.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
 
   - name: a standby begins late, and is promoted; then its job is renamed
@@ -268,6 +300,9 @@ tests:
           - exp_labels: {job: ringkv-standby, severity: warning}
             exp_annotations:
               summary: The cluster of ringkv-standby is no standby.
+              description: >-
+                If the cluster was promoted, rename its job in Prometheus. Otherwise start "ringkv standby run", or correct the target that
+                its log names.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-missing
       - {alertname: RingkvStandbyMissing, eval_time: 16m, exp_alerts: []}
       - {alertname: RingkvStandbyMissing, eval_time: 24m, exp_alerts: *missing}
@@ -285,6 +320,9 @@ tests:
           - exp_labels: {job: ringkv, severity: critical}
             exp_annotations:
               summary: The cluster is suspended.
+              description: >-
+                Run "ringkv status" at the standby. If that was promoted, stop this cluster. Otherwise finish the switchover with "ringkv
+                standby promote --planned". Do not resume this cluster once a promotion has begun.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-cluster-is-suspended
 
   - name: a restore that was interrupted
@@ -300,6 +338,7 @@ tests:
           - exp_labels: {job: ringkv, severity: critical}
             exp_annotations:
               summary: A backup is being restored.
+              description: Wait until "ringkv restore" ends. If it was interrupted, run it again with the same backup.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-restore-is-not-complete
 
   - name: two of three disks are full
@@ -319,6 +358,9 @@ tests:
           - exp_labels: {job: ringkv, severity: critical}
             exp_annotations:
               summary: Puts to 64 of 64 partitions are refused, because too few of their nodes have space.
+              description: >-
+                Run "ringkv status", which names the nodes that lack space, and enlarge their disks. Do not delete files in their data
+                directories.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-disk-fills-up
       - alertname: RingkvDiskNearlyFull
         eval_time: 3m
@@ -326,6 +368,9 @@ tests:
           - exp_labels: {job: ringkv, instance: a, member: n1, severity: warning}
             exp_annotations:
               summary: "The disk of n1 is nearly full: 200 MB are free."
+              description: >-
+                Enlarge the disk, or move files of other programs off it. Do not delete files in the data directory. "ringkv status" says
+                whether another node would help.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-disk-fills-up
 
   - name: sick nodes
@@ -343,9 +388,15 @@ tests:
           - exp_labels: {job: ringkv, member: n3, cause: lossy_network, severity: warning}
             exp_annotations:
               summary: n3 is degraded by a lossy network, and transfers its leaderships.
+              description: &sickStep >-
+                Take the node out of your load balancer, and fix the cause. Run "ringkv status" before you drain the node, and drain it only
+                if that offers it.
               runbook_url: &sick https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-degraded
           - exp_labels: {job: ringkv, member: n4, cause: slow_fsync, severity: warning}
-            exp_annotations: {summary: 'n4 is degraded by a slow disk, and transfers its leaderships.', runbook_url: *sick}
+            exp_annotations:
+              summary: 'n4 is degraded by a slow disk, and transfers its leaderships.'
+              description: *sickStep
+              runbook_url: *sick
       - {alertname: RingkvNodeSick, eval_time: 6m, exp_alerts: []}
 
   - name: a node that is throttled for minutes, one in bursts, and one a little
@@ -365,6 +416,9 @@ tests:
           - exp_labels: {job: ringkv, instance: b, member: n2, severity: warning}
             exp_annotations:
               summary: n2 is throttled by its CPU quota.
+              description: >-
+                Raise the node's CPU quota, or lower the load. If that needs a restart, first check with "ringkv status" that all other
+                nodes run.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-cpu-quota-throttles-a-node
       - {alertname: RingkvCPUThrottled, eval_time: 7m, exp_alerts: []}
 
@@ -381,6 +435,7 @@ tests:
           - exp_labels: {job: ringkv, instance: b, member: n2, severity: warning}
             exp_annotations:
               summary: n2 refused connections to a client.
+              description: Run "ringkv status", which names the client with the most connections, and limit that client's pool.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#refused-connections
       - {alertname: RingkvRefusedConnections, eval_time: 5m, exp_alerts: []}
 
@@ -397,6 +452,9 @@ tests:
           - exp_labels: {job: ringkv, instance: b, member: n2, severity: warning}
             exp_annotations:
               summary: A Redis client of n2 hung up on executed writes.
+              description: >-
+                Run "ringkv status", which names the client. Check that program's data for writes that were applied twice, and turn its
+                retries off.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-redis-client-hung-up
       - {alertname: RingkvRedisHangUps, eval_time: 15m, exp_alerts: []}
 
@@ -414,6 +472,9 @@ tests:
           - exp_labels: {job: ringkv, instance: b, member: n2, name: scrub, cause: disk_error, severity: warning}
             exp_annotations:
               summary: The background job scrub keeps failing on n2 (disk_error).
+              description: >-
+                Fix the error in the node's log line "a background job keeps failing". Do not restart the node first, because it may not
+                start again.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-background-job-keeps-failing
       - {alertname: RingkvJobFailing, eval_time: 12m, exp_alerts: []}
 
@@ -435,6 +496,9 @@ tests:
           - exp_labels: {job: ringkv, severity: warning}
             exp_annotations:
               summary: The replicas of 1 partition are not equal.
+              description: >-
+                Keep the data directories of all nodes as they are. Run "ringkv doctor" for a bug report, and search the logs for "the
+                replicas of a partition differ".
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#unequal-replicas
       - {alertname: RingkvReplacedReplicas, eval_time: 5m, exp_alerts: []}
       - alertname: RingkvReplacedReplicas
@@ -443,9 +507,15 @@ tests:
           - exp_labels: {job: ringkv, instance: b, member: n2, severity: warning}
             exp_annotations:
               summary: n2 has replaced 1 replica that differed from the others.
+              description: &unequalStep >-
+                Keep the node's directory replaced/, and run "ringkv doctor" for a bug report. If the same node differs again, test its
+                memory and disk.
               runbook_url: &unequal https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#unequal-replicas
           - exp_labels: {job: ringkv, instance: c, member: n3, severity: warning}
-            exp_annotations: {summary: n3 has replaced 2 replicas that differed from the others., runbook_url: *unequal}
+            exp_annotations:
+              summary: n3 has replaced 2 replicas that differed from the others.
+              description: *unequalStep
+              runbook_url: *unequal
 
   - name: a node misses another one that runs, for a moment and then for good
     interval: 1m
@@ -459,6 +529,7 @@ tests:
           - exp_labels: {job: ringkv, instance: a, severity: warning}
             exp_annotations:
               summary: a cannot reach a node that runs.
+              description: Run "ringkv status", which names the two nodes, and check the network between their peer ports.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#two-nodes-cannot-reach-each-other
 
   - name: a zone is down for 10 minutes, and one of its nodes returns without a zone
@@ -478,6 +549,7 @@ tests:
           - exp_labels: {job: ringkv, severity: warning}
             exp_annotations:
               summary: 17 raft groups depend on one zone. "ringkv status" says why.
+              description: Run "ringkv status", which names the zone, the cause and the remedy. Stop no node of that zone meanwhile.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#groups-depend-on-one-zone
       - {alertname: RingkvMissingZone, eval_time: 14m, exp_alerts: []}
       - alertname: RingkvMissingZone
@@ -486,4 +558,5 @@ tests:
           - exp_labels: {job: ringkv, severity: warning}
             exp_annotations:
               summary: 1 node has no zone, but other nodes have one.
+              description: Run "ringkv status", which names the nodes. If all other nodes run, restart them with --zone, one at a time.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-has-no-zone
