@@ -205,3 +205,29 @@ func txnCause(err error) error {
 	}
 	return nodeError(err)
 }
+
+// addRemedy completes a detail that only names its cause, where a retry is not the remedy. The link in a problem's type may lead nowhere.
+func addRemedy(p *api.Problem) {
+	var remedy string
+	switch {
+	case p.Code == api.CodeRestoring && p.Detail == errStandby.text:
+		remedy = "Use the addresses of its source, or promote it if the source is lost"
+	case p.Code == api.CodeRestoring:
+		remedy = "Wait until that is complete. If it was interrupted, send the same backup again"
+	case p.Code == api.CodeSuspended:
+		remedy = "Use the addresses of the cluster that takes over"
+	case p.Code == api.CodeDiskFull:
+		remedy = "Enlarge the disks, or delete keys that you no longer need"
+	case p.Code == api.CodeOtherHistory:
+		remedy = "If this is the right cluster, begin a new archive"
+	case p.Code == api.CodeLockLost && p.Detail == api.ErrLockLost.Error():
+		remedy = "Stop the work that it protects"
+	case p.Code == api.CodeUnknownOutcome && !p.Retryable && p.StatusURL != "":
+		remedy = "Ask " + p.StatusURL + " for the outcome before you send it again"
+	case p.Code == api.CodeUnknownOutcome && !p.Retryable:
+		remedy = "Send it again only if it has a condition, or if applying it twice does no harm"
+	default:
+		return
+	}
+	p.Detail = strings.TrimSuffix(p.Detail, ".") + ". " + remedy
+}

@@ -666,7 +666,7 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#unknown_outcome
                 title: The outcome is not known
                 status: 504
-                detail: the outcome of the transaction is not known
+                detail: the outcome of the transaction is not known. Ask /v1/txn/04g2o0r1c6tq3v5h8k9m for the outcome before you send it again
                 code: unknown_outcome
                 retryable: false
                 outcome: unknown
@@ -904,7 +904,7 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#lock_lost
                 title: Lock lost
                 status: 410
-                detail: the lock is not held under this token
+                detail: the lock is not held under this token. Stop the work that it protects
                 code: lock_lost
                 retryable: false
                 outcome: aborted
@@ -932,7 +932,7 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#lock_lost
                 title: Lock lost
                 status: 410
-                detail: the lock is not held under this token
+                detail: the lock is not held under this token. Stop the work that it protects
                 code: lock_lost
                 retryable: false
                 outcome: aborted
@@ -1760,7 +1760,7 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#other_history
                 title: Another history
                 status: 409
-                detail: "the position belongs to another history: a backup was restored into the cluster since then"
+                detail: "the position belongs to another history: a backup was restored into the cluster since then. If this is the right cluster, begin a new archive"
                 code: other_history
                 retryable: false
                 outcome: aborted
@@ -3183,7 +3183,9 @@ components:
             type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#unknown_outcome
             title: The outcome is not known
             status: 504
-            detail: the partition did not respond in time; the write may still take effect
+            detail: >-
+              the partition did not respond in time; the write may still take effect. Send it again only if it has a condition, or if
+              applying it twice does no harm
             code: unknown_outcome
             retryable: false
             outcome: unknown
@@ -3196,7 +3198,7 @@ components:
             type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#disk_full
             title: Out of disk space
             status: 507
-            detail: out of disk space
+            detail: out of disk space. Enlarge the disks, or delete keys that you no longer need
             code: disk_full
             retryable: false
             outcome: aborted

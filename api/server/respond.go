@@ -101,6 +101,7 @@ func (s *Server) problem(r *http.Request, err error, write bool) *api.Problem {
 	var again *repeatableError
 	p.Retryable = p.Retryable || p.Code == api.CodeUnknownOutcome && errors.As(err, &again)
 	p.Retryable = p.Retryable && !errors.Is(err, errNoTokens) // its code is released, but waiting does not help
+	addRemedy(p)
 	explainOutage(s.monitor, p)
 	if p.Status == http.StatusInternalServerError {
 		s.cfg.Logger.Error("request failed", slog.String("method", r.Method), slog.String("path", secret.Redact(r.URL.EscapedPath())),
