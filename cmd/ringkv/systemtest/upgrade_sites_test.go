@@ -1,9 +1,13 @@
 package systemtest
 
 import (
+	"fmt"
+	"regexp"
+	"slices"
 	"syscall"
 	"testing"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/release"
@@ -64,4 +68,34 @@ func TestUpgradeOfTwoSites(t *testing.T) {
 	l.require(l.enough)
 	l.switchOver(a, standby)
 	wantFollowerExit(follower, 0, "was promoted")
+}
+
+// TestArchiversOfTwoBuilds mixes archivers and a node of today and of 0.8.0. After each change, each archive has exactly one report.
+func TestArchiversOfTwoBuilds(t *testing.T) {
+	tier.Search(t)
+	old, today := fleet.BuildOf(t, release.V080), fleet.Binary(t)
+	f := fleet.New(t, 1)
+	f.Extra = []string{"--partitions", "2"}
+	f.Use(old, 0)
+	c := f.StartAll()
+	first, second := f.NewArchiver(t.TempDir(), "", "--interval", "200ms"), f.NewArchiver(t.TempDir(), "", "--interval", "200ms")
+	restart := func(a *fleet.Archiver, binary, archives string) {
+		t.Helper()
+		a.End(syscall.SIGTERM)
+		a.Binary = binary
+		a.Start()
+		a.AwaitMoment(c)
+		want := regexp.MustCompile(fmt.Sprintf("^"+archives+"$", `is [\w ]+ behind`, regexp.QuoteMeta(first.Target), regexp.QuoteMeta(second.Target)))
+		f.Eventually("the archives match "+want.String(), func() bool {
+			h, err := c.Health(t.Context())
+			return err == nil && slices.ContainsFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == "archives" && want.MatchString(c.Summary) })
+		})
+	}
+	restart(first, today, `default %[1]s`)
+	first.End(syscall.SIGTERM)
+	replaceBuild(f, 0, today)
+	raiseLevel(f, c)
+	restart(first, today, `default %[1]s`)
+	restart(second, old, `default %[1]s, default@\w+ %[1]s \(%[2]s\)`)
+	restart(second, today, `default %[1]s \(%[2]s\), default@\w+ %[1]s \(%[3]s\)`)
 }
