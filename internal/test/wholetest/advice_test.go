@@ -181,8 +181,10 @@ func (a *adviser) follow(code string, skips []string) {
 		problem = h.Problems[i]
 		return nil
 	})
-	if err != nil || a.failed() {
+	if err != nil {
 		a.fail("%v", err)
+	}
+	if a.failed() {
 		return
 	}
 	a.write()
