@@ -19,7 +19,8 @@ type Target struct {
 	// Avoid are nodes that should not lead. A leader on one of them yields to the first voter that can lead and is on none. They
 	// should be the last of Voters.
 	Avoid []ring.NodeID
-	// Down are nodes that have been dead for --dead-after. They stay in the target if there are no other nodes for their replicas.
+	// Down are nodes that have been dead for --dead-after. They stay in the target if there are no other nodes for their replicas. A
+	// voter that is both down and removed does not wait for a replacement that is down.
 	Down []ring.NodeID
 	// Removed are the nodes that an operator is removing from the cluster.
 	Removed []ring.NodeID

@@ -14,9 +14,6 @@ func (r *reconfigurer) nextVoters(leader ID) []ID {
 	if len(ready) == 0 && len(surplus) == 0 {
 		return r.voters
 	}
-	if rest, ok := r.withoutAbandoned(surplus, missing); ok {
-		return rest
-	}
 	// A dead node keeps its place in the target if there is no other node for it. Then the target may lack a majority that has caught
 	// up, and the surplus voters are still needed.
 	final := slices.Concat(without(r.voters, surplus...), ready)
@@ -28,23 +25,25 @@ func (r *reconfigurer) nextVoters(leader ID) []ID {
 		return !r.permits(next) || r.spareVoters(next) < r.spareVoters(r.voters)
 	})
 	if len(steps) == 0 {
-		return r.voters
+		return r.withoutAbandoned(surplus, without(missing, ready...))
 	}
 	return slices.MaxFunc(steps, func(a, b []ID) int { return slices.Compare(r.merit(a), r.merit(b)) }) // the first of equals
 }
 
-// withoutAbandoned returns the voters without one that is dead and removed, if all nodes that could replace it are dead too. Otherwise its
-// removal would wait for ever. The group loses only a vote that is never cast, so it survives every failure that it survived with it.
+// withoutAbandoned returns the voters without one that is dead and removed, if all replicas that the group still awaits are dead too.
+// Otherwise that removal would never end. The group loses only a vote that is never cast, so it survives all that it survived with it.
 //
 // For example, c1 and c2 are dead, and the operator removes c1. Then a1 b1 c1 become a1 b1, and c2 gets its vote if it returns.
-func (r *reconfigurer) withoutAbandoned(surplus, missing []ID) (rest []ID, ok bool) {
+func (r *reconfigurer) withoutAbandoned(surplus, awaited []ID) []ID {
 	mayAnswer := func(id ID) bool { return !slices.Contains(r.target.Down, id.Node()) || r.members[id].Active }
 	i := slices.IndexFunc(surplus, func(id ID) bool { return !mayAnswer(id) && slices.Contains(r.target.Removed, id.Node()) })
-	if i < 0 || slices.ContainsFunc(missing, mayAnswer) {
-		return nil, false
+	if i < 0 || slices.ContainsFunc(awaited, mayAnswer) {
+		return r.voters
 	}
-	rest = without(r.voters, surplus[i])
-	return rest, r.spareVoters(rest) >= 0
+	if rest := without(r.voters, surplus[i]); r.spareVoters(rest) >= 0 {
+		return rest
+	}
+	return r.voters
 }
 
 // partialSteps returns the sets of voters that are one step closer to the target, for learners that are ready to vote and voters that

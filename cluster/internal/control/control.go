@@ -155,7 +155,7 @@ func (c *Controller) watchMembers(ctx context.Context, s *meta.State) {
 			c.goneSince[m.ID] = c.Scheduler.Now()
 		}
 		switch {
-		case !m.Down && c.Scheduler.Now().Sub(c.goneSince[m.ID]) > c.DeadAfter: // groups drop a removed voter unreplaced only if it is down
+		case !m.Down && c.Scheduler.Now().Sub(c.goneSince[m.ID]) > c.DeadAfter: // a removed member too: see replica.Target.Down
 			c.setDown(ctx, m, true)
 		case m.Removing:
 			c.FinishRemove(ctx, s, m)
