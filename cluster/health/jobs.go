@@ -46,7 +46,7 @@ var causeWords = map[jobs.Cause]struct{ because, remedy string }{
 	jobs.Damage:     {": it meets damaged data", "Look at the kernel's log for errors of the disk. If the damage stays, replace the disk. " + keepOldDisk},
 	jobs.DiskError:  {": the disk returns errors", "Look at the kernel's log, and at whether the disk is mounted read-only. Replace a disk that fails. " + keepOldDisk},
 	jobs.Permission: {": access to a file is denied", "Give all files in the data directory to the user who runs the node."},
-	jobs.OpenFiles:  {": too many files are open", "Raise the limit of open files (ulimit -n), and restart the node."},
+	jobs.OpenFiles:  {": too many files are open", "Raise the limit of open files (ulimit -n). When all other nodes run, restart the node."},
 	jobs.Peers:      {": other nodes do not take part", "Look at the logs of the other nodes, and at the network between them."},
 }
 

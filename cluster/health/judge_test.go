@@ -230,7 +230,7 @@ func TestSentences(t *testing.T) {
 			summary: "n1 is slow: its fsyncs take up to 240 ms.",
 			effect:  "Writes to the 2 partitions that it leads may wait for its disk. No data is at risk.",
 			steps: "Look at its disk, and at what else uses it. The machine is 10.0.0.1:8080.|" +
-				"Don't drain n1 yet: the cluster could survive fewer failures. Start another node first.|",
+				"Don't drain n1 yet: the cluster could survive fewer failures. Solve the problems of the other nodes first.|",
 		},
 		{
 			name: "a sick node that still leads", nodes: 4, state: health.Warning, code: "sick_node",

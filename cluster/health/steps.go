@@ -12,41 +12,45 @@ import (
 
 // drainSteps offers to drain a node if the cluster keeps its protection, and otherwise says what must come first.
 func (f *Facts) drainSteps(node int, text string) []Step {
-	switch n := &f.Nodes[node]; {
+	n := &f.Nodes[node]
+	refusal := "Don't drain " + n.Name + " yet: the cluster could survive fewer failures. "
+	switch {
 	case n.Draining:
 		return nil
 	case f.canDrain(node):
 		return []Step{{Text: text, Action: "drain " + n.Name}}
-	default:
-		return []Step{{Text: fmt.Sprintf("Don't drain %s yet: the cluster could survive fewer failures. Start another node%s first.", n.Name, inZoneOf(n))}}
+	case f.canDrain(node, n.Zone):
+		return []Step{{Text: refusal + "Start another node" + inZoneOf(n) + " first."}}
 	}
+	return []Step{{Text: refusal + "Solve the problems of the other nodes first."}}
 }
 
-// canDrain reports whether the other healthy nodes can take all replicas, and no zone gets more of a partition than it may have now. It
-// is false if the plan of that drain would have a warning.
-func (f *Facts) canDrain(node int) bool {
-	var members, others []string // their zones
-	for i := range f.Nodes {
-		n := &f.Nodes[i]
-		if n.Draining {
-			continue
-		}
-		members = append(members, n.Zone)
-		if i != node && n.Alive && n.Sick == nil && n.diskLevel() == 0 && (n.Figures == nil || n.Figures.FsyncSlowSince.IsZero()) {
-			others = append(others, n.Zone)
-		}
-	}
-	layout, most := f.layout(), zones.MostInOne(others, f.Replicas)
-	if len(layout.Missing) > 0 || layout.Protects(f.Replicas) && 2*most >= f.Replicas {
-		return false
-	}
-	return len(others) >= f.Replicas && most <= zones.MostInOne(members, f.Replicas)
+// canDrain reports whether the other healthy nodes can take all replicas, so that no zone gets more of a partition than it may have now.
+// added are the zones of nodes that would join first. While a node has no zone, nobody knows what a zone would get.
+func (f *Facts) canDrain(node int, added ...string) bool {
+	others := append(f.zonesWhere(func(i int, n *Node) bool {
+		return i != node && n.Alive && n.Sick == nil && n.diskLevel() == 0 && (n.Figures == nil || n.Figures.FsyncSlowSince.IsZero())
+	}), added...)
+	return len(others) >= f.Replicas && len(f.layout().Missing) == 0 && zones.MostInOne(others, f.Replicas) <= f.mostInOneZone()
 }
 
-// moreSpace is what to do about a node that lacks disk space. Zones come before shares, so only a node of its zone is sure to relieve it.
+// zonesWhere returns the zone of each node that matches and is not drained.
+func (f *Facts) zonesWhere(match func(i int, n *Node) bool) (all []string) {
+	for _, i := range f.nodesWhere(func(i int, n *Node) bool { return !n.Draining && match(i, n) }) {
+		all = append(all, f.Nodes[i].Zone)
+	}
+	return all
+}
+
+// mostInOneZone is how many replicas of a partition one zone may have while all members run. added is as for canDrain.
+func (f *Facts) mostInOneZone(added ...string) int {
+	return zones.MostInOne(append(f.zonesWhere(func(int, *Node) bool { return true }), added...), f.Replicas)
+}
+
+// moreSpace is what to do about a node that lacks disk space. Zones come before shares, so only a node of its zone can be sure to relieve it.
 func (f *Facts) moreSpace(n *Node) []Step {
 	steps := []Step{{Text: "Free space on the disk of " + n.Name + `, or enlarge it. No restart is needed. "ringkv du" shows the largest prefixes.`}}
-	if f.takers() < f.Replicas { // a new node would get the missing replicas
+	if f.takers() < f.Replicas || f.mostInOneZone(n.Zone) < f.mostInOneZone() { // a new node would get missing replicas, or those of a crowded zone
 		return steps
 	}
 	return append(steps, Step{Text: "Or start another node" + inZoneOf(n) + ": it takes a share of the data."})
@@ -68,22 +72,27 @@ func (f *Facts) startMissingNodes(missing int) Step {
 	takersIn := func(zone string) int {
 		return countIf(f.Nodes, func(n Node) bool { return n.Zone == zone && n.Alive && !n.Draining })
 	}
-	var where string
-	switch {
-	case len(names) == 0:
-	case missing > 1:
-		where = fmt.Sprintf(", spread evenly over at least %d zones,", min(f.Replicas, zones.Least))
-	default:
-		emptiest := slices.MinFunc(names, func(a, b string) int { return cmp.Compare(takersIn(a), takersIn(b)) })
-		where = either(len(names) < zones.Least && takersIn(emptiest) > 0, " in a new zone", " in zone "+emptiest)
+	step := Step{Text: "Start " + nodes + " with --join."}
+	if len(names) == 0 {
+		return step
 	}
-	return Step{Text: "Start " + nodes + where + " with --join."}
+	emptiest := slices.MinFunc(names, func(a, b string) int { return cmp.Compare(takersIn(a), takersIn(b)) })
+	switch {
+	case missing > 1:
+		step.Text += " Give the zones about equal numbers of nodes, and use at least three if you can."
+	case takersIn(emptiest) > 0 && (len(names) < zones.Least || f.layout().Unfit(f.Replicas)):
+		step.Text = "Start another node in a new zone with --join."
+	default:
+		step.Text = "Start another node in zone " + emptiest + " with --join."
+	}
+	return step
 }
 
-// restartSteps gives a step that restarts nodes. While another node is down, a restart could leave a partition without its majority.
+// restartSteps gives a step that restarts nodes. While a voter is down, a restart could leave its group without a majority.
 func (f *Facts) restartSteps(text string) []Step {
 	steps := []Step{{Text: text}}
-	if down := f.names(f.down()); len(down) > 0 {
+	down := f.names(f.nodesWhere(func(i int, n *Node) bool { return !n.Alive && (f.replicasOn(i) > 0 || f.Metadata.votes(i)) }))
+	if len(down) > 0 {
 		wait := fmt.Sprintf("Don't restart a running node while %s %s down.", list(down, "and"), are(len(down)))
 		return slices.Insert(steps, 0, Step{Text: wait})
 	}

@@ -26,7 +26,10 @@ func stepsFor(t rapid.TB, f *health.Facts, code string) []health.Step {
 func TestStepsRegardTheWholeCluster(t *testing.T) {
 	slowN1 := func(f *health.Facts) { f.Nodes[0].Figures.FsyncSlowSince = now }
 	fullN1 := func(f *health.Facts) { f.Nodes[0].Figures.DiskLevel = 1 }
-	const dontDrain = "Don't drain n1 yet: the cluster could survive fewer failures. Start another node in zone a first."
+	const (
+		notYet    = "Don't drain n1 yet: the cluster could survive fewer failures. "
+		dontDrain = notYet + "Start another node in zone a first."
+	)
 	for _, tt := range []struct {
 		name, zones string
 		change      func(f *health.Facts)
@@ -41,6 +44,18 @@ func TestStepsRegardTheWholeCluster(t *testing.T) {
 		{"the other node of the zone is down", "abcab", func(f *health.Facts) { slowN1(f); stop(f, 3) }, "slow_fsync", 1, dontDrain},
 		{"the other node of the zone is full", "abcab", func(f *health.Facts) { slowN1(f); f.Nodes[3].Figures.DiskLevel = 1 }, "slow_fsync", 1, dontDrain},
 		{"a degraded node is alone in its zone", "abcbc", func(f *health.Facts) { f.Nodes[0].Sick = &health.Sickness{Deposed: 3} }, "sick_node", 1, dontDrain},
+		{"a slow node beside a dead zone", "abcaab", func(f *health.Facts) { slowN1(f); stop(f, 2) }, "slow_fsync", 1, notYet + "Solve the problems"},
+		{"a slow node beside one without a zone", "abca-", slowN1, "slow_fsync", 1, notYet + "Solve the problems"},
+		{"a slow node with four replicas", "abcabc", func(f *health.Facts) { slowN1(f); f.Replicas = 4 }, "slow_fsync", 1, "If that lasts, drain n1."},
+		{"a fourth replica is missing", "abc", func(f *health.Facts) { f.Replicas = 4 }, "few_replicas", 0, "Start another node in a new zone"},
+		{
+			"a restart while a removed voter is down", "abc-",
+			func(f *health.Facts) {
+				stop(f, 1)
+				f.Nodes[1].Draining, f.Nodes[1].Removing = true, true
+			},
+			"missing_zone", 0, "Don't restart a running node while n2 is down.",
+		},
 		{"a full disk in a zone", "abcabc", fullN1, "disk_space", 1, "Or start another node in zone a:"},
 		{
 			"a drained zone lacks its replicas", "abc", func(f *health.Facts) { f.Nodes[1].Draining, f.Partitions[0].Voters = true, []int{0, 2} },
@@ -77,10 +92,7 @@ func TestAdvisedDrainPutsNoMoreReplicasIntoOneZone(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(stepsFor(t, f, "slow_fsync")), "drain n1}") {
 			return
 		}
-		var members []ring.Member
-		for i, zone := range letters {
-			members = append(members, ring.Member{ID: ring.NodeID(i + 1), Zone: string(zone), Weight: 1})
-		}
+		members := membersIn(letters)
 		before := mostInOneZone(t, members, f.Replicas)
 		members[0].Weight = 0
 		if after := mostInOneZone(t, members, f.Replicas); after > before {
@@ -89,12 +101,47 @@ func TestAdvisedDrainPutsNoMoreReplicasIntoOneZone(t *testing.T) {
 	})
 }
 
-func mostInOneZone(t *rapid.T, members []ring.Member, replicas int) (most int) {
-	placement, err := ring.Place(64, replicas, members, ring.Placement{})
+func TestAdvisedNodeRelievesAFullOne(t *testing.T) {
+	seed.Check(t, func(t *rapid.T) {
+		letters := rapid.StringOfN(rapid.RuneFrom([]rune("abcd")), 1, 9, -1).Draw(t, "zones")
+		f := inZones(letters, 0)
+		f.Replicas = rapid.IntRange(1, 5).Draw(t, "replicas")
+		f.Nodes[0].Figures.DiskLevel = 1
+		if !strings.Contains(fmt.Sprint(stepsFor(t, f, "disk_space")), "start another node in zone "+letters[:1]) {
+			return
+		}
+		held := func(letters string) (replicas int) {
+			for _, nodes := range place(t, membersIn(letters), f.Replicas) {
+				if slices.Contains(nodes, 1) {
+					replicas++
+				}
+			}
+			return replicas
+		}
+		if before, after := held(letters), held(letters+letters[:1]); after >= before {
+			t.Fatalf("n1 has %d replicas after the join, and had %d", after, before)
+		}
+	})
+}
+
+// membersIn returns a member for each letter, which is its zone.
+func membersIn(letters string) (members []ring.Member) {
+	for i, zone := range letters {
+		members = append(members, ring.Member{ID: ring.NodeID(i + 1), Zone: string(zone), Weight: 1})
+	}
+	return members
+}
+
+func place(t *rapid.T, members []ring.Member, replicas int) [][]ring.NodeID {
+	placement, err := ring.Place(256, replicas, members, ring.Placement{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, nodes := range placement.Replicas {
+	return placement.Replicas
+}
+
+func mostInOneZone(t *rapid.T, members []ring.Member, replicas int) (most int) {
+	for _, nodes := range place(t, members, replicas) {
 		if len(nodes) < replicas {
 			t.Fatalf("a partition has %d of %d replicas", len(nodes), replicas)
 		}

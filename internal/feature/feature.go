@@ -95,7 +95,7 @@ const (
 	CheckedImports  Level = 17 // an import refuses to repeat the effects of a consumer group; for older nodes the command line does that
 	DenialReports   Level = 17 // a node reports how many requests it has refused for their token
 	ArchiveTargets  Level = 17 // the report of an archiver says which archive it is about, and archives may share a name
-	CatchUpReports  Level = 17 // a node that names its streams also says if it has not caught up since its start
+	CatchUpReports  Level = 17 // a node tells its peers if it has not caught up since its start
 	PendingZones    Level = 17 // the cluster state notes that the placement ignores zones until every node has one
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never

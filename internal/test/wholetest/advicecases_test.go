@@ -134,6 +134,10 @@ func adviceAboutZones() []adviceCase {
 			},
 		},
 		{name: "four replicas in three zones", zones: "abca", replicas: 4, codes: []string{"vital_zone"}, cause: func(*adviser) {}},
+		{
+			name: "one of four zones is lost with its replica", zones: "abcd", replicas: 4, codes: []string{"node_down", "few_replicas"},
+			cause: powerOff("n4", 0), skips: lostForGood,
+		},
 		{name: "a cluster gets zones", zones: "------", replicas: 3, codes: []string{"missing_zone"}, cause: restartFirstIn("a")},
 		{name: "a node has lost its zone", zones: "abcabc", replicas: 3, codes: []string{"missing_zone"}, cause: restartFirstIn("")},
 	}

@@ -30,7 +30,7 @@ func (a *adviser) do(step api.HealthStep) bool {
 		{`^drain (\w+) --undo`, a.undoDrain},
 		{`^drain (\w+)`, a.drain},
 		{`^remove (\w+)`, a.remove},
-		{`^ Don't drain (\w+) yet`, func(name string) { a.addBeforeDrain(name, step.Text) }},
+		{`^ Don't drain (\w+) yet.*Start another node`, func(name string) { a.addBeforeDrain(name, step.Text) }},
 		{`^ Start (n\d[^.]*?)(?: or n|, or|\.)`, a.startAll},
 		{`^ Find out why (n\d.*) stopped`, a.startAll},
 		{`^ Start the nodes that are down()`, func(string) { a.startAll(names(a.filter((*node).down))) }},

@@ -26,6 +26,9 @@ func TestAdviceToDrainKeepsTheProtectionOfZones(t *testing.T) {
 			return slices.ContainsFunc(p.Steps, func(s api.HealthStep) bool { return s.Action == "drain n5" })
 		})
 		if i < 0 {
+			if steps := stepsOf(&h); !strings.Contains(steps, "Start another node in zone c first") {
+				w.fail("health does not say what must come before a drain: %s", steps)
+			}
 			return
 		}
 		w.drainNode(slow)
