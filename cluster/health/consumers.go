@@ -55,10 +55,12 @@ func failingJournals(g *consumers.Group) string {
 }
 
 func lagSteps(name string, mayBeGone bool) []Step {
+	restore := Step{Text: "If the group's positions were deleted by mistake, start no worker: it would handle entries again. " +
+		`Follow "I deleted the wrong keys" in docs/disaster.md.`}
 	if mayBeGone {
-		return []Step{{Text: "Check that the group's workers run and reach the cluster. Start them if not."}, listStep(name), forgetStep(name)}
+		return []Step{restore, {Text: "Check that the group's workers run and reach the cluster. Start them if not."}, listStep(name), forgetStep(name)}
 	}
-	return []Step{listStep(name), {Text: "Fix what fails. If nothing does, check that the workers do not keep restarting, or start more."}}
+	return []Step{listStep(name), restore, {Text: "Fix what fails. If nothing does, check that the workers do not keep restarting, or start more."}}
 }
 
 func stopSteps(name string) []Step {

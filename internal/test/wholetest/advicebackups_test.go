@@ -212,7 +212,8 @@ func interruptUndo(a *adviser) {
 
 func adviceAboutGroups() []adviceCase {
 	return single(
-		adviceCase{name: "the workers of a group have stopped", codes: []string{"group_behind"}, cause: stopWorkers},
+		adviceCase{name: "the workers of a group have stopped", codes: []string{"group_behind"}, cause: stopWorkers, skips: []string{"If the group's positions"}},
+		adviceCase{name: "the positions of a group were deleted", codes: []string{"group_behind"}, cause: deletePositions},
 		adviceCase{name: "an entry of a group was restored", codes: []string{"group_stopped"}, cause: replaceEntry},
 	)
 }
@@ -244,6 +245,30 @@ func stopWorkers(a *adviser) {
 	stop()
 	a.appendEntry()
 	a.remedies["Start them if not"] = func() { a.run(a.startWorker()) }
+}
+
+func deletePositions(a *adviser) {
+	c := a.at().admin
+	stop := a.startWorker()
+	a.appendEntry()
+	file, err := readAll(c.Backup(a.within(time.Minute), ""))
+	a.must(err)
+	a.appendEntry()
+	stop()
+	deletePrefix := func(prefix string) {
+		_, err := c.DeletePrefix(a.within(patience), prefix)
+		a.must(err)
+	}
+	deletePrefix(advisedGroup.Positions)
+	a.remedies["Start them if not"] = func() { a.run(a.startWorker()) }
+	a.remedies[`Follow "I deleted the wrong keys"`] = func() {
+		deletePrefix("handled")
+		for _, prefix := range []string{"handled", advisedGroup.Positions} {
+			_, err := c.ImportBackup(a.within(time.Minute), bytes.NewReader(file), prefix, "")
+			a.must(err)
+		}
+		a.run(a.startWorker())
+	}
 }
 
 // replaceEntry gives the entry at the group's position a new version, as a restore does.
