@@ -184,6 +184,10 @@ var steps = map[string]step{
 		_, err := c.ImportBackup(ctx, strings.NewReader("x"), "a/", "b/")
 		return expect(err, api.ErrNoRoute)
 	}},
+	"ImportBackupWith": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.ImportBackupWith(ctx, strings.NewReader("x"), client.ImportBackupOptions{Prefix: "a/", AllowRepeats: true})
+		return expect(err, api.ErrNoRoute)
+	}},
 	"LoadStandby": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {
 		_, err := c.LoadStandby(ctx, api.StandbyStep{}, strings.NewReader("x"))
 		return expect(err, api.ErrNoRoute)

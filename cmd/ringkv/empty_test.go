@@ -60,7 +60,7 @@ var emptyFlags = map[string]struct {
 	"lock": {args: "name --wait=0s -- true", emptyArgs: []int{3}, refused: "ttl wait owner json node" + credentialFlags},
 	"restore": {
 		args:    "ARCHIVE --at=latest --prefix=shop/ --into=check/ --overwrite",
-		refused: "prefix into database overwrite all-keys keep-ttl undo yes at key-file node" + credentialFlags,
+		refused: "prefix into database overwrite all-keys allow-repeats keep-ttl undo yes at key-file node" + credentialFlags,
 	},
 	"journal": {},
 	"journal trim": {

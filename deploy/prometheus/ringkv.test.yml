@@ -218,8 +218,8 @@ tests:
             exp_annotations:
               summary: The consumer group points/at/ is 2m 0s behind.
               description: >-
-                Start the group's workers if none runs. Otherwise "ringkv journal list PREFIX --positions P --problems" shows which journals
-                fail, and why.
+                Run "ringkv journal list PREFIX --positions P --problems", which shows the journals that wait, and why. Start the workers if
+                none runs, unless the group's positions were deleted by mistake.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-is-behind
 
   - name: three journals stop for five minutes, and two nodes are cut off in turn
