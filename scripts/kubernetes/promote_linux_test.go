@@ -116,6 +116,7 @@ func TestPromotion(t *testing.T) {
 		set          func() map[string]string
 	}{
 		{"failover", target, func() map[string]string { return requested(t) }},
+		{"the commands of 0.8.0", target, func() map[string]string { return map[string]string{"MODE": "--yes"} }},
 		{"forced", t.TempDir(), func() map[string]string { return requested(t, "FORCE=true") }},
 		{"without archive", lost, func() map[string]string { return requested(t, "FROM=--without-archive") }},
 		{"switchover", target, func() map[string]string { return requested(t, "MODE=--planned="+source.await("", "suspend")) }},
@@ -131,7 +132,6 @@ func TestPromotion(t *testing.T) {
 			{"the unchanged Job", "dry run", nil},
 			{"the check before a switchover", "dry run", requested(t, "MODE=--planned=next", "DRY_RUN=true")},
 			{"a pod that was pending", "promoted nothing", requested(t, "REQUESTED_AT="+time.Now().Add(-3*time.Hour).Format(time.RFC3339))},
-			{"a Job without its time", "promoted nothing", map[string]string{"MODE": "--yes"}},
 		} {
 			if out, err := standby.container(job, target, try.set).CombinedOutput(); (err == nil) != (try.says == "dry run") || !strings.Contains(string(out), try.says) {
 				t.Fatalf("%s: %v\n%s", try.name, err, out)

@@ -45,8 +45,8 @@ spec:
               value: --dry-run
             - name: DRY_RUN # true makes any MODE a dry run, such as --planned=next
               value: "false"
-            - name: REQUESTED_AT # when you created the Job; a pod that starts more than 10 minutes later promotes nothing
-              value: "1970-01-01T00:00:00Z"
+            - name: REQUESTED_AT # set it to when you create the Job; a pod that starts more than 10 minutes later promotes nothing
+              value: now
             - name: FORCE
               value: "false"
             - name: RINGKV_NODES

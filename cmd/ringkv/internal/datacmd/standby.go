@@ -132,6 +132,8 @@ No flag promotes a restore point that is half loaded. If the archive is lost,
 const (
 	// nextSuspension stands for the ID of a suspension that has not begun.
 	nextSuspension = "next"
+	// requestedNow is the default of --requested-at, with which the command may begin at any time.
+	requestedNow = "now"
 	// maxStartDelay is how long after --requested-at a promotion may begin. It covers the pull of an image, and no work of the promotion.
 	maxStartDelay = 10 * time.Minute
 )
@@ -166,7 +168,7 @@ func (f *promoteFlags) check(hasTarget, planned bool) error {
 
 // checkStart refuses a promotion that begins long after it was requested. A time far in the future would turn that check off.
 func (f *promoteFlags) checkStart() error {
-	if f.requestedAt == "" {
+	if f.requestedAt == requestedNow {
 		return nil
 	}
 	at, err := timetext.Parse(f.requestedAt, "the output of date -u +%FT%TZ")
@@ -219,7 +221,7 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 		},
 	})
 	cmd.Flags().StringVar(&f.Planned, "planned", "", "switch over without loss: wait for the suspension with this `ID`; next for a dry run")
-	cmd.Flags().StringVar(&f.requestedAt, "requested-at", "", "promote nothing if the command begins more than 10 minutes after this `TIME`")
+	cmd.Flags().StringVar(&f.requestedAt, "requested-at", requestedNow, "promote nothing if the command begins more than 10 minutes after this `TIME`")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "fail over without a question: the clients of the source are stopped")
 	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "load the remaining restore points and make all checks, but do not promote")
 	cmd.Flags().BoolVar(&f.Force, "force", false, "promote even if the counts of keys differ, or the archive is damaged or lost")
