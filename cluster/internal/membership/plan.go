@@ -88,12 +88,28 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 		}
 		p.Warnings = append(p.Warnings, checked.Warnings(func(id ring.PartitionID) int64 { return int64(hot.Partitions[id].Bytes) })...)
 	}
+	p.Warnings = append(p.Warnings, deadReceivers(now, p.Moves, m.liveness.Alive)...)
 	takers := slices.DeleteFunc(next.Present(), func(n meta.Node) bool {
 		_, isMember := now.Node(n.ID)
 		return n.State == meta.Draining || isMember && !m.liveness.Alive(n.ID)
 	})
 	p.Note = idlenodes.Note(next.Partitions, next.Replicas, len(takers))
 	return p, nil
+}
+
+// deadReceivers warns of the members that are down, and that would have to receive replicas.
+func deadReceivers(now *meta.State, moves []PlannedMove, alive func(ring.NodeID) bool) (warnings []string) {
+	for _, n := range now.Present() {
+		if alive(n.ID) || !slices.ContainsFunc(moves, func(mv PlannedMove) bool { return mv.To == n.Name }) {
+			continue
+		}
+		another := "another node"
+		if n.Zone != "" {
+			another += " in zone " + n.Zone
+		}
+		warnings = append(warnings, fmt.Sprintf("%s is down, so the replicas that it would get have to wait. Start it, or %s, first.", n.Name, another))
+	}
+	return warnings
 }
 
 // comparePlacements lists the differences between two placements.

@@ -148,3 +148,18 @@ func TestStaleGetAvoidsANodeThatHasNotCaughtUp(t *testing.T) {
 		}
 	})
 }
+
+func TestPlanWarnsOfADeadNodeThatWouldGetReplicas(t *testing.T) {
+	zoneScript(t, "abcc", 3, true, func(w *world, _ *votes) {
+		for _, n := range w.nodesInZone("c") {
+			w.kill(n, true)
+		}
+		w.pass(10 * time.Second)
+		plan, err := w.nodes[0].admin.Plan(w.within(patience), api.PlanRequest{Drain: []string{"n3"}})
+		w.must(err)
+		want := []string{"n4 is down, so the replicas that it would get have to wait. Start it, or another node in zone c, first."}
+		if !slices.Equal(plan.Warnings, want) {
+			w.fail("the plan has the warnings %q, want %q", plan.Warnings, want)
+		}
+	})
+}
