@@ -55,8 +55,7 @@ func failingJournals(g *consumers.Group) string {
 }
 
 func lagSteps(name string, mayBeGone bool) []Step {
-	restore := Step{Text: "If the group's positions were deleted by mistake, start no worker: it would handle entries again. " +
-		`Follow "I deleted the wrong keys" in docs/disaster.md.`}
+	restore := deletedPositionsStep("start no worker: it")
 	if mayBeGone {
 		return []Step{restore, {Text: "Check that the group's workers run and reach the cluster. Start them if not."}, listStep(name), forgetStep(name)}
 	}
@@ -65,7 +64,13 @@ func lagSteps(name string, mayBeGone bool) []Step {
 
 func stopSteps(name string) []Step {
 	resume := Step{Text: "Resume the stopped journals.", Action: "journal resume PREFIX --positions " + name}
-	return []Step{listStep(name), resume, forgetStep(name)}
+	return []Step{listStep(name), deletedPositionsStep("resume nothing: the group"), resume, forgetStep(name)}
+}
+
+// deletedPositionsStep comes before each step that lets a group go on. A worker that starts without positions takes all journals for new ones.
+func deletedPositionsStep(refrain string) Step {
+	return Step{Text: "If the group's positions were deleted by mistake and are not restored yet, " + refrain + " would handle entries again. " +
+		`Follow "I deleted the wrong keys" in docs/disaster.md.`}
 }
 
 func listStep(name string) Step {

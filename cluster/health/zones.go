@@ -39,9 +39,10 @@ func checkVitalZones(f *Facts) (Check, []Problem) {
 		return Check{}, nil
 	}
 	vital := slices.Sorted(maps.Keys(byZone))
+	atLeast := either(len(f.down()) > 0, "at least ", "") // expectedVoters has counted these nodes as running
 	var losses []string
 	for _, zone := range vital[:min(len(vital), maxNames)] {
-		losses = append(losses, fmt.Sprintf("The loss of zone %s would stop %s.", zone, f.describeGroups(byZone[zone])))
+		losses = append(losses, fmt.Sprintf("The loss of zone %s would stop %s%s.", zone, atLeast, f.describeGroups(byZone[zone])))
 	}
 	cause, steps := f.whyDependent(groups, vital)
 	return Check{}, []Problem{{
@@ -114,13 +115,14 @@ func (f *Facts) whyUnused(zone string) (cause string, steps []Step) {
 // would end all warnings, and the protection too.
 func (f *Facts) replaceZones() []Step {
 	layout := f.layout()
-	kept := slices.DeleteFunc(slices.Clone(layout.Names), func(zone string) bool {
-		return !slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Zone == zone && n.Alive && !n.Draining })
+	lost := slices.DeleteFunc(slices.Clone(layout.Names), func(zone string) bool {
+		return slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Zone == zone && n.Alive && !n.Draining })
 	})
-	if !layout.Protects(f.Replicas) || len(kept) >= zones.Least {
+	if !layout.Protects(f.Replicas) || len(layout.Names)-len(lost) >= zones.Least {
 		return nil
 	}
-	return []Step{{Text: "Before you remove a node, start one in a third zone. Otherwise the cluster survives no further loss of a zone."}}
+	return []Step{{Text: "Before you remove a node, start one in zone " + list(lost, "or") + ", or in a new zone. " +
+		"Otherwise the cluster survives no further loss of a zone."}}
 }
 
 // survivesZones reports whether every group keeps a majority of complete replicas without any one zone.

@@ -69,8 +69,8 @@ func TestZones(t *testing.T) {
 				stop(f, 2, 3)
 				f.Nodes[2].Draining, f.Nodes[2].Removing, f.Partitions[0].Voters = true, true, []int{0, 1, 2}
 			},
-			"node_down vital_zone: 1 raft group depends on zone a or b. The loss of zone a would stop 1 of 8 partitions. The loss of zone b would " +
-				"stop 1 of 8 partitions. Their replicas wait for n4, which is down. Start n4, or another node in zone c.",
+			"node_down vital_zone: 1 raft group depends on zone a or b. The loss of zone a would stop at least 1 of 8 partitions. " +
+				"The loss of zone b would stop at least 1 of 8 partitions. Their replicas wait for n4, which is down. Start n4, or another node in zone c.",
 		},
 		{
 			"zones are being introduced", inZones("abca-", 0, 1, 3), func(f *health.Facts) { f.ZonesPending = true },
@@ -116,7 +116,7 @@ func TestZones(t *testing.T) {
 				stop(f, 3)
 				f.Nodes[3].Replaced = true
 			},
-			"node_down " + all + "Zone c is down, so its replicas were placed in the other zones. Start n4, or another node in zone c.",
+			"node_down " + strings.Replace(all, "stop 8", "stop at least 8", 1) + "Zone c is down, so its replicas were placed in the other zones. Start n4, or another node in zone c.",
 		},
 		{
 			"a node without a zone", inZones("abc-", 0, 1, 3), nil,
@@ -141,7 +141,7 @@ func TestRemovalOfADeadZoneComesAfterItsReplacement(t *testing.T) {
 		stop(f, 2)
 		steps := fmt.Sprint(health.Judge(f).Problems[0].Steps)
 		before, _, removes := strings.Cut(steps, "remove n3")
-		if got := strings.Contains(before, "start one in a third zone"); got != want || !removes {
+		if got := strings.Contains(before, "start one in zone c, or in a new zone"); got != want || !removes {
 			t.Errorf("n3 of the zones %s is down: %s", letters, steps)
 		}
 	}

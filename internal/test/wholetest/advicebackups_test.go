@@ -214,7 +214,7 @@ func adviceAboutGroups() []adviceCase {
 	return single(
 		adviceCase{name: "the workers of a group have stopped", codes: []string{"group_behind"}, cause: stopWorkers, skips: []string{"If the group's positions"}},
 		adviceCase{name: "the positions of a group were deleted", codes: []string{"group_behind"}, cause: deletePositions},
-		adviceCase{name: "an entry of a group was restored", codes: []string{"group_stopped"}, cause: replaceEntry},
+		adviceCase{name: "an entry of a group was restored", codes: []string{"group_stopped"}, cause: replaceEntry, skips: []string{"If the group's positions"}},
 	)
 }
 

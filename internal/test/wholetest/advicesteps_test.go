@@ -76,7 +76,7 @@ func (a *adviser) addWhere(text string) {
 	zone := a.nodes[0].zone
 	if m := regexp.MustCompile(`in zone (\w+)`).FindStringSubmatch(text); m != nil {
 		zone = m[1]
-	} else if regexp.MustCompile(`in (a new|a third|another) zone`).MatchString(text) {
+	} else if regexp.MustCompile(`in (a new|another) zone`).MatchString(text) {
 		zone = "new"
 	}
 	a.start(a.joinInZone(zone))
