@@ -79,9 +79,9 @@ class TestRestores(CommandTest):
         self.must("journal", "delete", "--prefix", *self.group, "--yes")
         refused = self.command("restore", self.file, "--prefix", self.at + "j/")
         self.assertEqual(refused.returncode, 1)
-        self.assertIn(f'Restore the prefix "{self.at}at/" and the group\'s effects too', refused.stderr)
+        self.assertIn(f'Restore the prefix "{self.at}at/" first', refused.stderr)
         self.assertEqual(list(self.kv.list("j/")), [])
-        for folder in "at/", "points/", "j/":
+        for folder in "at/", "j/":
             self.must("restore", self.file, "--prefix", self.at + folder)
         self.settle()
         self.want_totals(journals, entries)

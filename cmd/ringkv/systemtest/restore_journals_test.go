@@ -95,7 +95,7 @@ func (s *statements) restoreDeletedStatements() {
 	for _, restore := range []string{"restore FILE --prefix shop/", "restore - --prefix shop/", "restore FILE --all-keys", "restore FILE --database 0"} {
 		s.must(s.c.DeletePrefix(s.Context(), "shop/"))
 		s.pay(busy, 11, 13)
-		if out := s.run(restore, 4, "restored 3 keys", busy, "--into", "2 entries", "N.0"); strings.Contains(out, idle) {
+		if out := s.run(restore, 4, "restored 3 keys", busy, "--into", "--after 0", "2 entries", "N.0"); strings.Contains(out, idle) {
 			s.Errorf("%s names a journal that has not started again:\n%s", restore, out)
 		}
 		s.pay(busy, 14, 14)
@@ -197,8 +197,9 @@ func (s *statements) restoreJournalsLast() {
 		for _, flags := range []string{"--prefix shop/", "--prefix shop/ --into shop/old/", "--database 0", "--all-keys", "--all-keys --overwrite"} {
 			s.must(s.c.DeletePrefix(s.Context(), "shop/"))
 			out := s.run("restore "+source+" "+flags, 0, fmt.Sprintf("restored %d keys", 5*accounts))
-			if strings.HasPrefix(out, "ringkv: warning: stop the workers") != strings.HasSuffix(flags, "--overwrite") {
-				s.Errorf("%s %s: only --overwrite must begin with a warning:\n%s", source, flags, out)
+			warned := strings.HasPrefix(out, "ringkv: warning:") && strings.Contains(out, "rollback")
+			if warned != strings.HasSuffix(flags, "--overwrite") {
+				s.Errorf("%s %s: only --overwrite must begin with a warning about a rollback:\n%s", source, flags, out)
 			}
 			var journals, others []api.Version
 			for it, err := range s.c.List(s.Context(), client.ListOptions{Prefix: "shop/"}) {

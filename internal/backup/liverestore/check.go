@@ -3,6 +3,7 @@ package liverestore
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"iter"
 	"math"
@@ -13,6 +14,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
+
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 // maxConsumers limits the consumer groups that Check holds in memory.
@@ -38,6 +41,7 @@ func Check(ctx context.Context, cfg Config, backup iter.Seq2[Item, error]) error
 	if ctx.Value(allowRepeatsKey{}) != nil {
 		return nil
 	}
+	cfg.Cluster = digestCluster{cfg.Cluster}
 	c := &check{restore: &restore{Config: cfg}, byJournals: map[string][]*consumer{}, byPositions: map[string]*consumer{}}
 	c.backup = c.renamed(ctx, backup)
 	if err := c.findConsumers(ctx); err != nil || len(c.byJournals) == 0 {
@@ -107,12 +111,10 @@ func (c *check) findConsumers(ctx context.Context) error {
 	return err
 }
 
-// concerns reports whether the restore selects a journal of a consumer group, or the group's position in it.
+// concerns reports whether the restore selects a journal of a consumer group, or the group's position in it. No worker handles a journal
+// whose name is too long for a position.
 func (c *check) concerns(g *consumer, name string) bool {
-	if c.selects(g.positions + name) {
-		return c.Overwrite == nil || !g.inBackup // otherwise the caller rolls the group back, and has been warned
-	}
-	return c.selects(g.journals + name)
+	return len(g.positions+name) <= command.MaxKeyBytes && (c.selects(g.positions+name) || c.selects(g.journals+name))
 }
 
 // consumersOf returns the consumer groups that the restore concerns in a journal.
@@ -125,7 +127,7 @@ func (c *check) consumersOf(journal string) []*consumer {
 func (c *check) collect(journals, positions *sorter) error {
 	for it, err := range c.backup {
 		if journal, number := splitEntry(it.Key); err == nil && number > 0 && len(c.consumersOf(journal)) > 0 {
-			err = journals.add(record{Item: it, number: number})
+			err = journals.add(record{Item: Item{Key: it.Key, Value: digest(it.Value), TTL: it.TTL}, number: number})
 		}
 		if _, isNumber := parseNumber(it.Value); err == nil && isNumber && len(c.consumersOf(it.Key)) > 0 {
 			err = journals.add(record{Item: it})
@@ -139,6 +141,27 @@ func (c *check) collect(journals, positions *sorter) error {
 		}
 	}
 	return nil
+}
+
+// digest returns a short value as it is, and the hash of any other. Check needs to know only which entries are equal.
+func digest(value []byte) []byte {
+	if len(value) < sha256.Size {
+		return value
+	}
+	sum := sha256.Sum256(value)
+	return sum[:]
+}
+
+// digestCluster lists entries as collect sorts them.
+type digestCluster struct{ Cluster }
+
+// List implements Cluster.
+func (c digestCluster) List(ctx context.Context, prefix, start, end string) ([]Item, string, error) {
+	page, next, err := c.Cluster.List(ctx, prefix, start, end)
+	for i := range page {
+		page[i].Value = digest(page[i].Value)
+	}
+	return page, next, err
 }
 
 // judgeAll reads both sorts in step, and judges the journals concurrently.
@@ -206,7 +229,7 @@ func (c *check) judge(ctx context.Context, j *journal, saved map[string]int64) e
 			return err
 		}
 		if found != harmless {
-			c.note(repeatError{consumer: g, journal: j.key, hazard: found})
+			c.note(repeatError{consumer: g, journal: j.key, into: c.Into, hazard: found})
 		}
 	}
 	return nil
@@ -234,6 +257,8 @@ func (c *check) hazardOf(ctx context.Context, j *journal, g *consumer, positions
 	ofLaterJournal := number < j.last && j.counter != nil && version > j.counter.Version
 	switch exists := live.Version != 0; {
 	case readErr != nil: // a token may lack the permission, which matters only if the restore changes something
+	case exists && c.Overwrite != nil && g.inBackup && c.selects(key): // the caller wants it to go back, and has been warned
+		return harmless, nil
 	case exists && number >= saved && !ofLaterJournal, !exists && restoresPosition && saved >= j.last:
 		return harmless, nil
 	}
@@ -244,10 +269,10 @@ func (c *check) hazardOf(ctx context.Context, j *journal, g *consumer, positions
 		return harmless, err
 	case readErr != nil:
 		return harmless, fmt.Errorf("read %q, which is the position of a consumer group: %w", key, readErr)
-	case live.Version != 0 && number < saved:
-		return positionBehind, nil
 	case ofLaterJournal && restoresEntries && sides.live.Version == 0:
 		return handledSince, nil
+	case live.Version != 0 && number < saved:
+		return positionBehind, nil
 	case ofLaterJournal:
 		return harmless, nil
 	}
@@ -267,6 +292,7 @@ func (c *check) hazardOf(ctx context.Context, j *journal, g *consumer, positions
 
 // wasFinished reports whether "journal delete" may have removed a journal in which a consumer group has no position. The group has then
 // handled all its entries. A delete of all positions would have removed the group's folderKey too, or have given it another version.
+// So does a rollback, which therefore passes, but hides the removed journals from all earlier backups.
 func (c *check) wasFinished(ctx context.Context, g *consumer, sides *comparison) (bool, error) {
 	if sides.live.Version != 0 {
 		return false, nil

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/test/seed"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 // The consumer group "shop/at/" consumes "shop/ledger/". Its folderKey has the version 1 in a backup, and in a cluster whose text
@@ -37,7 +39,7 @@ func (tc *checkCase) check(t *testing.T, c Cluster) error {
 		}
 	}
 	seed.Rand(t).Shuffle(len(backup), func(i, j int) { backup[i], backup[j] = backup[j], backup[i] })
-	cfg := Config{Cluster: c, Workers: 4, Prefix: tc.prefix, Into: cmp.Or(tc.into, tc.prefix)}
+	cfg := Config{Cluster: c, Workers: 4, TempDir: filepath.Join(t.TempDir(), "absent"), Prefix: tc.prefix, Into: cmp.Or(tc.into, tc.prefix)}
 	if tc.overwrite {
 		cfg.Overwrite = newFakeCluster("")
 	}
@@ -56,6 +58,8 @@ func hazardIn(err error) hazard {
 
 func TestCheck(t *testing.T) {
 	const saved, wide, narrow = claim + ledger + atEnd, "shop/", "shop/ledger/"
+	large, long := strings.Repeat("x", 2*spillBytes), "{7}"+strings.Repeat("x", command.MaxKeyBytes-50)
+	withLarge := func(last string) string { return " shop/ledger/{7}=3 shop/ledger/{7}#3=" + large + last + " " }
 	for name, tc := range map[string]checkCase{
 		"all was deleted":                        {backup: saved, prefix: wide},
 		"all was deleted, with a backlog":        {backup: claim + ledger + lagging, prefix: wide},
@@ -99,6 +103,24 @@ func TestCheck(t *testing.T) {
 		"a replay, to which nothing returns":                 {backup: saved, cluster: claim + ledger + lagging, prefix: narrow},
 		"the position is overwritten":                        {backup: saved, cluster: lagging, prefix: wide, overwrite: true},
 
+		"overwritten, and retired after a backlog": {
+			backup: claim + ledger + lagging, cluster: claim, prefix: wide, overwrite: true, want: handledSince,
+		},
+		"overwritten, and retired before the first position": {
+			backup: claim + ledger, cluster: claim, prefix: wide, overwrite: true, want: handledSince,
+		},
+		"overwritten after a rollback": {backup: claim + ledger + lagging, prefix: wide, overwrite: true},
+		"started again, deleted, and the position is lower": {
+			backup: saved, cluster: claim + "shop/at/{7}=1.900", prefix: narrow, want: handledSince,
+		},
+		"an equal large entry needs no temporary file": {
+			backup: claim + withLarge("a") + atEnd, cluster: withLarge("a") + lagging, prefix: "shop/at/", want: positionBehind,
+		},
+		"a large entry differs at its end": {backup: claim + withLarge("a") + atEnd, cluster: withLarge("b") + lagging, prefix: "shop/at/"},
+		"a name that is too long for a position": {
+			backup: strings.Repeat("a", 60) + "/group/journals=../j/ j/" + long + "=1 j/" + long + "#1=a", prefix: "j/",
+		},
+
 		"a copy of the journals":   {backup: saved, cluster: claim, prefix: narrow, into: "check/"},
 		"a copy of all":            {backup: claim + ledger + lagging, cluster: claim, prefix: wide, into: "check/"},
 		"a copy that has a worker": {backup: saved, cluster: "check/at/{7}=start", prefix: wide, into: "check/", want: positionBehind},
@@ -132,6 +154,16 @@ func TestRefusalNamesTheGroupAndTheFirstJournal(t *testing.T) {
 	for _, want := range []string{`group "shop/at/"`, `3 journals, such as "shop/ledger/{6}"`, `Restore the prefix "shop/at/"`, "--allow-repeats"} {
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("the refusal does not say %s: %v", want, err)
+		}
+	}
+}
+
+func TestRefusalNamesTheLossBeforeARollback(t *testing.T) {
+	for _, h := range []hazard{handledSince, positionDeleted, positionBehind} {
+		text := (&repeatError{consumer: &consumer{}, hazard: h}).Error()
+		before, _, advised := strings.Cut(text, "roll the group back")
+		if !advised || !strings.Contains(before, "can lose the effects of all entries that were trimmed or deleted") {
+			t.Errorf("hazard %d: %s", h, text)
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 var errCut = errors.New("the connection was cut")
@@ -77,6 +79,9 @@ func (c *fakeCluster) want(t *testing.T, text string) {
 }
 
 func (c *fakeCluster) Get(_ context.Context, key string) (Item, error) {
+	if len(key) > command.MaxKeyBytes {
+		return Item{}, errors.New("the key is too long")
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.items[key], nil

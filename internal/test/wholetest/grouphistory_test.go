@@ -237,10 +237,8 @@ func (h *groupHistory) restore() {
 		h.stopWorkers()
 		defer h.startWorkers("slow")
 	}
-	if way != "overwriting" {
-		_, err := h.app.Transact(h.within(patience), client.NewTxn().Delete("a/at/group/journals").Delete("b/at/group/journals"))
-		h.must(err)
-	}
+	_, err := h.app.Transact(h.within(patience), client.NewTxn().Delete("a/at/group/journals").Delete("b/at/group/journals"))
+	h.must(err)
 	inBackup := map[string]bool{}
 	for item, err := range archive.Items(bytes.NewReader(h.backups[n]), h.prefix, h.prefix) {
 		h.must(err)

@@ -3,8 +3,10 @@
 package wholetest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/backup/archive"
 	"github.com/ringkv/ringkv/internal/backup/liverestore"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
@@ -25,10 +28,15 @@ type mistakeHistory struct {
 	groupHistory
 	// quiet says that the backup has every entry of the case. No effect may then be lost either.
 	quiet bool
+
+	mistake         string          // the deleted prefix
+	deletedJournals []string        // the names of those that the mistake has touched
+	rolledBack      map[string]bool // by group
+	named           []string        // the keys of the journals that have started again, as the restores report them
 }
 
 // Two groups with two workers each consume journals that retention trims and deletes. After a backup, and some more of that, an operator
-// deletes a prefix by mistake. No effect happens twice.
+// deletes a prefix by mistake. No effect happens twice, and none is lost unless the manual has said so.
 func TestGroupsThroughMistakenDeletes(t *testing.T) {
 	tier.Long(t)
 	rng := seed.Rand(t)
@@ -37,14 +45,17 @@ func TestGroupsThroughMistakenDeletes(t *testing.T) {
 		deadAfter: time.Hour, scrubInterval: 24 * time.Hour, latency: 100 * time.Microsecond, fsync: time.Millisecond,
 	}, func(w *world) {
 		counts := map[string]int{}
-		for i := 0; i < 80 && !w.failed(); i++ {
-			h := &mistakeHistory{groupHistory{models: map[string]*journalModel{}, workers: map[string]func(){}}, i%2 == 0}
+		for i := 0; i < 120 && !w.failed(); i++ {
+			h := &mistakeHistory{quiet: i%3 == 0, rolledBack: map[string]bool{}}
+			h.models, h.workers = map[string]*journalModel{}, map[string]func(){}
 			h.journalHistory = journalHistory{world: w, c: w.nodes[0].admin, rng: rng, prefix: fmt.Sprintf("case%d/", i), counts: counts}
 			h.app = h.c.WithPrefix(h.prefix)
 			h.play()
 		}
 		t.Log(counts)
-		for _, what := range []string{"deleted", "begun again", "trimmed", "by a node", "by the SDK", "refused", "not refused", "resumed"} {
+		for _, what := range []string{
+			"deleted", "begun again", "trimmed", "by a node", "by the SDK", "refused", "not refused", "resumed", "from its start",
+		} {
 			if counts[what] == 0 {
 				w.fail("no case had this: %s", what)
 			}
@@ -61,19 +72,41 @@ func (h *mistakeHistory) play() {
 	h.pass(time.Second)
 	h.operate(25, true)
 	h.save()
-	h.operate(h.rng.IntN(12), !h.quiet)
+	h.operate(h.rng.IntN(25), !h.quiet)
 
-	prefix := mistakenPrefixes[h.rng.IntN(len(mistakenPrefixes))]
-	h.step("delete %q by mistake", prefix)
-	h.deletePrefix(prefix)
+	before := h.values()
+	h.mistake = mistakenPrefixes[h.rng.IntN(len(mistakenPrefixes))]
+	h.step("delete %q by mistake", h.mistake)
+	h.deletePrefix(h.mistake)
+	left := h.values()
+	for _, name := range historyJournals {
+		if len(left["j/"+name]) < len(before["j/"+name]) {
+			h.deletedJournals = append(h.deletedJournals, name)
+		}
+	}
 	if h.rng.IntN(2) == 0 { // as after a deploy or a crash
 		h.setWorkers(false, historyGroups...)
 		h.setWorkers(true, historyGroups...)
 	}
 	h.pass(seed.N(h.rng, 5*time.Second))
 
-	h.followTheManual(prefix)
-	h.checkEffects()
+	h.followTheManual()
+	h.checkEffects(before, left)
+}
+
+// values returns the words of the case's keys, by their names. Those of the entries of a journal are under its name.
+func (h *mistakeHistory) values() map[string][]string { return h.valuesIn(h.backup()) }
+
+func (h *mistakeHistory) valuesIn(backup []byte) map[string][]string {
+	values := map[string][]string{}
+	for item, err := range archive.Items(bytes.NewReader(backup), h.prefix, h.prefix) {
+		h.must(err)
+		key, _, isEntry := strings.Cut(strings.TrimPrefix(item.Key, h.prefix), "/000")
+		if isEntry || !strings.HasPrefix(key, "j/") {
+			values[key] = append(values[key], strings.Fields(string(item.Value))...)
+		}
+	}
+	return values
 }
 
 // setWorkers starts or stops both workers of some groups.
@@ -103,6 +136,9 @@ func (h *mistakeHistory) operate(steps int, appends bool) {
 			h.trimWith(name, client.TrimOptions{Keep: 1, Positions: []string{"a/at/", "b/at/"}})
 		default:
 			h.delete(name)
+			if appends && h.rng.IntN(2) == 0 { // it may start again
+				h.append(name)
+			}
 		}
 		h.pass(seed.N(h.rng, 200*time.Millisecond))
 	}
@@ -113,18 +149,27 @@ func (h *mistakeHistory) deletePrefix(prefix string) {
 	h.must(err)
 }
 
-// followTheManual takes its numbered steps. The writers and the retention have stopped already. The operator first tries the prefix of
-// the mistake, even if the manual asks for a wider one, and then does what the refusals say.
-func (h *mistakeHistory) followTheManual(deleted string) {
+// followTheManual takes its numbered steps. The writers and the retention have stopped already.
+func (h *mistakeHistory) followTheManual() {
 	for _, group := range historyGroups {
-		if strings.HasPrefix(group, deleted) || strings.HasPrefix(deleted, group) {
+		if strings.HasPrefix(group, h.mistake) || strings.HasPrefix(h.mistake, group) {
 			h.rollBack(group)
 		}
 	}
-	if strings.HasPrefix(deleted, "j/") && h.rng.IntN(3) > 0 && !h.restoreAsAdvised(strings.Replace(deleted, "}/", "}", 1)) {
-		h.counts["narrow"]++
-	} else {
+	switch {
+	case len(h.rolledBack) == len(historyGroups):
 		h.restoreAsAdvised("")
+	case len(h.rolledBack) == 0 && h.rng.IntN(2) == 0:
+		h.restoreAsAdvised(strings.Replace(h.mistake, "}/", "}", 1))
+	default:
+		h.restoreAsAdvised("j/")
+	}
+	for _, group := range historyGroups {
+		for _, key := range h.named {
+			if h.rolledBack[group] {
+				h.resumeFromStart(group, strings.TrimPrefix(key, h.prefix+"j/"))
+			}
+		}
 	}
 	h.setWorkers(true, historyGroups...)
 	for range 3 {
@@ -139,13 +184,19 @@ func (h *mistakeHistory) followTheManual(deleted string) {
 // rollBack takes a group's positions and effects back to the backup.
 func (h *mistakeHistory) rollBack(group string) {
 	h.step("roll %s back", group)
+	h.rolledBack[group] = true
 	h.setWorkers(false, group)
 	h.deletePrefix(group)
 	h.send(h.backups[0], h.prefix+group, "by a node")
 }
 
-// restoreAsAdvised restores a prefix, and follows the advice of each refusal. It reports whether that has rolled a group back.
-func (h *mistakeHistory) restoreAsAdvised(prefix string) (rolledBack bool) {
+var (
+	refusedGroup  = regexp.MustCompile(`the consumer group "case\d+/(./)at/"`)
+	advisedPrefix = regexp.MustCompile(`Restore the prefix "case\d+/(\S+)" first`)
+)
+
+// restoreAsAdvised restores a prefix, and follows the advice of each refusal.
+func (h *mistakeHistory) restoreAsAdvised(prefix string) {
 	for range 2*len(historyGroups) + 1 {
 		way := []string{"by a node", "by the SDK"}[h.rng.IntN(2)]
 		h.counts[way]++
@@ -154,29 +205,51 @@ func (h *mistakeHistory) restoreAsAdvised(prefix string) (rolledBack bool) {
 		if !errors.Is(err, client.ErrWouldRepeat) && !liverestore.IsRefusal(err) {
 			h.must(err)
 			h.counts["not refused"]++
-			return rolledBack
+			h.named = append(h.named, restarted...)
+			return
 		}
 		h.counts["refused"]++
-		rolledBack = h.followAdvice(err.Error()) || rolledBack
-	}
-	h.violated("the advice does not end the refusals")
-	return rolledBack
-}
-
-func (h *mistakeHistory) followAdvice(refusal string) (rolledBack bool) {
-	for _, group := range historyGroups {
-		positions := strconv.Quote(h.prefix + group + "at/")
-		switch {
-		case strings.Contains(refusal, "Restore the prefix "+positions+" and the group's effects"):
-			h.counts["advised to add positions"]++
-			h.send(h.backups[0], h.prefix+group, "by a node")
-		case strings.Contains(refusal, "delete the prefix "+positions+" and the effects"):
-			h.counts["advised to roll back"]++
-			h.rollBack(group)
-			return true
+		if again := h.followAdvice(prefix, err.Error()); !again {
+			return
 		}
 	}
+	h.violated("the advice does not end the refusals")
+}
+
+// followAdvice takes the first advice of a refusal that applies. It reports whether the same restore must run again.
+func (h *mistakeHistory) followAdvice(prefix, refusal string) (again bool) {
+	byKey := strings.HasPrefix(h.mistake, "j/") && strings.Contains(refusal, restoreByKey)
+	name := strings.TrimPrefix(prefix, "j/")
+	switch positions := advisedPrefix.FindStringSubmatch(refusal); {
+	case positions != nil:
+		h.counts["advised to add positions"]++
+		h.restoreAsAdvised(positions[1])
+		return true
+	case byKey && h.models[name] == nil:
+		h.counts["advised to restore by keys"]++
+		for _, name := range h.deletedJournals {
+			h.restoreAsAdvised("j/" + name)
+		}
+	case byKey && h.models[name].life == h.saved[0][name].life: // "journal delete" has not removed it
+		h.counts["advised to allow repeats"]++
+		opts := client.ImportBackupOptions{Prefix: h.prefix + prefix, AllowRepeats: true}
+		_, err := h.c.ImportBackupWith(h.within(patience), bytes.NewReader(h.backups[0]), opts)
+		h.must(err)
+	case !byKey:
+		h.counts["advised to roll back"]++
+		h.rollBack(refusedGroup.FindStringSubmatch(refusal)[1])
+		return true
+	}
 	return false
+}
+
+// resumeFromStart does what "journal resume --after 0" does.
+func (h *mistakeHistory) resumeFromStart(group, name string) {
+	h.step("resume %s of %s from its start", name, group)
+	h.counts["from its start"]++
+	j, err := h.app.JournalStatus(h.within(patience), h.group(group), name)
+	h.must(err)
+	h.must(h.app.Resume(h.within(patience), h.group(group), j, client.JournalStart()))
 }
 
 // resumeStopped does what "journal resume" does. A position beyond the end of a journal moves to that end.
@@ -187,6 +260,10 @@ func (h *mistakeHistory) resumeStopped(group string) {
 	}
 	for j, err := range h.app.Journals(h.within(patience), h.group(group)) {
 		if h.must(err); !j.NeedsOperator() || j.Position == nil || j.Last == 0 {
+			continue
+		}
+		if j.Problem.Kind == client.ProblemChanged && slices.Contains(h.named, h.prefix+"j/"+j.Name) {
+			h.resumeFromStart(group, j.Name)
 			continue
 		}
 		after := client.JournalPosition{Number: min(j.Position.Number, j.Last)}
@@ -205,17 +282,34 @@ func (h *mistakeHistory) resumeStopped(group string) {
 	}
 }
 
-// checkEffects requires that no value was handled twice, and in a quiet case that each was handled.
-func (h *mistakeHistory) checkEffects() {
+// promised returns the values of a journal whose effects the manual promises to a group. before has the values just before the mistake,
+// and left those after it.
+func (h *mistakeHistory) promised(group, name string, before, left map[string][]string) []string {
+	saved, effects := h.saved[0][name].appended, group+"done/"+name
+	switch {
+	case !h.rolledBack[group] || strings.HasPrefix(h.mistake, "j/"): // a delete of journals needs no rollback
+		return slices.Concat(left["j/"+name], saved, before[effects])
+	case slices.Contains(h.named, h.prefix+"j/"+name): // the backup's entries do not return
+		return slices.Concat(left["j/"+name], h.valuesIn(h.backups[0])[effects])
+	}
+	return slices.Concat(left["j/"+name], saved)
+}
+
+// checkEffects requires that no value was handled twice, that each promised one was handled, and in a quiet case that the order is right.
+func (h *mistakeHistory) checkEffects(before, left map[string][]string) {
+	after := h.values()
 	for _, group := range historyGroups {
 		for name, m := range h.models {
-			r, err := h.app.Transact(h.within(patience), client.NewTxn().Get(group+"done/"+name).Get(group+"count/"+name))
-			h.must(err)
-			got := strings.Fields(string(r.Results[0].Value))
-			count, _ := strconv.Atoi(string(r.Results[1].Value))
+			got := after[group+"done/"+name]
+			count, _ := strconv.Atoi(strings.Join(after[group+"count/"+name], ""))
 			distinct := slices.Compact(slices.Sorted(slices.Values(got)))
 			if count != len(got) || len(distinct) != len(got) || h.quiet && !slices.Equal(got, m.appended) {
 				h.violated("group %s has counted %d entries of %s, and handled %v of %v", group, count, name, got, m.appended)
+			}
+			for _, value := range h.promised(group, name, before, left) {
+				if !slices.Contains(got, value) {
+					h.violated("group %s has lost the effect of %s in %s: it has handled %v of %v", group, value, name, got, m.appended)
+				}
 			}
 		}
 	}

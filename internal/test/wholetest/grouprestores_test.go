@@ -268,7 +268,6 @@ func TestRestoreOfJournalsAfterRetention(t *testing.T) {
 				if prefix != "shop/" {
 					s.wantRefusal(file, prefix, `99 journals, such as "shop/ledger/{10}". The prefix omits its positions. Restore the prefix "shop/at/"`)
 					s.must(s.restore(file, "shop/at/"))
-					s.must(s.restore(file, "shop/points/"))
 				}
 				s.must(s.restore(file, prefix))
 				s.settle()

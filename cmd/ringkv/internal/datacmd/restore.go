@@ -43,8 +43,11 @@ If a journal has started again since the backup, the command names it, and exits
 with 4. It restores nothing of that journal, unless you add --overwrite.
 
 It restores journals after all other keys, so positions and effects come first.
-Before --overwrite, stop the workers of consumer groups: a position and its
-effect are rolled back at different times.
+--overwrite deletes no key and is not atomic, so a consumer group whose
+positions or effects it replaces needs a rollback. That can lose the effects of
+all entries that were trimmed or deleted since the restore point, and what other
+clients have written to the same keys. If you accept that, stop the workers,
+take a new backup, and delete the group's positions and effects first.
 
 If it can see that a consumer group would repeat effects, it writes nothing, and
 says what to do instead. For example, the prefix may cover deleted journals but
@@ -102,7 +105,7 @@ func (a *app) restoreCommand() *cobra.Command {
 				return cli.UsageError(cmd, errors.New("--allow-repeats needs --prefix, --into, --database or --all-keys: an empty cluster has no consumer groups"))
 			}
 			if move.overwrite {
-				a.Warn(stopWorkersWarning) // before the source is verified, which leaves time for Ctrl-C
+				a.Warn(overwriteWarning) // before the source is verified, which leaves time for Ctrl-C
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				switch {
@@ -117,7 +120,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	})
 	cmd.Flags().StringVar(&move.prefix, "prefix", "", "add only the keys with this prefix to the existing data")
 	cmd.Flags().StringVar(&move.into, "into", "", "prefix that replaces --prefix (default: the same)")
-	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into, --database or --all-keys, also replace keys that exist; stop consumer groups first")
+	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into, --database or --all-keys, also replace keys that exist; consumer groups need a rollback first, which can lose effects (see above)")
 	cmd.Flags().BoolVar(&move.allowRepeats, "allow-repeats", false, "restore even if a consumer group would repeat effects")
 	cmd.Flags().IntVar(&database, "database", 0, "add only the keys of this Redis database, 0 to 15, to the existing data")
 	cmd.Flags().BoolVar(&move.allKeys, "all-keys", false, "add the keys of all Redis databases to the existing data")

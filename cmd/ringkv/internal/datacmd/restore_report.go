@@ -10,23 +10,27 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/internal/backup/liverestore"
 )
 
 // maxJournalsInError is how many journals the error of a restore names. The others get lines of their own before it.
 const maxJournalsInError = 20
 
 const (
-	stopWorkersWarning = "stop the workers of consumer groups whose keys --overwrite replaces: " +
-		"it rolls back a position and its effect at different times, so a running worker can repeat or lose effects"
+	overwriteWarning = "a consumer group whose positions or effects --overwrite replaces can repeat or lose effects, even if its workers " +
+		"have stopped. It needs a rollback. " + liverestore.RollbackLoss + ". If you accept that, first stop its workers, take a new " +
+		"backup, and delete its positions and effects"
 
 	newVersionsNote = "the restored keys include %d entries of journals, which have new versions: " +
-		"a consumer group whose position is such an entry N stops until \"ringkv journal resume\". Other consumers must continue after N.0. " +
-		"If \"ringkv journal delete\" had removed such a journal, its groups may handle entries a second time"
+		"a consumer group whose position is such an entry N stops until \"ringkv journal resume\". Other consumers must continue after N.0"
 	counterOmittedNote = "the prefix omits the counter of a journal, so its entries were restored as ordinary keys: " +
 		"for the whole journal, give its key as the prefix, without the last \"/\""
 
 	leftOutAdvice = "Nothing of them was restored, because that would mix two histories. " +
-		"Restore them under another prefix with --into, and decide which entries to append again"
+		"Restore them under another prefix with --into, and decide which entries to append again. " +
+		"A consumer group that you have rolled back has its old positions there, and would skip new entries. " +
+		"Before you start its workers, give each of these journals \"ringkv journal resume --name NAME --after 0\". " +
+		"Any other group needs that if it stops there as \"changed\""
 	overwrittenAdvice = "The restored entries have replaced those with the same numbers, so these journals contain two histories. " +
 		"Restore under another prefix with --into to see which entries are old. " +
 		"Then give their consumers new positions, a group with \"ringkv journal resume --name NAME --after N\""
