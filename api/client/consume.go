@@ -64,7 +64,8 @@ type worker struct {
 	fn      func(context.Context, *Tx, GroupEntry) error
 	members groupMembers
 	queue   *journalQueue
-	scanDue chan struct{} // holds at most one signal
+
+	scanDue, folderGone chan struct{} // each holds at most one signal
 
 	groupWatch, journalsWatch atomic.Pointer[Watcher] // nil unless the watch runs
 	reportRefused             sync.Once
@@ -75,6 +76,7 @@ type worker struct {
 	view              string                   // names the members; "" until they are known
 	others            map[string]workerFigures // by their IDs
 	requested, during scanRequest              // of the next scan, and of the one that runs
+	withoutFolder     time.Time                // since when a journal waits for journalsKey; zero if none does
 
 	reporting sync.Mutex          // guards reported, and orders the calls of OnProblem
 	reported  map[problemKey]bool // since the last scan began
@@ -109,7 +111,7 @@ func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) er
 	}
 	return &worker{
 		c: c, group: g, fn: fn, members: groupMembers{self: rand.Text()}, queue: queue,
-		scanDue: make(chan struct{}, 1), reported: make(map[problemKey]bool),
+		scanDue: make(chan struct{}, 1), folderGone: make(chan struct{}, 1), reported: make(map[problemKey]bool),
 	}, nil
 }
 
@@ -159,7 +161,9 @@ func (w *worker) work(ctx context.Context) error {
 	if err := outlast(background, w.announce); err != nil {
 		return err
 	}
-	loops := []func(context.Context) error{w.stayMember, w.watchGroup, w.watchJournals, w.scanWhenDue, w.recheckStopped}
+	loops := []func(context.Context) error{
+		w.stayMember, w.watchGroup, w.watchJournals, w.scanWhenDue, w.scanWhenFolderReturns, w.recheckStopped,
+	}
 	if w.group.MaxLag != 0 {
 		w.reportStart(background)
 		loops = append(loops, w.reportForGroup)

@@ -148,15 +148,41 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 		return nil
 	}
 	return w.outlastScan(ctx, &advanced, func(ctx context.Context) error {
-		if err := w.awaitFolder(ctx); err != nil {
+		if _, err := w.c.checkStoredFolder(ctx, &w.group); err != nil {
 			return err
 		}
 		return s.run(ctx)
 	})
 }
 
+// noteFolderGone says that a journal without a position waits for journalsKey. That counts as lag, so health warns.
+func (w *worker) noteFolderGone() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.withoutFolder = cmp.Or(w.withoutFolder, time.Now())
+	routine.Signal(w.folderGone)
+}
+
+// scanWhenFolderReturns requests the scan that finds the journals that have waited for journalsKey.
+func (w *worker) scanWhenFolderReturns(ctx context.Context) error {
+	for {
+		select {
+		case <-w.folderGone:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if err := outlast(ctx, w.awaitFolder); err != nil {
+			return err
+		}
+		w.mu.Lock()
+		w.withoutFolder = time.Time{}
+		w.requestScanLocked(false)
+		w.mu.Unlock()
+	}
+}
+
 // awaitFolder waits while journalsKey is gone, and reports that. A delete by prefix may then have removed positions too, so a journal
-// without one may have been handled. Meanwhile the request for the scan counts as lag, so health warns.
+// without one may have been handled.
 func (w *worker) awaitFolder(ctx context.Context) error {
 	for reported := (time.Time{}); ; {
 		if stored, err := w.c.checkStoredFolder(ctx, &w.group); stored || err != nil {

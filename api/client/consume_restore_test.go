@@ -2,8 +2,10 @@ package client_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -66,6 +68,39 @@ func TestWorkersWaitWhileThePositionsAreDeleted(t *testing.T) {
 			m.wantPoints(5*time.Second, want)
 		})
 	}
+}
+
+// Only journals without a position wait. These have positions, and their worker leaves without handling the second entry.
+func TestTakeoverWhileTheFolderKeyIsGone(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.start(m.newClient(), pointsGroup, countEntry)
+		stop := m.start(m.newClient(), pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+			if e.Position.Number > 1 {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			return countEntry(ctx, tx, e)
+		})
+		want := m.fill(12, 1)
+		m.wantPoints(5*time.Second, want)
+		m.commit(client.NewTxn().Delete("points/at/group/journals"))
+		for _, name := range slices.Sorted(maps.Keys(want)) {
+			m.append(name, 1)
+			want[name]++
+			m.append(name+"new", 1)
+			want[name+"new"] = 0
+		}
+		time.Sleep(time.Second)
+		stop()
+		m.wantPoints(5*time.Second, want)
+
+		m.commit(client.NewTxn().Put("points/at/group/journals", []byte("../../ledger/")))
+		for name := range want {
+			want[name] = max(want[name], 1)
+		}
+		m.wantPoints(5*time.Second, want)
+	})
 }
 
 // The manual's way to replay: the worker that starts stores the folder again.

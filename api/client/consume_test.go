@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -56,6 +57,32 @@ func TestEntriesThatCannotShareATransaction(t *testing.T) {
 		m.wantPoints(2*time.Minute, want)
 		m.wantReported()
 	})
+}
+
+// docs/consumers.md gives these factors.
+func TestCallsOfAFunctionThatReadsItsEffect(t *testing.T) {
+	const entries = 300
+	for write, factor := range map[string]int64{"add": 3, "put": 1} {
+		testnet.Run(t, write, func(t *testing.T) {
+			m := newMarket(t)
+			want := m.fill(1, entries)
+			var calls atomic.Int64
+			m.start(m.c, pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+				calls.Add(1)
+				value, err := tx.Get(ctx, "points/"+e.Name)
+				if points, _ := strconv.Atoi(string(value)); write == "put" {
+					tx.Put("points/"+e.Name, fmt.Append(nil, points+1))
+				} else {
+					tx.Add("points/"+e.Name, 1)
+				}
+				return err
+			})
+			m.wantPoints(time.Minute, want)
+			if got := calls.Load(); got > factor*entries || got < factor*entries*9/10 {
+				t.Errorf("%d calls for %d entries, want about %d for each", got, entries, factor)
+			}
+		})
+	}
 }
 
 func TestFunctionThatIgnoresAFailedReadSeesEachEntryAlone(t *testing.T) {

@@ -104,7 +104,7 @@ func (t *turn) run(ctx context.Context, start *turnStart) turnResult {
 		case err != nil:
 			return t.readFailed(background, status, err)
 		case !stored:
-			t.requestScan(false) // it waits for the key, and then finds this journal again
+			t.noteFolderGone()
 			return turnIgnored
 		}
 	}

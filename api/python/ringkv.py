@@ -1327,7 +1327,7 @@ class Client:
         condition that nothing was appended. After an error, call it again. The token needs read and write for the positions too.
 
         If the journal was deleted in another way, and there is no older_than, it deletes the positions that are left. It refuses a
-        number without entries unless a group has handled one there, because that may be a balance.
+        number without entries, because that may be a balance, unless a named group has handled an entry of that journal.
 
         Upgrade all workers first: a slow one of release 0.7.0 could repeat the first entry of a deleted journal.
         """
@@ -3699,6 +3699,7 @@ class _Worker:
         self._max_lag = 0.0
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
+        self._folder_gone = threading.Event()
         self._scan_advanced = 0.0  # when the scan that runs has begun, has found a name, or was reported as failing
         self._watches: Dict[str, Watch] = {}  # by prefix, those that run
         self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
@@ -3711,6 +3712,7 @@ class _Worker:
         self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
         self._view = ""  # names the members; workers agree on it if they divide the journals alike
         self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
+        self._without_folder = math.inf  # since when a journal waits for _FOLDER
 
     def run(self, due: _DueJournals, ttl: float, max_lag: float, stop: threading.Event) -> None:
         """Joins the group, starts the threads, and stays a member until it must stop."""
@@ -3775,6 +3777,7 @@ class _Worker:
             self._repeat(functools.partial(self._report_for_group, _Pacer(interval)))
         for loop in (self._watch_group, self._watch_journals, self._scan_when_due, self._recheck_stopped, self._time_calls):
             self._repeat(loop)
+        self._repeat(self._scan_when_folder_returns)
         self.add_turn_threads()
 
     def add_turn_threads(self) -> None:
@@ -3812,6 +3815,7 @@ class _Worker:
         self.client._workers.discard(self)
         self.due.close()
         self._scan_due.set()
+        self._folder_gone.set()
         for watch in list(self._watches.values()):
             watch.close()
         with self._state:
@@ -3912,7 +3916,7 @@ class _Worker:
         with self._state:
             view, phase = self._phase()
             oldest, failing, stopped = self.due.figures()
-            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since), 0.0)
+            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._without_folder), 0.0)
         counts = {"lag_ms": int(1000 * lag), "max_lag_ms": int(1000 * self._max_lag), "workers": 1, "failing": failing, "stopped": stopped}
         return {**counts, "view": view, "phase": phase}
 
@@ -4015,7 +4019,7 @@ class _Worker:
         """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
         with self._reporting:
             self._reported.clear()
-        self._await_folder()
+        self.group.check_folder()
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
         for name, counter, position, problem in self._listings():
             if self.ended.is_set():
@@ -4033,10 +4037,25 @@ class _Worker:
             if due and self.owns(name):
                 self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
 
+    def note_folder_gone(self) -> None:
+        """Says that a journal without a position waits for _FOLDER. That counts as lag, so health warns."""
+        with self._state:
+            self._without_folder = min(self._without_folder, time.monotonic())
+            self._folder_gone.set()
+
+    def _scan_when_folder_returns(self) -> None:
+        """Requests the scan that finds the journals that have waited for _FOLDER."""
+        self._folder_gone.wait()
+        self._await_folder()
+        with self._state:
+            self._folder_gone.clear()
+            self._without_folder = math.inf
+            self.request_scan(False)
+
     def _await_folder(self) -> None:
-        """Waits while _FOLDER is gone, and reports that. Meanwhile the request for the scan counts as lag, so health warns."""
+        """Waits while _FOLDER is gone, and reports that."""
         reported = -math.inf
-        while not self.group.check_folder():
+        while not self.ended.is_set() and not self.group.check_folder():
             if time.monotonic() >= reported + _STALL:
                 reported = time.monotonic()
                 reason = (
@@ -4045,8 +4064,7 @@ class _Worker:
                     "those journals from their beginning"
                 )
                 self.report(JournalProblem("", "failing", reason))
-            if self.ended.wait(1.0):
-                return
+            self.ended.wait(1.0)
 
     def _listings(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item], Optional[Item]]]:
         """Yields the names directly below the journals, the positions and the problems in their order, each with its item in all three."""
@@ -4148,7 +4166,7 @@ class _JournalTurn:
             if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
                 return self._rest(status.problem, status.is_journal())
             if not status.position and not status.folder_stored and not group.check_folder():  # its position may have been deleted too
-                self._worker.request_scan(False)  # it waits for the key, and then finds this journal again
+                self._worker.note_folder_gone()
                 return "ignored"
             self._worker.due.advanced(self._due, status.handled, status.last)
             storable, more = status.position is not None and status.last > status.handled, False

@@ -85,6 +85,30 @@ class TestStalls(CommandTest):
         restore.commit()
         self.await_seen({**dict.fromkeys(names, "abc"), "{new}": "c"})
 
+    def test_takeover_while_the_folder_key_is_gone(self) -> None:
+        """Only journals without a position wait. These have positions, and their worker leaves without handling the second entry."""
+
+        def fail_at_the_second(tx: ringkv.Tx, entry: ringkv.GroupEntry) -> None:
+            if entry.text == "b":
+                raise ValueError("this worker is broken")
+            count(tx, entry)
+
+        names = [f"{{{i}}}" for i in range(20)]
+        broken = self.start(fail_at_the_second)
+        self.start(count)
+        eventually("two workers", lambda: len(self.values("at/live/workers/")) == 2)
+        for name in names:
+            self.append(name, "a")
+        eventually("the first entries are handled", lambda: self.points() == len(names))
+        self.kv.delete("at/group/journals")
+        for name in ["{new}", *names]:
+            self.append(name, "b")
+        eventually("a journal waits, and another fails", lambda: {bool(p.name) for p in self.problems} == {False, True})
+        broken.stop.set()
+        broken.result(60)
+        eventually("the other worker takes over", lambda: self.points() == 2 * len(names))
+        self.assertIsNone(self.kv.get("points/{new}"))
+
     def test_delete_prefix_begins_a_group_with_the_key_of_its_folder(self):
         self.kv.put_many({"at/group/journals": "../j/", "at/live/workers/a": "", "at/{1}": "1.0"})
         many, folders = self.kv._many, []
