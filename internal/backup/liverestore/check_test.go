@@ -158,11 +158,11 @@ func TestRefusalNamesTheGroupAndTheFirstJournal(t *testing.T) {
 	}
 }
 
-func TestRefusalNamesTheLossBeforeARollback(t *testing.T) {
+func TestRefusalNamesTheHarmlessStepAndTheLossBeforeARollback(t *testing.T) {
 	for _, h := range []hazard{handledSince, positionDeleted, positionBehind} {
 		text := (&repeatError{consumer: &consumer{}, hazard: h}).Error()
 		before, _, advised := strings.Cut(text, "roll the group back")
-		if !advised || !strings.Contains(before, "can lose the effects of all entries that were trimmed or deleted") {
+		if !advised || !strings.Contains(before, "each with its key") || !strings.Contains(before, "can lose the effects") {
 			t.Errorf("hazard %d: %s", h, text)
 		}
 	}

@@ -50,23 +50,24 @@ func (e *repeatError) Error() string {
 }
 
 func (e *repeatError) advice() string {
-	const onlyJournals = "If the mistake has deleted only journals, restore only those, each with its key as the prefix. "
-	rollBack := fmt.Sprintf("%s. If you accept that, and the backup has the group's effects, roll the group back: stop its workers, take "+
-		"a new backup, and delete the prefix %q and the effects. Then restore the positions, the effects and all the group's journals. "+
-		"If that takes several commands, restore the journals last", RollbackLoss, e.consumer.positions)
+	const byKey = "If the mistake has deleted only journals, restore only those, each with its key as the prefix. Leave out any that " +
+		`"ringkv journal delete" has removed since the restore point. `
+	rollBack := fmt.Sprintf("After any other mistake, and for --overwrite, the group needs a rollback. %s. If you accept that, and the "+
+		"backup has the group's effects, roll the group back: stop its workers, take a new backup, and delete the prefix %q and the "+
+		"effects. Then restore the positions, the effects and all the group's journals. If that takes several commands, restore the "+
+		"journals last", RollbackLoss, e.consumer.positions)
 	switch e.hazard {
 	case positionOmitted:
 		return fmt.Sprintf("The prefix omits its positions. Restore the prefix %q first. Do not restore the group's effects, because that "+
 			"brings back the keys that the group has deleted since", e.omittedPositions())
 	case handledSince:
 		return `The group may have finished that journal after the restore point, and "ringkv journal delete" has then removed its ` +
-			`position. ` + onlyJournals + `A journal in which the group has no position yet is refused too. --allow-repeats is safe for it ` +
-			`if "ringkv journal delete" has not run since the restore point, or has removed only other journals. After any other mistake, ` +
-			`and for --overwrite, the group needs a rollback. ` + rollBack
+			`position. ` + byKey + `A journal in which the group has no position yet is refused too. --allow-repeats is safe for it ` +
+			`if "ringkv journal delete" has not run since the restore point, or has removed only other journals. ` + rollBack
 	case positionDeleted:
-		return "Its position there is gone, and the prefix omits it. " + onlyJournals + "Otherwise the group needs a rollback. " + rollBack
+		return "Its position there is gone, and the prefix omits it. " + byKey + rollBack
 	case positionBehind:
-		return "Its position there is behind the backup's, as if a worker had written it after a delete. " + rollBack
+		return "Its position there is behind the backup's, as if a worker had written it after a delete. " + byKey + rollBack
 	case positionsUnknown:
 		return "Neither the cluster nor the backup has its position there. Use a backup that has the group's positions and effects, or " +
 			"restore with --into a folder that no group consumes"

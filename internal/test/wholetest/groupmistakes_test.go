@@ -159,6 +159,7 @@ func (h *mistakeHistory) followTheManual() {
 	switch {
 	case len(h.rolledBack) == len(historyGroups):
 		h.restoreAsAdvised("")
+	case h.mistake == "j/{2}/" && h.wasRetired("{2}"): // step 3 leaves it out, because its counter can hide that it has started again
 	case len(h.rolledBack) == 0 && h.rng.IntN(2) == 0:
 		h.restoreAsAdvised(strings.Replace(h.mistake, "}/", "}", 1))
 	default:
@@ -179,6 +180,11 @@ func (h *mistakeHistory) followTheManual() {
 		}
 	}
 	h.pass(6 * time.Second)
+}
+
+// wasRetired reports whether "journal delete" has removed a journal since the backup.
+func (h *mistakeHistory) wasRetired(name string) bool {
+	return h.models[name].life != h.saved[0][name].life
 }
 
 // rollBack takes a group's positions and effects back to the backup.
@@ -230,7 +236,7 @@ func (h *mistakeHistory) followAdvice(prefix, refusal string) (again bool) {
 		for _, name := range h.deletedJournals {
 			h.restoreAsAdvised("j/" + name)
 		}
-	case byKey && h.models[name].life == h.saved[0][name].life: // "journal delete" has not removed it
+	case byKey && !h.wasRetired(name) && strings.Contains(refusal, "--allow-repeats is safe"):
 		h.counts["advised to allow repeats"]++
 		opts := client.ImportBackupOptions{Prefix: h.prefix + prefix, AllowRepeats: true}
 		_, err := h.c.ImportBackupWith(h.within(patience), bytes.NewReader(h.backups[0]), opts)
