@@ -191,8 +191,8 @@ func (w *worker) awaitFolder(ctx context.Context) error {
 		if time.Since(reported) >= stallTime {
 			reported = time.Now()
 			cause := fmt.Errorf("the key %q is gone, and positions may have been deleted with it, so journals without a position wait. "+
-				"If that was a mistake, stop the workers and restore the keys. A worker that starts before then handles those journals "+
-				"from their beginning", w.group.Positions+journalsKey)
+				`If that was a mistake, stop the workers, and follow "I deleted the wrong keys" in docs/disaster.md. The group repeats `+
+				"effects if a worker starts before then, or if you restore the positions without rolling the effects back", w.group.Positions+journalsKey)
 			w.report(JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause})
 		}
 		if !routine.Sleep(ctx, maxPause) {

@@ -52,8 +52,12 @@ func hasProblem(j client.JournalStatus, kind client.ProblemKind) bool {
 
 // warnOfUnknownGroup is for a group that has no position in a journal, or in any journal of a folder.
 func (a *app) warnOfUnknownGroup(positions, journals string) {
-	a.Warn(fmt.Sprintf("the group %q has no position in %q: check --positions for a typo, unless the group is new", positions, journals))
+	a.Warn(fmt.Sprintf("the group %q has no position in %q: check --positions for a typo, unless the group is new. "+
+		"If its positions were deleted by mistake, start no worker, and %s", positions, journals, followDisasterSteps))
 }
+
+// followDisasterSteps is the remedy for deleted positions. A restore alone would move them back, but not the effects.
+const followDisasterSteps = `follow "I deleted the wrong keys" in docs/disaster.md`
 
 // warnOfUnknownJournals is for positions without journals. A wrong folder looks like deleted journals, whose remedy rewinds the group.
 func (a *app) warnOfUnknownJournals(positions, journals string) {

@@ -108,8 +108,9 @@ func (a *app) warnOfMissingKeys(ctx context.Context, c *client.Client, g client.
 		}
 		if !stored {
 			a.Warn(fmt.Sprintf("the key %q is gone, and positions may have been deleted with it, so workers leave journals without a position "+
-				"waiting. If that was a mistake, stop the workers and restore the keys. A worker that starts before then handles those journals "+
-				"from their beginning. Workers of release 0.7.0 never store that key", g.Positions+folderKey))
+				"waiting. If that was a mistake, stop the workers, and %s. The group repeats effects if a worker starts before then, or if you "+
+				"restore the positions without rolling the effects back. Workers of release 0.7.0 never store that key",
+				g.Positions+folderKey, followDisasterSteps))
 			return nil
 		}
 	}

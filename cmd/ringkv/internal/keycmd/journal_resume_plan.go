@@ -98,6 +98,8 @@ func (r *resumeRun) planStopped(ctx context.Context, p *resumption) error {
 		p.after = entry.Position
 		p.notef("accepts the new version of entry %d: %s", p.after.Number, shown(entry))
 		p.notef("warning: this entry and earlier ones may be new, and would never be handled. If so, use --after")
+	case p.after.Number == 0 && hasProblem(j, client.ProblemTrimmed):
+		p.notef("warning: if the group's position here was deleted by mistake, it would handle entries a second time. If so, %s", followDisasterSteps)
 	}
 	if err := r.planGap(ctx, p); err != nil {
 		return err
@@ -174,7 +176,7 @@ func (r *resumeRun) planAfter(ctx context.Context, p *resumption) error {
 }
 
 func (r *resumeRun) afterAdvice(p *resumption) string {
-	return "name the last entry that the group has handled, or 0: " + resumeLine(r.group, "--name", p.journal.Name, "--after", "N")
+	return "name the last entry that the group has handled among those that the journal has now, or 0 if all are new: " + resumeLine(r.group, "--name", p.journal.Name, "--after", "N")
 }
 
 func numbersText(first, last int64) string {
