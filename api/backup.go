@@ -53,7 +53,7 @@ type ArchiveReport struct {
 	// StartedMs is when the archive began, in milliseconds since 1970. It is 0 until the archiver has stored a restore point, and then
 	// the report is about the newest archive with this name and Target. It needs a Target.
 	StartedMs int64 `json:"started_ms,omitempty"`
-	// Continues says that the cluster may know this archive under another name, at another Target, or without a Target. If the cluster
-	// does not know it as it is now, this report replaces that one. An archiver sets it only in its first report with StartedMs.
+	// Continues says that the cluster may know this archive by a report with this name and no Target. If the cluster does not know it
+	// with its Target yet, this report replaces that one. An archiver sets it only in its first report with StartedMs.
 	Continues bool `json:"continues,omitempty"`
 }

@@ -19,8 +19,13 @@ func (n *Node) BackupChanges(ctx context.Context, since []byte, start func() io.
 // ArchiveReport is what an archiver reports.
 type ArchiveReport = backups.ArchiveReport
 
-// Archives takes the reports of archivers, for the server of this module.
-func (n *Node) Archives() *backups.Archives { return n.archives }
+// ErrSharedArchiveName is returned by ForgetArchive for a name that several archives have. The text lists their keys.
+var ErrSharedArchiveName = backups.ErrSharedName
+
+// StoreArchiveReport is ReportArchive with all members of a report, so that archives with the same name are kept apart.
+func (n *Node) StoreArchiveReport(ctx context.Context, r ArchiveReport) error {
+	return n.archives.Report(ctx, r)
+}
 
 // ReportArchive records how far an archive is behind. Health warns once that has grown beyond maxLag. Errors: ErrUpgradePending, and those
 // of a write.
@@ -33,7 +38,8 @@ func (n *Node) ReportArchiveProblem(ctx context.Context, name string, lag, maxLa
 	return n.archives.Report(ctx, ArchiveReport{Name: name, Lag: lag, MaxLag: maxLag, Problem: problem})
 }
 
-// ForgetArchive deletes what ReportArchive has recorded. Errors: ErrNotFound, and those of a write.
+// ForgetArchive deletes what ReportArchive has recorded. If several archives have one name, it needs the key that health gives. Errors:
+// ErrNotFound, ErrSharedArchiveName, and those of a write.
 func (n *Node) ForgetArchive(ctx context.Context, name string) error {
 	return n.archives.Forget(ctx, name)
 }

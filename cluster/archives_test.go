@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
 )
@@ -55,6 +57,10 @@ func TestArchiveFallsBehind(t *testing.T) {
 		if err := n.ReportArchive(t.Context(), "one more", 0, time.Hour); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("the 65th archive: %v", err)
 		}
+		_, err := n.store.WriteMeta(t.Context(), keys.Write{Key: []byte("archive/raced"), Value: []byte("{}")}) // as if at another node
+		c.must("store the 65th", err)
+		time.Sleep(time.Second)
+		c.must("report a known one of 65", n.ReportArchive(t.Context(), "7", 0, time.Hour))
 	})
 }
 
@@ -136,8 +142,9 @@ func TestArchivesWithOneName(t *testing.T) {
 		{"a released archiver keeps its label", []ArchiveReport{offSite, released}, "default 1h, default@ 2h"},
 		{"an upgraded archiver", []ArchiveReport{released, continued(offSite)}, "default 2h"},
 		{"a restart beside a released archiver", []ArchiveReport{released, offSite, continued(offSite)}, "default 1h, default@ 2h"},
-		{"a moved archive", []ArchiveReport{released, offSite, continued(at(0, "/moved", 10))}, "default 1h, default@ 0h"},
-		{"a renamed archive", []ArchiveReport{offSite, renamed}, "far 0h"},
+		{"a copied or moved archive", []ArchiveReport{offSite, continued(at(2, "/copy", 10))}, "default 2h, default@ 2h"},
+		{"a renamed archive", []ArchiveReport{offSite, renamed}, "default 2h, far 0h"},
+		{"an upgrade with a new name", []ArchiveReport{released, renamed}, "default 1h, far 0h"},
 		{"a restart without the target", []ArchiveReport{offSite, unopened}, "default 2h"},
 		{"a first start without the target", []ArchiveReport{unopened, at(0, "/standby", 20)}, "default 0h, default@ 1h"},
 		{"a target that opens late", []ArchiveReport{unopened, offSite}, "default 2h"},
@@ -148,7 +155,7 @@ func TestArchivesWithOneName(t *testing.T) {
 		n, hash := c.nodes[0], regexp.MustCompile(`@[0-9a-f]{8} `)
 		for _, tt := range cases {
 			for _, r := range tt.reports {
-				c.must(tt.name, n.Archives().Report(t.Context(), r))
+				c.must(tt.name, n.StoreArchiveReport(t.Context(), r))
 			}
 			var series []string
 			for _, s := range n.monitor.Local(t.Context()).Metrics() {
@@ -159,14 +166,51 @@ func TestArchivesWithOneName(t *testing.T) {
 			if got := hash.ReplaceAllString(strings.Join(series, ", "), "@ "); got != tt.want {
 				t.Errorf("%s: the series are %q, want %q", tt.name, series, tt.want)
 			}
-			for _, name := range n.ArchiveNames() { // the second name must work although the first is forgotten
-				c.must(tt.name, n.ForgetArchive(t.Context(), name))
+			for _, a := range n.archiveLags() { // the second key must work although the first is forgotten
+				c.must(tt.name, n.ForgetArchive(t.Context(), cmp.Or(a.Key, a.Name)))
 			}
 			if left := n.ArchiveNames(); len(left) > 0 {
 				t.Fatalf("%s: %q are not forgotten", tt.name, left)
 			}
 		}
 	})
+}
+
+// Each start on a directory that does not persist begins an archive. The warnings about the first one and about other archivers stay.
+func TestRestartsDoNotFillTheTableOfArchives(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		target func(start int64) string
+		want   []string // by falling lag
+	}{
+		"one path":  {func(int64) string { return "/a" }, []string{"", "/first", "/second", "/a", "/a"}},
+		"new paths": {func(start int64) string { return fmt.Sprint("/", start) }, []string{"", "/first", "/67", "/68", "/69"}},
+	} {
+		inVirtualTime(t, func(t *testing.T) {
+			c := newTestCluster(t, 1, func(c *Config) { c.Tick = 100 * time.Millisecond })
+			c.beginArchive()
+			n := c.nodes[0]
+			report := func(target string, started int64) {
+				c.must(name, n.StoreArchiveReport(t.Context(), ArchiveReport{Name: "default", MaxLag: time.Minute, Target: target, StartedMs: started}))
+				time.Sleep(time.Second)
+			}
+			report("", 0)
+			report("/first", 1)
+			report("/second", 2)
+			for start := int64(3); start < 70; start++ {
+				report(tt.target(start), start)
+			}
+			archives := n.archiveLags()
+			slices.SortFunc(archives, func(x, y health.Archive) int { return cmp.Compare(y.Lag, x.Lag) })
+			var got []string
+			for _, a := range archives {
+				got = append(got, a.Target)
+			}
+			if !slices.Equal(got, tt.want) {
+				t.Errorf("%s: the targets are %q, want %q", name, got, tt.want)
+			}
+		})
+	}
 }
 
 // Nodes of an older build would show the key of a report with a target as its name.
@@ -178,7 +222,7 @@ func TestArchiveTargetWaitsForItsFeatureLevel(t *testing.T) {
 		r.foundAt(s, feature.ArchiveTargets-1)
 		r.start(1)
 		r.awaitReady()
-		if err := r.running[1].Archives().Report(t.Context(), ArchiveReport{Name: "a", Target: "/mnt/a"}); !errors.Is(err, ErrUpgradePending) {
+		if err := r.running[1].StoreArchiveReport(t.Context(), ArchiveReport{Name: "a", Target: "/mnt/a"}); !errors.Is(err, ErrUpgradePending) {
 			t.Errorf("a report with a target: %v", err)
 		}
 	})

@@ -49,8 +49,8 @@ func (c *Client) SendArchiveReport(ctx context.Context, name string, r api.Archi
 	return c.change(ctx, "report archive", http.MethodPut, api.PathArchives+"/"+url.PathEscape(name), body)
 }
 
-// ForgetArchive ends the warnings and the metric of the archive that health shows under a name. It needs the permission admin.
-// Errors: *Error, with ErrNotFound.
+// ForgetArchive ends the warnings and the metric of an archive. If several archives have the name, pass the key from the action in
+// health, such as default@3fa85f64. It needs the permission admin. Errors: *Error, with ErrNotFound, and ErrInvalid for a shared name.
 func (c *Client) ForgetArchive(ctx context.Context, name string) error {
 	return c.change(ctx, "forget archive", http.MethodDelete, api.PathArchives+"/"+url.PathEscape(name), nil)
 }

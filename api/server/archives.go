@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"regexp"
 	"strings"
 	"time"
@@ -51,7 +52,7 @@ const (
 
 var (
 	archiveName = regexp.MustCompile(fmt.Sprintf(`^[A-Za-z0-9][A-Za-z0-9._-]{0,%d}$`, api.MaxArchiveNameBytes-1))
-	// archiveSuffix is what health adds to the name of an archive if another one has that name too.
+	// archiveSuffix is what the key of an archive adds to its name.
 	archiveSuffix = regexp.MustCompile(`@[0-9a-f]{8}$`)
 )
 
@@ -83,6 +84,9 @@ func (h *backupHandler) changes(c echo.Context) error {
 func (h *backupHandler) archive(c echo.Context) (archiveStore, string, error) {
 	store, err := h.archives(c)
 	name := c.Param("*")
+	if c.Request().URL.RawPath != "" { // the router has matched the escaped path
+		name, _ = url.PathUnescape(name) // net/http has refused a malformed one
+	}
 	given := name // by the archiver
 	if c.Request().Method == http.MethodDelete {
 		given = archiveSuffix.ReplaceAllString(name, "")
@@ -191,14 +195,18 @@ func (n node) ReportArchiveProblem(ctx context.Context, name string, lag, maxLag
 }
 
 func (n node) ReportArchiveAt(ctx context.Context, name string, r api.ArchiveReport) error {
-	return nodeErrorOf(needsArchiveTargets, n.Archives().Report(ctx, cluster.ArchiveReport{
+	return nodeErrorOf(needsArchiveTargets, n.StoreArchiveReport(ctx, cluster.ArchiveReport{
 		Name: name, Lag: time.Duration(r.LagMs) * time.Millisecond, MaxLag: time.Duration(r.MaxLagMs) * time.Millisecond, Problem: r.Problem,
 		Target: r.Target, StartedMs: r.StartedMs, Continues: r.Continues,
 	}))
 }
 
 func (n node) ForgetArchive(ctx context.Context, name string) error {
-	err := nodeErrorOf(needsArchives, n.Node.ForgetArchive(ctx, name))
+	err := n.Node.ForgetArchive(ctx, name)
+	if errors.Is(err, cluster.ErrSharedArchiveName) {
+		return &api.InvalidError{Where: "name", Detail: fmt.Sprintf("must be the key of one archive, because %v", err)}
+	}
+	err = nodeErrorOf(needsArchives, err)
 	if errors.Is(err, api.ErrNotFound) {
 		detail := fmt.Sprintf("the cluster knows no archive %q", name)
 		if known := n.ArchiveNames(); len(known) > 0 {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -56,7 +58,9 @@ func TestArchiveRoutes(t *testing.T) {
 			{"PUT", archive + "@0123abcd", report, 400, "name must be"},
 			{"PUT", archive, `{"max_lag_ms":9,"target":"/mnt/a","started_ms":1}`, 204, ""},
 			{"DELETE", archive + "@0123abcd", "", 404, `it knows a, a@aea7b5f2"`},
-			{"DELETE", archive + "@aea7b5f2", "", 204, ""},
+			{"DELETE", archive, "", 400, "several archives have this name: a@00000000 (no target reported), a@aea7b5f2 (/mnt/a)"},
+			{"DELETE", archive + "%2540aea7b5f2", "", 400, "name must be 1 to"},
+			{"DELETE", archive + "%40aea7b5f2", "", 204, ""},
 			{"DELETE", archive + "b", "", 404, `knows no archive \"ab\"; it knows a"`},
 			{"DELETE", archive, "", 204, ""},
 			{"DELETE", archive, "", 404, `knows no archive \"a\""`},
@@ -67,6 +71,36 @@ func TestArchiveRoutes(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A client retries a DELETE whose response was lost, and an operator may run a command twice.
+func TestRepeatedForgetLeavesTheOtherArchive(t *testing.T) {
+	for name, retired := range map[string]string{
+		"with a target":    `{"lag_ms":600000,"max_lag_ms":9,"target":"/retired","started_ms":1}`,
+		"without a target": `{"lag_ms":600000,"max_lag_ms":9}`,
+	} {
+		testnet.Virtual(t, func(t *testing.T) {
+			n := startNode(t, cluster.Config{Partitions: 1})
+			s := newServer(t, server.Config{}, server.ForNode(n), server.WithBackups(server.BackupsOf(n)), server.WithMonitor(server.MonitorOf(n)))
+			for _, body := range []string{retired, `{"max_lag_ms":600000,"target":"/kept","started_ms":2}`} {
+				eventually(t, "a report", func() bool {
+					return do(t, s, call{method: "PUT", target: api.PathArchives + "/default", body: body}).Code == 204
+				})
+			}
+			var action []string
+			eventually(t, "an action with a key", func() bool {
+				action = regexp.MustCompile(`archive forget (default@\w+)`).FindStringSubmatch(do(t, s, call{method: "GET", target: api.PathProblems}).Body.String())
+				return action != nil
+			})
+			var statuses []int
+			for _, forgotten := range []string{"default", "default", action[1], action[1]} {
+				statuses = append(statuses, do(t, s, call{method: "DELETE", target: api.PathArchives + "/" + forgotten}).Code)
+			}
+			if left := n.ArchiveNames(); !slices.Equal(statuses, []int{400, 400, 204, 404}) || len(left) != 1 {
+				t.Errorf("%s: the statuses are %v, and %q are left", name, statuses, left)
+			}
+		})
+	}
 }
 
 // reports is a store of archives that only takes reports.

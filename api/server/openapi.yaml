@@ -1787,8 +1787,8 @@ paths:
         in: path
         required: true
         description: >-
-          Of the archive. If several archives have one name, health adds `@` and eight hexadecimal digits to all but the oldest. Only a
-          `DELETE` takes such a name.
+          Of the archive. If several archives have one name, a `DELETE` refuses it with 400, and lists their keys. A key is the name with
+          `@` and eight hexadecimal digits. Only a `DELETE` takes a key.
         schema: {type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(@[0-9a-f]{8})?$"}
     put:
       operationId: reportArchive
@@ -1796,7 +1796,7 @@ paths:
       summary: Report how far an archive is behind
       description: |
         The lag grows by the wall clock until the next report. Every node exports it as `ringkv_archive_lag_seconds`, and beyond
-        `max_lag_ms` health warns `archive_behind`. A cluster knows up to 64 archives.
+        `max_lag_ms` health warns `archive_behind`. A cluster knows up to 64 archives, and up to 4 with a `target` for each name.
         A report with a `problem` and a lag of at least `max_lag_ms` does not lower the lag: its archiver may not know the last
         restore point. A report needs the permission `backup`.
       requestBody:
@@ -1831,8 +1831,8 @@ paths:
                 continues:
                   type: boolean
                   description: >-
-                    The cluster may know this archive under another name, at another target, or without a target. If it does not know the
-                    archive as it is now, this report replaces that one. It needs `started_ms`.
+                    The cluster may know this archive by a report with this name and no target. If it does not know the archive with its
+                    target yet, this report replaces that one. It needs `started_ms`.
             example: {lag_ms: 1200, max_lag_ms: 60000}
       responses:
         "204": {description: The report is stored.}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ type Archive struct {
 	ProblemFor  time.Duration // since the first report with a problem
 	Missing     bool          // it stands for the archive that a promoted cluster lacks; Lag counts from the promotion
 	Target      string        // where it is; "" if its archiver does not say
+	Key         string        // what "archive forget" needs in place of a name that several archives have; otherwise ""
 }
 
 // title names an archive, and says where it is.
@@ -29,7 +31,10 @@ func checkArchives(f *Facts) (Check, []Problem) {
 	var problems []Problem
 	var lags []string
 	for _, a := range f.Archives {
-		forget := Step{Text: "If another target has replaced the archive, or it is no longer kept, make the cluster forget it.", Action: "archive forget " + a.Name}
+		forget := Step{
+			Text:   "If another target has replaced the archive, or it was moved, renamed or given up, make the cluster forget this report.",
+			Action: "archive forget " + cmp.Or(a.Key, a.Name),
+		}
 		if a.Missing {
 			lags = append(lags, "none since the promotion")
 			problems = append(problems, Problem{

@@ -20,14 +20,21 @@ import (
 )
 
 const (
-	// archivePrefix begins the keys of archives in the metadata group. ArchiveReport.key follows.
+	// archivePrefix begins the keys of archives in the metadata group. The rest is what storedName returns.
 	archivePrefix = "archive/"
 	// expectedArchive is the key of the report that a promotion stores: the source had an archive, and this cluster has none. The first
 	// report of any archive ends that warning, and so does Forget.
 	expectedArchive = archivePrefix + "default"
 	// maxArchives bounds the series of a metric, and the warnings.
 	maxArchives = 64
+	// maxPerName bounds the reports with a target that share a name. An archiver whose directory does not persist adds one at each start.
+	maxPerName = 4
+	// noTarget ends the key of a report without a target. That report is stored under its plain name, where older builds expect it.
+	noTarget = "@00000000"
 )
+
+// ErrSharedName is returned by Forget for a name that several archives have. The text lists their keys.
+var ErrSharedName = errors.New("several archives have this name")
 
 // ArchiveReport is what an archiver reports. api.ArchiveReport explains the fields.
 type ArchiveReport struct {
@@ -39,14 +46,17 @@ type ArchiveReport struct {
 	Continues   bool
 }
 
-// key returns the name, and for a report with a target also a hash of the archive's identity. No name contains the separator.
+// key returns the name and a hash of the archive's identity. No name contains the separator.
 func (r *ArchiveReport) key() string {
 	if r.Target == "" {
-		return r.Name
+		return r.Name + noTarget
 	}
 	hash := sha256.Sum256(fmt.Append(nil, r.StartedMs, " ", r.Target))
 	return fmt.Sprintf("%s@%x", r.Name, hash[:4])
 }
+
+// storedName returns the name of a report in the table.
+func storedName(key string) string { return strings.TrimSuffix(key, noTarget) }
 
 // Archive is how far an archive is behind, and what keeps failing.
 type Archive struct {
@@ -56,6 +66,7 @@ type Archive struct {
 	ProblemFor  time.Duration // since the first report with a problem
 	Missing     bool          // see expectedArchive
 	Target      string
+	Key         string // it never changes; "" unless several archives have the archiver's name
 }
 
 // storedArchive is the last report of an archiver.
@@ -79,8 +90,8 @@ type knownArchive struct {
 	startedMs int64
 }
 
-// seniority orders the archives with one name. The first keeps that name, so a further archiver changes no label of a metric. An archiver
-// that reports no target comes first, and one without a restore point last.
+// seniority orders the archives with one name. The first has that name as its label in metrics. An archiver that reports no target comes
+// first, so it keeps the label that older builds gave it. One without a restore point comes last.
 func (k *knownArchive) seniority() int64 {
 	if k.Target == "" {
 		return 0
@@ -120,30 +131,54 @@ func (a *Archives) Report(ctx context.Context, r ArchiveReport) error {
 		r.StartedMs = newestStart(all, &r)
 	}
 	s := storedArchive{Stamp: reports.NewStamp(r.Lag, r.MaxLag), Problem: r.Problem, Target: r.Target, StartedMs: r.StartedMs}
-	key, former, others := r.key(), formerKey(all, &r), 0
-	for _, known := range all {
-		switch {
-		case known.key == key:
-			if r.Problem != "" {
-				s.ProblemFor = known.ProblemFor.Milliseconds()
-			}
-			if r.Problem != "" && r.Lag >= r.MaxLag {
-				s.Lag = max(s.Lag, known.Lag.Milliseconds())
-			}
-		case known.Missing, known.key == former, known.isAt(&r) && known.startedMs == 0:
-			// The deletion comes first, because the retry of a stored report has no former key.
-			if err := a.table.Forget(ctx, known.key); err != nil && !errors.Is(err, engine.ErrNotFound) {
-				return err
-			}
-		default:
-			others++
+	i := slices.IndexFunc(all, func(k knownArchive) bool { return k.key == r.key() })
+	isNew := i < 0
+	if !isNew && r.Problem != "" {
+		s.ProblemFor = all[i].ProblemFor.Milliseconds()
+		if r.Lag >= r.MaxLag {
+			s.Lag = max(s.Lag, all[i].Lag.Milliseconds())
 		}
 	}
-	if others >= maxArchives {
+	// Delete before the put. If the put came first and a deletion failed, the retry would not be new, and would skip that deletion.
+	replaced := replacedBy(all, &r, isNew)
+	for _, key := range replaced {
+		if err := a.table.Forget(ctx, storedName(key)); err != nil && !errors.Is(err, engine.ErrNotFound) {
+			return err
+		}
+	}
+	if isNew && len(all)-len(replaced) >= maxArchives {
 		return fmt.Errorf(`%w: the cluster knows %d archives already; end one with "ringkv archive forget"`, router.ErrOverloaded, maxArchives)
 	}
-	_, err := a.table.Put(ctx, key, s, command.Condition{})
+	_, err := a.table.Put(ctx, storedName(r.key()), s, command.Condition{})
 	return err
+}
+
+// replacedBy returns the keys of the other reports that a report replaces. If the archiver of one still runs, it reports again.
+func replacedBy(all []knownArchive, r *ArchiveReport, isNew bool) (replaced []string) {
+	var namesakes []knownArchive
+	for _, known := range all {
+		isUpgraded := isNew && r.Continues && known.key == r.Name+noTarget
+		switch {
+		case known.key == r.key():
+		case known.Missing, isUpgraded, known.isAt(r) && known.startedMs == 0:
+			replaced = append(replaced, known.key)
+		case known.given == r.Name && known.Target != "":
+			namesakes = append(namesakes, known)
+		}
+	}
+	if isNew && r.Target != "" && len(namesakes) >= maxPerName {
+		replaced = append(replaced, expendable(namesakes, r))
+	}
+	return replaced
+}
+
+// expendable returns the key of the report that makes room for a new one with its name. The archive that is furthest behind stays, so
+// the warning about a dead archiver does not end. The next one at the new report's target goes, or else the next one at any target.
+func expendable(namesakes []knownArchive, r *ArchiveReport) string {
+	slices.SortStableFunc(namesakes, func(x, y knownArchive) int { return cmp.Compare(y.Lag-y.MaxLag, x.Lag-x.MaxLag) })
+	others := namesakes[1:]
+	i := slices.IndexFunc(others, func(k knownArchive) bool { return k.isAt(r) })
+	return others[max(i, 0)].key
 }
 
 // isAt reports whether an archive has the name and the target of a report.
@@ -160,35 +195,21 @@ func newestStart(all []knownArchive, r *ArchiveReport) (startedMs int64) {
 	return startedMs
 }
 
-// formerKey returns the key under which the archive of a report was known before it was renamed or moved, or before its archiver
-// reported a target. It returns "" if there is none. If the archiver of that key still runs, its next report brings the key back.
-func formerKey(all []knownArchive, r *ArchiveReport) (former string) {
-	if !r.Continues {
-		return ""
-	}
-	key := r.key()
-	for _, known := range all {
-		switch {
-		case known.key == key:
-			return ""
-		case known.startedMs == r.StartedMs && (known.given == r.Name || known.Target == r.Target):
-			former = known.key
-		case known.key == r.Name && former == "":
-			former = known.key
-		}
-	}
-	return former
-}
-
-// Forget deletes the report that List shows under a name. It also takes the key, which an archive keeps when it inherits the plain
-// name. Errors: engine.ErrNotFound, and those of a write.
-func (a *Archives) Forget(ctx context.Context, name string) error {
+// Forget deletes the report with a key, or the only one with a name. It refuses a shared name, because a second call with that name
+// would delete another archive's report. Errors: ErrSharedName, engine.ErrNotFound, and those of a write.
+func (a *Archives) Forget(ctx context.Context, nameOrKey string) error {
+	key := nameOrKey
+	var choices []string
 	for _, known := range a.known() {
-		if known.Name == name {
-			return a.table.Forget(ctx, known.key)
+		if known.given == nameOrKey {
+			key = known.key
+			choices = append(choices, fmt.Sprintf("%s (%s)", key, cmp.Or(known.Target, "no target reported")))
 		}
 	}
-	return a.table.Forget(ctx, name)
+	if len(choices) > 1 {
+		return fmt.Errorf("%w: %s", ErrSharedName, strings.Join(choices, ", "))
+	}
+	return a.table.Forget(ctx, storedName(key))
 }
 
 // List returns the archives in this node's replica, by name. It returns none if that is unreadable, which health reports by itself.
@@ -202,10 +223,15 @@ func (a *Archives) List() (list []Archive) {
 
 // known returns the archives in this node's replica, by seniority.
 func (a *Archives) known() (all []knownArchive) {
+	sharers := make(map[string]int)
 	for key, s := range a.table.All() {
+		given, _, hasHash := strings.Cut(key, "@")
+		if !hasHash {
+			key += noTarget
+		}
+		sharers[given]++
 		age := max(s.Age(), 0)
-		k := knownArchive{Archive: Archive{Name: key, Missing: s.Missing, Target: s.Target}, key: key, startedMs: s.StartedMs}
-		k.given, _, _ = strings.Cut(key, "@")
+		k := knownArchive{Archive: Archive{Name: key, Missing: s.Missing, Target: s.Target}, key: key, given: given, startedMs: s.StartedMs}
 		k.Lag, k.MaxLag = s.Lags(age)
 		if s.Problem != "" {
 			k.Problem, k.ProblemFor = s.Problem, time.Duration(s.ProblemFor)*time.Millisecond+age
@@ -215,8 +241,12 @@ func (a *Archives) known() (all []knownArchive) {
 	slices.SortStableFunc(all, func(x, y knownArchive) int { return cmp.Compare(x.seniority(), y.seniority()) })
 	taken := make(map[string]bool)
 	for i := range all {
-		if k := &all[i]; !taken[k.given] {
+		k := &all[i]
+		if !taken[k.given] {
 			k.Name, taken[k.given] = k.given, true
+		}
+		if sharers[k.given] > 1 {
+			k.Key = k.key
 		}
 	}
 	return all

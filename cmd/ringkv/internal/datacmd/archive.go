@@ -154,8 +154,8 @@ func (a *app) archiveForgetCommand() *cobra.Command {
 		Use:   "forget NAME",
 		Short: "Clear the warning about an archive that is no longer kept",
 		Long: `Make the cluster forget an archive. This clears its warning and its metric. NAME
-is the name that "ringkv status" shows: the --name of its archiver, with a suffix
-such as @3fa85f64 if an older archive has that name too.
+is the --name of its archiver. If several archives have that name, give the key
+that "ringkv status" prints in its advice, such as default@3fa85f64.
 
 Stop the archiver first, or it reports the archive again. The files of the
 archive are not changed. This command needs the permission "admin".`,
