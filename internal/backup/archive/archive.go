@@ -39,6 +39,8 @@ type Target interface {
 	Delete(ctx context.Context, name string) error
 	// String names the target in messages.
 	String() string
+	// Location names the target for the cluster: by its absolute path, or with its endpoint's host. It contains no secret.
+	Location() string
 }
 
 const (

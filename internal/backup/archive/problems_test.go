@@ -166,6 +166,22 @@ func TestArchiverReportsItsTargetOnceTheClusterTakesIt(t *testing.T) {
 	}
 }
 
+// One node has not applied the feature level yet. A report without the target would stay in the cluster as a second archive.
+func TestArchiverKeepsItsTargetAfterALateRefusal(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.start()
+		w.work(3)
+		w.cluster.change(func() { w.cluster.noTargets = api.ErrUpgradePending })
+		w.work(2)
+		w.cluster.change(func() { w.cluster.noTargets = nil })
+		w.work(2)
+		w.isCurrent()
+		if sent := w.takeReports(); count(sent, hasTarget) < len(sent) {
+			t.Errorf("the reports are %+v", sent)
+		}
+	})
+}
+
 // A new archive must not replace the report of another one. A continued one may have been reported by an older build.
 func TestOnlyAContinuedArchiveReplacesAReport(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
@@ -176,7 +192,7 @@ func TestOnlyAContinuedArchiveReplacesAReport(t *testing.T) {
 			w.stop()
 			sent := w.takeReports()
 			started = cmp.Or(started, sent[0].StartedMs)
-			same := count(sent, func(r api.ArchiveReport) bool { return r.Target == "memory" && r.StartedMs == started })
+			same := count(sent, func(r api.ArchiveReport) bool { return r.Target == "memory of the test" && r.StartedMs == started })
 			if started == 0 || same != len(sent) || count(sent, continues) != run {
 				t.Errorf("run %d has reported %+v", run, sent)
 			}

@@ -29,13 +29,14 @@ type reporter struct {
 
 	// Only the sender uses these fields.
 	offerTargetAt time.Time // until then, reports have no target
+	takesTargets  bool      // a node has accepted a report with a target
 	identified    bool      // the cluster has taken a report with started
 
 	mu       sync.Mutex    // guards the fields below
 	moment   time.Time     // the last that can be restored; without one, since when there should be one
 	problems [tasks]string // "" for a task that works
 	started  time.Time     // of the archive; zero until a stored restore point has shown that it is this cluster's
-	// reportedBefore is set if the cluster may have a report of this archive under another identity: from an earlier run, or without a target.
+	// reportedBefore is set if the cluster may have a report of this archive without a target, from this run or an earlier one.
 	reportedBefore bool
 }
 
@@ -114,11 +115,12 @@ func (r *reporter) reportEnd(ctx context.Context, cause error) {
 }
 
 // send reports to the cluster. One below feature.ArchiveTargets refuses a target. One below feature.ArchiveProblems also refuses a
-// problem, so it gets a limit that makes it warn of the lag.
+// problem, so it gets a limit that makes it warn of the lag. Once a node has accepted a target, a refusal comes from a node that lags
+// behind the feature level. A report without the target would then stay in the cluster as a second archive.
 func (r *reporter) send(ctx context.Context, lag time.Duration, problem string) error {
 	report := api.ArchiveReport{LagMs: lag.Milliseconds(), MaxLagMs: r.cfg.MaxLag.Milliseconds(), Problem: problem}
 	if !time.Now().Before(r.offerTargetAt) {
-		if err := r.sendWithTarget(ctx, report); !isTooNew(err) {
+		if err := r.sendWithTarget(ctx, report); r.takesTargets || !isTooNew(err) {
 			return err
 		}
 		r.offerTargetAt = time.Now().Add(offerTargetEvery)
@@ -131,10 +133,10 @@ func (r *reporter) send(ctx context.Context, lag time.Duration, problem string) 
 	return err
 }
 
-// sendWithTarget adds the archive's identity to a report. Only the first one may replace another: otherwise the archivers of two copies
-// of an archive would keep replacing each other's.
+// sendWithTarget adds the archive's identity to a report. Only the first one may replace the report without a target, because that may
+// be of another archiver.
 func (r *reporter) sendWithTarget(ctx context.Context, report api.ArchiveReport) error {
-	report.Target = reportedTarget(r.cfg.Target.String())
+	report.Target = reportedTarget(r.cfg.Target.Location())
 	r.mu.Lock()
 	if !r.started.IsZero() {
 		report.StartedMs = max(r.started.UnixMilli(), 1)
@@ -142,8 +144,9 @@ func (r *reporter) sendWithTarget(ctx context.Context, report api.ArchiveReport)
 	}
 	r.mu.Unlock()
 	err := r.cfg.Cluster.SendArchiveReport(ctx, r.cfg.Name, report)
-	if err == nil && report.StartedMs > 0 {
-		r.identified = true
+	if err == nil {
+		r.takesTargets = true
+		r.identified = report.StartedMs > 0
 	}
 	return err
 }

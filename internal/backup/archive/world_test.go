@@ -42,6 +42,8 @@ type memory struct {
 
 func (m *memory) String() string { return "memory" }
 
+func (m *memory) Location() string { return "memory of the test" }
+
 func (m *memory) change(fn func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

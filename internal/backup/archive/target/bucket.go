@@ -31,6 +31,9 @@ type bucket struct {
 
 func (b *bucket) String() string { return strings.TrimSuffix("s3://"+b.name+"/"+b.prefix, "/") }
 
+// Location implements Target.
+func (b *bucket) Location() string { return b.String() + " at " + b.client.EndpointURL().Host }
+
 // do sends a request, and repeats it for up to limit.
 func (b *bucket) do(ctx context.Context, limit time.Duration, request func() error) error {
 	patience := func() time.Duration {

@@ -51,6 +51,14 @@ func newDir(root string) (Target, error) {
 
 func (d *dir) String() string { return d.root }
 
+// Location implements Target. It is the path as given only if the working directory is unknown.
+func (d *dir) Location() string {
+	if absolute, err := filepath.Abs(d.root); err == nil {
+		return absolute
+	}
+	return d.root
+}
+
 func (d *dir) path(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
 
 // Put implements Target. Only a file at the top creates the directory: one that vanishes later is on a disk that may come back.

@@ -21,6 +21,7 @@ type Target interface {
 	ListAfter(ctx context.Context, name string, found func(name string, size int64)) error
 	Delete(ctx context.Context, name string) error
 	String() string
+	Location() string
 }
 
 // IsURL reports whether text begins with a scheme, and so is no path.

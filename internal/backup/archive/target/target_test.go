@@ -287,3 +287,21 @@ func TestPartsHoldTheFile(t *testing.T) {
 		}
 	}
 }
+
+// The cluster tells archivers without a restore point apart by their locations, even if their targets read the same.
+func TestLocation(t *testing.T) {
+	cwd := t.TempDir()
+	t.Chdir(cwd)
+	env := map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": "https://a.example"}
+	for text, want := range map[string]string{
+		"./archive/":        filepath.Join(cwd, "archive"),
+		"s3://backups/shop": "s3://backups/shop at a.example",
+		"s3://backups/shop?region=r&endpoint=http://b.example:9000": "s3://backups/shop at b.example:9000",
+	} {
+		parsed, err := Parse(text, func(name string) string { return env[name] })
+		must(t, err)
+		if got := parsed.Location(); got != want {
+			t.Errorf("%s is at %q, want %q", text, got, want)
+		}
+	}
+}
