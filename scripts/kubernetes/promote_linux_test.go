@@ -107,7 +107,7 @@ func TestPromotion(t *testing.T) {
 	}
 	source := c.startSite(1)
 	source.await("", "put", "greeting", "hello")
-	source.background(source.command("archive", "run", target, "--key-file", key))
+	source.background(source.command("archive", "run", target, "--key-file", key, "--max-lag", "10s")) // each check waits for half of it
 	source.await("", "archive", "extract", target, filepath.Join(c.dir, "first.backup"), "--at", "latest", "--key-file", key)
 
 	lost := filepath.Join(c.dir, "lost")

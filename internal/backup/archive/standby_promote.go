@@ -27,7 +27,7 @@ type PromoteOptions struct {
 	Planned string // the ID of a suspension that the newest restore point must carry; "" for a failover
 	DryRun  bool   // load the remaining steps and make all checks, but do not promote
 	Force   bool   // promote even if the counts differ; in a failover, even if the archive is damaged or lost
-	// BeforeSwitchover makes a DryRun without Planned also check that a suspension would arrive, and refuse what only a failover accepts.
+	// BeforeSwitchover makes a DryRun without Planned also wait for a new restore point, and refuse what only a failover accepts.
 	BeforeSwitchover bool
 	// WithoutArchive promotes the standby as it is. It needs no Target, and excludes Planned.
 	WithoutArchive bool
@@ -49,6 +49,10 @@ type Promoted struct {
 type promoter struct {
 	standby
 	PromoteOptions
+
+	// A dry run before a switchover waits for a restore point after newestAtStart. Both fields outlast a failed attempt.
+	newestAtStart cursor
+	waitUntil     time.Time
 }
 
 // Promote loads the remaining steps of a standby, and promotes it. A follower may run meanwhile. After any error it may be called again.
@@ -101,6 +105,8 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	}
 	already := p.state.State == api.StandbyPromoted
 	switch {
+	case p.BeforeSwitchover && (already || p.state.State == api.StandbyPromoting):
+		return Promoted{}, fmt.Errorf("%w: its promotion has begun. Check --node", ErrNoStandby)
 	case already, p.state.State == api.StandbyPromoting:
 		p.Confirm = nil
 	case p.state.State != api.StandbyFollowing || p.state.Applied == nil && p.state.Applying == nil:
@@ -108,11 +114,7 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	}
 	request, err := p.prepare(ctx)
 	switch {
-	case p.BeforeSwitchover:
-		if err == nil {
-			err = p.checkSwitchover()
-		}
-	case err == nil:
+	case err == nil, p.BeforeSwitchover:
 	case !already:
 		request, err = p.afterFailure(ctx, err)
 	case p.Planned == "" && !errors.Is(err, ErrOtherSource):
@@ -140,15 +142,33 @@ func (p *promoter) age() time.Duration {
 }
 
 // checkSwitchover returns why a switchover would not complete, although a failover would. The standby has the newest restore point.
-func (p *promoter) checkSwitchover() error {
+// A suspension arrives in a new restore point, and only the arrival of another one shows that the archiver runs and no gap is open.
+func (p *promoter) checkSwitchover(ctx context.Context) error {
+	const remedy = "A switchover would wait for the archiver while no site serves clients. Start the archiver, or fix what it logs"
+	f := p.feed
+	if p.waitUntil.IsZero() {
+		p.newestAtStart = p.applied()
+		p.waitUntil = time.Now().Add(f.maxLag)
+		p.Logger.Info("waiting for a new restore point, which shows that a suspension would arrive", "at_most", f.maxLag)
+	}
+	for f.end == 0 && p.applied() == p.newestAtStart {
+		err := f.advance(ctx)
+		if idle, isIdle := errors.AsType[noStepError](err); isIdle {
+			if time.Now().After(p.waitUntil) {
+				return fmt.Errorf("no new restore point has arrived within the archive's --max-lag of %v: %v\n%s", f.maxLag, idle, remedy)
+			}
+			err = f.wait(ctx, idle)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	switch {
-	case p.state.State != api.StandbyFollowing:
-		return fmt.Errorf("%w any more, because its promotion has begun: check --node", ErrNoStandby)
-	case p.feed.end > 0:
+	case f.end > 0:
 		return fmt.Errorf("%w, so no suspension would reach it. Check TARGET", ErrEnded)
-	case p.age() > p.feed.maxLag:
-		return fmt.Errorf("the archive's newest restore point is %v old, which exceeds its --max-lag of %v. A switchover would wait for the archiver "+
-			"while no site serves clients. Start the archiver, or fix what it logs", p.age().Round(time.Second), p.feed.maxLag)
+	case p.age() > f.maxLag: // the target may be a copy whose files arrive late
+		return fmt.Errorf("the archive's newest restore point is %v old, which exceeds its --max-lag of %v. A suspension would arrive as late, "+
+			"while no site serves clients. Check the archiver, and whatever copies its files", p.age().Round(time.Second), f.maxLag)
 	}
 	return nil
 }
@@ -173,6 +193,11 @@ func (p *promoter) prepare(ctx context.Context) (api.Promotion, error) {
 	}
 	if err := p.feed.reachNewest(ctx); err != nil {
 		return api.Promotion{}, err
+	}
+	if p.BeforeSwitchover {
+		if err := p.checkSwitchover(ctx); err != nil {
+			return api.Promotion{}, err
+		}
 	}
 	if p.feed.isPastEnd() {
 		if !p.Force {

@@ -1,6 +1,8 @@
 package archive_test
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -144,19 +146,84 @@ func TestDryRunBeforeASwitchoverNeedsACurrentArchive(t *testing.T) {
 	withStandby(t, func(t *testing.T, w *world, s *standby) {
 		opts := archive.PromoteOptions{DryRun: true, BeforeSwitchover: true}
 		w.stop()
-		w.MaxLag = 10 * time.Minute
+		w.MaxLag = 4 * time.Minute
 		w.start()
 		w.work(2)
-		w.stop()
-		w.pass(w.MaxLag / 2)
 		if _, err := s.promote(opts); err != nil || s.status.State != api.StandbyFollowing {
-			t.Fatalf("within --max-lag the standby is %s: %v", s.status.State, err)
+			t.Fatalf("with an idle source the standby is %s: %v", s.status.State, err)
 		}
-		w.pass(w.MaxLag)
+		follower := s.follow()
+		if _, err := s.promote(opts); err != nil {
+			t.Fatalf("beside a follower: %v", err)
+		}
+		follower.kill()
+		w.work(1)
+		w.stop()
+		began := time.Now()
 		s.promotionFails(opts, nil, "Start the archiver")
+		if waited := time.Since(began).Round(time.Minute); waited != w.MaxLag || !strings.Contains(s.log.String(), "waiting for a new restore point") {
+			t.Errorf("it has waited for %v, and logged:\n%s", waited, &s.log)
+		}
 		s.promotesToLatest(archive.PromoteOptions{})
 		if _, err := s.promote(opts); !errors.Is(err, archive.ErrNoStandby) {
 			t.Errorf("after the promotion: %v", err)
+		}
+	})
+}
+
+// The source has lost its change logs, and the full backup that closes the gap takes an hour.
+func TestDryRunBeforeASwitchoverRefusesAnOpenGap(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		opts := archive.PromoteOptions{DryRun: true, BeforeSwitchover: true}
+		w.cluster.change(func() { w.cluster.fullTime = time.Hour })
+		w.loseChangeLogs(true)
+		w.work(2)
+		s.promotionFails(opts, nil, "no new restore point has arrived")
+		w.stop()
+		w.cluster.change(func() { w.cluster.fullTime = 10 * time.Second })
+		w.start()
+		if _, err := s.promote(opts); err != nil {
+			t.Errorf("with a fast full backup: %v", err)
+		}
+	})
+}
+
+// lateCopy lists only the files that its original had five minutes ago.
+type lateCopy struct {
+	archive.Target
+	seen map[string]time.Time
+}
+
+func (c lateCopy) old(found func(string, int64)) func(string, int64) {
+	return func(name string, size int64) {
+		c.seen[name] = cmp.Or(c.seen[name], time.Now())
+		if time.Since(c.seen[name]) >= 5*time.Minute {
+			found(name, size)
+		}
+	}
+}
+
+func (c lateCopy) List(ctx context.Context, folder string, found func(string, int64)) error {
+	return c.Target.List(ctx, folder, c.old(found))
+}
+
+func (c lateCopy) ListAfter(ctx context.Context, after string, found func(string, int64)) error {
+	return c.Target.ListAfter(ctx, after, c.old(found))
+}
+
+// New restore points keep arriving, but the suspension would take five minutes too.
+func TestDryRunBeforeASwitchoverRefusesALateCopy(t *testing.T) {
+	withStandby(t, func(t *testing.T, w *world, s *standby) {
+		cfg := s.config()
+		cfg.Target = lateCopy{cfg.Target, map[string]time.Time{}}
+		for range 60 {
+			_ = cfg.Target.List(t.Context(), "", func(string, int64) {})
+			_ = cfg.Target.ListAfter(t.Context(), "", func(string, int64) {})
+			w.pass(10 * time.Second)
+		}
+		_, err := archive.Promote(t.Context(), cfg, archive.PromoteOptions{DryRun: true, BeforeSwitchover: true})
+		if err == nil || !strings.Contains(err.Error(), "exceeds its --max-lag") {
+			t.Errorf("got %v", err)
 		}
 	})
 }
