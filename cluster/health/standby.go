@@ -105,7 +105,7 @@ func (s *Standby) failingSteps() []Step {
 				`At the source, "ringkv suspend" prints the ID again.`},
 			Step{Text: "Only if another standby has taken over and has an archive, rebuild this one: " + rebuild + " with that archive."},
 		)
-	case strings.HasPrefix(s.Problem, standby.CountsDiffer):
+	case strings.Contains(s.Problem, standby.CountsDiffer):
 		return s.ifSourceIsLost(
 			Step{Text: `Only if the source runs and "ringkv archive verify" accepts its archive, rebuild the standby: ` + rebuild + "."},
 		)
@@ -143,7 +143,7 @@ func checkSuspension(f *Facts) (Check, []Problem) {
 	return Check{"suspension", Outage, "suspended"}, []Problem{{
 		Code: "suspended", State: Outage, Summary: "The cluster is suspended.", Effect: "Keys and locks can't be used. Archiving goes on.",
 		Steps: []Step{
-			{Text: `To switch over, pass the ID that "ringkv suspend" prints to "ringkv standby promote --planned".`},
+			{Text: `If no standby has taken over, switch over: pass the ID that "ringkv suspend" prints to "ringkv standby promote --planned".`},
 			{Text: "If a standby was promoted, stop this cluster. Don't resume it, or both would take writes."},
 			{Text: `To cancel, stop "ringkv standby promote", check that no standby's promotion has begun, and run "ringkv suspend --undo".`},
 		},

@@ -48,10 +48,11 @@ func TestStepsOfAStandby(t *testing.T) {
 		undoes  bool
 	}{
 		"behind":        {health.Standby{Loaded: true, Age: time.Hour}, "ringkv archive status", false},
-		"first load":    {health.Standby{HalfLoaded: true, Problem: standby.LoadsFail}, "needs only the archive", false},
+		"first load":    {health.Standby{HalfLoaded: true, Problem: "its follower cannot load restore points"}, "needs only the archive", false},
 		"clock":         {health.Standby{Loaded: true, Ahead: time.Hour}, "correct the clock", false},
 		"loads fail":    {health.Standby{Loaded: true, Problem: "its follower cannot load restore points"}, "fix the error", false},
 		"unknown cause": {health.Standby{Loaded: true, Problem: "something new"}, "fix the error", false},
+		"no counts":     {health.Standby{Loaded: true, Problem: "it has no space left"}, "fix the error", false},
 		"half loaded":   {health.Standby{Loaded: true, Age: time.Hour, HalfLoaded: true}, "ringkv salvage", false},
 		"counts differ": {health.Standby{Loaded: true, Problem: "it has 2 keys of 9 bytes, but the source had 1 of 4"}, "archive verify", true},
 		"suspended":     {health.Standby{Loaded: true, Problem: suspended}, "promote --planned", true},
@@ -70,5 +71,14 @@ func TestStepsOfAStandby(t *testing.T) {
 		if !strings.Contains(all, tt.says) || strings.Contains(all, "--undo") != tt.undoes {
 			t.Errorf("%s: the steps are %s", name, all)
 		}
+	}
+}
+
+// Two standbys that are promoted with one suspension would both take writes.
+func TestSuspendedClusterAdvisesOnlyOnePromotion(t *testing.T) {
+	f := cluster(3)
+	f.Nodes[1].Figures.Suspended = true
+	if first := health.Judge(f).Problems[0].Steps[0].Text; !strings.HasPrefix(first, "If no standby has taken over") {
+		t.Errorf("the first step is %q", first)
 	}
 }

@@ -82,8 +82,8 @@ groups:
         annotations:
           summary: The cluster is suspended.
           description: >-
-            Run "ringkv status" at the standby. If that was promoted, stop this cluster. Otherwise finish the switchover with "ringkv
-            standby promote --planned". Do not resume this cluster once a promotion has begun.
+            Run "ringkv status" at each standby. If one was promoted, stop this cluster. Only if no standby has taken over, finish the
+            switchover with "ringkv standby promote --planned". Do not resume this cluster once a promotion has begun.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-cluster-is-suspended
 
       - alert: RingkvNodeDown
@@ -220,8 +220,7 @@ groups:
         annotations:
           summary: "{{ $labels.member }} is slow: its fsyncs take up to {{ $value | humanizeDuration }}."
           description: >-
-            Find out what else uses the disk, and whether it is failing or throttled. Run "ringkv status" before you drain the node, and
-            drain it only if that offers it.
+            Find out what else uses the disk, and whether it is failing or throttled. Drain the node only if "ringkv status" suggests it.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#slow-fsyncs
 
       - alert: RingkvCPUThrottled
@@ -250,8 +249,7 @@ groups:
             {{ if eq $labels.cause "slow_fsync" }}a slow disk{{ else if eq $labels.cause "lossy_network" }}a lossy network{{ else }}lost elections{{ end }},
             and transfers its leaderships.
           description: >-
-            Take the node out of your load balancer, and fix the cause. Run "ringkv status" before you drain the node, and drain it only if
-            that offers it.
+            Take the node out of your load balancer, and fix the cause. Drain the node only if "ringkv status" suggests it.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-degraded
 
       - alert: RingkvRefusedWrites
@@ -380,7 +378,7 @@ groups:
           summary: The standby keeps failing. "ringkv status" says why.
           description: >-
             If the source is lost, run "ringkv status" at the standby, which says how to promote it. Do not empty the standby, because it
-            may have the only copy. If the source runs, that command names the cause and its remedy.
+            may have the only copy. If the source runs, follow the steps that "ringkv status" gives for the cause.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
 
       # A cluster cannot know that it should be a standby, so its job says that, with "standby" in its name. Rename the job after a promotion.

@@ -282,7 +282,7 @@ tests:
               summary: The standby keeps failing. "ringkv status" says why.
               description: >-
                 If the source is lost, run "ringkv status" at the standby, which says how to promote it. Do not empty the standby, because
-                it may have the only copy. If the source runs, that command names the cause and its remedy.
+                it may have the only copy. If the source runs, follow the steps that "ringkv status" gives for the cause.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-standby-is-behind-or-failing
 
   - name: a standby begins late, and is promoted; then its job is renamed
@@ -321,8 +321,8 @@ tests:
             exp_annotations:
               summary: The cluster is suspended.
               description: >-
-                Run "ringkv status" at the standby. If that was promoted, stop this cluster. Otherwise finish the switchover with "ringkv
-                standby promote --planned". Do not resume this cluster once a promotion has begun.
+                Run "ringkv status" at each standby. If one was promoted, stop this cluster. Only if no standby has taken over, finish the
+                switchover with "ringkv standby promote --planned". Do not resume this cluster once a promotion has begun.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-cluster-is-suspended
 
   - name: a restore that was interrupted
@@ -389,8 +389,7 @@ tests:
             exp_annotations:
               summary: n3 is degraded by a lossy network, and transfers its leaderships.
               description: &sickStep >-
-                Take the node out of your load balancer, and fix the cause. Run "ringkv status" before you drain the node, and drain it only
-                if that offers it.
+                Take the node out of your load balancer, and fix the cause. Drain the node only if "ringkv status" suggests it.
               runbook_url: &sick https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-degraded
           - exp_labels: {job: ringkv, member: n4, cause: slow_fsync, severity: warning}
             exp_annotations:

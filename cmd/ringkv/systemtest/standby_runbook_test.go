@@ -79,6 +79,7 @@ func testFailoverAfterALostArchive(t *testing.T) {
 	s := newTwoSites(t)
 	s.run("rm -r archive-a && mkdir archive-a && ringkv put shop/lost 7 --node 127.0.0.1:8081", 0, "")
 	s.run("ringkv standby promote archive-a --node 127.0.0.1:9081 --planned next --dry-run --force", 1, "there is no archive")
+	s.run("ringkv standby promote mistyped --node 127.0.0.1:9081 --planned 1234", 1, "Correct the cause of the error below")
 	promoted := s.run("ringkv standby promote archive-a --node 127.0.0.1:9081 --yes --force", 0, "access tokens are lost")
 	number := regexp.MustCompile(`number (\d+),`).FindStringSubmatch(promoted)
 

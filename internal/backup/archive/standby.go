@@ -251,7 +251,8 @@ func (r *runner) admit(ctx context.Context, source string) error {
 	case state == api.StandbyPromoting:
 		return requestError{errSealed}
 	case state != api.StandbyNone:
-		return fmt.Errorf(`%w. Let "ringkv restore --undo" finish, or run that again`, ErrGivenUp)
+		return fmt.Errorf(`%w. If the source and its archive are lost, stop the nodes now, and save the keys that are left with `+
+			`"ringkv salvage". Otherwise let "ringkv restore --undo" finish, or run that again`, ErrGivenUp)
 	case r.began:
 		return ErrGivenUp
 	}
@@ -309,7 +310,7 @@ func (r *runner) compareCounts(ctx context.Context) {
 	case got.Keys == want.Keys && got.Bytes == want.Bytes:
 		r.differs = ""
 	default:
-		r.differs = fmt.Sprintf("%s%d keys of %d bytes, but the source had %d of %d", standbys.CountsDiffer, got.Keys, got.Bytes, want.Keys, want.Bytes)
+		r.differs = fmt.Sprintf("it has %d keys of %d bytes,%s%d of %d", got.Keys, got.Bytes, standbys.CountsDiffer, want.Keys, want.Bytes)
 	}
 }
 
@@ -320,7 +321,7 @@ func (r *runner) problem() string {
 	case at.suspension != "" && time.Since(r.servedAt) > r.maxLag:
 		return standbys.SourceSuspended + ". If another site has taken over, this standby lacks all writes since then"
 	case r.differs == "" && r.failures.count >= lastingAttempts && r.failures.lasted() > r.maxLag:
-		return standbys.LoadsFail
+		return "its follower cannot load restore points"
 	}
 	return r.differs
 }

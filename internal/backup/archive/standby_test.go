@@ -347,6 +347,14 @@ func TestFollowerEndsAfterAnUndo(t *testing.T) {
 	})
 }
 
+// The keys that an interrupted undo has left may be the only copy.
+func TestFollowerAdvisesToFinishAnUndoOnlyIfThereIsAnotherCopy(t *testing.T) {
+	withStandby(t, func(_ *testing.T, _ *world, s *standby) {
+		s.change(func() { s.status.State = api.StandbyUndoing })
+		s.followerFails(archive.ErrGivenUp, `with "ringkv salvage". Otherwise let "ringkv restore --undo" finish`)
+	})
+}
+
 func TestStandbyOfAnEndedArchive(t *testing.T) {
 	withStandby(t, func(t *testing.T, w *world, s *standby) {
 		w.work(2)

@@ -21,11 +21,10 @@ var (
 // MaxClockSkew is how far a restore point may lie in the future without a warning.
 const MaxClockSkew = 5 * time.Second
 
-// The problems that a follower reports begin with these texts, by which health tells their causes apart. Released followers send them too.
+// Health tells the causes of a follower's problems apart by these texts. Released followers send them too.
 const (
-	SourceSuspended = "its source is suspended"
-	LoadsFail       = "its follower cannot load restore points"
-	CountsDiffer    = "it has "
+	SourceSuspended = "its source is suspended" // begins the problem
+	CountsDiffer    = " but the source had "    // stands between the standby's counts and the source's
 )
 
 // SalvageAdvice is the way out for a standby that has a half-loaded restore point, and has lost its archive.

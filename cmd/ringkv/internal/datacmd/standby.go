@@ -108,9 +108,10 @@ In a failover, the writes after the newest restore point are lost. Nothing stops
 the source, so the command asks whether its clients are stopped.
 
 Before a switchover, run the command with "--planned next --dry-run" while the
-source still serves. That also checks that the archive is current. Then run
-"ringkv suspend" at the source, and give its ID to --planned. The command waits
-until the archive has all writes. Never resume the source after that.
+source still serves. That also waits for one new restore point, and fails if none
+arrives within the archiver's --max-lag. Then run "ringkv suspend" at the source,
+and give its ID to --planned. The command waits until the archive has all writes.
+Never resume the source after that.
 
 --requested-at is for a scheduler that may start the command late, when the
 source has returned. Give it the time of your decision. The command then refuses
@@ -220,7 +221,7 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 			return err
 		},
 	})
-	cmd.Flags().StringVar(&f.Planned, "planned", "", "switch over without loss: wait for the suspension with this `ID`; next for a dry run")
+	cmd.Flags().StringVar(&f.Planned, "planned", "", "switch over without loss: wait for the suspension with this `ID`. With --dry-run, the ID may be \"next\"")
 	cmd.Flags().StringVar(&f.requestedAt, "requested-at", requestedNow, "promote nothing if the command begins more than 10 minutes after this `TIME`")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "fail over without a question: the clients of the source are stopped")
 	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "load the remaining restore points and make all checks, but do not promote")
@@ -232,8 +233,8 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 }
 
 // stillSuspended goes with each error of a switchover, because the guide suspends the source in the same command line.
-const stillSuspended = `The source stays suspended. Run this command again. To cancel instead, check that "ringkv status" at the standby ` +
-	`shows a standby whose promotion has not begun, and run "ringkv suspend --undo" at the source.`
+const stillSuspended = `The source stays suspended. Correct the cause of the error below, and then run this command again. To cancel ` +
+	`instead, check that "ringkv status" at the standby shows a standby whose promotion has not begun, and run "ringkv suspend --undo" at the source.`
 
 // warnOfStandby repeats the standby's warnings. Only they tell of a source that was suspended long ago, and of counts that differ
 // from a lost archive's.
