@@ -32,7 +32,7 @@ func checkArchives(f *Facts) (Check, []Problem) {
 	var lags []string
 	for _, a := range f.Archives {
 		forget := Step{
-			Text:   "If another target has replaced the archive, or it was moved, renamed or given up, make the cluster forget this report.",
+			Text:   "If another target has replaced the archive, or it was moved, renamed or given up, forget it.",
 			Action: "archive forget " + cmp.Or(a.Key, a.Name),
 		}
 		if a.Missing {
