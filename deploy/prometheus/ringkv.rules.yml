@@ -220,7 +220,8 @@ groups:
         annotations:
           summary: "{{ $labels.member }} is slow: its fsyncs take up to {{ $value | humanizeDuration }}."
           description: >-
-            Find out what else uses the disk, and whether it is failing or throttled. Drain the node only if "ringkv status" suggests it.
+            Find out what else uses the disk, and whether it is failing or throttled. Run "ringkv status". Drain the node only if "ringkv
+            status" suggests it.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#slow-fsyncs
 
       - alert: RingkvCPUThrottled
@@ -249,7 +250,8 @@ groups:
             {{ if eq $labels.cause "slow_fsync" }}a slow disk{{ else if eq $labels.cause "lossy_network" }}a lossy network{{ else }}lost elections{{ end }},
             and transfers its leaderships.
           description: >-
-            Take the node out of your load balancer, and fix the cause. Drain the node only if "ringkv status" suggests it.
+            Take the node out of your load balancer, and fix the cause. Run "ringkv status". Drain the node only if "ringkv status" suggests
+            it.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-degraded
 
       - alert: RingkvRefusedWrites

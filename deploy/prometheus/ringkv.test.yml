@@ -389,7 +389,8 @@ tests:
             exp_annotations:
               summary: n3 is degraded by a lossy network, and transfers its leaderships.
               description: &sickStep >-
-                Take the node out of your load balancer, and fix the cause. Drain the node only if "ringkv status" suggests it.
+                Take the node out of your load balancer, and fix the cause. Run "ringkv status". Drain the node only if "ringkv status"
+                suggests it.
               runbook_url: &sick https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-degraded
           - exp_labels: {job: ringkv, member: n4, cause: slow_fsync, severity: warning}
             exp_annotations:
