@@ -109,7 +109,8 @@ func (c *liveCluster) Names(ctx context.Context, folder string, limit int) (name
 			}
 			names = append(names, string(name))
 		}
-		if list.Start = page.Next; err != nil || page.Next == nil {
+		list.Start = page.Next
+		if err != nil || page.Next == nil {
 			return names, err
 		}
 	}

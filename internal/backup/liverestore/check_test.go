@@ -34,7 +34,8 @@ type checkCase struct {
 func (tc *checkCase) check(t *testing.T, c Cluster) error {
 	backup := parse(tc.backup)
 	for i := range backup {
-		if backup[i].Version = 311; strings.HasSuffix(backup[i].Key, folderKey) {
+		backup[i].Version = 311
+		if strings.HasSuffix(backup[i].Key, folderKey) {
 			backup[i].Version = 1
 		}
 	}

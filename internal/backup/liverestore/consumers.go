@@ -42,7 +42,8 @@ func consumerOf(it *Item) *consumer {
 	for strings.HasPrefix(path, "../") && journals != "" {
 		journals, path = folderOf(journals[:len(journals)-1]), path[len("../"):]
 	}
-	if journals += path; !strings.HasSuffix(journals, "/") || len(journals) > command.MaxKeyBytes || overlap(journals, positions) {
+	journals += path
+	if !strings.HasSuffix(journals, "/") || len(journals) > command.MaxKeyBytes || overlap(journals, positions) {
 		return nil
 	}
 	return &consumer{positions: positions, journals: journals, version: it.Version}
@@ -108,7 +109,8 @@ func viewFolder(ctx context.Context, cluster Cluster, folder string) (view folde
 	}
 	if len(names) == searchedNames || slices.Contains(names, folder+folderOf(folderKey)) {
 		it, err := cluster.Get(ctx, folder+folderKey)
-		if view.consumer = consumerOf(&it); err != nil || view.consumer != nil {
+		view.consumer = consumerOf(&it)
+		if err != nil || view.consumer != nil {
 			return view, err
 		}
 	}

@@ -123,7 +123,8 @@ func TestMemoryOfTheCheckIsBounded(t *testing.T) {
 		yield(Item{Key: "at/" + folderKey, Value: []byte("../shop/")}, nil)
 	}
 	err := Check(t.Context(), Config{Cluster: c, Workers: 64, TempDir: t.TempDir(), Prefix: "shop/", Into: "shop/"}, backup)
-	if t.Logf("at most %d MiB", c.peak>>20); c.peak > 24<<20 || !IsRefusal(err) || !strings.Contains(err.Error(), "in 200000 journals") {
+	t.Logf("at most %d MiB", c.peak>>20)
+	if c.peak > 24<<20 || !IsRefusal(err) || !strings.Contains(err.Error(), "in 200000 journals") {
 		t.Errorf("%d MiB were in use: %v", c.peak>>20, err)
 	}
 }

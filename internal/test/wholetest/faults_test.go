@@ -84,7 +84,7 @@ func (w *world) act() {
 	if w.suspended && w.rng.IntN(2) == 0 {
 		_ = w.endSuspension(w.any((*node).running)) // makeWhole asks again
 	}
-	w.tellOracle() // the next action may bring a mended fault back
+	w.tellOracle() // the next action may bring back a fault that has just ended
 	drawn := slices.DeleteFunc(actions(), func(a action) bool { return !slices.Contains(w.shape.actions, a.name) })
 	for _, i := range w.rng.Perm(len(drawn)) {
 		if drawn[i].do(w) {

@@ -265,7 +265,8 @@ func (h *mistakeHistory) resumeStopped(group string) {
 		return item
 	}
 	for j, err := range h.app.Journals(h.within(patience), h.group(group)) {
-		if h.must(err); !j.NeedsOperator() || j.Position == nil || j.Last == 0 {
+		h.must(err)
+		if !j.NeedsOperator() || j.Position == nil || j.Last == 0 {
 			continue
 		}
 		if j.Problem.Kind == client.ProblemChanged && slices.Contains(h.named, h.prefix+"j/"+j.Name) {
@@ -276,7 +277,8 @@ func (h *mistakeHistory) resumeStopped(group string) {
 		for after.Number < j.Last && entry(j.Name, after.Number+1).Version == 0 {
 			after.Number++
 		}
-		if after.Version = entry(j.Name, after.Number).Version; after.Number == 0 {
+		after.Version = entry(j.Name, after.Number).Version
+		if after.Number == 0 {
 			after = client.JournalStart()
 		}
 		err := h.app.Resume(h.within(patience), h.group(group), j, after)

@@ -139,7 +139,8 @@ func (s *ledgerShop) settle() {
 // over trimmed entries.
 func (s *ledgerShop) resume() (resumed int) {
 	for j, err := range s.c.Journals(s.within(time.Hour), s.group) {
-		if s.must(err); !j.NeedsOperator() || j.Problem.Restarted {
+		s.must(err)
+		if !j.NeedsOperator() || j.Problem.Restarted {
 			continue
 		}
 		after := *j.Position

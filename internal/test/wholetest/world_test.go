@@ -317,7 +317,8 @@ func (w *world) pass(d time.Duration) {
 				w.start(n)
 			}
 		}
-		if w.tellOracle(); !time.Now().Before(end) || w.failed() {
+		w.tellOracle()
+		if !time.Now().Before(end) || w.failed() {
 			return
 		}
 		time.Sleep(min(time.Until(end), 500*time.Millisecond))
