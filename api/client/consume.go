@@ -76,7 +76,7 @@ type worker struct {
 	view              string                   // names the members; "" until they are known
 	others            map[string]workerFigures // by their IDs
 	requested, during scanRequest              // of the next scan, and of the one that runs
-	withoutFolder     time.Time                // since when a journal waits for journalsKey; zero if none does
+	withoutFolder     time.Time                // since when a journal waits for group/journals; zero if none does
 
 	reporting sync.Mutex          // guards reported, and orders the calls of OnProblem
 	reported  map[problemKey]bool // since the last scan began

@@ -3,11 +3,13 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/groupkeys"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -155,7 +157,7 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 	})
 }
 
-// noteFolderGone says that a journal without a position waits for journalsKey. That counts as lag, so health warns.
+// noteFolderGone says that a journal without a position waits for group/journals. That counts as lag, so health warns.
 func (w *worker) noteFolderGone() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -163,7 +165,7 @@ func (w *worker) noteFolderGone() {
 	routine.Signal(w.folderGone)
 }
 
-// scanWhenFolderReturns requests the scan that finds the journals that have waited for journalsKey.
+// scanWhenFolderReturns requests the scan that finds the journals that have waited for group/journals.
 func (w *worker) scanWhenFolderReturns(ctx context.Context) error {
 	for {
 		select {
@@ -181,7 +183,7 @@ func (w *worker) scanWhenFolderReturns(ctx context.Context) error {
 	}
 }
 
-// awaitFolder waits while journalsKey is gone, and reports that. A delete by prefix may then have removed positions too, so a journal
+// awaitFolder waits while group/journals is gone, and reports that. A delete by prefix may then have removed positions too, so a journal
 // without one may have been handled.
 func (w *worker) awaitFolder(ctx context.Context) error {
 	for reported := (time.Time{}); ; {
@@ -190,9 +192,7 @@ func (w *worker) awaitFolder(ctx context.Context) error {
 		}
 		if time.Since(reported) >= stallTime {
 			reported = time.Now()
-			cause := fmt.Errorf("the key %q is gone, and positions may have been deleted with it, so journals without a position wait. "+
-				`If that was a mistake, stop the workers, and follow "I deleted the wrong keys" in docs/disaster.md. The group repeats `+
-				"effects if a worker starts before then, or if you restore the positions without rolling the effects back", w.group.Positions+journalsKey)
+			cause := errors.New(groupkeys.JournalsGone(w.group.Positions))
 			w.report(JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause})
 		}
 		if !routine.Sleep(ctx, maxPause) {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/groupkeys"
 )
 
 const (
@@ -34,7 +36,7 @@ type turnStart struct {
 	status JournalStatus
 	view   *journalView // nil if the turn must list the entries
 
-	folderStored bool // journalsKey has existed after the status was read
+	folderStored bool // group/journals has existed after the status was read
 }
 
 // shareRead gives waiting journals one read. The mutex of their queue is held.
@@ -91,7 +93,7 @@ func (r *sharedRead) readStatuses(ctx context.Context, w *worker) (short []*turn
 }
 
 // readEntries gets the entries from the position to the counter, and gives a view to each journal that has them all. It also reports
-// whether journalsKey exists.
+// whether group/journals exists.
 func (w *worker) readEntries(ctx context.Context, short []*turnStart) (folderStored bool) {
 	var keys []string
 	ends := make([]int, len(short)+1)
@@ -102,7 +104,7 @@ func (w *worker) readEntries(ctx context.Context, short []*turnStart) (folderSto
 		}
 		ends[i+1] = len(keys)
 	}
-	results := w.getBriefly(ctx, append(keys, w.group.Positions+journalsKey))
+	results := w.getBriefly(ctx, append(keys, w.group.Positions+groupkeys.Journals))
 	for i, s := range short {
 		s.view = viewOf(s.status, results[ends[i]:ends[i+1]])
 	}

@@ -40,7 +40,6 @@ const (
 	liveFolder     = "live/" // workers watch it
 	workersFolder  = liveFolder + "workers/"
 	resumedFolder  = liveFolder + "resumed/"
-	journalsKey    = "group/journals" // has the path from Positions to Journals
 )
 
 // check rejects folders that cannot form a group. Error: *InvalidError.

@@ -7,10 +7,11 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/groupkeys"
 )
 
 // The positions of a group have only the names of their journals. With two folders of journals they would be mixed up, so a group stores
-// its folder in journalsKey. It stores the path from Positions, which stays valid if a restore moves both into another folder.
+// its folder in group/journals. It stores the path from Positions, which stays valid if a restore moves both into another folder.
 
 // claimFolder stores the folder of a group that has none yet. It first checks that the journals do not lie deeper, so that this mistake
 // leaves nothing to delete. Errors: *Error, with ErrInvalid if another worker has stored another folder.
@@ -23,7 +24,7 @@ func (c *Client) claimFolder(ctx context.Context, g *Group) error {
 			break
 		}
 	}
-	_, err := c.Put(ctx, g.Positions+journalsKey, []byte(c.pathOf(g)), IfAbsent())
+	_, err := c.Put(ctx, g.Positions+groupkeys.Journals, []byte(c.pathOf(g)), IfAbsent())
 	if errors.Is(err, ErrConditionFailed) {
 		_, err = c.checkStoredFolder(ctx, g)
 	}
@@ -32,7 +33,7 @@ func (c *Client) claimFolder(ctx context.Context, g *Group) error {
 
 // checkStoredFolder reports whether the group has stored a folder. Errors: *Error; *InvalidError if that is not g.Journals.
 func (c *Client) checkStoredFolder(ctx context.Context, g *Group) (stored bool, _ error) {
-	item, err := c.Get(ctx, g.Positions+journalsKey)
+	item, err := c.Get(ctx, g.Positions+groupkeys.Journals)
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
@@ -44,7 +45,7 @@ func (c *Client) checkStoredFolder(ctx context.Context, g *Group) (stored bool, 
 		Where: fmt.Sprintf("the group %q", g.Positions),
 		Detail: fmt.Sprintf("consumes the journals in %q, not those in %q: correct the folder, or give it positions of its own. "+
 			"If the stored folder is wrong, or the journals have moved, stop the workers and delete the key %q", strings.TrimPrefix(followPath(c.space.full(g.Positions), path), string(c.space)),
-			g.Journals, g.Positions+journalsKey),
+			g.Journals, g.Positions+groupkeys.Journals),
 	}
 }
 

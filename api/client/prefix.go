@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/groupkeys"
 )
 
 // Count returns the number of keys with a prefix, which may be empty. Like a listing, it is not a snapshot. Errors: *Error.
@@ -58,15 +59,15 @@ func (c *Client) DeleteItems(ctx context.Context, items iter.Seq2[Item, error], 
 
 // deleteItem returns the operation that deletes an item unless it was written since.
 //
-// The journalsKey of a consumer group leads, because the delete of a worker's key, which sorts after it, makes the other workers scan.
-// They must then know that missing positions are not those of new journals.
+// The key group/journals of a consumer group leads, because the delete of a worker's key, which sorts after it, makes the other workers
+// scan. They must then know that missing positions are not those of new journals.
 func deleteItem(item *Item) (bulkItem, error) {
 	if item.Folded {
 		return bulkItem{}, errFolded
 	}
 	op := deleteOp(item.Key)
 	unchanged := api.TxnCondition{Test: api.TestVersion, Key: op.Key, Version: item.Version}
-	return bulkItem{op: op, when: unchanged, leads: strings.HasSuffix("/"+item.Key, "/"+journalsKey)}, nil
+	return bulkItem{op: op, when: unchanged, leads: strings.HasSuffix("/"+item.Key, "/"+groupkeys.Journals)}, nil
 }
 
 // delete deletes those keys of a batch that still have their versions. Because of these conditions the request may be repeated after an

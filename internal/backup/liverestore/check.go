@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/ringkv/ringkv/internal/groupkeys"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -105,7 +106,7 @@ func (c *check) findConsumers(ctx context.Context) error {
 		if !overlap(g.journals, c.Into) || saved != nil && saved.journals == g.journals {
 			continue
 		}
-		c.byPositions[g.positions] = cmp.Or(saved, g) // a group of 0.7.0 has positions in the backup, but no folderKey
+		c.byPositions[g.positions] = cmp.Or(saved, g) // a group of 0.7.0 has positions in the backup, but no key group/journals
 		c.byJournals[g.journals] = append(c.byJournals[g.journals], g)
 	}
 	return err
@@ -291,12 +292,12 @@ func (c *check) hazardOf(ctx context.Context, j *journal, g *consumer, positions
 }
 
 // wasFinished reports whether "journal delete" may have removed a journal in which a consumer group has no position. The group has then
-// handled all its entries. A delete of all positions would have removed the group's folderKey too, or have given it another version.
-// So does a rollback, which therefore passes, but hides the removed journals from all earlier backups.
+// handled all its entries. A delete of all positions would have removed the group's key group/journals too, or have given it another
+// version. So does a rollback, which therefore passes, but hides the removed journals from all earlier backups.
 func (c *check) wasFinished(ctx context.Context, g *consumer, sides *comparison) (bool, error) {
 	if sides.live.Version != 0 {
 		return false, nil
 	}
-	it, err := c.Cluster.Get(ctx, g.positions+folderKey)
+	it, err := c.Cluster.Get(ctx, g.positions+groupkeys.Journals)
 	return it.Version != 0 && it.Version == g.version, err
 }

@@ -10,11 +10,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/groupkeys"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// The consumer group "shop/at/" consumes "shop/ledger/". Its folderKey has the version 1 in a backup, and in a cluster whose text
+// The consumer group "shop/at/" consumes "shop/ledger/". Its key group/journals has the version 1 in a backup, and in a cluster whose text
 // begins with it. The other keys of a backup have the version 311.
 const (
 	claim     = "shop/at/group/journals=../ledger/ "
@@ -35,7 +36,7 @@ func (tc *checkCase) check(t *testing.T, c Cluster) error {
 	backup := parse(tc.backup)
 	for i := range backup {
 		backup[i].Version = 311
-		if strings.HasSuffix(backup[i].Key, folderKey) {
+		if strings.HasSuffix(backup[i].Key, groupkeys.Journals) {
 			backup[i].Version = 1
 		}
 	}

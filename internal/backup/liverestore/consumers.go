@@ -8,12 +8,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringkv/ringkv/internal/groupkeys"
 	"github.com/ringkv/ringkv/storage/command"
 )
-
-// folderKey is the key below a consumer group's positions that has the path from there to its journals. api/client/DESIGN.md describes
-// the keys of a consumer group.
-const folderKey = "group/journals"
 
 // These limit the search for consumer groups in the cluster, which must not read all its keys.
 const (
@@ -27,14 +24,14 @@ const (
 type consumer struct {
 	positions, journals string // folders, under their new names
 	inBackup            bool
-	version             uint64 // of its folderKey, in the backup if that has it
+	version             uint64 // of its key group/journals, in the backup if that has it
 
 	repeats uint64 // journals in which it would repeat effects; guarded by check.mu
 }
 
-// consumerOf returns the consumer group whose folderKey an item is, or nil.
+// consumerOf returns the consumer group whose key group/journals an item is, or nil.
 func consumerOf(it *Item) *consumer {
-	positions, ok := strings.CutSuffix(it.Key, folderKey)
+	positions, ok := strings.CutSuffix(it.Key, groupkeys.Journals)
 	if !ok || !strings.HasSuffix(positions, "/") {
 		return nil
 	}
@@ -107,8 +104,8 @@ func viewFolder(ctx context.Context, cluster Cluster, folder string) (view folde
 	if err != nil || len(names) == 0 {
 		return view, err
 	}
-	if len(names) == searchedNames || slices.Contains(names, folder+folderOf(folderKey)) {
-		it, err := cluster.Get(ctx, folder+folderKey)
+	if len(names) == searchedNames || slices.Contains(names, folder+folderOf(groupkeys.Journals)) {
+		it, err := cluster.Get(ctx, folder+groupkeys.Journals)
 		view.consumer = consumerOf(&it)
 		if err != nil || view.consumer != nil {
 			return view, err
@@ -116,7 +113,8 @@ func viewFolder(ctx context.Context, cluster Cluster, folder string) (view folde
 	}
 	for _, name := range names {
 		own := name[len(folder):]
-		if strings.HasSuffix(own, "/") && !strings.Contains(own, "{") && len(name+folderKey) <= command.MaxKeyBytes { // a tag names a journal
+		isJournal := strings.Contains(own, "{") // a tag names a journal
+		if strings.HasSuffix(own, "/") && !isJournal && len(name+groupkeys.Journals) <= command.MaxKeyBytes {
 			view.subfolders = append(view.subfolders, name)
 		}
 	}

@@ -97,7 +97,7 @@ type restore struct {
 	Config
 	// postponed collects the journals until all other keys are restored. From then on it is nil. It changes only between rounds.
 	postponed *sorter
-	// folderKeys collects the folderKey of each consumer group during the first round.
+	// folderKeys collects the key group/journals of each consumer group during the first round.
 	folderKeys *sorter
 
 	mu     sync.Mutex // guards result

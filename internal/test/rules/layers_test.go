@@ -5,7 +5,7 @@ package rules
 var layers = []string{
 	// Small libraries.
 	"internal/codec", "internal/feature", "internal/freeport", "internal/bitflip", "internal/routine", "internal/textfile",
-	"internal/dirsync", "internal/timetext",
+	"internal/dirsync", "internal/timetext", "internal/groupkeys",
 	"internal/secret", "internal/certfile", "internal/mixedtls", "internal/sched", "internal/metric", "cluster/hotkeys",
 	"internal/admission", "internal/consumers", "internal/copying", "internal/idlenodes", "internal/zones",
 	"internal/traffic", "internal/budget", "internal/network", "internal/redisformat", "internal/mediatype", "internal/jsondoc", "ring",
@@ -107,7 +107,7 @@ var exactImports = map[string][]string{
 	"api/client/otelringkv":    {"api", "api/client"},
 	"api/client": {
 		"internal/routine", "api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency",
-		"internal/mediatype", "internal/jsondoc", "internal/timetext", "api",
+		"internal/mediatype", "internal/jsondoc", "internal/timetext", "internal/groupkeys", "api",
 	},
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/internal/groupkeys"
 )
 
 // journalsAtOnce is the number of journals that trim, delete and resume work on at a time.
@@ -53,23 +54,17 @@ func hasProblem(j client.JournalStatus, kind client.ProblemKind) bool {
 // warnOfUnknownGroup is for a group that has no position in a journal, or in any journal of a folder.
 func (a *app) warnOfUnknownGroup(positions, journals string) {
 	a.Warn(fmt.Sprintf("the group %q has no position in %q: check --positions for a typo, unless the group is new. "+
-		"If its positions were deleted by mistake, start no worker, and %s", positions, journals, followDisasterSteps))
+		"If its positions were deleted by mistake, start no worker, and %s", positions, journals, groupkeys.FollowDisasterSteps))
 }
-
-// followDisasterSteps is the remedy for deleted positions. A restore alone would move them back, but not the effects.
-const followDisasterSteps = `follow "I deleted the wrong keys" in docs/disaster.md`
 
 // warnOfUnknownJournals is for positions without journals. A wrong folder looks like deleted journals, whose remedy rewinds the group.
 func (a *app) warnOfUnknownJournals(positions, journals string) {
 	a.Warn(fmt.Sprintf("there is no journal at %q: check PREFIX for a typo before you change a position of the group %q", journals, positions))
 }
 
-// folderKey is the key below a group's positions in which its first worker stores the folder of the journals.
-const folderKey = "group/journals"
-
-// hasStoredFolder reports whether the group has folderKey. Only then does the SDK refuse a wrong folder of journals.
+// hasStoredFolder reports whether the group has group/journals. Only then does the SDK refuse a wrong folder of journals.
 func hasStoredFolder(ctx context.Context, c *client.Client, positions string) (bool, error) {
-	_, err := c.Get(ctx, positions+folderKey)
+	_, err := c.Get(ctx, positions+groupkeys.Journals)
 	if errors.Is(err, client.ErrNotFound) {
 		return false, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/groupkeys"
 )
 
 const journalListLong = `List the journals directly below PREFIX, each with the number of its last entry.
@@ -107,10 +108,7 @@ func (a *app) warnOfMissingKeys(ctx context.Context, c *client.Client, g client.
 			return err
 		}
 		if !stored {
-			a.Warn(fmt.Sprintf("the key %q is gone, and positions may have been deleted with it, so workers leave journals without a position "+
-				"waiting. If that was a mistake, stop the workers, and %s. The group repeats effects if a worker starts before then, or if you "+
-				"restore the positions without rolling the effects back. Workers of release 0.7.0 never store that key",
-				g.Positions+folderKey, followDisasterSteps))
+			a.Warn(groupkeys.JournalsGone(g.Positions) + ". Workers of release 0.7.0 never store that key")
 			return nil
 		}
 	}

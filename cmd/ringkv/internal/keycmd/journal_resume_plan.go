@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/groupkeys"
 )
 
 // shownBytes bounds the value of an entry in a plan.
@@ -99,7 +100,8 @@ func (r *resumeRun) planStopped(ctx context.Context, p *resumption) error {
 		p.notef("accepts the new version of entry %d: %s", p.after.Number, shown(entry))
 		p.notef("warning: this entry and earlier ones may be new, and would never be handled. If so, use --after")
 	case p.after.Number == 0 && hasProblem(j, client.ProblemTrimmed):
-		p.notef("warning: if the group's position here was deleted by mistake, it would handle entries a second time. If so, %s", followDisasterSteps)
+		p.notef("warning: if the group's position here was deleted by mistake, it would handle entries a second time. If so, %s",
+			groupkeys.FollowDisasterSteps)
 	}
 	if err := r.planGap(ctx, p); err != nil {
 		return err
