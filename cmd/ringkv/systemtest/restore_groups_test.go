@@ -1,7 +1,6 @@
 package systemtest
 
 import (
-	"syscall"
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
@@ -19,10 +18,7 @@ func (s *statements) handleAndSave() (sources []string) {
 	s.must(s.c.Put(s.Context(), "points/at/{7}", []byte("3.0")))
 	s.run("backup FILE", 0)
 	dir := s.TempDir()
-	a := s.f.NewArchiver(dir, dir, "--interval", "1h")
-	a.Start()
-	s.f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
-	a.End(syscall.SIGTERM)
+	s.archive(dir)
 	return []string{"FILE", "-", dir + " --at latest"}
 }
 

@@ -53,6 +53,15 @@ func (s *statements) trim(key string, below int64) {
 	s.must(s.c.Transact(s.Context(), client.NewTxn().DeleteRange(client.Range{Prefix: key + "/", End: client.EntryKey(key, below)})))
 }
 
+// archive writes an archive with one full backup, and returns its stopped archiver.
+func (s *statements) archive(dir string) *fleet.Archiver {
+	a := s.f.NewArchiver(dir, dir, "--interval", "1h")
+	a.Start()
+	s.f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
+	a.End(syscall.SIGTERM)
+	return a
+}
+
 // run requires an exit code, and texts in the output. FILE stands for the backup, which is the standard input too.
 func (s *statements) run(command string, code int, texts ...string) string {
 	s.Helper()
@@ -189,10 +198,7 @@ func (s *statements) restoreJournalsLast() {
 	}
 	s.run("backup FILE", 0)
 	dir := s.TempDir()
-	a := s.f.NewArchiver(dir, dir, "--interval", "1h")
-	a.Start()
-	s.f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
-	a.End(syscall.SIGTERM)
+	s.archive(dir)
 	for _, source := range []string{"FILE", dir + " --at latest"} {
 		for _, flags := range []string{"--prefix shop/", "--prefix shop/ --into shop/old/", "--database 0", "--all-keys", "--all-keys --overwrite"} {
 			s.must(s.c.DeletePrefix(s.Context(), "shop/"))
@@ -265,10 +271,7 @@ func TestRestorePointOfATrimmedJournal(t *testing.T) {
 		s.trim(key, 4)
 	}
 	consumer := s.want(intact, client.JournalPosition{}, "4 5 6")
-	a := f.NewArchiver(dir, dir, "--interval", "1h")
-	a.Start()
-	f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
-	a.End(syscall.SIGTERM)
+	s.archive(dir)
 	s.must(c.DeletePrefix(t.Context(), busy))
 	s.must(c.DeletePrefix(t.Context(), idle))
 	s.pay(busy, 7, 7)
@@ -294,11 +297,7 @@ func TestRestorePointWhoseEntriesHaveExpired(t *testing.T) {
 	const longer, restarted = "events/{1}", "events/{2}"
 	s.pay(longer, 1, 2, client.TTL(time.Hour))
 	s.pay(restarted, 1, 2, client.TTL(time.Hour))
-	a := f.NewArchiver(dir, dir, "--interval", "1h")
-	a.Start()
-	f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
-	a.End(syscall.SIGTERM)
-	backdate(a, 2*time.Hour)
+	backdate(s.archive(dir), 2*time.Hour)
 	s.pay(longer, 3, 3)
 	s.must(c.DeletePrefix(t.Context(), restarted))
 	s.pay(restarted, 3, 3)
@@ -353,10 +352,7 @@ func TestRestoreWithATokenThatOnlyWrites(t *testing.T) {
 	}
 	s.must(c.Put(t.Context(), "shop/number/{7}", []byte("5")))
 	s.run("backup FILE", 0)
-	a := f.NewArchiver(dir, dir, "--interval", "1h")
-	a.Start()
-	f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
-	a.End(syscall.SIGTERM)
+	s.archive(dir)
 	file := func(command string) string {
 		path := filepath.Join(t.TempDir(), "file")
 		s.must(nil, os.WriteFile(path, []byte(f.Ringkv(strings.Fields(command)...)), 0o600))

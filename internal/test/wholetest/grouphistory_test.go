@@ -53,20 +53,26 @@ type groupHistory struct {
 // come and go beside very slow ones, so calls outlive their journals.
 func TestGroupsThroughDeletesAndRestores(t *testing.T) {
 	tier.Long(t)
+	needed := []string{"deleted", "begun again", "trimmed", "by a node", "by the SDK", "overwriting", "resumed", "skipped"}
+	playGroupHistories(t, 10, needed, func(h *groupHistory, _ int) { h.play() })
+}
+
+// playGroupHistories plays random cases on one node, each below its own prefix. It fails unless each needed event occurs in some case.
+func playGroupHistories(t *testing.T, cases int, needed []string, play func(h *groupHistory, i int)) {
 	rng := seed.Rand(t)
 	playScript(t, shape{
 		seed: 1, nodes: 1, replicas: 1, partitions: 4, threads: 1,
 		deadAfter: time.Hour, scrubInterval: 24 * time.Hour, latency: 100 * time.Microsecond, fsync: time.Millisecond,
 	}, func(w *world) {
 		counts := map[string]int{}
-		for i := 0; i < 10 && !w.failed(); i++ {
+		for i := 0; i < cases && !w.failed(); i++ {
 			h := &groupHistory{models: map[string]*journalModel{}, workers: map[string]func(){}}
 			h.journalHistory = journalHistory{world: w, c: w.nodes[0].admin, rng: rng, prefix: fmt.Sprintf("case%d/", i), counts: counts}
 			h.app = h.c.WithPrefix(h.prefix)
-			h.play()
+			play(h, i)
 		}
 		t.Log(counts)
-		for _, what := range []string{"deleted", "begun again", "trimmed", "by a node", "by the SDK", "overwriting", "resumed", "skipped"} {
+		for _, what := range needed {
 			if counts[what] == 0 {
 				w.fail("no case had this: %s", what)
 			}
@@ -277,19 +283,24 @@ func (h *groupHistory) resumeAll() {
 	}
 }
 
-func (h *groupHistory) resume(group string, j client.JournalStatus) {
+// acceptedPosition returns the position after entry from, or after the entries that follow it and are gone.
+func (h *groupHistory) acceptedPosition(j client.JournalStatus, from int64) client.JournalPosition {
 	entry := func(number int64) client.Item {
 		item, _ := h.app.Get(h.within(patience), client.EntryKey("j/"+j.Name, number))
 		return item
 	}
-	after := client.JournalPosition{Number: j.Position.Number}
-	for after.Number < j.Last && entry(after.Number+1).Version == 0 {
-		after.Number++
+	number := from
+	for number < j.Last && entry(number+1).Version == 0 {
+		number++
 	}
-	after.Version = entry(after.Number).Version
-	if after.Number == 0 {
-		after = client.JournalStart()
+	if number == 0 {
+		return client.JournalStart()
 	}
+	return client.JournalPosition{Number: number, Version: entry(number).Version}
+}
+
+func (h *groupHistory) resume(group string, j client.JournalStatus) {
+	after := h.acceptedPosition(j, j.Position.Number)
 	err := h.app.Resume(h.within(patience), h.group(group), j, after)
 	h.step("resume %s of %s, %s, after %v: %v", j.Name, group, j.Problem.Reason, after, err)
 	if errors.Is(err, client.ErrConditionFailed) {

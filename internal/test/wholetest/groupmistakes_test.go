@@ -5,7 +5,6 @@ package wholetest
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -25,7 +24,7 @@ var mistakenPrefixes = []string{"", "j/", "j/", "j/{1}", "j/{2}/", "a/", "a/at/"
 
 // mistakeHistory is one random case in which an operator follows "I deleted the wrong keys" in docs/disaster.md.
 type mistakeHistory struct {
-	groupHistory
+	*groupHistory
 	// quiet says that the backup has every entry of the case. No effect may then be lost either.
 	quiet bool
 
@@ -39,27 +38,10 @@ type mistakeHistory struct {
 // deletes a prefix by mistake. No effect happens twice, and none is lost unless the manual has said so.
 func TestGroupsThroughMistakenDeletes(t *testing.T) {
 	tier.Long(t)
-	rng := seed.Rand(t)
-	playScript(t, shape{
-		seed: 1, nodes: 1, replicas: 1, partitions: 4, threads: 1,
-		deadAfter: time.Hour, scrubInterval: 24 * time.Hour, latency: 100 * time.Microsecond, fsync: time.Millisecond,
-	}, func(w *world) {
-		counts := map[string]int{}
-		for i := 0; i < 120 && !w.failed(); i++ {
-			h := &mistakeHistory{quiet: i%3 == 0, rolledBack: map[string]bool{}}
-			h.models, h.workers = map[string]*journalModel{}, map[string]func(){}
-			h.journalHistory = journalHistory{world: w, c: w.nodes[0].admin, rng: rng, prefix: fmt.Sprintf("case%d/", i), counts: counts}
-			h.app = h.c.WithPrefix(h.prefix)
-			h.play()
-		}
-		t.Log(counts)
-		for _, what := range []string{
-			"deleted", "begun again", "trimmed", "by a node", "by the SDK", "refused", "not refused", "resumed", "from its start",
-		} {
-			if counts[what] == 0 {
-				w.fail("no case had this: %s", what)
-			}
-		}
+	needed := []string{"deleted", "begun again", "trimmed", "by a node", "by the SDK", "refused", "not refused", "resumed", "from its start"}
+	playGroupHistories(t, 120, needed, func(groups *groupHistory, i int) {
+		h := &mistakeHistory{groupHistory: groups, quiet: i%3 == 0, rolledBack: map[string]bool{}}
+		h.play()
 	})
 }
 
@@ -260,10 +242,6 @@ func (h *mistakeHistory) resumeFromStart(group, name string) {
 
 // resumeStopped does what "journal resume" does. A position beyond the end of a journal moves to that end.
 func (h *mistakeHistory) resumeStopped(group string) {
-	entry := func(name string, number int64) client.Item {
-		item, _ := h.app.Get(h.within(patience), client.EntryKey("j/"+name, number))
-		return item
-	}
 	for j, err := range h.app.Journals(h.within(patience), h.group(group)) {
 		h.must(err)
 		if !j.NeedsOperator() || j.Position == nil || j.Last == 0 {
@@ -273,14 +251,7 @@ func (h *mistakeHistory) resumeStopped(group string) {
 			h.resumeFromStart(group, j.Name)
 			continue
 		}
-		after := client.JournalPosition{Number: min(j.Position.Number, j.Last)}
-		for after.Number < j.Last && entry(j.Name, after.Number+1).Version == 0 {
-			after.Number++
-		}
-		after.Version = entry(j.Name, after.Number).Version
-		if after.Number == 0 {
-			after = client.JournalStart()
-		}
+		after := h.acceptedPosition(j, min(j.Position.Number, j.Last))
 		err := h.app.Resume(h.within(patience), h.group(group), j, after)
 		h.step("resume %s of %s, %s, after %v: %v", j.Name, group, j.Problem.Reason, after, err)
 		if !errors.Is(err, client.ErrConditionFailed) {
