@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -34,10 +35,15 @@ func healthText(h *api.Health) string {
 	return b.String()
 }
 
+// unbreakable matches a word, or a whole command in quotes or parentheses. An operator who copies one line of a folded command would run
+// another command, such as "ringkv suspend" instead of "ringkv suspend --undo".
+var unbreakable = regexp.MustCompile(`\S*"ringkv [^"]*"\S*|\(ringkv [^)]*\)\S*|\S+`)
+
 // writeFolded writes a paragraph of lines of up to output.Width characters. The first one begins with head, the others are indented.
+// A command that is longer than that gets a line of its own.
 func writeFolded(b *bytes.Buffer, head, text string) {
 	line := head
-	for _, word := range strings.Fields(text) {
+	for _, word := range unbreakable.FindAllString(text, -1) {
 		if len(line)+len(word) >= output.Width && strings.TrimSpace(line) != "" {
 			b.WriteString(strings.TrimRight(output.Escape(line), " ") + "\n")
 			line = strings.Repeat(" ", len(head))
