@@ -62,6 +62,8 @@ type client struct {
 
 	busySince, busyAt time.Duration // first and last time in a row at which it wanted the whole bound
 	busyWork          float64       // of its requests that have ended since busySince
+	switchedAt        time.Duration // when it last became active or idle
+	idleSurplus       time.Duration // by how much it has lately been idle for longer than active
 }
 
 // clientOf returns the client with an id, and notes that it is active.
@@ -103,8 +105,10 @@ func (g *Gate) noteActivity(c *client) {
 		panic("admission: the counts of a client and of its gate disagree")
 	case c.isActive() && !c.listed:
 		g.active[c] = struct{}{}
+		c.noteSwitch(g.now())
 	case !c.isActive() && c.listed:
 		delete(g.active, c)
+		c.noteSwitch(g.now())
 	}
 	c.listed = c.isActive()
 }

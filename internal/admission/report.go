@@ -81,6 +81,21 @@ func (c *client) noteDemand(bound int64, now time.Duration) {
 	c.busyAt = now
 }
 
+// noteSwitch is called when c has become active or idle. Short pauses add up, so a client that sends a burst now and then, and is idle
+// for most of the time, does not keep the node saturated.
+func (c *client) noteSwitch(now time.Duration) {
+	lasted := now - c.switchedAt
+	c.switchedAt = now
+	if c.isActive() {
+		c.idleSurplus += lasted
+	} else {
+		c.idleSurplus = max(c.idleSurplus-lasted, 0)
+	}
+	if c.idleSurplus > busyGap {
+		c.busyAt, c.idleSurplus = 0, 0
+	}
+}
+
 // Saturation says which client keeps a node saturated. It travels between nodes as JSON.
 type Saturation struct {
 	Client Client
