@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,9 @@ var (
 //
 // Senders queue into session. It exists while connected, during the first connection attempt, and during the first attempt after
 // a connection was lost. If that attempt fails, session is nil and senders are refused until a later attempt succeeds.
+//
+// There is no session after a connection fell silent. Such a peer probably answers no dial either, so a queued request would wait for
+// DialTimeout, although its partition may have a new leader by then.
 type peer struct {
 	t       *Transport
 	id      ring.NodeID
@@ -74,9 +78,11 @@ func (p *peer) run() {
 			return
 		}
 		p.recordFailure(err)
-		if lasted > p.t.cfg.BackoffMax { // the connection was stable: reconnect at once, and let senders queue
+		if lasted > p.t.cfg.BackoffMax { // the connection was stable: reconnect at once
 			backoff = p.t.cfg.BackoffMin
-			p.session.Store(p.newSession())
+			if !errors.Is(err, os.ErrDeadlineExceeded) {
+				p.session.Store(p.newSession())
+			}
 			continue
 		}
 		if !p.pause(backoff) {

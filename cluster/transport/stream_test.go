@@ -63,6 +63,35 @@ func TestSilentLink(t *testing.T) {
 	}
 }
 
+// A host that has lost its power answers no dial either. A call that waited for that dial could not try the partition's new leader.
+func TestNoCallWaitsForTheDialOfASilentPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var poweredOff atomic.Bool
+		links := newNetwork()
+		a, _ := pair(t, links, func(a, _ *transport.Config) {
+			a.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if poweredOff.Load() {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				return links.dial(ctx, network, addr)
+			}
+		})
+		time.Sleep(10 * time.Second)
+		poweredOff.Store(true)
+		links.latest(t, "b").backward.drop.Store(true)
+		for connected(a) {
+			time.Sleep(10 * time.Millisecond)
+		}
+		synctest.Wait()
+		before := time.Now()
+		_, err := a.Call(t.Context(), 2, 1, nil)
+		if !errors.Is(err, transport.ErrUnreachable) || time.Since(before) != 0 {
+			t.Errorf("got %v after %v, want ErrUnreachable at once", err, time.Since(before))
+		}
+	})
+}
+
 // A node is reconnected soon after it is back. Until then calls are refused at once, and one line is logged.
 func TestReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
