@@ -86,6 +86,9 @@ func (e *elections) awaitLeaders(groups []*group, log *raftlog.Log) {
 
 // NodeDisconnected reports that the connection to a node broke. Groups that the node led elect another leader. Groups that this
 // node leads do not count on the node for a reconfiguration until it answers again.
+//
+// After a power loss the connection breaks late, so a group may have reached its election timeout and split its votes by then. Its voters
+// campaign in turn too, which spares it a second timeout.
 func (w *Worker) NodeDisconnected(id ring.NodeID) {
 	for _, g := range w.replicas.sorted {
 		if g.lead != nil {
@@ -95,12 +98,12 @@ func (w *Worker) NodeDisconnected(id ring.NodeID) {
 		switch {
 		case g.install != nil:
 			continue
-		case lead.Node() == id:
+		case g.leaderLost.node == id && lead == 0:
+			g.leaderLost.reconnected, g.leaderLost.from = false, min(g.leaderLost.from, w.ticks)
+		case cmp.Or(lead, g.formerLeader).Node() == id:
 			g.leaderLost = leaderLost{
 				node: id, term: term, from: w.ticks, until: w.ticks + w.cfg.ElectionTicks, electionTicks: firstElectionTicks,
 			}
-		case g.leaderLost.node == id && lead == 0:
-			g.leaderLost.reconnected, g.leaderLost.from = false, min(g.leaderLost.from, w.ticks)
 		default:
 			continue
 		}

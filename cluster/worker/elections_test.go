@@ -254,6 +254,26 @@ func TestElectionIfLossIsNoticedAtDifferentTimes(t *testing.T) {
 	}
 }
 
+// After a power loss the connections break late, so the election timeout may come first. Both voters have then voted for themselves.
+// The broken connections must end that tie, or the group waits for another election timeout.
+func TestElectionAfterSplitVote(t *testing.T) {
+	two := survivors(t)
+	for id, rival := range map[replica.ID]replica.ID{follower: other, other: follower} {
+		m := two[id]
+		for !m.asksForVotes() {
+			m.worker.Tick(m.now)
+			m.settle()
+		}
+		preVote := message(raftpb.MsgPreVoteResp, rival, 5)
+		preVote.To = new(uint64(id))
+		m.worker.Deliver(0, preVote)
+		m.settle()
+	}
+	if ticks := two.ticksUntilLeader(two.disconnected, func(*raftpb.Message) int { return 0 }); ticks >= electionTicks/2 {
+		t.Errorf("%d ticks without a leader", ticks)
+	}
+}
+
 // Votes may take long on slow disks. A candidate must not start another election while they are under way.
 func TestElectionWithSlowVotes(t *testing.T) {
 	for slow := range 6 {
