@@ -676,7 +676,7 @@ def _hooked(op: str, key: str = "") -> Callable[[Method], Method]:
     def decorate(method: Method) -> Method:
         @functools.wraps(method)
         def hooked(self: Any, /, *args: Any, **kwargs: Any) -> Any:
-            hook = (self if isinstance(self, Client) else self._client)._hook
+            hook = getattr(self, "_client", self)._hook  # self is a Client, or has one
             if hook is None or _current.get():
                 return method(self, *args, **kwargs)
             if key.startswith("self."):
