@@ -26,7 +26,8 @@ if command -v shellcheck >/dev/null; then
 	shellcheck -x .ci/run scripts/*.sh
 fi
 if command -v mypy >/dev/null; then
-	mypy --strict --python-version 3.9 --cache-dir=/dev/null api/python recipes scripts/tools/compare
+	mypy --strict --python-version 3.9 --cache-dir=/dev/null api/python/src
+	mypy --strict --python-version 3.9 --cache-dir=/dev/null api/python/*.py recipes scripts/tools/compare
 	mypy --strict --ignore-missing-imports --no-site-packages --cache-dir=/dev/null scripts/redisclients cmd/ringkv/systemtest/testdata/httpclients
 fi
 if command -v pyflakes3 >/dev/null; then

@@ -1,3 +1,5 @@
+# This file is generated from the modules in api/python/src/ringkv. Do not edit it: change those, and run api/python/generate.py.
+
 """Client of ringkv, a distributed key-value store with transactions, locks and watches.
 
 It is one file and needs only the standard library of Python 3.9 or later: install it with pip, or copy it beside your program.
@@ -51,7 +53,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import (
     Any, Callable, ClassVar, ContextManager, Counter, Deque, Dict, Iterable, Iterator, List, Literal, Mapping, Optional, Sequence, Set,
-    Tuple, Type, TypeVar, Union, cast,
+    Tuple, Type, TypeVar, Union, cast
 )
 
 __all__ = [
@@ -61,54 +63,9 @@ __all__ = [
     "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]
 
-Data = Union[str, bytes]
-Document = Mapping[str, Any]  # a JSON object
-Seconds = Union[int, float, timedelta]
-T = TypeVar("T")
-Method = TypeVar("Method", bound=Callable[..., Any])
-Ops = TypeVar("Ops", bound="_Operations")
 
-# Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
-_DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")
-
-_CONNECT = 2.0  # seconds for a connection, and for an answer to a health check
-_SILENCE = 3.0  # after this, a read asks the next node, and a write checks that its node is alive
-_WRITE = 15.0  # a node answers a write within 10 s
-_FIRST_CONTACT = 3.0  # how long to look for a first node that answers: the addresses may be wrong
-_HEARTBEATS = 15.0  # a watch that is silent for so long is dead: nodes send something every 10 s
-_MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
-_GLANCE = 0.2  # how often a wait for a lock, and consume, check whether they must stop
-_LEARN = 30.0  # how often to ask for the members of the cluster
-_PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
-_WRITERS = 128  # writes of one client under way at a time: more threads starve each other of the interpreter, and miss their answers
-_TURN = 0.5  # after this a write does not count among those: it waits for its node, and needs no interpreter
-_TURN_CHECK = 0.05  # how often to look for such writes while others are queued
-_DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
-_BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
-_INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
-_BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
-_OCTETS = "application/octet-stream"  # the media type of a value without one
-_HOLDER = "; ringkv-holder="  # with a random text, it ends the media type of an ephemeral key
-_POLL = 5.0  # how often a follower reads its journal if no watch wakes it
-_ROUND_ENTRIES, _ROUND_BYTES = 500, 4 << 20  # a follower stops reading when it has so many entries, or bytes of them
-_MAX_INT = 2**63 - 1  # nodes count with 64 bits
-_TRIM_STEP = 256  # entries that one transaction of trim deletes
-_SCAN = 600.0  # the longest time for which a worker of a consumer group relies on its watch
-_MAX_DUE = 100_000  # journals in a worker's queue; further ones wait for a scan, which waits for room
-_JOURNAL_TURN = 0.25  # how long a worker stays with one journal while others wait
-_SHARED, _SHARED_TIME = 100, 0.1  # a transaction takes no further entry after so many entries, reads and writes, or seconds
-_LEAST_SHARING, _MOST_SHARING = 4, 64  # while at least so many journals wait, up to so many share their reads
-_SHORT_BACKLOG = 3  # the most entries of a journal that a shared read gets; a longer backlog is worth a listing
-_SHARED_READ = 2.0  # limits each step of a shared read, so that an unavailable partition delays others little, and the use of its result
-_STALL = 30.0  # how long a call of handle may run, or reads may fail, until a worker reports that
-_SPARE = 64  # turns with such a call that do not count towards the default concurrency
-_REPORT = 3.0  # the longest time between two reports of a monitored group
-_FOLDER = "group/journals"  # the key below the positions of a group that has the path to its journals
-_PROBLEMS, _LIVE = "problems/", "live/"  # folders below the positions of a group, as in the Go SDK
-_WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
-
-
-# ---------------------------------------------------------------------------------------------------------------- errors
+# ------------------------------------------------------------------------------------------------------------------------------- _errors.py
+# The exceptions that the client raises.
 
 
 class Error(Exception):
@@ -206,26 +163,185 @@ class AccessDeniedError(Error):
     """The access token is missing, not valid any more, or does not permit this."""
 
 
-_ERRORS: Dict[str, Type[Error]] = {
-    "condition_failed": ConditionFailedError,
-    "conflict": ConflictError,
-    "idempotency_key_reused": KeyReusedError,
-    "lock_held": LockHeldError,
-    "lock_lost": LockLostError,
-    "cursor_too_old": CursorTooOldError,
-    "unauthorized": AccessDeniedError,
-    "forbidden": AccessDeniedError,
-    "disk_full": UnavailableError,
-    "request_timeout": UnavailableError,
-    "too_many_requests": UnavailableError,
-}
-# The type of every problem document of a node begins with this, in all releases.
-_PROBLEM_TYPE = "https://github.com/ringkv/ringkv/"
-# Even from a proxy, these statuses mean that another attempt may succeed.
-_TRY_AGAIN = {408: "request_timeout", 429: "too_many_requests"}
+# ----------------------------------------------------------------------------------------------------------------------------- _encoding.py
+# Checks the arguments of calls, and converts keys, values and durations to and from the forms of the HTTP API.
 
 
-# ---------------------------------------------------------------------------------------------------------------- values
+Data = Union[str, bytes]
+Document = Mapping[str, Any]  # a JSON object
+Seconds = Union[int, float, timedelta]
+T = TypeVar("T")
+
+_OCTETS = "application/octet-stream"  # the media type of a value without one
+_HOLDER = "; ringkv-holder="  # with a random text, it ends the media type of an ephemeral key
+_MAX_INT = 2**63 - 1  # nodes count with 64 bits
+
+
+def _bytes(data: Data, what: str) -> bytes:
+    if isinstance(data, str):
+        try:
+            return data.encode("utf-8", "surrogateescape")
+        except UnicodeEncodeError:
+            raise ValueError(f"{what} {data!r:.80} has a surrogate that UTF-8 cannot encode: pass bytes") from None
+    if isinstance(data, (bytes, bytearray, memoryview)):
+        return bytes(data)
+    raise TypeError(f"{what} is of type {type(data).__name__}: pass str or bytes")
+
+
+def _text(key: bytes) -> str:
+    return key.decode("utf-8", "surrogateescape")
+
+
+def _json_field(name: str, data: Data, what: str) -> Dict[str, str]:
+    """The member of a JSON request that holds data."""
+    raw = _bytes(data, what)
+    try:
+        return {name: raw.decode()}
+    except UnicodeDecodeError:
+        return {name + "_b64": base64.b64encode(raw).decode()}
+
+
+def _from_json(fields: Mapping[str, Any], name: str) -> Optional[bytes]:
+    """The data of that member; None if there is none."""
+    if name + "_b64" in fields:
+        return base64.b64decode(fields[name + "_b64"])
+    return fields[name].encode() if name in fields else None
+
+
+def _document(document: Document, what: str) -> Any:
+    """A copy of a JSON object, so that later changes by the caller do not reach the request."""
+    if not isinstance(document, Mapping):
+        raise TypeError(f'{what} is of type {type(document).__name__}: pass a dict, such as {{"status": "paid"}}')
+    return _json_copy(dict(document), what)
+
+
+def _json_copy(document: Any, what: str) -> Any:
+    """A copy of any JSON value."""
+
+    def unique(members: List[Tuple[str, Any]]) -> Dict[str, Any]:
+        if len(dict(members)) < len(members):
+            raise ValueError("two keys of a dict have the same text")
+        return dict(members)
+
+    try:
+        return json.loads(json.dumps(document, ensure_ascii=False, allow_nan=False).encode(), object_pairs_hook=unique)
+    except ValueError as e:
+        raise InvalidRequestError(f"{what} cannot be written as JSON: {e}") from None
+
+
+def _utf8(data: Data, what: str) -> str:
+    """Text for a member of a JSON request that has no form in base64."""
+    try:
+        return _bytes(data, what).decode()
+    except UnicodeDecodeError:
+        raise InvalidRequestError(f"{what} {data!r:.80} must be valid UTF-8") from None
+
+
+def _pointer(pointer: str) -> str:
+    """A field as nodes take it. They check the rest of its syntax."""
+    if not pointer:
+        raise InvalidRequestError(f'field is {pointer!r}: pass a JSON Pointer, such as "/status"')
+    return _utf8(pointer, "field")
+
+
+def _integers(**numbers: Optional[int]) -> Dict[str, int]:
+    """The members of a JSON request for those numbers that are given."""
+    given = {name: number for name, number in numbers.items() if number is not None}
+    for name, number in given.items():
+        if isinstance(number, bool) or not isinstance(number, int) or not -_MAX_INT - 1 <= number <= _MAX_INT:
+            raise InvalidRequestError(f"{name} is {number!r:.80}: pass an int of 64 bits; count fractions in a smaller unit, such as cents")
+    return given
+
+
+def _has_tag(key: bytes) -> bool:
+    return bool(re.match(rb"[^{]*\{[^}]+\}", key))
+
+
+def _seconds(duration: Seconds) -> float:
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    try:
+        if math.isnan(float(duration)):  # no deadline would ever pass
+            raise ValueError()
+        return float(duration)
+    except TypeError:
+        raise TypeError(f"a duration is of type {type(duration).__name__}: pass seconds or a timedelta") from None
+    except ValueError:
+        raise InvalidRequestError(f"duration {duration!r:.80}: pass seconds as a number, such as 30, or a timedelta") from None
+
+
+def _ttl(ttl: Seconds, least: float = 0.001, most: float = 87600 * 3600) -> str:
+    """A ttl as nodes take it."""
+    seconds = _seconds(ttl)
+    if not 0 < seconds <= most or round(seconds, 3) < least:
+        raise InvalidRequestError(f"ttl is {seconds:g}: want {least} to {most:,.0f} seconds")
+    return _go_duration(seconds)
+
+
+def _go_duration(duration: Seconds) -> str:
+    return f"{round(_seconds(duration) * 1000)}ms"
+
+
+def _all(results: Sequence[Union[T, Error]]) -> List[T]:
+    """Returns results if they have no error. Otherwise it raises their first OutcomeUnknownError, or else their first error."""
+    errors = [r for r in results if isinstance(r, Error)]
+    if errors:
+        raise next((e for e in errors if isinstance(e, OutcomeUnknownError)), errors[0])
+    return [r for r in results if not isinstance(r, Error)]
+
+
+def _full(prefix: bytes, key: Data) -> bytes:
+    """The name that nodes know for a key or lock of a client with this prefix."""
+    raw = _bytes(key, "key")
+    if not raw:
+        raise InvalidRequestError("the key is empty: it must be 1 to 1,024 bytes long")
+    return prefix + raw
+
+
+def _short(prefix: bytes, fields: Mapping[str, Any], name: str = "key") -> str:
+    """The key in an answer as a client with this prefix names it; "" if it has no name there."""
+    full = _from_json(fields, name) or b""
+    return _text(full[len(prefix) :]) if full.startswith(prefix) else ""
+
+
+def _bounds(own: bytes, prefix: Data, start: Data, end: Data) -> Dict[str, Any]:
+    """The members of a JSON request that name a range of a client whose prefix is own."""
+    raw = {name: _bytes(data, name) for name, data in (("prefix", prefix), ("start", start), ("end", end))}
+    if own and not raw["prefix"] and not raw["start"]:
+        raw["start"] = b"\0"  # the key that is the client's prefix alone lies outside
+    fields: Dict[str, str] = {}
+    for name, key in raw.items():
+        if key or name == "prefix":
+            fields.update(_json_field(name, own + key, name))
+    return fields
+
+
+def _path(base: str, prefix: bytes, key: Data) -> str:
+    """The path of a key or lock. It has no //, . or .. segments, which proxies would normalise to the path of another key."""
+    path = urllib.parse.quote(_full(prefix, key), safe="/")
+    return base + re.sub(r"(?<![^/.])\.|(?<![^/])/|/$", lambda found: f"%{ord(found[0]):X}", path)
+
+
+def _quoted(what: str, key: Data) -> str:
+    """The name of an operation for error texts."""
+    name = repr(key if isinstance(key, str) else _text(bytes(key)))
+    return f"{what} {name}" if len(name) <= 80 else f"{what} {name[:80]}…"
+
+
+def _entry_key(journal: bytes, number: int) -> bytes:
+    return b"%s/%019d" % (journal, number)
+
+
+def _entry_number(journal: bytes, key: bytes) -> int:
+    """The number of the entry with this key; 0 if the key is no entry of the journal."""
+    digits = key[len(journal) + 1 :]
+    if not key.startswith(journal + b"/") or len(digits) != 19 or not digits.isdigit() or int(digits) > _MAX_INT:
+        return 0
+    return int(digits)
+
+
+# ------------------------------------------------------------------------------------------------------------------------------- _values.py
+# The results that the client returns.
 
 
 @dataclass(frozen=True)
@@ -432,169 +548,15 @@ class DeleteJournalResult:
     future_stamp: Optional[datetime] = None  # its stamp
 
 
-def _bytes(data: Data, what: str) -> bytes:
-    if isinstance(data, str):
-        try:
-            return data.encode("utf-8", "surrogateescape")
-        except UnicodeEncodeError:
-            raise ValueError(f"{what} {data!r:.80} has a surrogate that UTF-8 cannot encode: pass bytes") from None
-    if isinstance(data, (bytes, bytearray, memoryview)):
-        return bytes(data)
-    raise TypeError(f"{what} is of type {type(data).__name__}: pass str or bytes")
+def _version(item: Optional[Item]) -> int:
+    return item.version if item else 0
 
 
-def _text(key: bytes) -> str:
-    return key.decode("utf-8", "surrogateescape")
+# --------------------------------------------------------------------------------------------------------------------------------- _hook.py
+# Reports each call to the hook of its client, for tracing and metrics.
 
 
-def _json_field(name: str, data: Data, what: str) -> Dict[str, str]:
-    """The member of a JSON request that holds data."""
-    raw = _bytes(data, what)
-    try:
-        return {name: raw.decode()}
-    except UnicodeDecodeError:
-        return {name + "_b64": base64.b64encode(raw).decode()}
-
-
-def _from_json(fields: Mapping[str, Any], name: str) -> Optional[bytes]:
-    """The data of that member; None if there is none."""
-    if name + "_b64" in fields:
-        return base64.b64decode(fields[name + "_b64"])
-    return fields[name].encode() if name in fields else None
-
-
-def _document(document: Document, what: str) -> Any:
-    """A copy of a JSON object, so that later changes by the caller do not reach the request."""
-    if not isinstance(document, Mapping):
-        raise TypeError(f'{what} is of type {type(document).__name__}: pass a dict, such as {{"status": "paid"}}')
-    return _json_copy(dict(document), what)
-
-
-def _json_copy(document: Any, what: str) -> Any:
-    """A copy of any JSON value."""
-
-    def unique(members: List[Tuple[str, Any]]) -> Dict[str, Any]:
-        if len(dict(members)) < len(members):
-            raise ValueError("two keys of a dict have the same text")
-        return dict(members)
-
-    try:
-        return json.loads(json.dumps(document, ensure_ascii=False, allow_nan=False).encode(), object_pairs_hook=unique)
-    except ValueError as e:
-        raise InvalidRequestError(f"{what} cannot be written as JSON: {e}") from None
-
-
-def _utf8(data: Data, what: str) -> str:
-    """Text for a member of a JSON request that has no form in base64."""
-    try:
-        return _bytes(data, what).decode()
-    except UnicodeDecodeError:
-        raise InvalidRequestError(f"{what} {data!r:.80} must be valid UTF-8") from None
-
-
-def _pointer(pointer: str) -> str:
-    """A field as nodes take it. They check the rest of its syntax."""
-    if not pointer:
-        raise InvalidRequestError(f'field is {pointer!r}: pass a JSON Pointer, such as "/status"')
-    return _utf8(pointer, "field")
-
-
-def _integers(**numbers: Optional[int]) -> Dict[str, int]:
-    """The members of a JSON request for those numbers that are given."""
-    given = {name: number for name, number in numbers.items() if number is not None}
-    for name, number in given.items():
-        if isinstance(number, bool) or not isinstance(number, int) or not -_MAX_INT - 1 <= number <= _MAX_INT:
-            raise InvalidRequestError(f"{name} is {number!r:.80}: pass an int of 64 bits; count fractions in a smaller unit, such as cents")
-    return given
-
-
-def _has_tag(key: bytes) -> bool:
-    return bool(re.match(rb"[^{]*\{[^}]+\}", key))
-
-
-def _seconds(duration: Seconds) -> float:
-    if isinstance(duration, timedelta):
-        return duration.total_seconds()
-    try:
-        if math.isnan(float(duration)):  # no deadline would ever pass
-            raise ValueError()
-        return float(duration)
-    except TypeError:
-        raise TypeError(f"a duration is of type {type(duration).__name__}: pass seconds or a timedelta") from None
-    except ValueError:
-        raise InvalidRequestError(f"duration {duration!r:.80}: pass seconds as a number, such as 30, or a timedelta") from None
-
-
-def _ttl(ttl: Seconds, least: float = 0.001, most: float = 87600 * 3600) -> str:
-    """A ttl as nodes take it."""
-    seconds = _seconds(ttl)
-    if not 0 < seconds <= most or round(seconds, 3) < least:
-        raise InvalidRequestError(f"ttl is {seconds:g}: want {least} to {most:,.0f} seconds")
-    return _go_duration(seconds)
-
-
-def _share(deadline: float, parts: int, most: float) -> float:
-    """A part of the time until the deadline, so that some remains to ask another node. With less than 0.5 s, distant ones would fail."""
-    left = deadline - time.monotonic()
-    return max(0.001, min(most, left, max(0.5, left / parts)))
-
-
-def _reserve(limit: float) -> float:
-    """The end of a call's time that is kept for the answer of a write. An answer after the deadline leaves the outcome unknown."""
-    return min(limit / 5, 3.0)
-
-
-def _go_duration(duration: Seconds) -> str:
-    return f"{round(_seconds(duration) * 1000)}ms"
-
-
-def _all(results: Sequence[Union[T, Error]]) -> List[T]:
-    """Returns results if they have no error. Otherwise it raises their first OutcomeUnknownError, or else their first error."""
-    errors = [r for r in results if isinstance(r, Error)]
-    if errors:
-        raise next((e for e in errors if isinstance(e, OutcomeUnknownError)), errors[0])
-    return [r for r in results if not isinstance(r, Error)]
-
-
-def _full(prefix: bytes, key: Data) -> bytes:
-    """The name that nodes know for a key or lock of a client with this prefix."""
-    raw = _bytes(key, "key")
-    if not raw:
-        raise InvalidRequestError("the key is empty: it must be 1 to 1,024 bytes long")
-    return prefix + raw
-
-
-def _short(prefix: bytes, fields: Mapping[str, Any], name: str = "key") -> str:
-    """The key in an answer as a client with this prefix names it; "" if it has no name there."""
-    full = _from_json(fields, name) or b""
-    return _text(full[len(prefix) :]) if full.startswith(prefix) else ""
-
-
-def _bounds(own: bytes, prefix: Data, start: Data, end: Data) -> Dict[str, Any]:
-    """The members of a JSON request that name a range of a client whose prefix is own."""
-    raw = {name: _bytes(data, name) for name, data in (("prefix", prefix), ("start", start), ("end", end))}
-    if own and not raw["prefix"] and not raw["start"]:
-        raw["start"] = b"\0"  # the key that is the client's prefix alone lies outside
-    fields: Dict[str, str] = {}
-    for name, key in raw.items():
-        if key or name == "prefix":
-            fields.update(_json_field(name, own + key, name))
-    return fields
-
-
-def _path(base: str, prefix: bytes, key: Data) -> str:
-    """The path of a key or lock. It has no //, . or .. segments, which proxies would normalise to the path of another key."""
-    path = urllib.parse.quote(_full(prefix, key), safe="/")
-    return base + re.sub(r"(?<![^/.])\.|(?<![^/])/|/$", lambda found: f"%{ord(found[0]):X}", path)
-
-
-def _quoted(what: str, key: Data) -> str:
-    """The name of an operation for error texts."""
-    name = repr(key if isinstance(key, str) else _text(bytes(key)))
-    return f"{what} {name}" if len(name) <= 80 else f"{what} {name[:80]}…"
-
-
-# ------------------------------------------------------------------------------------------------------------------ hook
+Method = TypeVar("Method", bound=Callable[..., Any])
 
 
 @dataclass
@@ -693,7 +655,30 @@ def _hooked(op: str, key: str = "") -> Callable[[Method], Method]:
     return decorate
 
 
-# ---------------------------------------------------------------------------------------------------------------- client
+# ---------------------------------------------------------------------------------------------------------------------------- _deadlines.py
+# The time limits that several modules share, and how a call divides its time among its attempts.
+
+
+_CONNECT = 2.0  # seconds for a connection, and for an answer to a health check
+_SILENCE = 3.0  # after this, a read asks the next node, and a write checks that its node is alive
+_WRITE = 15.0  # a node answers a write within 10 s
+_GLANCE = 0.2  # how often a wait for a lock, and consume, check whether they must stop
+_PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
+
+
+def _share(deadline: float, parts: int, most: float) -> float:
+    """A part of the time until the deadline, so that some remains to ask another node. With less than 0.5 s, distant ones would fail."""
+    left = deadline - time.monotonic()
+    return max(0.001, min(most, left, max(0.5, left / parts)))
+
+
+def _reserve(limit: float) -> float:
+    """The end of a call's time that is kept for the answer of a write. An answer after the deadline leaves the outcome unknown."""
+    return min(limit / 5, 3.0)
+
+
+# ------------------------------------------------------------------------------------------------------------------------------- _tokens.py
+# Access tokens. No error may contain one.
 
 
 def _checked_token(text: str, source: str) -> str:
@@ -709,6 +694,3632 @@ def _checked_token(text: str, source: str) -> str:
 def _redacted(text: str) -> str:
     """Removes access tokens from a text that goes into an error."""
     return re.sub("rkv-[A-Za-z0-9_-]{20,}", "rkv-REDACTED", text)
+
+
+# ----------------------------------------------------------------------------------------------------------------------------- _messages.py
+# A request, its answer, and the ways in which one attempt can end without an answer.
+
+
+# The type of every problem document of a node begins with this, in all releases.
+_PROBLEM_TYPE = "https://github.com/ringkv/ringkv/"
+
+
+class _GivenUp(Exception):
+    """Another thread has ended a wait for a lock."""
+
+
+class _NewToken(Exception):
+    """A wait for a lock has ended with an access token that has been replaced: ask again for the time that is left."""
+
+
+@dataclass
+class _Request:
+    op: str  # for error texts
+    method: str
+    target: str
+    body: Optional[bytes] = None
+    headers: Dict[str, str] = field(default_factory=dict)
+    write: bool = False
+    repeat: bool = True  # a second copy has no effect, so it may be sent although the first one may have arrived
+    wait: float = 0  # how long the node may take in addition
+    absent: str = ""  # the code of a problem that is a result, too
+    exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
+    idempotency_key: str = ""  # as the caller names it
+    batch: bool = False
+    timed: bool = False  # each attempt tells the node how much time is left
+    reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
+    slow: bool = False  # a read that may take as long as a write
+    stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
+    meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
+
+
+@dataclass
+class _Answer:
+    status: int
+    headers: http.client.HTTPMessage
+    body: bytes
+    stream: Optional[_Stream] = None
+    node: str = ""  # host:port
+    token: str = field(default="", repr=False)  # the access token of the request
+
+    @property
+    def replayed(self) -> bool:
+        return bool(self.headers.get("Idempotency-Replayed") == "true")
+
+    def excerpt(self, size: int) -> bytes:
+        """The first bytes of the body, for an error. Some gateways repeat the token that they refuse."""
+        return _redacted(self.body.decode("latin-1"))[:size].encode("latin-1")
+
+    def json(self) -> Any:
+        try:
+            return json.loads(self.body)
+        except ValueError:
+            raise _not_ours(self) from None
+
+    def version(self) -> int:
+        version = self.headers.get("ETag", "").removeprefix("W/").strip('"')  # a proxy that compresses weakens it
+        if not version.isdigit():
+            raise _not_ours(self)
+        return int(version)
+
+    def retry_after(self) -> float:
+        """The seconds until a retry, at most 10. Only proxies give a date."""
+        text = self.headers.get("Retry-After", "")
+        if text.isdecimal():
+            return min(float(text), 10.0)
+        try:
+            return min(max(email.utils.mktime_tz(date) - time.time(), 0.0), 10.0) if (date := email.utils.parsedate_tz(text)) else 0.0
+        except (ValueError, OverflowError):
+            return 0.0
+
+    def fields(self) -> Dict[str, Any]:
+        """The body if it is a JSON object, else {}."""
+        try:
+            fields = json.loads(self.body)
+        except (ValueError, RecursionError):
+            return {}
+        return fields if isinstance(fields, dict) else {}
+
+    def problem(self) -> Dict[str, Any]:
+        """The problem document; {} if there is none. It goes by the type, because the errors of gateways have a code too."""
+        fields = self.fields()
+        return fields if str(fields.get("type")).startswith(_PROBLEM_TYPE) else {}
+
+
+def _not_ours(answer: _Answer) -> Error:
+    return InvalidRequestError(f"this is no answer of ringkv: {answer.excerpt(80)!r}. Use the --http address of a node")
+
+
+class _WrongCluster(OSError):
+    """An address leads to another cluster: loopback behind a tunnel, an IP address that was reused, or a node that has not joined."""
+
+    def __init__(self) -> None:
+        super().__init__("the node there belongs to another cluster")
+
+
+class _NotRingkv(OSError):
+    """Another program has answered: a web server on the same port, or a proxy that reaches no node."""
+
+    def __init__(self, answer: _Answer) -> None:
+        super().__init__(f"this is no answer of ringkv: status {answer.status}: {answer.excerpt(80)!r}")
+        self.answer = answer
+
+
+class _Unnamed(OSError):
+    """A node of an older build has not said which cluster it belongs to."""
+
+    def __init__(self, status: int) -> None:
+        super().__init__(f"it does not name its cluster: status {status}")
+        self.status = status
+
+
+# --------------------------------------------------------------------------------------------------------------------------------- _lock.py
+# Distributed locks.
+
+
+_MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
+
+
+class Lock:
+    """A lock that one process at a time holds, in the whole cluster. It is not re-entrant.
+
+    with kv.lock("nightly") as lock:
+        for page in pages:
+            lock.check()  # raises a LockLostError once somebody else may have the lock
+            kv.txn().if_lock(lock).put("report/" + page, make(page)).commit()
+
+    A process that was suspended can lose the lock without knowing. if_lock makes its writes fail then. Send lock.token to
+    other systems: later holders have larger ones.
+
+    A forked process does not hold the lock of its parent: there lost is set, check raises, and release does nothing. It may
+    acquire the lock for itself.
+    """
+
+    name: Data
+    token: int  # the fencing token; 0 before acquire
+
+    def __init__(
+        self, client: Client, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]
+    ) -> None:
+        if owner is not None and (not owner or any("\ud800" <= c <= "\udfff" for c in owner)):
+            raise InvalidRequestError(f"{_quoted('lock', name)}: the owner is empty, or no valid text; leave it out for the default")
+        _ttl(ttl, 0.1, 24 * 3600)
+        self.name, self.token = name, 0
+        self._client, self._ttl, self._wait, self._owner = client, _seconds(ttl), wait, owner
+        self._target = _path("/v1/locks/", client._prefix, name)
+        self._expiry = 0.0  # when others may have it, on this process's clock
+        self._closed = False
+        self._process, self._inherited = os.getpid(), False  # token is that of a parent
+        self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
+        self._waiting: Optional[threading.Event] = None  # while a thread is in acquire; set when it shall give up
+        self._mutex = threading.RLock()  # makes acquire either give up or hold the lock; a signal handler may call release
+
+    @property
+    def lost(self) -> threading.Event:
+        """Set when the lock is lost: wait for it, or ask lost.is_set()."""
+        self._notice_fork()
+        return self._lost
+
+    @property
+    def done(self) -> threading.Event:
+        """Set with lost, and by release."""
+        self._notice_fork()
+        return self._done
+
+    @_hooked("lock", "self.name")
+    def __enter__(self) -> Lock:
+        held = self._acquire(self._wait)
+        if held:
+            raise held
+        return self
+
+    def __exit__(self, kind: object, *exc: object) -> None:
+        try:
+            self.release()
+        except LockLostError:
+            if kind is None:  # otherwise the first exception says more
+                raise
+        except (UnavailableError, OutcomeUnknownError):
+            pass  # the ttl ends it
+
+    @_hooked("lock", "self.name")
+    def acquire(self, wait: Optional[Seconds] = None) -> bool:
+        """Waits for the lock, at most for wait, and returns whether it is held now. Others get it in order of arrival.
+
+        The default is the wait of Client.lock. math.inf sets no limit.
+
+        Another thread ends the wait with release or close, or by closing the client.
+        """
+        return self._acquire(self._wait if wait is None else wait) is None
+
+    @_hooked("unlock", "self.name")
+    def release(self) -> None:
+        """Releases the lock, or ends the wait for it. A LockLostError says that somebody else may have had it before this call."""
+        if self._end_wait() or self._inherited:
+            return
+        self.check()
+        self._released.set()
+        self._done.set()
+        self._send("unlock", "DELETE", None)
+
+    def close(self) -> None:
+        """Releases the lock, or ends the wait for it. An acquire that begins later gives up too.
+
+        It raises no Error. If the release fails, the lock expires after its ttl.
+        """
+        self._closed = True
+        try:
+            self.release()
+        except Error:
+            pass
+
+    def check(self) -> None:
+        """Raises a LockLostError if somebody else may have the lock."""
+        self._notice_fork()
+        if self._inherited:
+            raise LockLostError(f"{_quoted('lock', self.name)}: it was acquired before a fork, and stays with the parent process")
+        if not self.token or self._released.is_set():
+            raise LockLostError(f"{_quoted('lock', self.name)}: it is not acquired")
+        if self._lost.is_set() or time.monotonic() >= self._expiry:
+            self._lost.set()
+            self._done.set()
+            raise LockLostError(f"{_quoted('lock', self.name)}: it could not be renewed in time; stop the work")
+
+    def _notice_fork(self) -> None:
+        """Drops what belongs to a parent's threads. Not all servers run the hooks of os.register_at_fork, so it asks for the process id."""
+        if self._process == os.getpid():
+            return
+        self._inherited, self._mutex, self._waiting = bool(self.token or self._waiting), threading.RLock(), None
+        self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
+        if self._inherited:
+            self._lost.set()
+            self._done.set()
+        self._process = os.getpid()
+
+    def _end_wait(self) -> bool:
+        """Makes a running acquire give up. Returns whether there is one."""
+        self._notice_fork()
+        with self._mutex:
+            if self._waiting:
+                self._waiting.set()
+            return self._waiting is not None
+
+    def _acquire(self, wait: Optional[Seconds]) -> Optional[LockHeldError]:
+        """Returns who holds the lock if it could not be had."""
+        until = time.monotonic() + (float("inf") if wait is None else _seconds(wait))
+        self._notice_fork()
+        with self._mutex:
+            if self._waiting:
+                raise RuntimeError(f"{_quoted('lock', self.name)}: another thread waits with this object; call Client.lock in each thread")
+            if self.token and not self._released.is_set() and not self._lost.is_set():
+                raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
+            self._waiting = stop = threading.Event()
+        self._client._waits.add(self)
+        try:
+            return self._await(until, stop)
+        finally:
+            with self._mutex:
+                if self._waiting is stop:
+                    self._client._waits.discard(self)
+                    self._waiting = None
+
+    def _await(self, until: float, stop: threading.Event) -> Optional[LockHeldError]:
+        owner = self._owner or f"{socket.gethostname()}/{os.getpid()}"[-200:]
+        owner += f"/{uuid.uuid4().hex[:12]}"  # tells what this call gets from all other locks
+        doubt = 0.0  # more than 0 if a request without an answer may have got the lock, or may still get it
+        while not stop.is_set() and not self._closed:
+            sent, token = time.monotonic(), 0
+            held = LockHeldError(f"{_quoted('lock', self.name)}: it was lost at once")
+            try:
+                token = self._request(owner, max(0.0, min(until - sent, doubt or _MAX_WAIT)), stop)
+            except _NewToken:
+                continue
+            except LockHeldError as e:
+                held = e
+            except (OutcomeUnknownError, _GivenUp) as e:
+                held, doubt = LockHeldError(str(e)), doubt or 1.0
+            if doubt and not token:
+                token, doubt = self._granted(owner, _PARTING if stop.is_set() else None), min(2 * doubt, _MAX_WAIT)
+            if token and self._hold(token, sent, stop):
+                return None
+            if time.monotonic() >= until and not stop.is_set():
+                return held
+        return LockHeldError(f"{_quoted('lock', self.name)}: the wait was canceled")
+
+    def _request(self, owner: str, wait: float, stop: threading.Event) -> int:
+        """Asks one node for the lock. Returns the token."""
+        body = json.dumps({"owner": owner, "ttl": _go_duration(self._ttl), "wait": _go_duration(wait)}).encode()
+        headers = {"Content-Type": "application/json", "Ringkv-Heartbeat": "true"}  # or a proxy would cut a long wait as idle
+        # An acquired lock cannot be acquired again: _await finds out what became of a request without an answer.
+        request = _Request(_quoted("lock", self.name), "POST", self._target, body, headers, True, False, wait)
+        request.stop, request.meanwhile = stop, self._client._learn_aside
+        return int(self._client._send(request, self._client._timeout + wait).json()["token"])
+
+    def _granted(self, owner: str, parting: Optional[float]) -> int:
+        """Returns the token if the lock is held by this owner, else 0. With parting, it has so many seconds and raises no Error."""
+        request = _Request(_quoted("lock", self.name), "GET", self._target, absent="lock_not_found")
+        try:
+            answer = self._client._send(request, parting)
+        except Error:
+            if parting is None:
+                raise
+            return 0  # the ttl ends it
+        state = answer.json()
+        return int(state["token"]) if answer.status == 200 and state["owner"] == owner else 0
+
+    def _hold(self, token: int, sent: float, stop: threading.Event) -> bool:
+        """Starts to renew a lock that was requested at that time. Returns False if it is lost already, or not wanted any more."""
+        self.token, self._lost, self._done, self._released = token, threading.Event(), threading.Event(), threading.Event()
+        self._expiry, self._inherited = self._until(sent), False
+        if time.monotonic() - sent > self._ttl / 3 and not stop.is_set():  # it may be anywhere in its ttl
+            try:
+                self._renew(None)
+            except Error as e:
+                self.token = 0
+                if isinstance(e, LockLostError):
+                    return False
+                raise
+        with self._mutex:
+            if not stop.is_set():
+                self._client._waits.discard(self)
+                self._waiting = None
+                events = (self._lost, self._done, self._released)
+                threading.Thread(target=_background(self._keep), args=events, name="ringkv lock", daemon=True).start()
+                return True
+        try:
+            self._send("unlock", "DELETE", _PARTING)
+        except Error:
+            pass  # the ttl ends it
+        self.token = 0
+        return False
+
+    def _until(self, sent: float) -> float:
+        """When others may have a lock whose ttl was started by a request of that time. 5 % are for differences of clocks."""
+        return sent + 0.95 * self._ttl
+
+    def _renew(self, timeout: Optional[float]) -> None:
+        sent = time.monotonic()
+        self._send("renew lock", "PUT", timeout)
+        self._expiry = self._until(sent)
+
+    def _keep(self, lost: threading.Event, done: threading.Event, released: threading.Event) -> None:
+        """Renews the lock until it is released or lost."""
+        pause = self._ttl / 3
+        while not released.wait(max(0.0, min(pause, self._expiry - time.monotonic()))):
+            left = self._expiry - time.monotonic()
+            try:
+                if left > 0:
+                    self._renew(left)
+                pause = self._ttl / 3
+            except LockLostError:
+                left = 0
+            except Error:
+                pause = self._ttl / 20
+            if left <= 0 or lost.is_set():  # check may have been faster, after the process was suspended
+                lost.set()
+                done.set()
+                return
+
+    def _send(self, op: str, method: str, timeout: Optional[float]) -> None:
+        body, headers = (b"{}", {"Content-Type": "application/json"}) if method == "PUT" else (None, {})
+        self._client._send(_Request(_quoted(op, self.name), method, f"{self._target}?token={self.token}", body, headers, True), timeout)
+
+
+# --------------------------------------------------------------------------------------------------------------------------- _connection.py
+# The HTTP connections to one node, and one exchange of a request and its answer.
+
+
+class _TLS:
+    """How to recognise the nodes of a secured cluster."""
+
+    def __init__(self, ca: Optional[str]) -> None:
+        self._ca = os.path.abspath(ca) if ca else ""  # the program may change its directory
+        self._text = b""  # of the file when it was last read again
+        self._read()
+
+    def _read(self) -> None:
+        try:
+            context = ssl.create_default_context(cafile=self._ca or None)
+        except ssl.SSLError as e:
+            raise ValueError(f"{self._ca} has no certificates in PEM ({e}): write it with \"ringkv ca\"") from None
+        certificates: List[Any] = context.get_ca_certs() if self._ca else []
+        names = [value for c in certificates for part in c["subject"] for name, value in part if name == "commonName"]
+        ours = bool(names) and all(name.startswith("ringkv HTTPS") for name in names)
+        self.context, self.server = context, "ringkv.internal" if ours else ""  # the name in all certificates that nodes make
+
+    def reread(self) -> bool:
+        """Reads the file again, and returns whether it could be used. Otherwise it is being replaced, and the old authorities stay."""
+        if not os.path.isfile(self._ca):  # a pipe would block
+            return False
+        try:
+            with open(self._ca, "rb") as file:
+                text = file.read()
+            if text != self._text:  # a new context ends all kept connections
+                self._read()
+                self._text = text
+        except (OSError, ValueError):
+            return False
+        return True
+
+    def secure(self, sock: socket.socket, host: str) -> ssl.SSLSocket:
+        """Does the handshake. After an error the socket is closed."""
+        return self.context.wrap_socket(sock, server_hostname=self.server or host)
+
+
+class _Connection(http.client.HTTPConnection):
+    """A kept connection to one node."""
+
+    def __init__(self, host: str, port: int, tls: Optional[_TLS]) -> None:
+        super().__init__(host, port)
+        self._tls = tls
+        self.process = os.getpid()
+        self.used = 0.0  # when the last answer came
+        self.cluster = ""  # that the other end has named to verify
+        self.headerless = False  # the node omits Ringkv-Cluster: it is of 0.2.0 or older, is no member yet, or a proxy removes it
+
+    def connect(self) -> None:
+        super().connect()
+        if not self._tls:
+            return
+        try:
+            self.sock = self._tls.secure(self.sock, self.host)
+        except ssl.SSLCertVerificationError:
+            if not self._tls.reread():
+                raise
+            super().connect()
+            self.sock = self._tls.secure(self.sock, self.host)
+
+    def __del__(self) -> None:
+        self.close()
+
+    def usable(self) -> bool:
+        """Whether the node has kept it open. A child process must not use the connections of its parent."""
+        if self.sock is None or self.process != os.getpid() or time.monotonic() - self.used > 60:
+            return False
+        if self._tls and isinstance(self.sock, ssl.SSLSocket) and self.sock.context is not self._tls.context:
+            return False  # its authority may have leaked, so it must not get the next token
+        self.sock.settimeout(0)
+        try:
+            socket.socket.recv(self.sock, 1, socket.MSG_PEEK)
+            return False  # the end of the stream, the close_notify of TLS, or an answer that nobody has asked for
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return True
+        except OSError:
+            return False
+
+    def ping(self, timeout: float) -> None:
+        """Raises an OSError if the node does not answer in time. A frozen one still accepts connections."""
+        self._get("/healthz", {}, timeout)
+
+    def identify(self, headers: Dict[str, str], timeout: float) -> Tuple[str, int]:
+        """Returns the cluster of the node at the other end, "" if it does not tell, and the status of that answer.
+
+        Raises an OSError unless a node answers. The last path is for a proxy that forwards only requests for keys.
+        """
+        for target in ("/healthz", "/v1/cluster", "/v1/kv/"):
+            answer = self._get(target, headers, timeout)
+            found, fields = answer.headers.get("Ringkv-Cluster"), answer.fields()
+            self.headerless, self.used = found is None, time.monotonic()
+            if found or "cluster_id" in fields or answer.problem():
+                return str(found or fields.get("cluster_id", "")), answer.status
+        raise _NotRingkv(answer)
+
+    def verify(self, cluster: str, headers: Dict[str, str], timeout: float) -> None:
+        """Raises an OSError unless a node of this cluster answers. Older builds would ignore that a request names one."""
+        found, status = self.identify(headers, timeout)
+        if not found:
+            raise _Unnamed(status)
+        if found != cluster:
+            raise _WrongCluster()
+        self.cluster = cluster
+
+    def _get(self, target: str, headers: Dict[str, str], timeout: float) -> _Answer:
+        if self.sock is None:
+            self.timeout = timeout
+            self.connect()
+        assert self.sock
+        self.sock.settimeout(timeout)
+        self.request("GET", target, headers=headers)
+        try:
+            response = self.getresponse()
+            answer = _Answer(response.status, response.headers, response.read())
+        except http.client.HTTPException as e:
+            raise OSError(f"it does not speak HTTP: {e!r}") from None
+        if self.sock is None:  # a proxy has closed it
+            self.connect()
+        return answer
+
+
+class _Node:
+    """One node, with its idle connections. All threads may use it: each step is atomic."""
+
+    def __init__(self, name: str, tls: Optional[_TLS]) -> None:
+        if not isinstance(name, str):
+            raise TypeError("nodes are arguments of their own: Client(*nodes)")
+        scheme = "https" if tls else "http"
+        url = urllib.parse.urlsplit(name if "://" in name else f"{scheme}://{name}")
+        if not url.hostname or not url.port or url.path.strip("/") or url.query or url.username:
+            raise ValueError(f"node {name!r}: want host:port")
+        if url.scheme == "https" and not tls:
+            raise ValueError(f"node {name!r}: https needs ca or a token: pass ca and token_file, or set RINGKV_CA and RINGKV_TOKEN_FILE")
+        if url.scheme != scheme:
+            raise ValueError(f"node {name!r}: want {scheme}://, because there is {'a' if tls else 'no'} ca or token")
+        self.host, self.port, self._tls = url.hostname, url.port, tls
+        self.address = url.netloc
+        self.cluster = ""  # the id of the cluster that the address must lead to; "" if the program has named the address
+        self.idle: List[_Connection] = []
+        self.accepted = False  # it has led to the client's cluster at some time
+        self.failures = 0  # in a row
+        self.heard = 0.0  # when it last answered
+        self.retry_at = 0.0  # until then, others are asked first
+
+    def unspecified(self) -> bool:
+        """Whether the address says only that the node listens everywhere."""
+        try:
+            return ipaddress.ip_address(self.host).is_unspecified
+        except ValueError:
+            return False
+
+    def belongs_to(self, cluster: str) -> None:
+        """Notes that a cluster has named this address. Failures in another cluster do not count."""
+        if cluster != self.cluster:
+            self.cluster = cluster
+            self.answered()
+
+    def new(self) -> _Connection:
+        return _Connection(self.host, self.port, self._tls)
+
+    def connect(self, deadline: float, headers: Dict[str, str], follow: Callable[[_Node, str, float], None]) -> _Connection:
+        """Returns a connection for requests with these headers. A node of the client's cluster has answered on it.
+
+        If the headers name no cluster, follow gets the one at the other end of a new connection, and raises if that is a wrong one.
+        """
+        cluster = headers.get("Ringkv-Cluster", "")
+        while self.idle:
+            try:
+                connection = self.idle.pop()
+            except IndexError:
+                break
+            if connection.cluster == cluster and connection.usable():
+                return connection
+            connection.close()
+        connection = self.new()
+        connection.timeout = timeout = _share(deadline, 4, _CONNECT)
+        try:
+            if cluster:
+                connection.verify(cluster, headers, timeout)
+            else:
+                follow(self, connection.identify(headers, timeout)[0], deadline)
+        except OSError:
+            connection.close()
+            raise
+        return connection
+
+    def keep(self, connection: _Connection) -> None:
+        connection.used = time.monotonic()
+        self.idle.append(connection)
+
+    def answered(self) -> None:
+        self.failures, self.retry_at, self.heard = 0, 0.0, time.monotonic()
+
+    def check(self, silence: float) -> None:
+        """Raises an OSError if the node is frozen. An answer to another thread is proof enough: in a crowd, health checks time out."""
+        began = time.monotonic()
+        try:
+            if began - self.heard >= silence:
+                self.new().ping(min(_CONNECT, silence))
+        except OSError:
+            if self.heard < began:
+                raise
+
+    def failed(self, cause: Optional[Exception] = None) -> None:
+        """Notes that the node did not answer: others are asked first, for a time that grows. It grows faster if asking costs a timeout."""
+        self.failures += 5 if isinstance(cause, socket.timeout) else 1
+        self.retry_at = time.monotonic() + min(0.25 * 2 ** min(self.failures, 7), 30.0)
+        self.close()
+
+    def close(self) -> None:
+        while self.idle:
+            try:
+                self.idle.pop().close()
+            except IndexError:
+                return
+
+
+class _Guarded(io.RawIOBase):
+    """Stands in for a socket during one request. It waits until the limit, but only while the node answers health checks.
+
+    A read is not worth that check: it ends after the first silence, and another node is asked.
+    """
+
+    def __init__(self, sock: socket.socket, node: _Node, request: _Request, deadline: float) -> None:
+        self._sock, self._node, self._request = sock, node, request
+        parts = 4 if request.write and request.repeat else 2  # a silence and a check leave half of the time for another node
+        self._silence = _share(deadline, parts, _SILENCE)
+        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
+
+    def sendall(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._wait_for(self._sock.send, rest) :]
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        count = self._wait_for(self._sock.recv_into, buffer)
+        self._limit = max(self._limit, time.monotonic() + self._silence)  # a long answer may take its time while it flows
+        return count
+
+    def close(self) -> None:
+        """Does nothing: http.client closes a socket before it has read the last answer."""
+
+    def _wait_for(self, transfer: Callable[[Any], int], buffer: Any) -> int:
+        request, check = self._request, time.monotonic() + self._silence
+        while True:
+            now = time.monotonic()
+            self._sock.settimeout(max(0.001, min(check - now, self._limit - now, _GLANCE if request.stop else _SILENCE)))
+            try:
+                return transfer(buffer)
+            except socket.timeout:
+                if time.monotonic() >= self._limit:
+                    raise
+            if request.stop and request.stop.is_set():
+                _shut_down(self._sock)  # a forked process may have a copy of the socket
+                raise _GivenUp()
+            if time.monotonic() >= check:
+                self._node.check(self._silence)
+                check = time.monotonic() + self._silence
+                if request.meanwhile:
+                    request.meanwhile(self._node)
+
+
+def _shut_down(sock: socket.socket) -> None:
+    """Ends a connection for all threads and processes that have it."""
+    try:
+        socket.socket.shutdown(sock, socket.SHUT_RDWR)
+    except OSError:
+        pass  # it has ended already
+
+
+def _exchange(
+    connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
+) -> _Answer:
+    """Sends a request and reads the answer. Raises an OSError or HTTPException if none comes in time."""
+    sock, broken = connection.sock, False
+    connection.sock = _Guarded(sock, node, request, deadline)
+    try:
+        try:
+            connection.request(request.method, request.target, request.body, headers)
+        except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
+            broken = True
+        response = connection.getresponse()
+        answer = _Answer(response.status, response.headers, response.read())
+    finally:
+        connection.sock = sock
+    if answer.status == 202 and request.stop:  # heartbeats, and then the lock, or a problem with the status
+        try:
+            answer.status = json.loads(answer.body).get("status", 201)
+        except ValueError:
+            raise ConnectionError("the wait for the lock was cut") from None
+    if response.will_close or broken:
+        connection.close()
+    else:
+        node.keep(connection)
+    return answer
+
+
+# ------------------------------------------------------------------------------------------------------------------------------- _stream.py
+# Reads the server-sent events of a watch.
+
+
+_HEARTBEATS = 15.0  # a watch that is silent for so long is dead: nodes send something every 10 s
+
+
+def _open_stream(
+    connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
+) -> _Answer:
+    """Opens a stream of events. http.client cannot read it: after a timeout it could not go on."""
+    stream = _Stream(connection, node)
+    until = time.monotonic() + _share(deadline, 2, _SILENCE)
+    headers = {"Host": node.address, "Accept-Encoding": "identity", "Connection": "close", **headers}
+    lines = [f"{request.method} {request.target} HTTP/1.1", *(f"{k}: {v}" for k, v in headers.items())]
+    connection.sock.settimeout(_SILENCE)
+    connection.sock.sendall("\r\n".join(lines + ["", ""]).encode("latin-1"))
+    head = stream.until(b"\r\n\r\n", until)
+    if head is None:
+        raise socket.timeout("no answer in time")
+    line, _, fields = head.partition(b"\r\n")
+    status = line.split()[1:2]
+    if not status or not status[0].isdigit():
+        raise http.client.BadStatusLine(repr(line))
+    answer = _Answer(int(status[0]), http.client.parse_headers(io.BytesIO(fields + b"\r\n\r\n")), b"")
+    if answer.headers.get("Transfer-Encoding", "").lower() == "chunked":
+        stream.begin_chunks()
+    if answer.status == 200:
+        answer.stream = stream
+    else:
+        answer.body = stream.rest(until)
+        connection.close()
+    return answer
+
+
+class _Stream:
+    """Reads an answer without an end."""
+
+    def __init__(self, connection: _Connection, node: _Node) -> None:
+        self.node, self._connection, self._sock = node, connection, connection.sock
+        self._buffer = bytearray()
+        self._seen = 0  # no separator begins before this place in _buffer
+        self._heard = time.monotonic()  # when the last byte was read
+        self._chunks: Optional[_Chunks] = None
+
+    def begin_chunks(self) -> None:
+        """Says that all which has not been read yet is in chunks."""
+        self._chunks = _Chunks()
+        self._buffer = self._chunks.decode(bytes(self._buffer))
+
+    def inherited(self) -> bool:
+        """Whether a parent process has opened it. Each would get a part of the bytes."""
+        return self._connection.process != os.getpid()
+
+    def close(self) -> None:
+        """Ends the stream, unless it is a parent's; a thread that reads it gets an OSError."""
+        if not self.inherited():
+            _shut_down(self._sock)
+
+    def block(self, until: float, peek: bool = False) -> Optional[Dict[str, str]]:
+        """The fields of the next event; None if the time is over. With peek, it stays the next one."""
+        raw = self.until(b"\n\n", until)
+        if raw is None:
+            return None
+        if peek:
+            self._buffer[:0] = raw + b"\n\n"
+        fields = (line.partition(":") for line in raw.decode().split("\n"))
+        return {name: value[1:] if value.startswith(" ") else value for name, _, value in fields}
+
+    def until(self, separator: bytes, until: float) -> Optional[bytes]:
+        """What comes before the next separator; None if the time is over and it has not arrived. Nothing is lost then."""
+        while True:
+            end = self._buffer.find(separator, self._seen)
+            if end >= 0:
+                part = bytes(self._buffer[:end])
+                del self._buffer[: end + len(separator)]
+                self._seen = 0
+                return part
+            self._seen = max(0, len(self._buffer) - len(separator) + 1)
+            if not self._receive(until - time.monotonic()) and time.monotonic() >= until:
+                return None
+
+    def rest(self, until: float) -> bytes:
+        """Everything until the node ends the answer."""
+        try:
+            while time.monotonic() < until:
+                self._receive(until - time.monotonic())
+        except ConnectionError:
+            pass
+        return bytes(self._buffer)
+
+    def _receive(self, timeout: float) -> bool:
+        """Returns whether bytes have arrived. It looks also if there is no time."""
+        if self._chunks and self._chunks.ended:
+            raise ConnectionError("the node has ended the stream")
+        self._sock.settimeout(max(0.0, min(timeout, self._heard + _HEARTBEATS - time.monotonic())))
+        try:
+            data = self._sock.recv(65536)
+        except (socket.timeout, BlockingIOError, ssl.SSLWantReadError):
+            if time.monotonic() >= self._heard + _HEARTBEATS:
+                raise socket.timeout("the node has become silent") from None
+            return False
+        if not data:
+            raise ConnectionError("the node has ended the stream")
+        self._heard = time.monotonic()
+        self._buffer += self._chunks.decode(data) if self._chunks else data
+        return True
+
+
+class _Chunks:
+    """Decodes a body in chunks (RFC 9112, 7.1) that arrives in any pieces."""
+
+    def __init__(self) -> None:
+        self.ended = False
+        self._left = 0  # bytes of the current chunk
+        self._line = b""  # the beginning of a line between two chunks
+
+    def decode(self, piece: bytes) -> bytearray:
+        """Returns the data in the next piece."""
+        source, data = io.BytesIO(piece), bytearray()
+        while source.tell() < len(piece) and not self.ended:
+            if self._left:
+                part = source.read(self._left)
+                data += part
+                self._left -= len(part)
+                continue
+            self._line += source.readline()
+            if self._line.endswith(b"\n"):
+                size, self._line = self._line.partition(b";")[0].strip(), b""
+                if size.strip(b"0123456789abcdefABCDEF"):
+                    raise ConnectionError(f"{size[:20]!r} is not the size of a chunk")
+                if size:  # otherwise the line has ended a chunk
+                    self._left = int(size, 16)
+                    self.ended = self._left == 0
+        return data
+
+
+# -------------------------------------------------------------------------------------------------------------------------------- _watch.py
+# Watches of keys.
+
+
+_BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
+_INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
+
+
+class Watch:
+    """The changes of a key, or of the keys with a prefix: iterate over it, or call poll. One thread at a time may use it.
+
+    If its node fails, it continues at another one, without gaps or duplicates. To continue after a restart of the program,
+    store the cursor of an event together with its effect. A CursorTooOldError says that changes were missed for good.
+
+    In a forked process it connects anew, and continues from the cursor that it had at the fork. The parent's watch is not affected.
+    """
+
+    cursor: str  # the position after the last event; it also advances while only other keys change; "initial" before "ready"
+
+    def __init__(
+        self,
+        client: Client,
+        prefix: Data,
+        cursor: Optional[str],
+        timeout: Optional[Seconds],
+        *,
+        exact: bool = False,
+        initial: bool = False,
+    ) -> None:
+        self.cursor = cursor or (_INITIAL if initial else "")
+        self._client = client
+        self._op = _quoted("watch", prefix)
+        self._name = _bytes(prefix, "key" if exact else "prefix")
+        self._exact, self._initial = exact, initial or cursor == _INITIAL
+        self._mark = _BY_PREFIX if exact and self.cursor.startswith(_BY_PREFIX) else ""
+        self._ready = False  # poll has returned "ready", and no "reset" since
+        self._closed = False
+        self._failures = 0  # streams that broke since the last event
+        self._stream: Optional[_Stream] = None
+        self._connect(timeout)
+
+    def __enter__(self) -> Watch:
+        return self
+
+    def __exit__(self, *exc: object) -> None:
+        self.close()
+
+    def __iter__(self) -> Watch:
+        return self
+
+    def __next__(self) -> Event:
+        event = self.poll()
+        if event is None:
+            raise StopIteration
+        return event
+
+    def close(self) -> None:
+        """Ends the watch. Any thread may call it; an iteration ends then."""
+        self._closed = True
+        if self._stream:
+            self._stream.close()
+
+    def poll(self, timeout: Optional[Seconds] = None) -> Optional[Event]:
+        """Waits for the next event, at most for timeout. Returns None if there is none, or if the watch is closed.
+
+        With 0 it returns what has arrived. Only while it has to connect anew, it may take a second more than timeout.
+        """
+        until = float("inf") if timeout is None else time.monotonic() + _seconds(timeout)
+        while not self._closed:
+            try:
+                if self._stream is None or self._stream.inherited():
+                    self._disconnect()
+                    self._connect(max(1.0, min(self._client._timeout, until - time.monotonic())))  # 0 s would never do
+                    continue
+                block = self._stream.block(until)
+                self._client._learn_aside(self._stream.node)
+            except UnavailableError as e:
+                time.sleep(max(min(e._retry_after, until - time.monotonic()), 0.0))  # it was beyond the time of the attempt
+                if time.monotonic() < until:
+                    continue
+                return None
+            except OSError as e:
+                if self._stream and isinstance(e, socket.timeout):
+                    self._stream.node.failed(e)
+                self._disconnect()
+                self._failures += 1
+                time.sleep(min(0.005 * 2 ** min(self._failures, 8), max(0.0, until - time.monotonic())))
+                if self._failures > 1 and time.monotonic() >= until:  # streams may break for ever
+                    return None
+                continue
+            if block is None:
+                return None
+            event = self._event(block)
+            if event:
+                self._failures = 0 if self._position() else self._failures  # a part of the state is no progress
+                return event
+        return None
+
+    def _position(self) -> str:
+        """The cursor as nodes know it; "" if there is none yet."""
+        return "" if self.cursor == _INITIAL else self.cursor[len(self._mark) :]
+
+    def _connect(self, timeout: Optional[Seconds]) -> None:
+        last = self._position()
+        headers = {"Accept": "text/event-stream", **({"Last-Event-ID": last} if last else {})}
+        request = _Request(self._op, "GET", self._target(self._initial), None, headers, exchange=self._open)
+        try:
+            answer = self._client._send(request, timeout)
+        except CursorTooOldError:
+            if not self._initial or not last:
+                raise
+            self.cursor = _INITIAL  # it was asked for without the state, because of an older build
+            return self._connect(timeout)
+        self._stream = answer.stream
+        if self._closed:  # meanwhile
+            self.close()
+
+    def _target(self, initial: bool) -> str:
+        name = "key" if self._exact and not self._mark else "prefix"
+        return "/v1/watch?" + urllib.parse.urlencode({name: self._client._prefix + self._name}) + ("&initial=true" if initial else "")
+
+    def _open(self, connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float) -> _Answer:
+        """Opens a stream. Builds up to feature level 6 refuse key and initial. Then the request is sent again: with a prefix in
+        place of the key if it has no cursor yet, and without initial if it has one."""
+        answer = _open_stream(connection, node, request, headers, deadline)
+        if answer.stream and not self._position():  # a process that is forked before the first poll needs it
+            first = answer.stream.block(time.monotonic() + _share(deadline, 2, _SILENCE), peek=True)
+            if first is None:
+                raise socket.timeout("no first event in time")
+            if first.get("event") == "ready":
+                self.cursor = self._mark + first.get("id", "")
+        if answer.status != 400 or answer.problem().get("where") not in ('query parameter "key"', 'query parameter "initial"'):
+            return answer
+        if self._exact and not self._initial and not self.cursor:
+            self._mark = _BY_PREFIX
+        request.target = self._target(self._initial and not self._position())
+        detail = "this node's build can neither watch a single key nor send the state"
+        return _Answer(503, answer.headers, json.dumps({"type": _PROBLEM_TYPE, "code": "upgrade_pending", "detail": detail}).encode())
+
+    def _disconnect(self) -> None:
+        if self._stream:
+            self._stream.close()
+        self._stream = None
+
+    def _event(self, block: Dict[str, str]) -> Optional[Event]:
+        """Takes one block of the stream. Returns None if it is nothing for the caller."""
+        kind = block.get("event", "")
+        if kind == "reset":
+            self.cursor = _INITIAL
+        elif block.get("id"):
+            self.cursor = self._mark + block["id"]
+        if kind == "reset" or kind == "ready" and self._initial and not self._ready:
+            self._ready = kind == "ready"
+            return Event(kind, "", None, 0, "", self.cursor)
+        if kind == "lagged":  # this program was too slow; the rest is waiting at any node
+            self._disconnect()
+        if kind not in ("put", "delete", "expire"):
+            return None
+        data = json.loads(block["data"])
+        key = _short(self._client._prefix, data)
+        if not key or self._exact and key != _text(self._name):
+            return None
+        ttl = data["ttl_ms"] / 1000 if "ttl_ms" in data else None
+        return Event(kind, key, _from_json(data, "value"), data["version"], data.get("txn", ""), self.cursor, ttl)
+
+
+# ---------------------------------------------------------------------------------------------------------------------------- _ephemeral.py
+# Keys that live as long as their client.
+
+
+class Ephemeral:
+    """A key that lives as long as its client. Client.put_ephemeral makes one.
+
+    with kv.put_ephemeral("services/shop/10.0.0.7", "10.0.0.7:80", ttl=10) as key:
+        key.done.wait()  # until it is lost
+
+    A thread writes the same value again after a third of the ttl, which watchers see as a put. It never overwrites or deletes a key
+    that somebody else has written, and does not create a lost key again. If renewals fail, done is set before the key can expire.
+    Another thread watches the key, so that changes by others are told as watchers see them, and at the latest by the next renewal.
+
+    A forked process does not hold the key of its parent: there done is set, check raises, and close does nothing.
+    """
+
+    key: str
+
+    def __init__(self, client: Client, key: Data, value: Data, ttl: float, timeout: float) -> None:
+        self.key, self._done = _text(_bytes(key, "key")), threading.Event()
+        self._client, self._value, self._ttl = client, _bytes(value, "value"), ttl
+        self._op, self._target = _quoted("ephemeral key", key), _path("/v1/kv/", client._prefix, key)
+        if not ttl >= 0.1:
+            raise InvalidRequestError(f"{self._op}: the ttl must be at least 0.1 s, so that the key can be renewed")
+        _ttl(ttl, 0.1)
+        # Ends the media type, and tells the key from a successor's with the same value. The version cannot do that: it is unknown
+        # after a renewal whose answer was lost.
+        self._holder = _HOLDER + uuid.uuid4().hex
+        self._version = 0  # the last one that is known to be ours
+        self._why = ""  # it has ended
+        self._refusal = ""  # the last one since the last renewal, after a colon
+        self._watch: Optional[Watch] = None
+        self._process = os.getpid()
+        self._sent = self._create(time.monotonic() + timeout)  # of the request that has started the ttl
+        client._ephemerals.add(self)
+        for target in (self._renew, self._expire, self._observe):
+            threading.Thread(target=_background(target), name="ringkv ephemeral key", daemon=True).start()
+
+    @property
+    def done(self) -> threading.Event:
+        """Set when the key is lost or closed."""
+        if self._process == os.getpid():
+            return self._done
+        inherited = threading.Event()
+        inherited.set()
+        return inherited
+
+    def __enter__(self) -> Ephemeral:
+        return self
+
+    def __exit__(self, *exc: object) -> None:
+        try:
+            self.close()
+        except (UnavailableError, OutcomeUnknownError):
+            pass  # the ttl ends it
+
+    def check(self) -> None:
+        """Raises a KeyLostError, with the reason, if the key is lost or closed."""
+        if self._process != os.getpid():
+            raise KeyLostError(f"{self._op}: it was created before a fork, and stays with the parent process")
+        if self._left() <= 0:  # the threads may be slower, after the process was suspended
+            self._end("it could not be renewed in time" + self._refusal)
+        if self._why:
+            raise KeyLostError(f"{self._op}: {self._why}")
+
+    @_hooked("close ephemeral", "self.key")
+    def close(self, *, timeout: Optional[Seconds] = None) -> None:
+        """Stops the renewals and deletes the key, unless it is somebody else's. Call it also for a lost key: it may still exist."""
+        self._client._ephemerals.discard(self)
+        if self._process != os.getpid():  # the key is the parent's
+            return
+        self._end("it is closed")
+        deadline, version = time.monotonic() + self._client._limit(timeout), self._version
+        while version:
+            try:
+                self._send("DELETE", "", None, {"If-Match": f'"{version}"'}, deadline)
+                return
+            except ConditionFailedError:
+                version = self._own_version(deadline)
+
+    def _left(self) -> float:
+        """The time until others may see the key expire. 5 % are for differences of clocks."""
+        return self._sent + 0.95 * self._ttl - time.monotonic()
+
+    def _end(self, why: str) -> None:
+        self._why = self._why or why
+        self.done.set()
+        if self._watch:
+            self._watch.close()
+
+    def _create(self, deadline: float) -> float:
+        """Writes the key for the first time. Returns when the request was sent that has started the ttl."""
+        while True:
+            try:
+                sent = self._write(deadline)
+            except ConditionFailedError:
+                if not self._version:
+                    raise
+                self._version = 0  # a slow write of ours has expired
+                continue
+            except UnavailableError as e:
+                if not self._version and not isinstance(e.__context__, ConditionFailedError):  # which may be about our own write
+                    raise
+                raise OutcomeUnknownError(f"{self._op}: it may exist until its ttl expires. {e}") from None
+            if time.monotonic() - sent < self._ttl / 2:  # otherwise little of the ttl is left
+                return sent
+            if time.monotonic() >= deadline:
+                raise OutcomeUnknownError(f"{self._op}: a write takes more than half of the ttl; the key may exist until that expires")
+
+    def _write(self, deadline: float) -> float:
+        """Creates or renews the key. Returns when the request was sent. A ConditionFailedError says that the key is not ours."""
+        while True:
+            condition = {"If-Match": f'"{self._version}"'} if self._version else {"If-None-Match": "*"}
+            headers, sent = {**condition, "Content-Type": _OCTETS + self._holder}, time.monotonic()
+            try:
+                self._version = self._send("PUT", "?ttl=" + _go_duration(self._ttl), self._value, headers, deadline).version()
+                return sent
+            except ConditionFailedError:
+                version = self._own_version(deadline)
+                if not version or self.done.is_set():
+                    raise
+                self._version = version  # of a request without an answer; when that was written is unknown, so write again
+
+    def _own_version(self, deadline: Optional[float]) -> int:
+        """Reads the key. Returns 0 if it is absent or not ours."""
+        item = self._client.get(self.key, timeout=None if deadline is None else deadline - time.monotonic())
+        return item.version if item and (item.content_type or "").endswith(self._holder) and item.value == self._value else 0
+
+    def _send(self, method: str, query: str, body: Optional[bytes], headers: Dict[str, str], deadline: float) -> _Answer:
+        request = _Request(self._op, method, self._target + query, body, headers, write=True)  # a second copy fails on its condition
+        return self._client._send(request, deadline - time.monotonic())
+
+    def _renew(self) -> None:
+        """Renews the key until it ends."""
+        pause = 0.0
+        while not self.done.wait(max(pause, self._sent + self._ttl / 3 - time.monotonic())):
+            try:
+                self.check()
+                self._sent, self._refusal, pause = self._write(time.monotonic() + self._left()), "", 0.0
+            except ConditionFailedError:
+                self._end("it has expired, or somebody else has deleted or written it")
+            except Error as e:
+                self._refusal, pause = f": {e}" if e.node else self._refusal, self._ttl / 20
+
+    def _expire(self) -> None:
+        """Tells of the end of the ttl, whatever a renewal waits for."""
+        while self._left() > 0:
+            if self.done.wait(self._left()):
+                return
+        self._end("it could not be renewed in time" + self._refusal)
+
+    def _observe(self) -> None:
+        """Ends the key when somebody else deletes or overwrites it."""
+        pause = 0.0
+        while not self.done.wait(pause):
+            pause = max(self._ttl / 2, 1.0)
+            try:
+                with self._client.watch(key=self.key) as self._watch:
+                    if not self.done.is_set() and self._taken(self._watch):
+                        self._end("it has expired, or somebody else has deleted or written it")
+            except Error:
+                pass  # renewals find every loss too, only later
+
+    def _taken(self, changes: Watch) -> bool:
+        """Returns True as soon as the key is not ours, and False when the watch is closed."""
+        if not self._own_version(None):  # it may have changed before the watch began
+            return True
+        for change in changes:
+            if change.version > self._version:  # mostly a renewal whose answer has not arrived yet
+                if change.kind != "put" or not self._own_version(None):
+                    return True
+        return False
+
+
+# ---------------------------------------------------------------------------------------------------------------------------------- _txn.py
+# The conditions and operations of a transaction, and transactions that are built in advance.
+
+
+Ops = TypeVar("Ops", bound="_Operations")
+
+
+class _Range:
+    """The keys with a prefix from start (inclusive) to end (exclusive), as the program names them. An empty end sets no bound."""
+
+    def __init__(self, prefix: Data, start: Data, end: Data) -> None:
+        self.prefix, self.start, self.end = _bytes(prefix, "prefix"), _bytes(start, "start"), _bytes(end, "end")
+
+    def __contains__(self, key: bytes) -> bool:
+        return key.startswith(self.prefix) and self.start <= key and (not self.end or key < self.end)
+
+    def overlaps(self, other: _Range) -> bool:
+        lowest = max(self.prefix, self.start, other.prefix, other.start)
+        return lowest in self and lowest in other
+
+
+@dataclass(frozen=True)
+class _Op:
+    kind: str
+    key: Optional[bytes]  # None for a range, which is in fields
+    value: Optional[bytes]  # of a put
+    fields: Dict[str, Any]  # the rest of its JSON
+    cleared: Optional[_Range] = None  # of a delete_range
+
+    def json(self, prefix: bytes) -> Dict[str, Any]:
+        if self.key is None:
+            return {"op": self.kind, **self.fields}
+        value = {} if self.value is None else _json_field("value", self.value, "value")
+        return {"op": self.kind, **_json_field("key", self.key and prefix + self.key, "key"), **value, **self.fields}
+
+    def item(self, result: Mapping[str, Any]) -> Optional[Item]:
+        """The key after this operation."""
+        value = self.value if self.kind == "put" else _from_json(result, "value")
+        return None if self.key is None or "version" not in result else Item(_text(self.key), value or b"", result["version"])
+
+
+class _Operations:
+    """Conditions and operations. All methods return the object itself."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._if: List[Dict[str, Any]] = []
+        self._then: List[_Op] = []
+        self._else: Optional[List[_Op]] = None
+
+    def if_version(self: Ops, key: Data, version: int) -> Ops:
+        """Requires that the key has this version; 0 means that it is absent."""
+        return self._require("key", key, version=version)
+
+    def if_exists(self: Ops, key: Data) -> Ops:
+        """Requires that the key exists."""
+        return self._require("key", key, exists=True)
+
+    def if_absent(self: Ops, key: Data) -> Ops:
+        """Requires that the key does not exist."""
+        return self._require("key", key, exists=False)
+
+    def if_value(self: Ops, key: Data, value: Data) -> Ops:
+        """Requires that the key has this value."""
+        return self._require("key", key, **_json_field("value", value, "value"))
+
+    def if_number(
+        self: Ops, key: Data, *, field: Optional[str] = None, min: Optional[int] = None, max: Optional[int] = None,
+    ) -> Ops:
+        """Requires that the value, or a field of it (see if_field), is an integer within inclusive bounds. What is absent counts as 0."""
+        bounds = _integers(min=min, max=max)
+        if not bounds:
+            raise InvalidRequestError(f"{_quoted('if_number', key)}: pass min, max or both")
+        return self._require("key", key, **bounds, **({} if field is None else {"field": _pointer(field)}))
+
+    def if_field(self: Ops, key: Data, field: str, value: Union[str, int, bool, None]) -> Ops:
+        """Requires that a member of the key's JSON value equals value; None stands for null.
+
+        field is a JSON Pointer, such as "/status" or "/items/0/price". If the value is not JSON, all conditions on fields are false.
+        """
+        if isinstance(value, str):
+            value = _utf8(value, "value")
+        elif isinstance(value, (int, float)) and not isinstance(value, bool):
+            _integers(value=value)
+        elif value is not None and not isinstance(value, bool):
+            raise TypeError(f"value is of type {type(value).__name__}: a field is compared with a str, an int, a bool or None")
+        return self._require("key", key, field=_pointer(field), json=value)
+
+    def if_field_exists(self: Ops, key: Data, field: str) -> Ops:
+        """Requires that the key's JSON value has this member, even if it is null."""
+        return self._require("key", key, field=_pointer(field), exists=True)
+
+    def if_field_absent(self: Ops, key: Data, field: str) -> Ops:
+        """Requires that the key is absent, or that its value is JSON without this member."""
+        return self._require("key", key, field=_pointer(field), exists=False)
+
+    def if_count(
+        self: Ops, prefix: Data, *, start: Data = "", end: Data = "", min: Optional[int] = None, max: Optional[int] = None,
+    ) -> Ops:
+        """Requires that a range has at least min keys, at most max, or both; each is 0 to 1,000.
+
+        A range is the keys with a prefix, from start (inclusive) to end (exclusive). Both are whole keys, which begin with the
+        prefix. The prefix, or that of the client, must contain a complete {tag}. A transaction may have 16 ranges.
+        """
+        count = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
+        self._if.append({**_bounds(self._client._prefix, prefix, start, end), "count": count})
+        return self
+
+    def if_lock(self: Ops, lock: Lock) -> Ops:
+        """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
+        if not isinstance(lock, Lock):
+            raise TypeError(f"lock is of type {type(lock).__name__}: pass what Client.lock has returned, once it is acquired")
+        lock.check()
+        full, prefix = _full(lock._client._prefix, lock.name), self._client._prefix
+        if not full.startswith(prefix):
+            raise InvalidRequestError(f"{_quoted('lock', lock.name)}: it lies outside the prefix of this client")
+        return self._require("lock", full[len(prefix) :], token=lock.token)
+
+    def put(
+        self: Ops, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
+        content_type: Optional[str] = None,
+    ) -> Ops:
+        """Stores a value. Without ttl or keep_ttl the key does not expire."""
+        fields: Dict[str, Any] = {}
+        if ttl is not None:
+            fields["ttl"] = _ttl(ttl)
+        if keep_ttl:
+            fields["keepttl"] = True
+        if content_type is not None:
+            fields.update(_json_field("content_type", content_type, "content_type"))
+        return self._do("put", key, _bytes(value, "value"), fields)
+
+    def put_json(self: Ops, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False) -> Ops:
+        """Stores a dict, a list or any other value as JSON, with the content type application/json."""
+        text = json.dumps(_json_copy(value, "value"), ensure_ascii=False, separators=(",", ":"))
+        return self.put(key, text, ttl=ttl, keep_ttl=keep_ttl, content_type="application/json")
+
+    def delete(self: Ops, key: Data) -> Ops:
+        """Deletes a key. It succeeds even if the key is absent."""
+        return self._do("delete", key, None, {})
+
+    def delete_range(self: Ops, prefix: Data, *, start: Data = "", end: Data = "", limit: Optional[int] = None) -> Ops:
+        """Deletes the first keys of a range (see if_count), or all. Without limit, more than 1,000 fail the transaction.
+
+        It cannot follow a write in the range. In a Tx, later reads in the range fail, except those of keys that were written since.
+        """
+        bounds = _bounds(self._client._prefix, prefix, start, end)
+        fields = bounds if limit is None else {**bounds, "limit": limit}
+        return self._append(_Op("delete", None, None, fields, _Range(prefix, start, end)))
+
+    def add(
+        self: Ops, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
+        ttl: Optional[Seconds] = None, field: Optional[str] = None,
+    ) -> Ops:
+        """Adds to the number in a key; an absent key counts as 0, and gets the ttl.
+
+        If the sum would be less than min or more than max, the whole transaction fails with a ConditionFailedError.
+
+        With field, a JSON Pointer such as "/stock", it adds to that member of a JSON value, and takes no ttl. An absent member counts
+        as 0, but the key and the object that holds the member must exist.
+        """
+        fields: Dict[str, Any] = _integers(by=by, min=min, max=max)
+        if field is not None:
+            fields["field"] = _pointer(field)
+        if ttl is not None:
+            fields["ttl"] = _ttl(ttl)
+        return self._do("add", key, None, fields)
+
+    def patch(self: Ops, key: Data, patch: Document) -> Ops:
+        """Applies a JSON Merge Patch (RFC 7396): None removes a member, a dict is merged, and any other value replaces the member.
+
+        If the key is absent or is not a JSON object, the whole transaction fails. It keeps its TTL and its content type.
+        """
+        return self._do("patch", key, None, {"json": _document(patch, "patch")})
+
+    def append(
+        self: Ops, key: Data, value: Union[Data, Document], *, ttl: Optional[Seconds] = None, content_type: Optional[str] = None,
+        include: Optional[Mapping[str, Data]] = None, stamp: Optional[str] = None,
+    ) -> Ops:
+        """Adds an entry to the journal key, which must contain a {tag}. Entries are numbered from 1, in the order of commits.
+
+        ttl and content_type apply to the entry. A dict is stored as JSON, and can get more members. include maps up to 16 names to
+        keys with the journal's tag: each member gets the JSON value of its key, as the earlier operations have left it, or null.
+        stamp names a member that gets the time of the node, such as "2026-05-04T09:30:00.123Z".
+        """
+        fields: Dict[str, Any] = {}
+        if not isinstance(value, (str, bytes, bytearray, memoryview)):
+            fields["json"] = _document(value, "value")
+        elif include is None and stamp is None:
+            fields.update(_json_field("value", value, "value"))
+        else:
+            raise InvalidRequestError(f"{_quoted('append', key)}: include and stamp add members to a JSON object: pass the value as a dict")
+        if include is not None:
+            fields["include"] = self._included(include)
+        if stamp is not None:
+            fields["stamp"] = _utf8(stamp, "stamp")
+        if ttl is not None:
+            fields["ttl"] = _ttl(ttl)
+        if content_type is not None:
+            fields.update(_json_field("content_type", content_type, "content_type"))
+        return self._do("append", key, None, fields)
+
+    def _included(self, include: Mapping[str, Data]) -> Dict[str, str]:
+        if not isinstance(include, Mapping):
+            raise TypeError(f"include is of type {type(include).__name__}: pass a dict from the names of members to keys")
+        return {_utf8(name, "name"): _utf8(_full(self._client._prefix, key), "included key") for name, key in include.items()}
+
+    def touch(self: Ops, key: Data, ttl: Optional[Seconds] = None) -> Ops:
+        """Gives an existing key a new ttl, or none. If the key is absent, the whole transaction fails."""
+        return self._do("touch", key, None, {} if ttl is None else {"ttl": _ttl(ttl)})
+
+    def _require(self: Ops, name: str, key: Data, **test: Any) -> Ops:
+        raw = _bytes(key, name)  # an empty one stays so, and is refused
+        self._if.append({**_json_field(name, raw and self._client._prefix + raw, name), **test})
+        return self
+
+    def _do(self: Ops, kind: str, key: Data, value: Optional[bytes], fields: Dict[str, Any]) -> Ops:
+        return self._append(_Op(kind, _bytes(key, "key"), value, fields))
+
+    def _append(self: Ops, op: _Op) -> Ops:
+        (self._then if self._else is None else self._else).append(op)
+        return self
+
+    def _run(self, op: str, idempotency_key: Optional[str], timeout: Optional[Seconds], reserve: float = 0.0) -> TxnResult:
+        prefix = self._client._prefix
+        body: Dict[str, Any] = {"if": self._if, "then": [o.json(prefix) for o in self._then]}
+        if self._else is not None:
+            body["else"] = [o.json(prefix) for o in self._else]
+        headers = {"Content-Type": "application/json"}
+        write = idempotency_key is not None or any(o.kind not in ("get", "list") for o in self._then + (self._else or []))
+        if idempotency_key is None and write and self._client._exactly_once:
+            idempotency_key = uuid.uuid4().hex
+        if idempotency_key is not None:
+            headers["Idempotency-Key"] = _checked(idempotency_key)
+            if prefix:  # as in the Go SDK
+                headers["Idempotency-Key"] = hashlib.sha256(idempotency_key.encode() + b"\0" + prefix).hexdigest()
+        raw = json.dumps(body, ensure_ascii=False, separators=(",", ":")).encode()
+        request = _Request(op, "POST", "/v1/txn", raw, headers, write, not write or "Idempotency-Key" in headers)
+        request.idempotency_key = idempotency_key or ""
+        request.timed, request.reserve = write, reserve
+        answer = self._client._send(request, timeout)
+        result = answer.json()
+        succeeded = result["branch"] == "then"
+        ops = self._then if succeeded else self._else or []
+        items = [o.item(r) for o, r in zip(ops, result["results"])]
+        listed = {
+            i: [Item(_short(prefix, found), _from_json(found, "value") or b"", found["version"]) for found in r["items"]]
+            for i, r in enumerate(result["results"]) if "items" in r
+        }
+        deleted = {i: r["deleted"] for i, r in enumerate(result["results"]) if "deleted" in r}
+        return TxnResult(succeeded, answer.replayed, items, bool(result.get("results_truncated")), listed, deleted)
+
+
+def _checked(idempotency_key: str) -> str:
+    if 1 <= len(idempotency_key) <= 256 and idempotency_key.isascii() and idempotency_key.isprintable():
+        return idempotency_key
+    raise InvalidRequestError(f"idempotency_key {idempotency_key!r:.80}: want 1 to 256 visible ASCII characters")
+
+
+class Txn(_Operations):
+    """A transaction whose conditions and operations are known in advance. Nothing happens before commit.
+
+    kv.txn().if_absent("tx/9").add("acct/1", -100, min=0).add("acct/2", 100).put("tx/9", "paid").commit()
+    """
+
+    def get(self, key: Data) -> Txn:
+        """Reads a key, after the operations before this one."""
+        return self._do("get", key, None, {})
+
+    def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100, keys_only: bool = False) -> Txn:
+        """Reads the first keys of a range (see if_count), up to 1,000. It cannot follow an operation that writes in the range."""
+        bounds = _bounds(self._client._prefix, prefix, start, end)
+        return self._append(_Op("list", None, None, {**bounds, "limit": limit, "keys_only": keys_only}))
+
+    def otherwise(self) -> Txn:
+        """The operations that follow take place if a condition does not hold. commit then succeeds in both cases."""
+        self._else = self._else or []
+        return self
+
+    @_hooked("transact")
+    def commit(self, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None) -> TxnResult:
+        """Does all of it or nothing, and returns a result for each operation.
+
+        With the same idempotency_key, the same transaction happens once in 24 hours, whoever commits it; a
+        ConditionFailedError is replayed too. So take a new key for each attempt that a person makes.
+        """
+        return self._run("transaction", idempotency_key, timeout)
+
+
+# ----------------------------------------------------------------------------------------------------------------------------------- _tx.py
+# Transactions that run a function, and run it again after a conflict.
+
+
+class Tx(_Operations):
+    """One run of a function that Client.run_transaction calls. Its writes happen when the function has returned."""
+
+    def __init__(self, client: Client, deadline: float, runs: Optional[_Runs] = None) -> None:
+        super().__init__(client)
+        self._deadline = deadline
+        self._runs = runs or _Runs(max(deadline - time.monotonic(), 0.0), client._commits)
+        self._result: Optional[TxnResult] = None  # of its commit
+        self._stale = ""  # why check has failed: the function runs again, even if it has caught that error
+        self._read: Dict[bytes, Optional[Item]] = {}
+        self._listed = Txn(client)  # has the conditions that list adds
+        self._refused_read = False  # a read has come too late, even if the function has caught that error
+
+    @_hooked("txn get", "key")
+    def get(self, key: Data) -> Optional[Item]:
+        """Returns a key as this transaction has left it (with version 0) or read it, or as it is now; None if it is absent."""
+        raw = _bytes(key, "key")
+        if any(_entry_number(journal, raw) for journal in self._journals()):  # it may be the new entry
+            raise self._read_too_late(raw, "append")
+        for op in reversed(self._then):
+            if op.cleared and raw in op.cleared:
+                raise self._read_too_late(raw, "delete_range")
+            if op.key == raw and op.kind in ("add", "patch", "append"):
+                raise self._read_too_late(raw, op.kind)
+            if op.key == raw and op.kind != "touch":
+                return None if op.value is None else Item(_text(raw), op.value, 0)
+        if raw not in self._read:
+            self._read[raw] = self._client.get(raw, timeout=self._left())
+        return self._read[raw]
+
+    @_hooked("txn get many")
+    def get_many(self, keys: Iterable[Data]) -> List[Optional[Item]]:
+        """Returns the keys as get would, in their order, but without TTLs and content types. One request reads all that are not known yet."""
+        if isinstance(keys, (str, bytes)):
+            raise TypeError("keys is a single key: pass a list")
+        names = [_bytes(key, "key") for key in keys]
+        _batched("txn get many", len(names))
+        known = {*self._read, *(op.key for op in self._then if op.kind != "touch")}
+        unknown = [name for name in dict.fromkeys(names) if name not in known]
+        if unknown:
+            self._read.update(zip(unknown, self._client._snapshot(unknown, self._left())))
+        return [self.get(name) for name in names]
+
+    @_hooked("txn check")
+    def check(self) -> None:
+        """Verifies that everything read so far existed at one point in time. If not, it raises, and the function runs again.
+
+        run_transaction checks before it returns, so call this only before work that must not see inconsistent values.
+        """
+        try:
+            self._send([], [])
+        except _Stale as e:
+            self._stale = str(e)
+            raise
+
+    @_hooked("txn list", "prefix")
+    def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> List[Item]:
+        """Returns the first keys of a range (see if_count), up to 1,000, with the writes of this transaction (with version 0).
+
+        The transaction runs again if a key in the range changes, disappears or appears before the commit. If limit keys are
+        returned, keys after the last one do not matter. Each key takes one of the commit's 1,024 conditions and operations.
+        """
+        wanted = _Range(prefix, start, end)
+        head, low, high = wanted.prefix, wanted.start, wanted.end
+        if not _has_tag(self._client._prefix + head):
+            raise InvalidRequestError(f"{_quoted('list', prefix)}: the prefix of a range must contain a complete {{tag}}")
+        if not 1 <= limit <= 1000:
+            raise InvalidRequestError(f"{_quoted('list', prefix)}: the limit of a range must be from 1 to 1,000")
+        if any(wanted.overlaps(_Range(journal + b"/", _entry_key(journal, 1), journal + b"/:")) for journal in self._journals()):
+            raise self._read_too_late(head, "append")
+        if any(op.cleared and wanted.overlaps(op.cleared) for op in self._then):
+            raise self._read_too_late(head, "delete_range")
+        written = {op.key: op for op in self._then if op.key and op.kind != "touch" and op.key in wanted}  # the last write of each key
+        deleted = {key for key, op in written.items() if op.kind == "delete"}
+        page = self._client.list(head, start=low, end=high, limit=limit + len(deleted), timeout=self._left())
+        stored = {_bytes(item.key, "key"): item for item in page}
+        keys = sorted({*stored, *written} - deleted)[:limit]
+        if len(keys) == limit:
+            high = keys[-1] + b"\0"
+            stored = {key: item for key, item in stored.items() if key < high}
+        items = [self.get(key) if key in written else stored[key] for key in keys]
+        for key, item in stored.items():
+            first = self._read.setdefault(key, item)
+            if first is None or first.version != item.version:
+                self._listed.if_version(key, item.version)  # beside the condition of the first read, so the commit fails
+        # Versions are never reused, so they show that each key is unchanged, and the count then shows that there is no other.
+        self._listed.if_count(head, start=low, end=high, min=len(stored), max=len(stored))
+        return [item for item in items if item]
+
+    def _read_too_late(self, key: bytes, kind: str) -> ValueError:
+        self._refused_read = True
+        article = "an" if kind in ("add", "append") else "a"
+        return ValueError(f"{_text(key)!r} is read after {article} {kind}: its value is known only after the commit. Read it first")
+
+    def _journals(self) -> Set[bytes]:
+        """The journals that this run appends to."""
+        return {op.key for op in self._then if op.key and op.kind == "append"}
+
+    def _left(self) -> float:
+        return max(min(self._deadline - time.monotonic(), self._runs.limit), 0.0)
+
+    def _attempt(self, fn: Callable[[Tx], T]) -> T:
+        """Runs fn once, and commits. Raises _Stale if something has changed that it has read, whatever fn has made of it."""
+        try:
+            result = fn(self)
+        except Exception as raised:  # perhaps only because it has read keys at different points in time
+            try:
+                self._send([], [])
+            except Error as failed:
+                failed.args = (f"the reads that led to {raised!r} could not be checked: {failed}",)
+                raise failed from raised
+            raise
+        self._result = self._send(self._if, self._then)
+        return result
+
+    def _send(self, conditions: Sequence[Dict[str, Any]], writes: Sequence[_Op]) -> Optional[TxnResult]:
+        """Commits writes if nothing has changed that was read; otherwise it raises _Stale. Returns None if that needs no request."""
+        if self._stale:
+            raise _Stale(self._stale)
+        if not writes and not conditions and not self._listed._if and len(self._read) <= 1:
+            return None
+        txn = Tx(self._client, self._deadline, self._runs)
+        txn._if += self._listed._if
+        for key, item in self._read.items():
+            txn.if_version(key, item.version if item else 0)
+        reads = len(txn._if)
+        txn._if += conditions
+        txn._then += writes
+        if not self._runs.before_commit() and writes:
+            raise _Stale("others were faster")
+        try:
+            result = txn._run("transaction", None, self._left(), self._runs.reserve)
+        except ConflictError as e:
+            raise _Stale(str(e)) from None
+        except ConditionFailedError as e:
+            if e.failed and e.failed[0].section == "if" and e.failed[0].index < reads:
+                raise _Stale(str(e)) from None
+            raise
+        if writes:
+            self._runs.committed()
+        return result
+
+
+@dataclass
+class _Commits:
+    """What a client knows of the commits of run_transaction."""
+
+    fastest: float = 0.0  # the shortest time of one that has succeeded; 0 before the first
+
+
+class _Runs:
+    """Paces the runs of a transaction that loses against other writers, as the Go SDK does.
+
+    A key takes about one commit in the time of one run, so writers that met by chance need a pause of a run or two. But runs that lose
+    load the nodes, and enough of them bring the commits to a halt. That shows as a delay: the lost commit took longer than the client's
+    fastest one. So the pause has a window too, which is at least 16 times the delay, and grows fourfold with each loss.
+    """
+
+    def __init__(self, limit: float, commits: Optional[_Commits] = None) -> None:
+        self._started = self._committing = time.monotonic()  # of the current run, and of the last commit
+        self.limit, self.deadline, self.reserve = limit, self._started + limit, _reserve(limit)
+        self._late = self.deadline - self.reserve  # a later commit may be cut short, which leaves its outcome unknown
+        self._commits = commits or _Commits()
+        self._window = 0.0  # 0 until a run has lost
+
+    def before_commit(self) -> bool:
+        """Notes that a run sends its commit or check. Returns False if other writers have made the call too late for writes."""
+        self._committing = time.monotonic()
+        return not self._window or self._committing <= self._late
+
+    def committed(self) -> None:
+        took = time.monotonic() - self._committing
+        self._commits.fastest = min(self._commits.fastest or took, took)
+
+    def next_pause(self) -> Optional[float]:
+        """Draws the pause before the next run; None if there is no time for one."""
+        now = time.monotonic()
+        run = max(now - self._started, 0.001)
+        if now + run > self._late:
+            return None
+        delay = min(now - self._committing, run) - self._commits.fastest
+        self._window = min(4 * max(self._window, 4 * delay, 0.0005), 1000 * run, 30.0)
+        pause = min(random.random() * min(2 * run + self._window, 30.0), 0.75 * (self._late - (now + run)))
+        self._started = now + pause
+        return pause
+
+
+class _Stale(Exception):
+    """Something has changed that a transaction has read."""
+
+
+# ------------------------------------------------------------------------------------------------------------------------------ _journal.py
+# Reads the counter and the time stamps of a journal.
+
+
+def _point_in_time(when: Union[datetime, timedelta]) -> datetime:
+    if isinstance(when, timedelta) and when > timedelta():
+        return datetime.now(timezone.utc) - when
+    if isinstance(when, datetime) and when.utcoffset() is not None:
+        return when
+    raise InvalidRequestError(f"the time {when!r:.80}: pass a datetime with a time zone, or an age as a positive timedelta")
+
+
+def _parse_time(text: str) -> Tuple[datetime, bool]:
+    """Reads a time as the flags of ringkv do, and returns whether it is only a date. It guesses no zone. Raises a ValueError."""
+    text = text.strip().upper()
+    if re.fullmatch(r"\d{4}-\d\d-\d\d", text, re.ASCII):
+        return datetime.fromisoformat(text).replace(tzinfo=timezone.utc), True
+    found = re.fullmatch(
+        r"(\d{4})-?(\d\d)-?(\d\d)[T ]+(\d\d):?(\d\d):?(?:(\d\d)(?:[.,](\d+))?)? *(?:([+-])(\d\d)(?::?([0-5]\d))?)? *([A-Z]*)", text, re.ASCII,
+    )
+    if not found:
+        raise ValueError("it is no time")
+    year, month, day, hour, minute, second = (int(part or 0) for part in found.groups()[:6])
+    fraction, sign, hours, minutes, zone = found.groups("")[6:]
+    if zone in ("AM", "PM") or not sign and zone not in ("Z", "UTC", "GMT"):  # names such as CST and IST stand for several zones
+        raise ValueError("its zone or its hour is ambiguous")
+    offset = timedelta(hours=int(hours or 0), minutes=int(minutes or 0))
+    microsecond = int(fraction[:6].ljust(6, "0"))
+    return datetime(year, month, day, hour, minute, second, microsecond, timezone(-offset if sign == "-" else offset)), False
+
+
+class _Journal:
+    """The key of a journal, during one call that reads or trims it. timeout is for each request."""
+
+    def __init__(self, client: Client, op: str, key: Data, timeout: Optional[Seconds]) -> None:
+        self._client, self._timeout = client, timeout
+        self.key, self.op = _bytes(key, "key"), _quoted(op, key)
+        if not _has_tag(_full(client._prefix, key)):
+            raise InvalidRequestError(f"{self.op}: the key of a journal must contain a complete {{tag}}, as ledger/{{7}} does")
+        if len(_entry_key(client._prefix + self.key, 1)) > 1024:
+            raise InvalidRequestError(f"{self.op}: the key of a journal is at most 1,004 bytes long")
+
+    def count(self, counter: Optional[Item]) -> int:
+        """The number in its counter; 0 if that is absent."""
+        if counter and not re.fullmatch(rb"[0-9]{1,19}", counter.value):
+            raise InvalidRequestError(f"{self.op}: the key is not the counter of a journal: its value is {counter.value!r:.40}")
+        return counter.number if counter else 0
+
+    def count_earlier(self, stamp: str, since: datetime, last: int) -> int:
+        """Finds the first entry up to last whose stamp is at or after since. Returns its number minus 1, or last if there is none."""
+        low, high, result = 0, last, last  # the entries up to low are earlier; those above high are not, and the first follows result
+        while low < high:
+            middle = (low + high) // 2
+            entry = self._first(middle + 1, high)
+            if entry is None:
+                high = middle
+            elif self._stamp(entry, stamp)[0] < since:
+                low = entry.number
+            else:
+                high, result = middle, entry.number - 1
+        return result
+
+    def _first(self, low: int, high: int) -> Optional[Entry]:
+        """The first entry whose number lies within these inclusive bounds."""
+        start, end = _entry_key(self.key, low), _entry_key(self.key, high + 1)
+        while item := next(self._client.list(self.key + b"/", start=start, end=end, limit=1, timeout=self._timeout), None):
+            key = _bytes(item.key, "key")
+            if number := _entry_number(self.key, key):
+                return Entry(Position(number, item.version), item.value)
+            start = key + b"\0"
+        return None
+
+    def _stamp(self, entry: Entry, name: str) -> Tuple[datetime, bool]:
+        """The time in a member of an entry, and whether that is only a date, which stands for 00:00 UTC."""
+        try:
+            text = entry.json()[name]
+        except (ValueError, LookupError, TypeError):
+            raise InvalidRequestError(
+                f"{self.op}: entry {entry.number} has no member {name!r} with a time: name the stamp that the appends use. "
+                f"The entry is {entry.value!r:.80}"
+            ) from None
+        try:
+            return _parse_time(text if isinstance(text, str) else "")
+        except ValueError as e:
+            raise InvalidRequestError(
+                f"{self.op}: entry {entry.number} has the unreadable stamp {text!r:.80}: {e}. Want a date, or a time with its zone as Z or "
+                "as an offset, such as 2030-01-31T14:05:00Z or 2030-01-31T15:05:00+01:00"
+            ) from None
+
+
+# ----------------------------------------------------------------------------------------------------------------------------- _follower.py
+# Reads the entries of a journal in order.
+
+
+_POLL = 5.0  # how often a follower reads its journal if no watch wakes it
+_ROUND_ENTRIES, _ROUND_BYTES = 500, 4 << 20  # a follower stops reading when it has so many entries, or bytes of them
+
+
+class Follower:
+    """The entries of a journal, in order and without gaps: iterate over it, or call poll. One thread at a time may use it.
+
+    with kv.follow("ledger/{7}", after=stored_position) as entries:
+        for entry in entries:
+            handle(entry.json(), entry.position)
+
+    It lists the entries, and a watch only wakes it, so it survives a pause of any length. It raises a TrimmedError if the next entry
+    is gone, and a JournalChangedError if entries that it has read were replaced.
+
+    To handle each entry exactly once, store its position in the transaction of its effect, on the condition of the old position. Keep
+    the last entry that was handled when you trim the journal, or a restore can go unnoticed.
+
+    Each read of the journal reaches the client's hook as a call "follow". Waiting does not.
+    """
+
+    position: Optional[Position]  # of the last entry that was returned; before the first, the one that was given
+
+    def __init__(self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0) -> None:
+        self._journal = _Journal(client, "follow", key, None)
+        self._page_size = page or _ROUND_ENTRIES  # at least 2, because a listing begins with the entry at position
+        self._client, self._key, self._op = client, self._journal.key, self._journal.op
+        start = None if after is None else Position.parse(str(after) if isinstance(after, Position) else after)
+        self.position = None if start == Position(0, 0) else start
+        self._origin: Optional[Position] = None  # stands in for a position of None: it lies before the entry that is due first
+        self._entries: List[Entry] = []  # read but not returned yet, the next one last
+        self._error: Optional[Error] = None  # is raised after them
+        self._behind = True  # the journal has more, so the next read need not wait
+        self._gap = (0, 0)  # if the last read had one: the number that it lacked, and the highest one that it saw
+        self._counter_version = 0  # changes up to this version need not wake it
+        self._read_at = self._watch_at = 0.0  # when the next read, and the next attempt to watch, are due
+        self._watch: Optional[Watch] = None
+        self._closed = threading.Event()
+        until = time.monotonic() + client._limit(timeout)
+        self._read(timeout)
+        while not self._at():  # a later poll would skip what is deleted until then
+            self._read(until - time.monotonic())
+
+    def __enter__(self) -> Follower:
+        return self
+
+    def __exit__(self, *exc: object) -> None:
+        self.close()
+
+    def __iter__(self) -> Follower:
+        return self
+
+    def __next__(self) -> Entry:
+        entry = self.poll()
+        if entry is None:
+            raise StopIteration
+        return entry
+
+    def close(self) -> None:
+        """Stops following. Any thread may call it; an iteration ends then."""
+        self._closed.set()
+        self._unwatch()
+
+    def poll(self, timeout: Optional[Seconds] = None) -> Optional[Entry]:
+        """Waits for the next entry, at most for timeout. Returns None if there is none, or if the follower is closed.
+
+        It reads the journal before it returns None, so iter(lambda: follower.poll(0), None) yields all entries up to the end. That
+        read has the client's time limit. After its UnavailableError, poll may be called again. Without a timeout it waits through outages.
+        """
+        until = float("inf") if timeout is None else time.monotonic() + _seconds(timeout)
+        self._behind = self._behind or timeout is not None
+        while not self._closed.is_set():
+            if self._entries:
+                self.position = self._entries[-1].position
+                return self._entries.pop()
+            if self._error:
+                self._unwatch()
+                raise self._error
+            if not self._behind and not self._wait(until):
+                return None
+            self._behind = True
+            try:
+                self._read(None)
+            except UnavailableError:
+                if timeout is not None:
+                    raise
+                self._closed.wait(1.0)
+        return None
+
+    def _page(self) -> List[Entry]:
+        """Returns the first entries of a new follower; none at the journal's end. _behind then says whether more may follow."""
+        while not self._entries and self._behind:
+            if self._error:
+                raise self._error
+            self._read(None)
+        return self._entries[::-1]
+
+    def _at(self) -> Optional[Position]:
+        """The position that the next entry must follow; None only until the first entry that is left is known."""
+        return self.position or self._origin
+
+    @_hooked("follow", "self._key")
+    def _read(self, timeout: Optional[Seconds]) -> None:
+        """Reads the entries after position, and judges the journal. If it raises, it has changed nothing."""
+        # The counter comes first. All entries up to it are committed, so the listing has those that still exist. A counter that
+        # was read afterwards could be ahead of the listing. And it is never below an entry that was read before it.
+        counter = self._client.get(self._key, timeout=timeout)
+        count = self._journal.count(counter)
+        found, more = self._list(timeout)
+        self._counter_version, self._read_at = counter.version if counter else 0, time.monotonic() + _POLL
+        if more:
+            self._unwatch()  # its events would only pile up
+        at = self._at()
+        if at and count < at.number:
+            how = f"the counter is at {count}, below the position {at}: a restore or a writer has reset it"
+            self._error = error = self._changed(at, f"{how}. If there are entries above the counter, first set it to the number of the highest one")
+            error._restarted = counter is not None
+        elif at and found and found[0].number == at.number and at.version not in (0, found[0].position.version):
+            version = found[0].position.version
+            self._error = self._changed(at, f"the entry at position {at} has the version {version}: a restore or a writer has replaced it")
+        else:
+            self._take([entry for entry in found if not at or entry.number > at.number], count, more)
+
+    def _changed(self, at: Position, how: str) -> JournalChangedError:
+        error = JournalChangedError(
+            f"{self._op}: {how}. If entry {at.number} was only copied, follow after {at.number}.0. "
+            "Otherwise compare the journal with what the consumer has done, and choose a new position"
+        )
+        error.position, error._reason = at, how
+        return error
+
+    def _list(self, timeout: Optional[Seconds]) -> Tuple[List[Entry], bool]:
+        """Returns some entries from the one at position on, and whether there may be more.
+
+        The next listing begins at position again, and not at a cursor: the journal may have been restored while the caller paused.
+        """
+        found: List[Entry] = []
+        at = self._at() or Position.START
+        size, start = 0, _entry_key(self._key, max(at.number, 1))
+        while True:
+            listed = 0
+            for item in self._client.list(self._key + b"/", start=start, end=self._key + b"/:", limit=self._page_size, timeout=timeout):
+                key = _bytes(item.key, "key")
+                listed, start = listed + 1, key + b"\0"
+                if number := _entry_number(self._key, key):
+                    found.append(Entry(Position(number, item.version), item.value))
+                    size += len(item.value)
+                if len(found) >= self._page_size or size >= _ROUND_BYTES and len(found) > 1:
+                    return found, True
+            if listed < self._page_size:
+                return found, False
+
+    def _take(self, found: List[Entry], counter: int, more: bool) -> None:
+        """Queues the entries that follow position without a gap.
+
+        A listing has every write that a read saw before it began, but of later ones any part: entry 43 without 42, for example. So an
+        entry is gone only if a listing lacks it although a number at least as high was seen earlier.
+        """
+        lacked, seen = self._gap
+        committed = max(counter, seen)  # before the listing began
+        highest = max(committed, found[-1].number) if found else committed
+        first = min(found[0].number, committed + 1) if found else committed + 1  # all lower ones after position are gone
+        if not self._at() and (not found or found[0].number == first):  # otherwise an earlier entry may be half committed
+            self._origin = Position(first - 1, 0) if first > 1 else Position.START
+        at = self._at()
+        wanted = at.number + 1 if at else first
+        self._entries = [entry for number, entry in enumerate(found, wanted) if entry.number == number][::-1]
+        wanted += len(self._entries)
+        gap = len(self._entries) < len(found) or not more and wanted <= highest
+        self._gap = (wanted, highest) if gap else (0, 0)
+        self._behind = more or gap
+        if gap and wanted == lacked and at:
+            how = f"entry {wanted} was deleted or has expired, and the journal continues with entry {first}"
+            self._error = error = TrimmedError(f"{self._op}: {how}. To accept the loss, follow after {first - 1}.0")
+            error.first, error._reason, error._left = first, how, found[-1].position if found else None
+
+    def _wait(self, until: float) -> bool:
+        """Waits until the journal may have changed. Returns False if the time is over first, or the follower is closed."""
+        end = min(self._read_at, until)
+        try:
+            if not self._watch and self._watch_at <= time.monotonic() < end:
+                self._watch = Watch(self._client, self._key, None, end - time.monotonic(), exact=True)
+                if not self._closed.is_set():
+                    return True  # an append may have preceded the watch
+                self._unwatch()
+            while (watch := self._watch) and time.monotonic() < end and (event := watch.poll(end - time.monotonic())):
+                if event.version > self._counter_version:
+                    return True
+        except Error:  # polls find every entry too, only later
+            self._unwatch()
+            self._watch_at = time.monotonic() + _POLL
+        return not self._closed.wait(max(0.0, end - time.monotonic())) and self._read_at <= until
+
+    def _unwatch(self) -> None:
+        watch, self._watch = self._watch, None
+        if watch:
+            watch.close()
+
+
+# --------------------------------------------------------------------------------------------------------------------------------- _call.py
+# Judges the attempts of one request: whether to retry, whether the outcome is unknown, and which error to raise.
+
+
+_FIRST_CONTACT = 3.0  # how long to look for a first node that answers: the addresses may be wrong
+_ERRORS: Dict[str, Type[Error]] = {
+    "condition_failed": ConditionFailedError,
+    "conflict": ConflictError,
+    "idempotency_key_reused": KeyReusedError,
+    "lock_held": LockHeldError,
+    "lock_lost": LockLostError,
+    "cursor_too_old": CursorTooOldError,
+    "unauthorized": AccessDeniedError,
+    "forbidden": AccessDeniedError,
+    "disk_full": UnavailableError,
+    "request_timeout": UnavailableError,
+    "too_many_requests": UnavailableError,
+}
+
+# Even from a proxy, these statuses mean that another attempt may succeed.
+_TRY_AGAIN = {408: "request_timeout", 429: "too_many_requests"}
+
+
+class _Call:
+    """What is known about one request while it is sent to one node after the other."""
+
+    def __init__(self, request: _Request, prefix: bytes, deadline: float, token: Optional[str]) -> None:
+        """token is that of an earlier call with the same idempotency key whose outcome is unknown, if there is one."""
+        self.token = token or ""  # of the last attempt
+        self.request, self.deadline, self.started = request, deadline, time.monotonic()
+        self._prefix = prefix  # of the client
+        self.tried: Set[_Node] = set()
+        self.attempts = 0
+        self.once = False  # the first refusal ends the call, unless an attempt is in doubt
+        self.failure: Error = UnavailableError("there was no time to ask a node")
+        self._doubt = token is not None  # an attempt without a clear answer may have taken effect, or may do so later
+        self._untrusted = ""  # about the last node that runs, but whose certificate was refused
+        self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
+        self._after = 0.0  # the node's Retry-After
+        self._backoff = 0.025
+        self._reserve = _reserve(deadline - self.started) if request.timed else 0.0
+
+    def spare_time(self) -> Optional[float]:
+        """How long the next attempt may wait and still leave time for its answer. None for no limit: a call in doubt has nothing to lose."""
+        if self._doubt or not self._reserve:
+            return None
+        needed = 1.5 * (max(self._reserve, self.request.reserve) if self.failure.node else self._reserve)
+        return self.deadline - time.monotonic() - needed
+
+    def too_late(self, pause: float = 0.0) -> bool:
+        spare = self.spare_time()
+        return spare is not None and spare < pause
+
+    def late_error(self, why: str = "") -> Error:
+        """The error of a call whose next attempt is too late."""
+        if self.failure.node:
+            return self.failure
+        return UnavailableError(f"{self.request.op}: it was not sent: too little time was left{why}")
+
+    def node_millis(self) -> int:
+        """How long the node may take for an attempt that begins now."""
+        left = min(self.deadline - time.monotonic(), _WRITE)
+        return max(int(1000 * (left - min(max(self._reserve, self.request.reserve), left / 2))), 0)
+
+    def keeps_token(self) -> bool:
+        """Whether an attempt with an idempotency key is in doubt. Under another access token the key would be a new one."""
+        return self._doubt and bool(self.request.idempotency_key)
+
+    def not_reached(self, node: _Node, cause: Exception) -> None:
+        """Notes that a node did not get the request. What another one has answered says more."""
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            self._untrusted = f"the certificate of {node.address} is not trusted: {cause}"
+        if isinstance(cause, _NotRingkv) and cause.answer.status < 500 and cause.answer.status not in _TRY_AGAIN:
+            self._foreign[node.address] = cause.answer  # the other statuses may be of a proxy that is busy, or whose nodes are down
+        if isinstance(cause, _NotRingkv) and cause.answer.status == 429:  # its proxy has refused the question too
+            self._after, self.failure = cause.answer.retry_after(), self.error(cause.answer, {})
+            self.failure.node = node.address
+        if not self.failure.node:
+            self.failure = UnavailableError(f"{node.address} does not answer: {cause}")
+
+    def no_answer(self, node: _Node, cause: Exception) -> None:
+        """Notes that the request may have arrived, but got no complete answer."""
+        if not self.failure.node:
+            self.failure = UnavailableError(f"{node.address} broke off: {cause or type(cause).__name__}")
+        self._doubt = self._doubt or self.request.write
+        if self._doubt and not self.request.repeat:
+            raise self._given_up([])
+
+    def finished(self, node: _Node, answer: _Answer) -> bool:
+        """Judges an answer: True if it is the result, False if the request is to be sent again. Raises final errors."""
+        if answer.status < 300 or answer.status == 304:
+            return True
+        problem = answer.problem()
+        code = problem.get("code", "")
+        if code and code == self.request.absent:
+            return True
+        if code == "lock_lost" and self.request.method == "DELETE" and self._doubt:
+            return True  # the first attempt has released it
+        error = self.error(answer, problem)
+        error.node = node.address
+        if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held"):
+            raise error  # this holds for all attempts
+        self._after, self.failure = answer.retry_after(), error
+        server = answer.status >= 500 and code != "disk_full"
+        unclear = server or answer.status == 408  # a proxy may send that after it has passed the request on
+        self._doubt = self._doubt or self.request.write and problem.get("outcome", "unknown" if unclear else "") == "unknown"
+        # A node says if it will never be ready.
+        again = problem.get("retryable") or answer.status in _TRY_AGAIN or server and code != "not_ready"
+        error._refusal = bool(again) and self.once and not self._doubt
+        if not again or error._refusal or self._doubt and not self.request.repeat:
+            raise self._given_up([])
+        return False
+
+    def pause(self, met: bool, nodes: List[str]) -> None:
+        """Waits before the next attempt. Raises the last error if there is no time for one."""
+        now = time.monotonic()
+        pause = max(self._after, random.uniform(0.5, 1) * self._backoff)
+        silent = not self.failure.node and now - self.started > _FIRST_CONTACT and len(self.tried) >= len(nodes)
+        nobody = not met and (len(self._foreign) >= len(nodes) or silent)
+        if now + pause >= self.deadline or nobody or self.failure.node and self.too_late(pause):
+            raise self._given_up(nodes, met)
+        if not self.request.stop:
+            time.sleep(pause)
+        elif self.request.stop.wait(pause):
+            raise _GivenUp()
+        self._after, self._backoff = 0.0, min(2 * self._backoff, 1.0)
+
+    def _given_up(self, nodes: List[str], met: bool = True) -> Error:
+        op = self.request.op
+        if self._doubt:
+            advice = ". Another token cannot find that out: read the keys" if self.failure.code == "unauthorized" else ""
+            unknown = OutcomeUnknownError(f"{op}: it may have happened, or may still happen. {self.failure}{advice}")
+            unknown.idempotency_key = self.request.idempotency_key
+            unknown.code, unknown.node = self.failure.code, self.failure.node
+            return unknown
+        if self.failure.node:
+            self.failure._retry_after = self._after
+            return self.failure
+        if self._untrusted:
+            return UnavailableError(f'{op}: {self._untrusted}. Write the output of "ringkv ca" into the file of ca or RINGKV_CA')
+        if self._foreign and not met:
+            address, answer = next(iter(self._foreign.items()))
+            kind = InvalidRequestError if len(self._foreign) >= len(nodes) else UnavailableError
+            return kind(f"{self.error(answer, {})}. {address} is not a ringkv HTTP address, and no node answers at {', '.join(nodes)}")
+        advice = 'Start a node again. If they never return, "ringkv salvage" saves what is on their disks'
+        if not met:
+            advice = 'Check the addresses in Client(…) or RINGKV_NODES, and that the nodes run; "ringkv dev" starts a first cluster'
+        return UnavailableError(f"{op}: no answer from {', '.join(nodes)} (last: {self.failure}). {advice}")
+
+    def error(self, answer: _Answer, problem: Dict[str, Any]) -> Error:
+        """The error that an answer with this problem stands for."""
+        code = problem.get("code", _TRY_AGAIN.get(answer.status, ""))
+        failed = problem.get("failed", [])
+        kind = LockLostError if any("lock" in f or "lock_b64" in f for f in failed) else _ERRORS.get(code)
+        if any(f.get("code") == "not_json" for f in failed):
+            kind = NotJSONError
+        if kind is None:
+            kind = UnavailableError if answer.status >= 500 or problem.get("retryable") else InvalidRequestError
+        detail = problem.get("detail") or problem.get("title") or f"status {answer.status}: {answer.excerpt(200)!r}"
+        where = problem.get("where", "")
+        if code == "invalid_request" and not detail.startswith(where):  # nodes of the first release leave it out
+            detail = f"{where} {detail}"
+        if b"HTTP request to an HTTPS server" in answer.body:
+            detail = "the cluster has a secret: pass ca and token_file to Client, or set RINGKV_CA and RINGKV_TOKEN_FILE"
+        if answer.status == 426 and b"ringkv" in answer.body:  # its text is meant for an older node
+            detail = "this is the peer port of a node: use its --http address"
+        if self._prefix:
+            detail = self._without_prefix(detail, code, failed)
+        error = kind(f"{self.request.op}: {detail}")
+        error.code, error.replayed = code, answer.replayed
+        if isinstance(error, KeyReusedError):
+            error.earlier_status = problem.get("earlier_status", 0)
+        if isinstance(error, ConditionFailedError):
+            error.failed = [
+                Failure(
+                    f["in"], f["index"], _short(self._prefix, f) or _short(self._prefix, f, "prefix"), f.get("version", 0),
+                    f.get("code", ""), f.get("count", 0),
+                )
+                for f in failed
+            ]
+        return error
+
+    def _without_prefix(self, detail: str, code: str, failed: List[Dict[str, Any]]) -> str:
+        """The text of a problem, with the keys as the client names them."""
+        if code == "forbidden":
+            return detail.replace(" for " + json.dumps(_text(self._prefix), ensure_ascii=False)[:-1], ' for "', 1)
+        if not failed:
+            return detail
+        first, more = failed[0], f" (and {len(failed) - 1} more)" if len(failed) > 1 else ""
+        place, lock, key = f"/{first['in']}/{first['index']}", _short(self._prefix, first, "lock"), _short(self._prefix, first)
+        if lock:
+            return f"{place}: {_quoted('lock', lock)} is not held with this token{more}"
+        if _from_json(first, "prefix") is not None:
+            subject = _quoted("the range with prefix", _short(self._prefix, first, "prefix"))
+            return f"{place}: {subject} has {'too many keys to delete' if first.get('code') else 'another number of keys'}{more}"
+        state = f"has version {first['version']}" if first.get("version") else "does not exist"
+        if first.get("code") == "exists":
+            state = ("is behind its journal. Appends may have used numbers again, and consumers skip entries below their positions: "
+                     "stop the writers, and let consumers handle those entries. Only then set it to the number of the highest entry, "
+                     "or save and delete the entries above it")
+        return f"{place}: {first.get('code') or 'the condition does not hold'}; {_quoted('key', key)} {state}{more}"
+
+
+# -------------------------------------------------------------------------------------------------------------------------------- _group.py
+# The keys that a consumer group stores, and the status of a journal in a group.
+
+
+_FOLDER = "group/journals"  # the key below the positions of a group that has the path to its journals
+_PROBLEMS, _LIVE = "problems/", "live/"  # folders below the positions of a group, as in the Go SDK
+_WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
+
+# A later request may succeed after these errors.
+_PASSING = (UnavailableError, OutcomeUnknownError, ConflictError, CursorTooOldError)
+
+
+def _folder(what: str, prefix: Data) -> str:
+    folder = _text(_bytes(prefix, what))
+    if not folder.endswith("/"):
+        raise InvalidRequestError(f'{what} is {prefix!r:.80}: it must name a folder, and end with "/"')
+    return folder
+
+
+class _Group:
+    """The keys of a consumer group. The Go SDK shares them; its DESIGN.md lists them. timeout is for each request."""
+
+    def __init__(self, client: Client, journals: str, positions: str, timeout: Optional[Seconds] = None) -> None:
+        self.client, self.journals, self.positions, self._timeout = client, journals, positions, timeout
+
+    def keys(self, name: str) -> List[str]:
+        """The keys of a journal's counter, position and problem."""
+        return [self.journals + name, self.positions + name, self.positions + _PROBLEMS + name]
+
+    def status(self, name: str) -> _Status:
+        status = _Status(self, name, *self.client.get_many(self.keys(name), timeout=self._timeout))
+        if status.unstored:  # separate reads may show that after an append, or after a delete of the journal
+            status = _Status(self, name, *self.client._snapshot(self.keys(name), self._timeout))
+        return status
+
+    def _path(self) -> bytes:
+        """The path from the positions to the journals, such as "../../ledger/". It takes their full names, so all clients agree."""
+        origin, target = (self.client._prefix + _bytes(folder, "folder") for folder in (self.positions, self.journals))
+        shared = origin.rfind(b"/", 0, len(os.path.commonprefix([origin, target]))) + 1
+        return b"../" * origin[shared:].count(b"/") + target[shared:]
+
+    def check_folder(self) -> bool:
+        """Returns whether the group has stored its folder of journals, and raises if that is another one."""
+        stored = self.client.get(self.positions + _FOLDER, timeout=self._timeout)
+        if stored is None or stored.value == self._path():
+            return stored is not None
+        prefix = _text(self.client._prefix)
+        folder, path = prefix + self.positions, _text(stored.value)
+        while path.startswith("../") and folder:
+            folder, path = folder[: folder.rfind("/", 0, -1) + 1], path[3:]
+        raise InvalidRequestError(
+            f"the group {self.positions!r} consumes the journals in {(folder + path).removeprefix(prefix)!r}, not those in {self.journals!r}: "
+            "correct the folder, or give it positions of its own. "
+            f"If the stored folder is wrong, or the journals have moved, stop the workers and delete the key {self.positions + _FOLDER!r}"
+        )
+
+    def claim_folder(self) -> None:
+        """Stores the folder. It first checks that the journals do not lie deeper, so that this mistake leaves nothing to delete."""
+        stray = None
+        for item in self.client.list(self.journals, start=self.journals + "\0", delimiter="/"):
+            name = item.key[len(self.journals) :]
+            if item.folded:
+                stray = stray or self.examine_folder(name)[0]
+            elif _has_tag(_full(self.client._prefix, item.key)):
+                break
+        else:
+            if stray and stray.error:
+                raise stray.error
+        try:
+            self.client.txn().if_absent(self.positions + _FOLDER).put(self.positions + _FOLDER, self._path()).commit()
+        except ConditionFailedError:
+            self.check_folder()
+
+    def examine_folder(self, folder: str) -> Tuple[Optional[JournalProblem], bool]:
+        """Returns the problem of a folder directly below the journals, and whether it contains entries.
+
+        It has none if it is that of a journal, or is gone: a listing may have missed the counter of a first append, or precede a delete.
+        """
+        counter = self.client.get(self.journals + folder[:-1]) if folder != "/" else None
+        if counter and _Status(self, folder[:-1], counter, None, None).is_journal():
+            return None, False
+        problem = None
+        for item in self.client.list(self.journals + folder, keys_only=True):
+            problem = problem or self.no_journal(folder)
+            if self.is_entry(item.key):
+                return problem, True
+        return problem, False
+
+    def is_entry(self, key: str) -> bool:
+        """Whether a key has the form of an entry of any journal."""
+        raw = _full(self.client._prefix, key)
+        journal = raw.rpartition(b"/")[0]
+        return _entry_number(journal, raw) > 0 and _has_tag(journal)
+
+    def no_journal(self, folder: str) -> JournalProblem:
+        error = InvalidRequestError(
+            f"{_quoted('the folder', self.journals + folder)} contains keys that belong to no journal directly below "
+            f"{self.journals!r:.80}. If journals lie one folder deeper, name that folder as their prefix. "
+            "The name of a journal must not contain a slash. If a counter was deleted, restore it"
+        )
+        return JournalProblem(folder, "invalid", str(error), error)
+
+
+class _Status:
+    """A journal's counter, and what a group has stored about it, as they were read or written."""
+
+    def __init__(self, group: _Group, name: str, counter: Optional[Item], position: Optional[Item], problem: Optional[Item]) -> None:
+        self.counter, self.stored_position, self.stored_problem = counter, position, problem  # the problem may be of an earlier position
+        self.last = self.handled = 0  # the numbers of the counter and of the position
+        self.position: Optional[Position] = None
+        self.problem: Optional[JournalProblem] = None
+        self.restarted = False  # the counter has been seen below the position
+        self.folder_stored = False  # _FOLDER has existed after these were read
+        self.unstored = False  # problem is such a counter, or an absent one, and no worker has stored that yet
+        try:
+            self.last = _Journal(group.client, "consume", group.journals + name, None).count(counter)
+            if position:
+                self._decode(name, group.positions + name, position)
+        except InvalidRequestError as e:
+            self.problem = JournalProblem(name, "invalid", str(e), e)
+            return
+        self.note_counter(name, self.last, counter is not None)
+
+    def note_counter(self, name: str, counter: int, exists: bool) -> None:
+        """Stops the journal if a counter is below the position. An absent one may still be restored with all its entries."""
+        known = self.problem
+        if counter < self.handled and (not known or known.kind == "failing" or known.stopped and exists and not self.restarted):
+            how = f"the counter is at {counter}, below the position {self.position}: a restore or a writer has reset it"
+            error = JournalChangedError(how)
+            error.position = self.position or Position.START
+            self.problem = JournalProblem(name, "changed", how, error)
+            self.restarted = exists
+            self.unstored = True
+
+    def _decode(self, name: str, key: str, position: Item) -> None:
+        try:
+            self.position = Position.parse(position.value)
+        except InvalidRequestError as e:
+            raise InvalidRequestError(f"{_quoted('the key', key)} has an invalid {e}") from None
+        self.handled = self.position.number
+        with contextlib.suppress(ValueError, LookupError, TypeError):
+            if self.stored_problem and (stored := self.stored_problem.json())["position"] == position.text:
+                self.problem, self.restarted = JournalProblem(name, stored["kind"], stored["reason"]), bool(stored.get("restarted"))
+
+    def is_journal(self) -> bool:
+        """Whether the name is that of a journal, or was one when the group stored its position."""
+        return not self.problem or self.problem.kind != "invalid" or self.stored_position is not None
+
+
+# -------------------------------------------------------------------------------------------------------------------------- _group_queue.py
+# The queue of the journals that a worker of a consumer group must look at.
+
+
+_MAX_DUE = 100_000  # journals in a worker's queue; further ones wait for a scan, which waits for room
+_SHARED, _SHARED_TIME = 100, 0.1  # a transaction takes no further entry after so many entries, reads and writes, or seconds
+_LEAST_SHARING, _MOST_SHARING = 4, 64  # while at least so many journals wait, up to so many share their reads
+_SHORT_BACKLOG = 3  # the most entries of a journal that a shared read gets; a longer backlog is worth a listing
+_SHARED_READ = 2.0  # limits each step of a shared read, so that an unavailable partition delays others little, and the use of its result
+
+# What becomes of a journal after its turn: it rests until it changes, is ignored because it is none, rests until an operator comes, goes to
+# the end of the queue, or pauses. If it has advanced before its failure, it has failed anew, and gets the shortest pause.
+_TurnResult = Literal["done", "ignored", "stopped", "more", "failed", "failed anew"]
+
+# The phases of a report, ordered by how much is unknown in them. api/group.go explains them.
+_PHASES = _CURRENT, _CATCHING_UP, _SCANNING = "", "catching_up", "scanning"
+
+
+@dataclass
+class _ScanRequest:
+    since: float = math.inf  # what the scan finds has waited at least since then; infinite if there is no request
+    takeover: bool = False  # it may have waited much longer: the worker has gained journals, or its watch has missed events
+
+
+class _Due:
+    """A journal that is waiting, running or paused. The mutex of its queue guards it, except for what only its turn uses."""
+
+    def __init__(self, name: str, single: bool) -> None:
+        self.name = name
+        self.at: Optional[float] = None  # when its next turn is due; None while one runs
+        self.pause = 0.0  # the bound of its last pause; 0 unless its last turn has failed
+        self.woken = False  # it has become due again since the reads for its turn began
+        self.read: Optional[_SharedRead] = None  # for its next turn
+        self.retrying = False  # its turn holds one of the slots for retries
+        self.resumed: Optional[threading.Event] = None  # is set when an operator resumes it; None unless its turn is slow
+
+        # The values and versions of its counter in the watch: the last one, and the last one that was not above its predecessor.
+        self.counter: Optional[Position] = None
+        self.low_counter: Optional[Position] = None
+
+        # Only health depends on these. After a takeover it is scanning until a turn has looked at it, and then catching up.
+        self.seen: List[Tuple[int, float]] = []  # ascending: the entries up to each number have waited since its time
+        self.tracked = time.monotonic()  # since when the worker has owned it and noted its entries; infinite if it has forgotten them
+        self.lost = False  # another worker owns it now
+        self.failing = False  # a problem was reported since it last advanced
+        self.phase, self.inherited = _CURRENT, 0  # inherited is the last entry from before the takeover
+
+        # Only its turn uses these. After a start, a takeover or a failure, share is 1, and then doubles. So each attempt brings the
+        # position nearer to an entry that fails, hangs, or kills its worker.
+        self.page = _ROUND_ENTRIES  # items of its next listing
+        self.share = 1 if single else _SHARED  # the most entries of its next transaction
+        self.unreadable = math.inf  # since when its reads fail
+
+    def saw(self, number: int, since: float) -> None:
+        """Notes the entries up to a number. The notes are at least a second apart, and further in a long backlog, so that they stay few."""
+        if self.seen and number <= self.seen[-1][0]:
+            return
+        if self.seen and since - self.seen[-1][1] < max(1.0, (since - self.seen[0][1]) / 16):
+            since = self.seen.pop()[1]
+        self.seen.append((number, since))
+
+
+class _DueJournals:
+    """The journals that a worker must look at. It hands them out in the order in which they became due, and none twice at a time.
+
+    A failure may take as long as a timeout. So retries get at most half of the turns that run at a time, and other journals pass them.
+    Up to spare turns with a slow call do not count towards concurrency.
+    """
+
+    def __init__(self, concurrency: int, spare: int) -> None:
+        self.concurrency, self.spare = concurrency, spare
+        mutex = threading.RLock()  # guards all that follows
+        self._changed, self._room = threading.Condition(mutex), threading.Condition(mutex)
+        self._journals: Dict[str, _Due] = {}
+        self._waiting: Deque[_Due] = collections.deque()  # without failures
+        self._retries: List[Tuple[float, str]] = []  # a heap of the others that do not run, and of outdated items
+        self._retry_slots = max(concurrency // 2, 1)  # how many more retries may run
+        self._running = self.slow = 0  # turns, and those of them with a call that has run for _STALL
+        self._in_phase: Counter[str] = collections.Counter()  # counts the journals, except those that are current
+        self.stopped: Set[str] = set()  # the journals and folders that need an operator
+        self._closed = False
+
+    def add(self, name: str, number: int, scan: Optional[_ScanRequest] = None) -> bool:
+        """Makes a journal due that has entries up to a number. If there is no room, a scan waits, and others get False."""
+        with self._changed:
+            while name not in self._journals and len(self._waiting) >= _MAX_DUE and not self._closed:
+                if not scan:
+                    return False
+                self._room.wait()
+            if journal := self._journals.get(name):
+                journal.woken = True
+            else:
+                journal = self._journals[name] = _Due(name, bool(scan and scan.takeover))
+                self._push(name, 0.0)
+            if scan and scan.takeover and journal.tracked >= scan.since:
+                journal.inherited = number
+                self._set_phase(journal, _SCANNING)
+            journal.saw(number, min(scan.since if scan else math.inf, time.monotonic()))
+            return True
+
+    def add_counter(self, name: str, counter: Position) -> bool:
+        """Is add for a put of the counter."""
+        with self._changed:
+            if not self.add(name, counter.number):
+                return False
+            journal = self._journals[name]
+            if not journal.counter or counter.number <= journal.counter.number:
+                journal.low_counter = counter
+            journal.counter = counter
+            return True
+
+    def _push(self, name: str, pause: float) -> None:
+        journal = self._journals[name]
+        journal.at = time.monotonic() + pause
+        if journal.pause:
+            heapq.heappush(self._retries, (journal.at, name))
+        else:
+            self._waiting.append(journal)
+        self._offer()
+
+    def _next(self) -> Optional[_Due]:
+        """The journal whose turn is next, even if its pause has not ended."""
+        while self._retries and getattr(self._journals.get(self._retries[0][1]), "at", None) != self._retries[0][0]:
+            heapq.heappop(self._retries)
+        first = self._waiting[0] if self._waiting else None
+        if self._retries and self._retry_slots and (not first or self._retries[0][0] < (first.at or 0.0)):
+            return self._journals[self._retries[0][1]]
+        return first
+
+    def _has_slot(self) -> bool:
+        return self._running - min(self.slow, self.spare) < self.concurrency
+
+    def _offer(self) -> None:
+        if self._has_slot() and (self._waiting or self._retries):
+            self._changed.notify()
+
+    def any_due(self) -> bool:
+        with self._changed:
+            journal = self._next()
+            return journal is not None and (journal.at or 0.0) <= time.monotonic()
+
+    def take(self) -> Optional[Tuple[_Due, Optional[_SharedRead]]]:
+        """Waits for the next journal; None once the queue is closed. Call finish after its turn, which reads alone if it gets no read."""
+        with self._changed:
+            while not self._closed:
+                journal = self._next() if self._has_slot() else None
+                left = (journal.at or 0.0) - time.monotonic() if journal else None
+                if journal and left is not None and left <= 0:
+                    return journal, self._begin(journal)
+                self._changed.wait(left)
+            return None
+
+    def _begin(self, journal: _Due) -> Optional[_SharedRead]:
+        if journal.pause:
+            heapq.heappop(self._retries)
+            journal.retrying = True
+            self._retry_slots -= 1
+        else:
+            if not journal.read and len(self._waiting) >= _LEAST_SHARING:
+                _SharedRead(itertools.islice(self._waiting, _MOST_SHARING))
+            self._waiting.popleft()
+            self._room.notify()
+        read, journal.read = journal.read, None
+        journal.at = None
+        journal.woken = journal.woken and read is not None
+        self._running += 1
+        self._offer()  # another thread must now take the next one, or wait for the end of its pause
+        return read
+
+    def mark_slow(self, journal: _Due) -> threading.Event:
+        """Notes that a call of a running turn has run for _STALL. Returns journal.resumed."""
+        with self._changed:
+            if not journal.resumed:
+                journal.resumed = threading.Event()
+                self.slow += 1
+            self._end_retry(journal)
+            self._looked_at(journal)
+            self._offer()
+            return journal.resumed
+
+    def _end_retry(self, journal: _Due) -> None:
+        self._retry_slots += journal.retrying
+        journal.retrying = False
+
+    def abandon(self, journal: _Due) -> None:
+        """Lets a journal have further turns, although a slow one that cannot commit still runs."""
+        with self._changed:
+            successor = self._journals[journal.name] = _Due(journal.name, True)
+            successor.seen, successor.inherited = journal.seen, journal.inherited
+            self._set_phase(successor, journal.phase)
+            self._forget(journal)
+            self._push(journal.name, 0.0)
+
+    def finish(self, journal: _Due, result: _TurnResult) -> None:
+        with self._changed:
+            self._running -= 1
+            self.slow -= journal.resumed is not None
+            journal.resumed = None
+            self._end_retry(journal)
+            if self._journals.get(journal.name) is journal:
+                self._note(journal, result)
+                self._schedule(journal, result)
+            self._offer()
+
+    def _schedule(self, journal: _Due, result: _TurnResult) -> None:
+        last_pause, journal.pause = journal.pause, 0.0
+        if result in ("failed", "failed anew"):
+            journal.pause = min(2 * last_pause, 60.0) if result == "failed" and last_pause else 0.2
+            self._push(journal.name, random.uniform(0.5, 1) * journal.pause)
+        elif result == "more" or journal.woken:
+            self._push(journal.name, 0.0)
+        else:
+            del self._journals[journal.name]
+
+    def resume(self, name: str) -> None:
+        """Ends the pause of a journal, or tells its slow turn that the position may have moved."""
+        with self._changed:
+            journal = self._journals.get(name)
+            if journal and journal.resumed:
+                journal.resumed.set()
+            elif journal and journal.pause and journal.at is not None:
+                self._push(name, 0.0)
+
+    def close(self) -> None:
+        with self._changed:
+            self._closed = True
+            self._changed.notify_all()
+            self._room.notify_all()
+
+    # The figures for health
+
+    def advanced(self, journal: _Due, position: int, counter: int) -> None:
+        """Notes that the entries of a running journal are handled up to a position, and that those up to its counter exist."""
+        with self._changed:
+            journal.saw(counter, time.monotonic())
+            journal.seen = [seen for seen in journal.seen if seen[0] > position]
+            if journal.phase == _CATCHING_UP and position >= journal.inherited:
+                self._set_phase(journal, _CURRENT)
+
+    def _note(self, journal: _Due, result: _TurnResult) -> None:
+        if result == "failed" and not journal.failing:  # its reads have failed, so nothing new is known
+            return
+        self._looked_at(journal)
+        self.stopped.discard(journal.name)
+        if result == "stopped":
+            self.stopped.add(journal.name)
+        journal.failing = journal.failing and result != "done"
+        if result in ("stopped", "ignored") or result == "done" and not journal.woken:  # otherwise the next turn finds out what is left
+            self._forget(journal)
+
+    def _looked_at(self, journal: _Due) -> None:
+        if journal.phase == _SCANNING:
+            self._set_phase(journal, _CATCHING_UP)
+
+    def _forget(self, journal: _Due) -> None:
+        journal.seen = []
+        journal.tracked = math.inf
+        journal.failing = False
+        self._set_phase(journal, _CURRENT)
+
+    def _set_phase(self, journal: _Due, phase: str) -> None:
+        self._in_phase[journal.phase] -= 1
+        self._in_phase[phase] += 1
+        journal.phase = phase
+
+    def retain(self, owns: Callable[[str], bool]) -> None:
+        """Takes the journals that other workers have gained out of the figures."""
+        with self._changed:
+            self.stopped = set(filter(owns, self.stopped))
+            for name, journal in self._journals.items():
+                journal.lost = not owns(name)
+                if journal.lost and journal.phase != _CURRENT:
+                    self._forget(journal)
+
+    def phase(self) -> str:
+        with self._changed:
+            return next((phase for phase in (_SCANNING, _CATCHING_UP) if self._in_phase[phase]), _CURRENT)
+
+    def figures(self) -> Tuple[float, int, int]:
+        """Since when the oldest entry waits, and how many journals fail and have stopped."""
+        with self._changed:
+            own = [journal for journal in self._journals.values() if not journal.lost]
+            oldest = min((journal.seen[0][1] for journal in own if journal.seen), default=math.inf)
+            return oldest, sum(journal.failing for journal in own), len(self.stopped)
+
+
+class _SharedRead:
+    """Reads what the next turns of several journals begin with, by two requests. The first of these turns runs it, and the others wait.
+
+    It covers only the usual cases. For anything else, and after any error, a turn reads alone.
+    """
+
+    def __init__(self, waiting: Iterable[_Due]) -> None:
+        """Gives itself to journals. The mutex of their queue is held."""
+        self._names: List[str] = []
+        self._lock = threading.Lock()  # is held while it reads
+        self._statuses: Dict[str, _Status] = {}
+        self._entries: Dict[str, List[Entry]] = {}  # of the journals that need no listing
+        self._ended: Optional[float] = None
+        for journal in waiting:
+            if not journal.read and not journal.name.endswith("/"):
+                journal.read, journal.woken = self, False
+                self._names.append(journal.name)
+
+    def start_of(self, group: _Group, name: str) -> Tuple[Optional[_Status], Optional[List[Entry]]]:
+        """What it has found of a journal. It soon counts as unknown, so that handle seldom gets an entry that somebody has passed."""
+        with self._lock:
+            if self._ended is None:
+                self._read_statuses(group)
+                self._read_entries(group)
+                self._ended = time.monotonic()
+        if time.monotonic() > self._ended + _SHARED_READ:
+            return None, None
+        return self._statuses.pop(name, None), self._entries.pop(name, None)
+
+    def _read_statuses(self, group: _Group) -> None:
+        results = group.client._get_each([key for name in self._names for key in group.keys(name)], _SHARED_READ, batched=True)
+        for i, name in enumerate(self._names):
+            with contextlib.suppress(Error):
+                status = _Status(group, name, *_all(results[3 * i : 3 * i + 3]))
+                if not status.unstored:
+                    self._statuses[name] = status
+
+    def _read_entries(self, group: _Group) -> None:
+        """Gets the entries from the position to the counter, if they are few. If one is missing or was replaced, a listing must decide."""
+        numbers = {
+            name: range(max(status.handled, 1), status.last + 1) for name, status in self._statuses.items()
+            if not status.problem and status.last and status.last - status.handled <= _SHORT_BACKLOG
+        }
+        keys = [_entry_key(_bytes(group.journals + name, "key"), number) for name in numbers for number in numbers[name]]
+        results = iter(group.client._get_each([group.positions + _FOLDER, *keys], _SHARED_READ, batched=True))
+        folder = next(results)
+        for status in self._statuses.values():
+            status.folder_stored = isinstance(folder, Item)
+        for name in numbers:
+            found, at = {number: next(results) for number in numbers[name]}, self._statuses[name].position or Position.START
+            handled = found.pop(at.number, None)
+            entries = [Entry(Position(number, item.version), item.value) for number, item in found.items() if isinstance(item, Item)]
+            if len(entries) == len(found) and not isinstance(handled, Error) and (not handled or at.version in (0, handled.version)):
+                self._entries[name] = entries
+
+
+# --------------------------------------------------------------------------------------------------------------------------- _group_turn.py
+# One turn of a worker at one journal: it reads entries, calls handle, and commits.
+
+
+_JOURNAL_TURN = 0.25  # how long a worker stays with one journal while others wait
+_STALL = 30.0  # how long a call of handle may run, or reads may fail, until a worker reports that
+
+
+class _JournalTurn:
+    """Handles at most one page of a journal. It begins with what the cluster has stored, so a worker remembers no position."""
+
+    _status: _Status
+    _at: Position  # what the next entry follows; 0.0 until the first entry that is left is known
+    # Without a position, nothing else would show that the journal was deleted meanwhile. So each write then requires that this key, an
+    # entry or the counter, still has this version.
+    _witness: Tuple[str, int]
+
+    def __init__(self, worker: _Worker, due: _Due) -> None:
+        self._worker, self._due, self._name = worker, due, due.name
+        self._key, self._position_key, self._problem_key = worker.group.keys(due.name)
+        self._tried = 0  # for how many entries the last run of a transaction has called handle
+        self._abandoned = False  # it must commit nothing more
+
+        self._lock = threading.Lock()  # guards _call and _reporter
+        self._call: Optional[Tuple[int, float]] = None  # the entry's number and the start, while handle runs
+        self._reporter: Optional[threading.Thread] = None  # of a slow call. Until that returns, the other attributes are this thread's
+
+    def run(self, read: Optional[_SharedRead]) -> _TurnResult:
+        group, storable = self._worker.group, False
+        try:
+            if self._name.endswith("/"):
+                return self._rest(*group.examine_folder(self._name))
+            status, entries = read.start_of(group, self._name) if read else (None, None)
+            self._status = status = status or group.status(self._name)
+            self._at = status.position or (Position(0, 0) if self._worker.from_first_left and entries is None else Position.START)
+            self._witness = self._key, _version(status.counter)
+            if (low := self._due.low_counter) and status.position and 0 < status.position.version < low.version:
+                status.note_counter(self._name, low.number, True)  # appends may have passed the position since
+            if not status.counter and not status.stored_position:  # its entries are no journal, as in the middle of a delete by prefix
+                return "ignored"
+            if status.problem and status.unstored:
+                return self._fail(status.problem, restarted=status.restarted)
+            if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
+                return self._rest(status.problem, status.is_journal())
+            if not status.position and not status.folder_stored and not group.check_folder():  # its position may have been deleted too
+                self._worker.note_folder_gone()
+                return "ignored"
+            self._worker.due.advanced(self._due, status.handled, status.last)
+            storable, more = status.position is not None and status.last > status.handled, False
+            if entries is None:
+                entries, more = self._list()
+            if not entries and self._at.number > status.handled:
+                return self._begin_at_the_end()
+        except (TrimmedError, JournalChangedError) as e:
+            return self._stop(e)
+        except InvalidRequestError as e:
+            return self._rest(JournalProblem(self._name, "invalid", str(e), e), True)
+        except _PASSING as e:
+            self._due.unreadable = min(self._due.unreadable, time.monotonic())
+            if time.monotonic() < self._due.unreadable + _STALL:
+                raise
+            problem = self._problem("failing", str(e), e)
+            return self._fail(problem) if storable else self._report_failing(problem)  # only a commit deletes a stored problem
+        self._due.unreadable = math.inf
+        return self._handle(entries, more)
+
+    def _list(self) -> Tuple[List[Entry], bool]:
+        """Returns a page of entries, and whether more may follow."""
+        follower = Follower(self._worker.client, self._key, self._at, None, self._due.page)
+        self._at = follower._at() or self._at
+        return follower._page(), follower._behind
+
+    def _rest(self, problem: Optional[JournalProblem], needs_operator: bool) -> _TurnResult:
+        """Reports a journal or folder in which there is nothing to do for a worker."""
+        if problem:
+            self._worker.report(problem, once=True)
+        if problem and not needs_operator and not self._name.endswith("/"):  # the key is no counter, but it may have been one
+            self._worker.wake(self._name + "/", 0)
+        return "stopped" if needs_operator else "ignored"
+
+    def _begin_at_the_end(self) -> _TurnResult:
+        """Stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed."""
+        with contextlib.suppress(ConditionFailedError):
+            self._if_unmoved(self._worker.client.txn()).put(self._position_key, f"{self._status.last}.0").commit()
+        return "more"
+
+    def _handle(self, entries: List[Entry], more: bool) -> _TurnResult:
+        """Commits entries. It sizes the next page by this one, so that a slow handle does not read the same entries again and again."""
+        worker, due, began, handled = self._worker, self._due, time.monotonic(), 0
+        if self._status.stored_problem:
+            due.share = 1
+        if entries:
+            self._take_witness(entries[-1].position)  # the first ones may be about to expire
+        try:
+            while handled < len(entries) and not worker.ended.is_set():
+                try:
+                    self._commit(entries[handled : handled + due.share])
+                except Exception as e:
+                    if self._abandoned or self._has_moved(e):
+                        return "more"
+                    if self._tried <= 1:
+                        result = self._fail(self._problem("failing", f"entry {entries[handled].number}: {type(e).__name__}: {e}", e))
+                        return "failed anew" if result == "failed" and handled else result
+                    due.share = 1
+                    continue  # the turn must not end here, or each turn could end before a single entry is tried
+                handled += self._tried
+                worker.due.advanced(due, self._at.number, self._status.last)
+                must_yield = due.resumed or time.monotonic() >= began + _JOURNAL_TURN and worker.due.any_due()
+                if handled < len(entries) and (must_yield or not worker.owns(self._name)):
+                    return "more"
+            return "more" if more else "done"
+        finally:
+            due.page = min(handled + 2 if handled < len(entries) else 2 * due.page, _ROUND_ENTRIES)
+
+    def _commit(self, entries: List[Entry]) -> None:
+        """Calls handle for the first entries, in one transaction with the new position."""
+        due = self._due
+        self._tried = runs = 0
+
+        def transaction(tx: Tx) -> Tx:
+            nonlocal runs
+            runs += 1
+            if self._abandoned:
+                raise TimeoutError("the worker has given up this call")
+            tx._deadline = math.inf  # each request has its own time limit, however long handle takes
+            self._call_first(tx, entries[: max(self._tried // 2, 1)] if runs > 1 else entries)  # a shorter run meets fewer writes
+            if any(op.key == _bytes(self._position_key, "key") for op in tx._then):
+                raise ValueError(f"handle writes {self._position_key!r:.80}, which is the group's position: give the positions a folder of their own")
+            if self._status.stored_problem:
+                tx.delete(self._problem_key)
+            return self._if_unmoved(tx).put(self._position_key, str(entries[self._tried - 1].position))
+
+        result = _within(None, lambda: self._worker.client.run_transaction(transaction, timeout=self._worker.timeout))._result
+        self._at = entries[self._tried - 1].position
+        self._status.stored_position = result.get(-1) if result else None
+        self._status.stored_problem = None
+        due.failing = False
+        due.share = self._tried if runs > 1 else min(2 * due.share, _SHARED)
+
+    def _call_first(self, tx: Tx, entries: List[Entry]) -> None:
+        """Calls handle for as many of the first entries as one transaction takes."""
+        until = time.monotonic() + _SHARED_TIME
+        for self._tried, entry in enumerate(entries, 1):
+            result = self._call_handle(tx, entry)
+            if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):  # its body has not run
+                raise TypeError("handle is asynchronous or a generator: pass a plain function")
+            # Nodes evaluate conditions before all writes, so those of this entry would not see the writes of the earlier ones.
+            if self._tried > 1 and (tx._if or tx._refused_read):
+                raise ValueError("the entries cannot share a transaction")
+            if tx._if or len(tx._then) + len(tx._read) >= _SHARED or time.monotonic() >= until or self._worker.ended.is_set():
+                break
+
+    def _call_handle(self, tx: Tx, entry: Entry) -> object:
+        began, limit = time.monotonic(), self._worker.timeout
+        self._call = entry.number, began
+        try:
+            result = self._worker.handle(tx, GroupEntry(entry.position, entry.value, self._key, self._name))
+        finally:
+            with self._lock:
+                reporter, self._reporter = self._reporter, None
+                self._call = None
+            if reporter:
+                self._worker.due.mark_slow(self._due).set()
+                reporter.join()
+        if self._abandoned:
+            raise TimeoutError("the worker has given up this call")
+        if limit is not None and (took := time.monotonic() - began) > limit:
+            raise TimeoutError(f"handle has run for {took:.1f} s, but consume has timeout={limit:g}")
+        return result
+
+    def _take_witness(self, entry: Position) -> None:
+        self._witness = _text(_entry_key(_bytes(self._key, "key"), entry.number)), entry.version
+
+    def _conditions(self) -> List[Tuple[str, int]]:
+        """The keys and versions that every write requires. The text of a position would not do: it can recur after a delete or a restore."""
+        position = self._status.stored_position
+        return [(self._position_key, position.version)] if position else [(self._position_key, 0), self._witness]
+
+    def _if_unmoved(self, txn: Ops) -> Ops:
+        for key, version in self._conditions():
+            txn.if_version(key, version)
+        return txn
+
+    def _has_moved(self, error: Exception) -> bool:
+        """Whether a write has failed because another worker or an operator has moved the position, or has deleted the journal."""
+        failed = error.failed if isinstance(error, ConditionFailedError) else ()
+        return any(f.section == "if" and f.key == key and f.version != version for f in failed for key, version in self._conditions())
+
+    # Problems
+
+    def _problem(self, kind: str, reason: str, error: Optional[Exception]) -> JournalProblem:
+        return JournalProblem(self._name, kind, reason.partition("\n")[0][:1024], error)
+
+    def _stop(self, error: Union[TrimmedError, JournalChangedError]) -> _TurnResult:
+        if isinstance(error, JournalChangedError):
+            return self._fail(self._problem("changed", error._reason, error), restarted=error._restarted)
+        if error._left:  # appends would change the counter faster than a problem can be stored
+            self._take_witness(error._left)
+        return self._fail(self._problem("trimmed", error._reason, error))
+
+    def _fail(self, problem: JournalProblem, **details: int) -> _TurnResult:
+        """Stores and reports why the journal does not advance.
+
+        Nothing is wrong if the position has moved meanwhile: an entry may be trimmed as soon as another worker has handled it.
+        """
+        if self._worker.ended.is_set():
+            return "failed"
+        try:
+            self._store(problem, details)
+        except ConditionFailedError:
+            return "more"
+        except Error:  # the next turn stores it
+            return self._report_failing(problem)
+        if not problem.stopped:
+            return self._report_failing(problem)
+        self._worker.report(problem)
+        return "stopped"
+
+    def _report_failing(self, problem: JournalProblem) -> _TurnResult:
+        self._due.failing = True
+        self._worker.report(problem)
+        return "failed"
+
+    def _store(self, problem: JournalProblem, details: Mapping[str, int]) -> None:
+        """Writes a problem together with its position. It replaces no problem that this turn has not seen."""
+        status = self._status
+        txn = self._if_unmoved(self._worker.client.txn()).if_version(self._problem_key, _version(status.stored_problem))
+        position = status.stored_position
+        if position and position.value == b"0.0":
+            position = None
+        if not position:  # from now on, the failed entry must not be trimmed in silence
+            txn.put(self._position_key, str(self._at))
+        fields = {"kind": problem.kind, "position": position.text if position else str(self._at), "reason": problem.reason}
+        text = json.dumps({**fields, **{name: value for name, value in details.items() if value}})
+        result = txn.put(self._problem_key, text, content_type="application/json").commit()
+        status.stored_position = position or result.get(0)
+        status.stored_problem = result.get(-1)
+
+    def notice_slow_call(self) -> None:
+        with self._lock:
+            if self._call and not self._reporter and time.monotonic() >= self._call[1] + _STALL:
+                self._reporter = self._worker.spawn(functools.partial(self._report_slow_call, *self._call))
+
+    def _report_slow_call(self, number: int, began: float) -> None:
+        """Stores and reports a problem after each _STALL, until the call has returned.
+
+        If the position has moved, the call cannot commit any more, and its journal goes on without it.
+        """
+        worker, queue = self._worker, self._worker.due
+        woken = queue.mark_slow(self._due)
+        worker.add_turn_threads()
+        woken.clear()
+        while self._call and not worker.ended.is_set():
+            reason = f"entry {number}: handle has run for {time.monotonic() - began:.0f} s"
+            if full := queue.slow >= queue.concurrency + queue.spare:
+                reason += ". The worker is at its concurrency with such calls, so all its other journals wait"
+            problem = self._problem("failing", reason, None)
+            try:
+                if not self._abandoned:
+                    self._store(problem, {"entry": number if number > self._at.number + 1 else 0})
+            except Error as e:
+                if self._has_moved(e):
+                    self._abandoned = True
+                    queue.abandon(self._due)
+            if not self._abandoned:
+                self._report_failing(problem)
+            elif full:
+                worker.report(problem)
+            woken.wait(_STALL)
+            woken.clear()
+            queue.mark_slow(self._due)
+
+    def give_up(self, patience: float) -> bool:
+        """Keeps a call from committing if it has run for so long, and returns whether it has."""
+        with self._lock:
+            self._abandoned = self._abandoned or bool(self._call and time.monotonic() >= self._call[1] + patience)
+            return self._abandoned
+
+
+# ------------------------------------------------------------------------------------------------------------------------- _group_worker.py
+# A worker of a consumer group: its membership, its reports, and how it finds journals with new entries.
+
+
+_SCAN = 600.0  # the longest time for which a worker of a consumer group relies on its watch
+_SPARE = 64  # turns with such a call that do not count towards the default concurrency
+_REPORT = 3.0  # the longest time between two reports of a monitored group
+
+
+def _score(worker: str, name: str) -> bytes:
+    """Is highest for the worker that owns a journal (rendezvous hashing). The Go SDK computes the same."""
+    return hashlib.sha256(_bytes(f"{worker}/{name}", "name")).digest()
+
+
+class _Pacer:
+    """Makes a write due at each interval, and when the view or the phase changes. So a deploy raises no warning."""
+
+    def __init__(self, interval: float) -> None:
+        self._interval, self._last, self._said = interval, -math.inf, ""
+
+    def due(self, says: str) -> bool:
+        if says == self._said and time.monotonic() < self._last + self._interval - _GLANCE:
+            return False
+        self._last, self._said = time.monotonic(), says
+        return True
+
+
+class _Worker:
+    """One call of Client.consume. Its correctness rests on counters and positions alone.
+
+    Watches, members and the queue only decide when it looks at which journal. It always counts itself as a member, even if its key has
+    expired: two workers at one journal cost only time.
+    """
+
+    due: _DueJournals  # set by run
+
+    def __init__(
+        self, client: Client, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
+        on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, timeout: Optional[Seconds],
+    ) -> None:
+        self.journals, self.positions = _folder("journals", journals), _folder("positions", positions)
+        self.op = _quoted("consume", journals)
+        if self.journals.startswith(self.positions) or self.positions.startswith(self.journals):
+            raise InvalidRequestError(
+                f'{self.op}: it overlaps the positions {positions!r:.80}: keep them in separate folders, such as "ledger/" and "points/at/"'
+            )
+        self._on_problem = on_problem or self._log
+        if not callable(handle) or not callable(self._on_problem):
+            raise TypeError(f"{self.op}: handle and on_problem must be functions")
+        self.client, self.handle, self.from_first_left = client, handle, from_first_left
+        self.timeout = None if timeout is None else _seconds(timeout)
+        self.group = _Group(client, self.journals, self.positions)
+        self.ended = threading.Event()
+        self._id = uuid.uuid4().hex
+        self._max_lag = 0.0
+        self._refused = False  # the cluster has refused a report
+        self._scan_due = threading.Event()
+        self._folder_gone = threading.Event()
+        self._scan_advanced = 0.0  # when the scan that runs has begun, has found a name, or was reported as failing
+        self._watches: Dict[str, Watch] = {}  # by prefix, those that run
+        self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
+        self._errors: List[BaseException] = []  # that have ended threads
+        self._reporting = threading.Lock()  # guards _reported, and orders the calls of _on_problem
+        self._reported: Set[Tuple[str, str]] = set()  # names and kinds, since the last scan began
+
+        # A change of the members and its request for a scan are one step, so no figures claim to cover journals that were not scanned.
+        self._state = threading.RLock()  # guards what follows
+        self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
+        self._view = ""  # names the members; workers agree on it if they divide the journals alike
+        self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
+        self._without_folder = math.inf  # since when a journal waits for _FOLDER
+
+    def run(self, due: _DueJournals, ttl: float, max_lag: float, stop: threading.Event) -> None:
+        """Joins the group, starts the threads, and stays a member until it must stop."""
+        self.due, self._max_lag = due, max_lag
+        interval = min(ttl / 3, _REPORT) if max_lag else ttl / 3
+        key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
+
+        def announce(timeout: Optional[float] = None) -> None:
+            figures = json.dumps({"name": self.client._name, **self._figures()}).encode()
+            headers = {"Content-Type": "application/json" + _HOLDER + self._id}  # so it never waits for admission
+            request = _Request(self.op, "PUT", f"{key}?ttl={_ttl(ttl)}", figures, headers, write=True)  # a second copy is harmless
+            self.client._send(request, timeout)
+
+        self.client._workers.add(self)
+        joined = False
+        try:
+            joined = self._check_folder(stop)
+            if joined and self._outlast(announce, stop):
+                self._start_threads(interval)
+                self._stay_member(lambda: announce(max(ttl, _SILENCE)), _Pacer(interval), stop)
+        finally:
+            self._end()
+            with contextlib.suppress(Error):  # then the key expires
+                if joined:
+                    self.client._send(_Request(self.op, "DELETE", key, write=True), _PARTING)
+        if self._errors:
+            raise self._errors[0]
+
+    def _check_folder(self, stop: threading.Event) -> bool:
+        """Raises if the group consumes another folder. Its first request is retried only after a 429, so a wrong address fails."""
+        while True:
+            try:
+                return self.group.check_folder() or self._outlast(self.group.claim_folder, stop, scans=True)
+            except UnavailableError as e:
+                if e.code != "too_many_requests":
+                    raise
+                if self._pause_after(e, stop):
+                    return False
+
+    def _outlast(self, step: Callable[[], None], stop: threading.Event, scans: bool = False) -> bool:
+        """Runs step again after each error that may pass. Returns False if the worker must stop first."""
+        if scans:
+            self._scan_advanced = time.monotonic()
+        while True:
+            try:
+                step()
+                return True
+            except _PASSING as e:
+                if (self._pause_scan if scans else self._pause_after)(e, stop):
+                    return False
+
+    def _pause_after(self, error: Exception, stop: threading.Event) -> bool:
+        """Returns whether the worker must stop."""
+        if stop.wait(1.0) or self.ended.is_set():
+            return True
+        logging.getLogger("ringkv").warning("%s: it tries again after this error: %s", self.op, error)
+        return False
+
+    def _start_threads(self, interval: float) -> None:
+        if self._max_lag:
+            self._send_report(self._figures())  # the first entry may kill the program. This report lowers no figure
+            self._repeat(functools.partial(self._report_for_group, _Pacer(interval)))
+        for loop in (self._watch_group, self._watch_journals, self._scan_when_due, self._recheck_stopped, self._time_calls):
+            self._repeat(loop)
+        self._repeat(self._scan_when_folder_returns)
+        self.add_turn_threads()
+
+    def add_turn_threads(self) -> None:
+        """Starts a thread for each turn that may run now."""
+        with self._state:
+            while len(self._turns) < self.due.concurrency + min(self.due.slow, self.due.spare) and not self.ended.is_set():
+                self._turns.setdefault(self._repeat(self._take_turn))
+
+    def _repeat(self, loop: Callable[[], None]) -> threading.Thread:
+        """Runs loop in a thread, again and again."""
+
+        def repeat() -> None:
+            while not self.ended.is_set():
+                self._outlast(loop, self.ended)
+
+        return self.spawn(repeat)
+
+    def spawn(self, task: Callable[[], None]) -> threading.Thread:
+        """Runs task in a thread. Its exception ends the worker."""
+
+        def guarded() -> None:
+            try:
+                task()
+            except BaseException as e:
+                self._errors.append(e)
+                self.ended.set()
+
+        thread = threading.Thread(target=_background(guarded), name="ringkv consume", daemon=True)
+        thread.start()
+        return thread
+
+    def _end(self) -> None:
+        """Stops all threads. It waits only for those that run handle, unless that hangs: the others change nothing."""
+        self.ended.set()
+        self.client._workers.discard(self)
+        self.due.close()
+        self._scan_due.set()
+        self._folder_gone.set()
+        for watch in list(self._watches.values()):
+            watch.close()
+        with self._state:
+            threads = list(self._turns)
+        for thread in threads:
+            while thread.is_alive() and not ((turn := self._turns[thread]) and turn.give_up(max(_STALL, self.timeout or 0.0))):
+                thread.join(_GLANCE)
+
+    # Members
+
+    def _stay_member(self, announce: Callable[[], None], pacer: _Pacer, stop: threading.Event) -> None:
+        """Renews this worker's key, unless a watch has no stream. The others would leave journals to one that notices no append."""
+        while not stop.wait(_GLANCE) and not self.ended.is_set():
+            if self._is_watching() and pacer.due("".join(self._phase())):
+                with contextlib.suppress(*_PASSING):
+                    announce()
+
+    def _is_watching(self) -> bool:
+        return sum(watch._stream is not None for watch in list(self._watches.values())) == 2
+
+    @contextlib.contextmanager
+    def _watch(self, prefix: str, initial: bool) -> Iterator[Iterator[Event]]:
+        """Yields the events of a watch, which ends with the worker. It logs that the watch has no stream."""
+        watch = self.client.watch(prefix, initial=initial)
+        if not initial:
+            self.request_scan(True)  # for the changes before the watch began
+        self._watches[prefix] = watch
+
+        def events() -> Iterator[Event]:
+            while not self.ended.is_set():
+                if event := watch.poll(_STALL):
+                    yield event
+                elif watch._stream is None and not self.ended.is_set():
+                    logging.getLogger("ringkv").warning("%s: it cannot watch %r, and leaves its journals to the others", self.op, prefix)
+
+        try:
+            yield events()
+        finally:
+            del self._watches[prefix]
+            watch._disconnect()  # close would keep the socket for as long as a traceback refers to the watch
+
+    def owns(self, name: str) -> bool:
+        """Whether the journal, or its folder, is this worker's. Before the other workers are known, none is."""
+        others, name = self._others, name.removesuffix("/")
+        return others is not None and all(_score(other, name) < _score(self._id, name) for other in others)
+
+    def _watch_group(self) -> None:
+        """Follows the workers of the group, and wakes the journals that an operator resumes."""
+        workers: Dict[str, Dict[str, Any]] = {}
+        with self._watch(self.positions + _LIVE, True) as events:
+            for event in events:
+                folder, _, name = event.key[len(self.positions) :].rpartition("/")
+                left = folder + "/" == _WORKERS and event.kind != "put"
+                if event.kind == "reset":
+                    workers.clear()
+                elif left:
+                    workers.pop(name, None)
+                elif folder + "/" == _WORKERS:
+                    workers[name] = self._decode_figures(event.value)
+                elif folder + "/" == _RESUMED and event.kind == "put":
+                    self.due.resume(name)
+                    self.wake(name, 0)
+                if event.cursor != _INITIAL:
+                    self._set_members(workers, event.kind == "ready", left and name != self._id)
+
+    def _set_members(self, workers: Dict[str, Dict[str, Any]], anew: bool, left: bool) -> None:
+        """If the workers are a new state, or if another one has left, this one may have gained journals."""
+        view = hashlib.sha256(b"/".join(sorted(_bytes(name, "name") for name in {self._id, *workers}))).hexdigest()[:16]
+        with self._state:
+            changed = view != self._view
+            self._view = view
+            if anew or left:
+                self.request_scan(True)
+            self._others = {name: figures for name, figures in workers.items() if name != self._id}
+        if changed:
+            self.due.retain(self.owns)
+
+    # Health
+
+    @staticmethod
+    def _decode_figures(value: Optional[bytes]) -> Dict[str, Any]:
+        """The figures in the key of a worker; none for one of release 0.7.0."""
+        try:
+            figures = json.loads(value or b"")
+            counts = {name: int(figures[name]) for name in ("lag_ms", "max_lag_ms", "failing", "stopped")}
+            return {**counts, "view": figures["view"], "phase": _PHASES[_PHASES.index(figures.get("phase", _CURRENT))]}
+        except (ValueError, LookupError, TypeError):
+            return {}
+
+    def _phase(self) -> Tuple[str, str]:
+        """The worker's view and phase. Unlike _figures, it does not walk the queue."""
+        with self._state:
+            scanning = not self._view or self.journals not in self._watches or self._requested.takeover or self._during.takeover
+            return self._view, _SCANNING if scanning else self.due.phase()
+
+    def _figures(self) -> Dict[str, Any]:
+        """The report for this worker's own journals."""
+        with self._state:
+            view, phase = self._phase()
+            oldest, failing, stopped = self.due.figures()
+            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._without_folder), 0.0)
+        counts = {"lag_ms": int(1000 * lag), "max_lag_ms": int(1000 * self._max_lag), "workers": 1, "failing": failing, "stopped": stopped}
+        return {**counts, "view": view, "phase": phase}
+
+    def _group_phase(self, view: str, phase: str) -> str:
+        """A worker with another view may have journals that its figures leave out, or may have died."""
+        others: List[str] = [other["phase"] if other["view"] == view else _SCANNING for other in (self._others or {}).values() if other]
+        return max([phase, *others], key=_PHASES.index)
+
+    def _report_for_group(self, pacer: _Pacer) -> None:
+        """Reports if that is due, and if this worker has the lowest id among those with a max_lag."""
+        self.ended.wait(_GLANCE)
+        view, phase = self._phase()
+        reports = not any(other.get("max_lag_ms") and name < self._id for name, other in (self._others or {}).items())
+        if not reports or not self._is_watching() or not pacer.due(view + self._group_phase(view, phase)):
+            return
+        with self._state:
+            report = self._figures()
+            report["phase"] = self._group_phase(report["view"], report["phase"])
+            for other in (self._others or {}).values():
+                report["lag_ms"] = max(report["lag_ms"], other.get("lag_ms", 0))
+                report["workers"] += 1
+                report["failing"] += other.get("failing", 0)
+                report["stopped"] += other.get("stopped", 0)
+        self._send_report(report)
+
+    def _send_report(self, figures: Dict[str, Any]) -> None:
+        """Ends no worker: older nodes know no reports, and health notices that they are missing."""
+        body = json.dumps({name: value for name, value in figures.items() if name != "view" and value != _CURRENT}).encode()
+        try:
+            self.client._send(_Request(self.op, "PUT", self.client._group_target(self.positions), body, write=True), _REPORT)
+        except Error as e:
+            if not isinstance(e, _PASSING) and not self._refused:
+                self._refused = True
+                logging.getLogger("ringkv").warning("the cluster takes no report of group %r, so health does not monitor it: %s", self.positions, e)
+
+    # Finding journals
+
+    def _watch_journals(self) -> None:
+        """Wakes the journals that change."""
+        woken = "", 0  # the name and the version of the last counter that has changed
+        with self._watch(self.journals, False) as events:
+            for event in events:
+                name, below, _ = event.key[len(self.journals) :].partition("/")
+                if not name and not below or below and (name, event.version) == woken and self.group.is_entry(event.key):
+                    continue  # its counter has woken the journal
+                if not below:
+                    woken = name, event.version
+                if self.owns(name):
+                    self._wake_for(name, bool(below), event)
+
+    def _wake_for(self, name: str, below: bool, event: Event) -> None:
+        journal = _bytes(self.journals + name, "key")
+        if not below:
+            is_number = event.value and re.fullmatch(rb"[0-9]{1,19}", event.value)
+            if not is_number or not self.due.add_counter(name, Position(int(event.value or 0), event.version)):
+                self.wake(name, 0)  # the turn reports a counter that is gone or no number
+        elif event.kind != "put":  # a trim matters only to a journal that is due anyway
+            return
+        elif name and (number := _entry_number(journal, _bytes(event.key, "key"))) and _has_tag(self.client._prefix + journal):
+            self.wake(name, number)
+        else:
+            self.report(self.group.no_journal(name + "/"), once=True)
+            if self.group.is_entry(event.key):
+                self.wake(name + "/", 0)
+
+    def wake(self, name: str, number: int) -> None:
+        if not self.due.add(name, number):
+            self.request_scan(False)
+
+    def _recheck_stopped(self) -> None:
+        """Notices repairs that no watch shows, such as the delete of a position."""
+        self.ended.wait(_POLL)
+        stopped = list(self.due.stopped)
+        for name in random.sample(stopped, min(len(stopped), _MOST_SHARING)):
+            self.due.add(name, 0)
+
+    def request_scan(self, takeover: bool) -> None:
+        with self._state:
+            takeover = takeover or self._requested.takeover
+            self._requested = _ScanRequest(min(self._requested.since, time.monotonic()), takeover)
+            self._scan_due.set()
+
+    def _scan_when_due(self) -> None:
+        """Scans on request, and periodically. A periodic scan takes at most a fiftieth of the time."""
+        interval = _SCAN
+        while not self.ended.is_set():
+            self._scan_due.wait(interval)
+            with self._state:
+                self._scan_due.clear()
+                if self.ended.is_set() or self._others is None:  # the first state of the group requests another scan
+                    continue
+                self._during, self._requested = self._requested, _ScanRequest()
+            began = time.monotonic()
+            self._outlast(self._scan, self.ended, scans=True)
+            interval = max(_SCAN, 50 * (time.monotonic() - began))
+            with self._state:
+                self._during = _ScanRequest()
+
+    def _scan(self) -> None:
+        """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
+        with self._reporting:
+            self._reported.clear()
+        self.group.check_folder()
+        journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
+        for name, counter, position, problem in self._listings():
+            if self.ended.is_set():
+                return
+            journals = [earlier for earlier in journals if name.startswith(earlier)]
+            if name.endswith("/"):
+                due = counter is not None and name[:-1] not in journals
+            elif counter or _has_tag(_full(self.client._prefix, self.journals + name)):
+                journals.append(name)
+                # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
+                ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
+                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)  # 0.8.0 also stores a mark there
+            else:  # another key of the group
+                continue
+            if due and self.owns(name):
+                self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
+
+    def note_folder_gone(self) -> None:
+        """Says that a journal without a position waits for _FOLDER. That counts as lag, so health warns."""
+        with self._state:
+            self._without_folder = min(self._without_folder, time.monotonic())
+            self._folder_gone.set()
+
+    def _scan_when_folder_returns(self) -> None:
+        """Requests the scan that finds the journals that have waited for _FOLDER."""
+        self._folder_gone.wait()
+        self._await_folder()
+        with self._state:
+            self._folder_gone.clear()
+            self._without_folder = math.inf
+            self.request_scan(False)
+
+    def _await_folder(self) -> None:
+        """Waits while _FOLDER is gone, and reports that."""
+        reported = -math.inf
+        while not self.ended.is_set() and not self.group.check_folder():
+            if time.monotonic() >= reported + _STALL:
+                reported = time.monotonic()
+                reason = (
+                    f"the key {self.positions + _FOLDER!r} is gone, and positions may have been deleted with it, so journals without a "
+                    'position wait. If that was a mistake, stop the workers, and follow "I deleted the wrong keys" in docs/disaster.md. The '
+                    "group repeats effects if a worker starts before then, or if you restore the positions without rolling the effects back"
+                )
+                self.report(JournalProblem("", "failing", reason))
+            self.ended.wait(1.0)
+
+    def _listings(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item], Optional[Item]]]:
+        """Yields the names directly below the journals, the positions and the problems in their order, each with its item in all three."""
+
+        def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
+            last = ""
+            while True:
+                try:
+                    for item in self.client.list(folder, start=last or folder + "\0", delimiter="/"):
+                        if item.key != last:
+                            yield _bytes(item.key[len(folder) :], "key"), folder, item
+                            last, self._scan_advanced = item.key, time.monotonic()
+                    return
+                except _PASSING as e:  # under a token's limit, a scan that began anew might never reach the last journals
+                    if self._pause_scan(e, self.ended):
+                        raise
+
+        folders = self.group.keys("")
+        for name, found in itertools.groupby(heapq.merge(*map(names, folders)), lambda row: row[0]):
+            items = {folder: item for _, folder, item in found}
+            yield _text(name), items.get(folders[0]), items.get(folders[1]), items.get(folders[2])
+
+    def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
+        """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
+        if time.monotonic() >= self._scan_advanced + _STALL:
+            self._scan_advanced = time.monotonic()
+            self.report(JournalProblem("", "failing", f"the scan for journals keeps failing: {error}", error))
+        return self._pause_after(error, stop)
+
+    # Turns
+
+    def _take_turn(self) -> None:
+        taken = self.due.take()
+        if taken is None:
+            return
+        journal, read = taken
+        result: _TurnResult = "failed"
+        turn = self._turns[threading.current_thread()] = _JournalTurn(self, journal)
+        try:
+            result = turn.run(read) if self.owns(journal.name) else "done"  # a new owner finds it by a scan
+        finally:
+            self.due.finish(journal, result)
+
+    def _time_calls(self) -> None:
+        self.ended.wait(_STALL / 30)
+        for turn in list(self._turns.values()):
+            if turn:
+                turn.notice_slow_call()
+
+    def report(self, problem: JournalProblem, once: bool = False) -> None:
+        """Calls on_problem. once is for a problem that every append to its journal would otherwise repeat."""
+        with self._reporting:
+            if not self.ended.is_set() and not (once and (problem.name, problem.kind) in self._reported):
+                self._reported.add((problem.name, problem.kind))
+                _within(None, self._on_problem, problem)
+
+    def _log(self, problem: JournalProblem) -> None:
+        logging.getLogger("ringkv").warning(
+            "group %r does not advance in %r (%s): %s%s", self.positions, self.journals + problem.name, problem.kind, problem.reason,
+            '. To continue, run "ringkv journal resume"' if problem.stopped else "",
+            exc_info=problem.error if problem.kind == "failing" else None,
+        )
+
+
+# ---------------------------------------------------------------------------------------------------------------------------- _retention.py
+# Trims and deletes journals, and keeps the entries that consumer groups still need.
+
+
+_TRIM_STEP = 256  # entries that one transaction of trim deletes
+
+
+class _Retention(_Journal):
+    """One call of Client.trim or Client.delete_journal."""
+
+    def __init__(
+        self, client: Client, op: str, key: Data, older_than: Union[datetime, timedelta, None], stamp: str,
+        positions: Union[str, Iterable[str]], no_consumers: bool, dry_run: bool, timeout: Optional[Seconds],
+    ) -> None:
+        super().__init__(client, op, key, timeout)
+        folder, slash, self._name = _text(self.key).rpartition("/")
+        named = [positions] if isinstance(positions, (str, bytes)) else positions
+        self._groups = [_Group(client, folder + slash, _folder("positions", group), timeout) for group in named]
+        if (older_than is None) == bool(stamp):
+            raise InvalidRequestError(f"{self.op}: older_than and stamp need each other: stamp names the member with an entry's time")
+        if bool(no_consumers) == bool(self._groups):
+            raise InvalidRequestError(f"{self.op}: pass either the positions of all groups that consume it, or no_consumers=True")
+        self._since, self._member, self._dry_run = None if older_than is None else _point_in_time(older_than), stamp, dry_run
+        self._unchanged = Txn(client)  # has the conditions of each step: the journal is still the one that was seen
+        self._deleted = 0  # entries
+        self._unreadable: Optional[Error] = None  # about the stamp of the first entry that is not old
+        self._future: Optional[datetime] = None  # that stamp, if it lies in the future
+
+    def trim(self, before: Optional[int], keep: Optional[int]) -> TrimResult:
+        """Positions need no condition, because workers only advance them."""
+        for group in self._groups:
+            group.check_folder()
+        while True:
+            counter = self._client.get(self.key, timeout=self._timeout)
+            last = self.count(counter)
+            if counter is None or counter.text != str(last):  # nodes take "007" for no number, so no step could commit
+                raise InvalidRequestError(f"{self.op}: the journal does not exist: pass the key of its counter, such as ledger/{{7}}")
+            self._unchanged = Txn(self._client).if_number(self.key, min=last)
+            needed, held_by = max(last, 1), None  # the first entry that a group needs
+            for group in self._groups:
+                if (first := max(self._status(group).handled, 1)) < needed:
+                    needed, held_by = first, group.positions
+            wanted = last - keep + 1 if keep else min(before or self._first_recent(needed) or last, last)
+            first = max(min(wanted, needed), 1)
+            with contextlib.suppress(ConditionFailedError):  # another trim may have deleted the entry at an earlier position
+                self._delete_below(first)
+                if self._unreadable:
+                    raise self._unreadable
+                return TrimResult(self._deleted, first, held_by if needed < wanted else None, self._future)
+
+    def delete(self) -> DeleteJournalResult:
+        """Its steps require the versions of the counter and of the positions, so it never plans again."""
+        for group in self._groups:
+            group.check_folder()
+        counter = self._client.get(self.key, timeout=self._timeout)
+        self._unchanged.if_version(self.key, _version(counter))
+        try:
+            return self._delete_if_ended(counter, self.count(counter))
+        except (ConditionFailedError, InvalidRequestError, JournalChangedError) as e:
+            now = self._client.get(self.key, timeout=self._timeout)  # an append or another delete explains any refusal
+            if _version(now) == _version(counter) and not isinstance(e, ConditionFailedError):
+                raise
+            return DeleteJournalResult(False, self._deleted, active=now is not None)
+
+    def _delete_if_ended(self, counter: Optional[Item], last: int) -> DeleteJournalResult:
+        others: List[Data] = [self.key] if counter else []
+        had_entry = False  # from_first_left and "journal resume" give a balance a position too, but none with a version
+        for group in self._groups:
+            status = self._status(group) if counter else self._valid_status(group)
+            if counter and (not status.position or status.handled < last):
+                return DeleteJournalResult(False, 0, held_by=group.positions)
+            if status.position and (counter or not self._since):  # retention must not take positions that wait for a restore
+                self._unchanged.if_version(group.positions + self._name, _version(status.stored_position))
+                others += group.keys(self._name)[1:]
+                had_entry = had_entry or bool(status.handled and status.position.version)
+        keys = self._client.list(self.key + b"/", end=self.key + b"/:", keys_only=True, reverse=True, timeout=self._timeout)
+        highest = next(filter(None, (_entry_number(self.key, _bytes(item.key, "key")) for item in keys)), 0)
+        if highest > last:
+            raise InvalidRequestError(f"{self.op}: the counter is absent or behind entry {highest}: set it to that number first")
+        if counter and not highest and not had_entry:
+            raise InvalidRequestError(f"{self.op}: the key has no entries, so it may be a balance: if it is a counter, delete it as an ordinary key")
+        if counter and self._since and not 0 < highest == last:
+            raise InvalidRequestError(f"{self.op}: the last entry is gone, so the age of the journal is unknown: delete it without older_than")
+        if counter and (recent := self._first_recent(last)):
+            if self._unreadable:
+                raise self._unreadable
+            return DeleteJournalResult(False, 0, active=True, future_entry=recent if self._future else 0, future_stamp=self._future)
+        if others:
+            self._delete_below(last)
+            self._delete_step([_entry_key(self.key, last)] if 0 < highest == last else [], others)
+        return DeleteJournalResult(bool(others), self._deleted)
+
+    def _valid_status(self, group: _Group) -> _Status:
+        status = group.status(self._name)
+        if status.problem and status.problem.kind == "invalid" and status.problem.error:
+            raise status.problem.error
+        return status
+
+    def _status(self, group: _Group) -> _Status:
+        """Returns the journal's status in a group. It checks the entry at the position, and requires its version from now on."""
+        status = self._valid_status(group)
+        position, how = status.position or Position.START, ""
+        if status.problem and status.problem.kind == "changed":
+            how = status.problem.reason
+        elif position.number:
+            key = _entry_key(self.key, position.number)
+            entry = self._client.get(key, timeout=self._timeout)
+            how = f"the entry has the version {entry.version}" if entry and position.version not in (0, entry.version) else ""
+            self._unchanged.if_version(key, _version(entry))
+        if how:
+            error = JournalChangedError(
+                f"{self.op}: the journal no longer has the position {position} of group {group.positions!r}: {how}. "
+                'First run "ringkv journal resume"'
+            )
+            error.position = position
+            raise error
+        return status
+
+    def _first_recent(self, end: int) -> int:
+        """The number of the first entry up to end that is not known to be old; 0 if there is none, or without older_than.
+
+        It reads all entries before it, because whoever may append can write an old time into new entries.
+        """
+        self._unreadable, self._future = None, None
+        if self._since is None:
+            return 0
+        for item in self._client.list(self.key + b"/", end=_entry_key(self.key, end) + b"\0", timeout=self._timeout):
+            number = _entry_number(self.key, _bytes(item.key, "key"))
+            old = not number or self._is_old(Entry(Position(number, item.version), item.value), self._since)
+            if not old or number == end:
+                self._unchanged.if_version(item.key, item.version)
+                return 0 if old else number
+        return 0
+
+    def _is_old(self, entry: Entry, since: datetime) -> bool:
+        """Whether an entry is older than since. It records an unreadable or future stamp."""
+        try:
+            stamp, date_only = self._stamp(entry, self._member)
+        except InvalidRequestError as e:
+            self._unreadable = e
+            return False
+        day = timedelta(hours=36 if date_only else 0)  # until the date has ended in all zones
+        if stamp > max(since, datetime.now(timezone.utc)) + day + timedelta(minutes=1):  # clocks may differ by less
+            self._future = stamp
+        return stamp < since - day
+
+    def _delete_below(self, before: int) -> None:
+        """Deletes the entries below a number. It names each key, since a range may contain others."""
+        old = self._client.list(self.key + b"/", end=_entry_key(self.key, before), keys_only=True, timeout=self._timeout)
+        keys = (item.key for item in old if _entry_number(self.key, _bytes(item.key, "key")))
+        while step := list(itertools.islice(keys, _TRIM_STEP)):
+            self._delete_step(step, [])
+
+    def _delete_step(self, entries: Sequence[Data], others: Sequence[Data]) -> None:
+        txn = Txn(self._client)
+        txn._if = self._unchanged._if
+        for key in (*entries, *others):
+            txn.delete(key)
+        if not self._dry_run:
+            txn._run(self.op, None, self._timeout)
+        self._deleted += len(entries)
+
+
+# -------------------------------------------------------------------------------------------------------------------------------- _turns.py
+# Limits how many threads work at a time.
+
+
+_WRITERS = 128  # writes of one client under way at a time: more threads starve each other of the interpreter, and miss their answers
+_TURN = 0.5  # after this a write does not count among those: it waits for its node, and needs no interpreter
+_TURN_CHECK = 0.05  # how often to look for such writes while others are queued
+
+
+class _Turns:
+    """Lets _WRITERS attempts of writes run at a time. A turn expires after _TURN, so that writes which hang do not stop the others.
+
+    The write with the least time left goes first. So it waits for at most about _TURN, however many with more time are queued.
+    """
+
+    def __init__(self) -> None:
+        self._mutex = threading.Lock()  # guards all attributes
+        self._running: Dict[threading.Event, float] = {}  # when each turn expires
+        self._queue: List[Tuple[float, int, threading.Event]] = []  # a heap, by the time at which each gives up
+        self._expiring = False  # a thread runs _expire
+
+    @contextlib.contextmanager
+    def turn(self, seconds: float) -> Iterator[bool]:
+        """Waits at most so long, and yields whether the block has a turn."""
+        granted = threading.Event()
+        try:
+            with self._mutex:
+                heapq.heappush(self._queue, (time.monotonic() + seconds, id(granted), granted))
+                self._grant()
+                if self._queue and not self._expiring:
+                    threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
+                    self._expiring = True
+            yield granted.wait(min(seconds, threading.TIMEOUT_MAX))
+        finally:
+            with self._mutex:
+                self._running.pop(granted, None)
+                self._grant()
+
+    def _grant(self) -> None:
+        """Hands out the turns that are free. The caller holds the mutex."""
+        now = time.monotonic()
+        while self._queue and len(self._running) < _WRITERS:
+            until, _, granted = heapq.heappop(self._queue)
+            if until >= now:  # otherwise its thread has given up
+                self._running[granted] = now + _TURN
+                granted.set()
+
+    def _expire(self) -> None:
+        """Ends expired turns while writes are queued. If it wakes late, it ends none: the interpreter is busy, and delays the writes."""
+        while True:
+            late = time.monotonic() + 2 * _TURN_CHECK
+            time.sleep(_TURN_CHECK)
+            with self._mutex:
+                now = time.monotonic()
+                if now < late:
+                    self._running = {turn: end for turn, end in self._running.items() if end > now}
+                    self._grant()
+                if not self._queue:
+                    self._expiring = False
+                    return
+
+
+# ------------------------------------------------------------------------------------------------------------------------------- _client.py
+# The blocking client.
+
+
+# Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
+_DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")
+_LEARN = 30.0  # how often to ask for the members of the cluster
+_DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
+_BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
 
 
 class Client:
@@ -1655,3516 +5266,3 @@ class Client:
             other.belongs_to(cluster)
         if cluster == self._cluster:
             self._nodes = self._named + others
-
-
-# ---------------------------------------------------------------------------------------------------------- transactions
-
-
-class _Range:
-    """The keys with a prefix from start (inclusive) to end (exclusive), as the program names them. An empty end sets no bound."""
-
-    def __init__(self, prefix: Data, start: Data, end: Data) -> None:
-        self.prefix, self.start, self.end = _bytes(prefix, "prefix"), _bytes(start, "start"), _bytes(end, "end")
-
-    def __contains__(self, key: bytes) -> bool:
-        return key.startswith(self.prefix) and self.start <= key and (not self.end or key < self.end)
-
-    def overlaps(self, other: _Range) -> bool:
-        lowest = max(self.prefix, self.start, other.prefix, other.start)
-        return lowest in self and lowest in other
-
-
-@dataclass(frozen=True)
-class _Op:
-    kind: str
-    key: Optional[bytes]  # None for a range, which is in fields
-    value: Optional[bytes]  # of a put
-    fields: Dict[str, Any]  # the rest of its JSON
-    cleared: Optional[_Range] = None  # of a delete_range
-
-    def json(self, prefix: bytes) -> Dict[str, Any]:
-        if self.key is None:
-            return {"op": self.kind, **self.fields}
-        value = {} if self.value is None else _json_field("value", self.value, "value")
-        return {"op": self.kind, **_json_field("key", self.key and prefix + self.key, "key"), **value, **self.fields}
-
-    def item(self, result: Mapping[str, Any]) -> Optional[Item]:
-        """The key after this operation."""
-        value = self.value if self.kind == "put" else _from_json(result, "value")
-        return None if self.key is None or "version" not in result else Item(_text(self.key), value or b"", result["version"])
-
-
-class _Operations:
-    """Conditions and operations. All methods return the object itself."""
-
-    def __init__(self, client: Client) -> None:
-        self._client = client
-        self._if: List[Dict[str, Any]] = []
-        self._then: List[_Op] = []
-        self._else: Optional[List[_Op]] = None
-
-    def if_version(self: Ops, key: Data, version: int) -> Ops:
-        """Requires that the key has this version; 0 means that it is absent."""
-        return self._require("key", key, version=version)
-
-    def if_exists(self: Ops, key: Data) -> Ops:
-        """Requires that the key exists."""
-        return self._require("key", key, exists=True)
-
-    def if_absent(self: Ops, key: Data) -> Ops:
-        """Requires that the key does not exist."""
-        return self._require("key", key, exists=False)
-
-    def if_value(self: Ops, key: Data, value: Data) -> Ops:
-        """Requires that the key has this value."""
-        return self._require("key", key, **_json_field("value", value, "value"))
-
-    def if_number(
-        self: Ops, key: Data, *, field: Optional[str] = None, min: Optional[int] = None, max: Optional[int] = None,
-    ) -> Ops:
-        """Requires that the value, or a field of it (see if_field), is an integer within inclusive bounds. What is absent counts as 0."""
-        bounds = _integers(min=min, max=max)
-        if not bounds:
-            raise InvalidRequestError(f"{_quoted('if_number', key)}: pass min, max or both")
-        return self._require("key", key, **bounds, **({} if field is None else {"field": _pointer(field)}))
-
-    def if_field(self: Ops, key: Data, field: str, value: Union[str, int, bool, None]) -> Ops:
-        """Requires that a member of the key's JSON value equals value; None stands for null.
-
-        field is a JSON Pointer, such as "/status" or "/items/0/price". If the value is not JSON, all conditions on fields are false.
-        """
-        if isinstance(value, str):
-            value = _utf8(value, "value")
-        elif isinstance(value, (int, float)) and not isinstance(value, bool):
-            _integers(value=value)
-        elif value is not None and not isinstance(value, bool):
-            raise TypeError(f"value is of type {type(value).__name__}: a field is compared with a str, an int, a bool or None")
-        return self._require("key", key, field=_pointer(field), json=value)
-
-    def if_field_exists(self: Ops, key: Data, field: str) -> Ops:
-        """Requires that the key's JSON value has this member, even if it is null."""
-        return self._require("key", key, field=_pointer(field), exists=True)
-
-    def if_field_absent(self: Ops, key: Data, field: str) -> Ops:
-        """Requires that the key is absent, or that its value is JSON without this member."""
-        return self._require("key", key, field=_pointer(field), exists=False)
-
-    def if_count(
-        self: Ops, prefix: Data, *, start: Data = "", end: Data = "", min: Optional[int] = None, max: Optional[int] = None,
-    ) -> Ops:
-        """Requires that a range has at least min keys, at most max, or both; each is 0 to 1,000.
-
-        A range is the keys with a prefix, from start (inclusive) to end (exclusive). Both are whole keys, which begin with the
-        prefix. The prefix, or that of the client, must contain a complete {tag}. A transaction may have 16 ranges.
-        """
-        count = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
-        self._if.append({**_bounds(self._client._prefix, prefix, start, end), "count": count})
-        return self
-
-    def if_lock(self: Ops, lock: Lock) -> Ops:
-        """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
-        if not isinstance(lock, Lock):
-            raise TypeError(f"lock is of type {type(lock).__name__}: pass what Client.lock has returned, once it is acquired")
-        lock.check()
-        full, prefix = _full(lock._client._prefix, lock.name), self._client._prefix
-        if not full.startswith(prefix):
-            raise InvalidRequestError(f"{_quoted('lock', lock.name)}: it lies outside the prefix of this client")
-        return self._require("lock", full[len(prefix) :], token=lock.token)
-
-    def put(
-        self: Ops, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
-        content_type: Optional[str] = None,
-    ) -> Ops:
-        """Stores a value. Without ttl or keep_ttl the key does not expire."""
-        fields: Dict[str, Any] = {}
-        if ttl is not None:
-            fields["ttl"] = _ttl(ttl)
-        if keep_ttl:
-            fields["keepttl"] = True
-        if content_type is not None:
-            fields.update(_json_field("content_type", content_type, "content_type"))
-        return self._do("put", key, _bytes(value, "value"), fields)
-
-    def put_json(self: Ops, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False) -> Ops:
-        """Stores a dict, a list or any other value as JSON, with the content type application/json."""
-        text = json.dumps(_json_copy(value, "value"), ensure_ascii=False, separators=(",", ":"))
-        return self.put(key, text, ttl=ttl, keep_ttl=keep_ttl, content_type="application/json")
-
-    def delete(self: Ops, key: Data) -> Ops:
-        """Deletes a key. It succeeds even if the key is absent."""
-        return self._do("delete", key, None, {})
-
-    def delete_range(self: Ops, prefix: Data, *, start: Data = "", end: Data = "", limit: Optional[int] = None) -> Ops:
-        """Deletes the first keys of a range (see if_count), or all. Without limit, more than 1,000 fail the transaction.
-
-        It cannot follow a write in the range. In a Tx, later reads in the range fail, except those of keys that were written since.
-        """
-        bounds = _bounds(self._client._prefix, prefix, start, end)
-        fields = bounds if limit is None else {**bounds, "limit": limit}
-        return self._append(_Op("delete", None, None, fields, _Range(prefix, start, end)))
-
-    def add(
-        self: Ops, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
-        ttl: Optional[Seconds] = None, field: Optional[str] = None,
-    ) -> Ops:
-        """Adds to the number in a key; an absent key counts as 0, and gets the ttl.
-
-        If the sum would be less than min or more than max, the whole transaction fails with a ConditionFailedError.
-
-        With field, a JSON Pointer such as "/stock", it adds to that member of a JSON value, and takes no ttl. An absent member counts
-        as 0, but the key and the object that holds the member must exist.
-        """
-        fields: Dict[str, Any] = _integers(by=by, min=min, max=max)
-        if field is not None:
-            fields["field"] = _pointer(field)
-        if ttl is not None:
-            fields["ttl"] = _ttl(ttl)
-        return self._do("add", key, None, fields)
-
-    def patch(self: Ops, key: Data, patch: Document) -> Ops:
-        """Applies a JSON Merge Patch (RFC 7396): None removes a member, a dict is merged, and any other value replaces the member.
-
-        If the key is absent or is not a JSON object, the whole transaction fails. It keeps its TTL and its content type.
-        """
-        return self._do("patch", key, None, {"json": _document(patch, "patch")})
-
-    def append(
-        self: Ops, key: Data, value: Union[Data, Document], *, ttl: Optional[Seconds] = None, content_type: Optional[str] = None,
-        include: Optional[Mapping[str, Data]] = None, stamp: Optional[str] = None,
-    ) -> Ops:
-        """Adds an entry to the journal key, which must contain a {tag}. Entries are numbered from 1, in the order of commits.
-
-        ttl and content_type apply to the entry. A dict is stored as JSON, and can get more members. include maps up to 16 names to
-        keys with the journal's tag: each member gets the JSON value of its key, as the earlier operations have left it, or null.
-        stamp names a member that gets the time of the node, such as "2026-05-04T09:30:00.123Z".
-        """
-        fields: Dict[str, Any] = {}
-        if not isinstance(value, (str, bytes, bytearray, memoryview)):
-            fields["json"] = _document(value, "value")
-        elif include is None and stamp is None:
-            fields.update(_json_field("value", value, "value"))
-        else:
-            raise InvalidRequestError(f"{_quoted('append', key)}: include and stamp add members to a JSON object: pass the value as a dict")
-        if include is not None:
-            fields["include"] = self._included(include)
-        if stamp is not None:
-            fields["stamp"] = _utf8(stamp, "stamp")
-        if ttl is not None:
-            fields["ttl"] = _ttl(ttl)
-        if content_type is not None:
-            fields.update(_json_field("content_type", content_type, "content_type"))
-        return self._do("append", key, None, fields)
-
-    def _included(self, include: Mapping[str, Data]) -> Dict[str, str]:
-        if not isinstance(include, Mapping):
-            raise TypeError(f"include is of type {type(include).__name__}: pass a dict from the names of members to keys")
-        return {_utf8(name, "name"): _utf8(_full(self._client._prefix, key), "included key") for name, key in include.items()}
-
-    def touch(self: Ops, key: Data, ttl: Optional[Seconds] = None) -> Ops:
-        """Gives an existing key a new ttl, or none. If the key is absent, the whole transaction fails."""
-        return self._do("touch", key, None, {} if ttl is None else {"ttl": _ttl(ttl)})
-
-    def _require(self: Ops, name: str, key: Data, **test: Any) -> Ops:
-        raw = _bytes(key, name)  # an empty one stays so, and is refused
-        self._if.append({**_json_field(name, raw and self._client._prefix + raw, name), **test})
-        return self
-
-    def _do(self: Ops, kind: str, key: Data, value: Optional[bytes], fields: Dict[str, Any]) -> Ops:
-        return self._append(_Op(kind, _bytes(key, "key"), value, fields))
-
-    def _append(self: Ops, op: _Op) -> Ops:
-        (self._then if self._else is None else self._else).append(op)
-        return self
-
-    def _run(self, op: str, idempotency_key: Optional[str], timeout: Optional[Seconds], reserve: float = 0.0) -> TxnResult:
-        prefix = self._client._prefix
-        body: Dict[str, Any] = {"if": self._if, "then": [o.json(prefix) for o in self._then]}
-        if self._else is not None:
-            body["else"] = [o.json(prefix) for o in self._else]
-        headers = {"Content-Type": "application/json"}
-        write = idempotency_key is not None or any(o.kind not in ("get", "list") for o in self._then + (self._else or []))
-        if idempotency_key is None and write and self._client._exactly_once:
-            idempotency_key = uuid.uuid4().hex
-        if idempotency_key is not None:
-            headers["Idempotency-Key"] = _checked(idempotency_key)
-            if prefix:  # as in the Go SDK
-                headers["Idempotency-Key"] = hashlib.sha256(idempotency_key.encode() + b"\0" + prefix).hexdigest()
-        raw = json.dumps(body, ensure_ascii=False, separators=(",", ":")).encode()
-        request = _Request(op, "POST", "/v1/txn", raw, headers, write, not write or "Idempotency-Key" in headers)
-        request.idempotency_key = idempotency_key or ""
-        request.timed, request.reserve = write, reserve
-        answer = self._client._send(request, timeout)
-        result = answer.json()
-        succeeded = result["branch"] == "then"
-        ops = self._then if succeeded else self._else or []
-        items = [o.item(r) for o, r in zip(ops, result["results"])]
-        listed = {
-            i: [Item(_short(prefix, found), _from_json(found, "value") or b"", found["version"]) for found in r["items"]]
-            for i, r in enumerate(result["results"]) if "items" in r
-        }
-        deleted = {i: r["deleted"] for i, r in enumerate(result["results"]) if "deleted" in r}
-        return TxnResult(succeeded, answer.replayed, items, bool(result.get("results_truncated")), listed, deleted)
-
-
-def _checked(idempotency_key: str) -> str:
-    if 1 <= len(idempotency_key) <= 256 and idempotency_key.isascii() and idempotency_key.isprintable():
-        return idempotency_key
-    raise InvalidRequestError(f"idempotency_key {idempotency_key!r:.80}: want 1 to 256 visible ASCII characters")
-
-
-class Txn(_Operations):
-    """A transaction whose conditions and operations are known in advance. Nothing happens before commit.
-
-    kv.txn().if_absent("tx/9").add("acct/1", -100, min=0).add("acct/2", 100).put("tx/9", "paid").commit()
-    """
-
-    def get(self, key: Data) -> Txn:
-        """Reads a key, after the operations before this one."""
-        return self._do("get", key, None, {})
-
-    def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100, keys_only: bool = False) -> Txn:
-        """Reads the first keys of a range (see if_count), up to 1,000. It cannot follow an operation that writes in the range."""
-        bounds = _bounds(self._client._prefix, prefix, start, end)
-        return self._append(_Op("list", None, None, {**bounds, "limit": limit, "keys_only": keys_only}))
-
-    def otherwise(self) -> Txn:
-        """The operations that follow take place if a condition does not hold. commit then succeeds in both cases."""
-        self._else = self._else or []
-        return self
-
-    @_hooked("transact")
-    def commit(self, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None) -> TxnResult:
-        """Does all of it or nothing, and returns a result for each operation.
-
-        With the same idempotency_key, the same transaction happens once in 24 hours, whoever commits it; a
-        ConditionFailedError is replayed too. So take a new key for each attempt that a person makes.
-        """
-        return self._run("transaction", idempotency_key, timeout)
-
-
-class Tx(_Operations):
-    """One run of a function that Client.run_transaction calls. Its writes happen when the function has returned."""
-
-    def __init__(self, client: Client, deadline: float, runs: Optional[_Runs] = None) -> None:
-        super().__init__(client)
-        self._deadline = deadline
-        self._runs = runs or _Runs(max(deadline - time.monotonic(), 0.0), client._commits)
-        self._result: Optional[TxnResult] = None  # of its commit
-        self._stale = ""  # why check has failed: the function runs again, even if it has caught that error
-        self._read: Dict[bytes, Optional[Item]] = {}
-        self._listed = Txn(client)  # has the conditions that list adds
-        self._refused_read = False  # a read has come too late, even if the function has caught that error
-
-    @_hooked("txn get", "key")
-    def get(self, key: Data) -> Optional[Item]:
-        """Returns a key as this transaction has left it (with version 0) or read it, or as it is now; None if it is absent."""
-        raw = _bytes(key, "key")
-        if any(_entry_number(journal, raw) for journal in self._journals()):  # it may be the new entry
-            raise self._read_too_late(raw, "append")
-        for op in reversed(self._then):
-            if op.cleared and raw in op.cleared:
-                raise self._read_too_late(raw, "delete_range")
-            if op.key == raw and op.kind in ("add", "patch", "append"):
-                raise self._read_too_late(raw, op.kind)
-            if op.key == raw and op.kind != "touch":
-                return None if op.value is None else Item(_text(raw), op.value, 0)
-        if raw not in self._read:
-            self._read[raw] = self._client.get(raw, timeout=self._left())
-        return self._read[raw]
-
-    @_hooked("txn get many")
-    def get_many(self, keys: Iterable[Data]) -> List[Optional[Item]]:
-        """Returns the keys as get would, in their order, but without TTLs and content types. One request reads all that are not known yet."""
-        if isinstance(keys, (str, bytes)):
-            raise TypeError("keys is a single key: pass a list")
-        names = [_bytes(key, "key") for key in keys]
-        _batched("txn get many", len(names))
-        known = {*self._read, *(op.key for op in self._then if op.kind != "touch")}
-        unknown = [name for name in dict.fromkeys(names) if name not in known]
-        if unknown:
-            self._read.update(zip(unknown, self._client._snapshot(unknown, self._left())))
-        return [self.get(name) for name in names]
-
-    @_hooked("txn check")
-    def check(self) -> None:
-        """Verifies that everything read so far existed at one point in time. If not, it raises, and the function runs again.
-
-        run_transaction checks before it returns, so call this only before work that must not see inconsistent values.
-        """
-        try:
-            self._send([], [])
-        except _Stale as e:
-            self._stale = str(e)
-            raise
-
-    @_hooked("txn list", "prefix")
-    def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> List[Item]:
-        """Returns the first keys of a range (see if_count), up to 1,000, with the writes of this transaction (with version 0).
-
-        The transaction runs again if a key in the range changes, disappears or appears before the commit. If limit keys are
-        returned, keys after the last one do not matter. Each key takes one of the commit's 1,024 conditions and operations.
-        """
-        wanted = _Range(prefix, start, end)
-        head, low, high = wanted.prefix, wanted.start, wanted.end
-        if not _has_tag(self._client._prefix + head):
-            raise InvalidRequestError(f"{_quoted('list', prefix)}: the prefix of a range must contain a complete {{tag}}")
-        if not 1 <= limit <= 1000:
-            raise InvalidRequestError(f"{_quoted('list', prefix)}: the limit of a range must be from 1 to 1,000")
-        if any(wanted.overlaps(_Range(journal + b"/", _entry_key(journal, 1), journal + b"/:")) for journal in self._journals()):
-            raise self._read_too_late(head, "append")
-        if any(op.cleared and wanted.overlaps(op.cleared) for op in self._then):
-            raise self._read_too_late(head, "delete_range")
-        written = {op.key: op for op in self._then if op.key and op.kind != "touch" and op.key in wanted}  # the last write of each key
-        deleted = {key for key, op in written.items() if op.kind == "delete"}
-        page = self._client.list(head, start=low, end=high, limit=limit + len(deleted), timeout=self._left())
-        stored = {_bytes(item.key, "key"): item for item in page}
-        keys = sorted({*stored, *written} - deleted)[:limit]
-        if len(keys) == limit:
-            high = keys[-1] + b"\0"
-            stored = {key: item for key, item in stored.items() if key < high}
-        items = [self.get(key) if key in written else stored[key] for key in keys]
-        for key, item in stored.items():
-            first = self._read.setdefault(key, item)
-            if first is None or first.version != item.version:
-                self._listed.if_version(key, item.version)  # beside the condition of the first read, so the commit fails
-        # Versions are never reused, so they show that each key is unchanged, and the count then shows that there is no other.
-        self._listed.if_count(head, start=low, end=high, min=len(stored), max=len(stored))
-        return [item for item in items if item]
-
-    def _read_too_late(self, key: bytes, kind: str) -> ValueError:
-        self._refused_read = True
-        article = "an" if kind in ("add", "append") else "a"
-        return ValueError(f"{_text(key)!r} is read after {article} {kind}: its value is known only after the commit. Read it first")
-
-    def _journals(self) -> Set[bytes]:
-        """The journals that this run appends to."""
-        return {op.key for op in self._then if op.key and op.kind == "append"}
-
-    def _left(self) -> float:
-        return max(min(self._deadline - time.monotonic(), self._runs.limit), 0.0)
-
-    def _attempt(self, fn: Callable[[Tx], T]) -> T:
-        """Runs fn once, and commits. Raises _Stale if something has changed that it has read, whatever fn has made of it."""
-        try:
-            result = fn(self)
-        except Exception as raised:  # perhaps only because it has read keys at different points in time
-            try:
-                self._send([], [])
-            except Error as failed:
-                failed.args = (f"the reads that led to {raised!r} could not be checked: {failed}",)
-                raise failed from raised
-            raise
-        self._result = self._send(self._if, self._then)
-        return result
-
-    def _send(self, conditions: Sequence[Dict[str, Any]], writes: Sequence[_Op]) -> Optional[TxnResult]:
-        """Commits writes if nothing has changed that was read; otherwise it raises _Stale. Returns None if that needs no request."""
-        if self._stale:
-            raise _Stale(self._stale)
-        if not writes and not conditions and not self._listed._if and len(self._read) <= 1:
-            return None
-        txn = Tx(self._client, self._deadline, self._runs)
-        txn._if += self._listed._if
-        for key, item in self._read.items():
-            txn.if_version(key, item.version if item else 0)
-        reads = len(txn._if)
-        txn._if += conditions
-        txn._then += writes
-        if not self._runs.before_commit() and writes:
-            raise _Stale("others were faster")
-        try:
-            result = txn._run("transaction", None, self._left(), self._runs.reserve)
-        except ConflictError as e:
-            raise _Stale(str(e)) from None
-        except ConditionFailedError as e:
-            if e.failed and e.failed[0].section == "if" and e.failed[0].index < reads:
-                raise _Stale(str(e)) from None
-            raise
-        if writes:
-            self._runs.committed()
-        return result
-
-
-@dataclass
-class _Commits:
-    """What a client knows of the commits of run_transaction."""
-
-    fastest: float = 0.0  # the shortest time of one that has succeeded; 0 before the first
-
-
-class _Runs:
-    """Paces the runs of a transaction that loses against other writers, as the Go SDK does.
-
-    A key takes about one commit in the time of one run, so writers that met by chance need a pause of a run or two. But runs that lose
-    load the nodes, and enough of them bring the commits to a halt. That shows as a delay: the lost commit took longer than the client's
-    fastest one. So the pause has a window too, which is at least 16 times the delay, and grows fourfold with each loss.
-    """
-
-    def __init__(self, limit: float, commits: Optional[_Commits] = None) -> None:
-        self._started = self._committing = time.monotonic()  # of the current run, and of the last commit
-        self.limit, self.deadline, self.reserve = limit, self._started + limit, _reserve(limit)
-        self._late = self.deadline - self.reserve  # a later commit may be cut short, which leaves its outcome unknown
-        self._commits = commits or _Commits()
-        self._window = 0.0  # 0 until a run has lost
-
-    def before_commit(self) -> bool:
-        """Notes that a run sends its commit or check. Returns False if other writers have made the call too late for writes."""
-        self._committing = time.monotonic()
-        return not self._window or self._committing <= self._late
-
-    def committed(self) -> None:
-        took = time.monotonic() - self._committing
-        self._commits.fastest = min(self._commits.fastest or took, took)
-
-    def next_pause(self) -> Optional[float]:
-        """Draws the pause before the next run; None if there is no time for one."""
-        now = time.monotonic()
-        run = max(now - self._started, 0.001)
-        if now + run > self._late:
-            return None
-        delay = min(now - self._committing, run) - self._commits.fastest
-        self._window = min(4 * max(self._window, 4 * delay, 0.0005), 1000 * run, 30.0)
-        pause = min(random.random() * min(2 * run + self._window, 30.0), 0.75 * (self._late - (now + run)))
-        self._started = now + pause
-        return pause
-
-
-class _Stale(Exception):
-    """Something has changed that a transaction has read."""
-
-
-# ----------------------------------------------------------------------------------------------------------------- locks
-
-
-class Lock:
-    """A lock that one process at a time holds, in the whole cluster. It is not re-entrant.
-
-    with kv.lock("nightly") as lock:
-        for page in pages:
-            lock.check()  # raises a LockLostError once somebody else may have the lock
-            kv.txn().if_lock(lock).put("report/" + page, make(page)).commit()
-
-    A process that was suspended can lose the lock without knowing. if_lock makes its writes fail then. Send lock.token to
-    other systems: later holders have larger ones.
-
-    A forked process does not hold the lock of its parent: there lost is set, check raises, and release does nothing. It may
-    acquire the lock for itself.
-    """
-
-    name: Data
-    token: int  # the fencing token; 0 before acquire
-
-    def __init__(
-        self, client: Client, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]
-    ) -> None:
-        if owner is not None and (not owner or any("\ud800" <= c <= "\udfff" for c in owner)):
-            raise InvalidRequestError(f"{_quoted('lock', name)}: the owner is empty, or no valid text; leave it out for the default")
-        _ttl(ttl, 0.1, 24 * 3600)
-        self.name, self.token = name, 0
-        self._client, self._ttl, self._wait, self._owner = client, _seconds(ttl), wait, owner
-        self._target = _path("/v1/locks/", client._prefix, name)
-        self._expiry = 0.0  # when others may have it, on this process's clock
-        self._closed = False
-        self._process, self._inherited = os.getpid(), False  # token is that of a parent
-        self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
-        self._waiting: Optional[threading.Event] = None  # while a thread is in acquire; set when it shall give up
-        self._mutex = threading.RLock()  # makes acquire either give up or hold the lock; a signal handler may call release
-
-    @property
-    def lost(self) -> threading.Event:
-        """Set when the lock is lost: wait for it, or ask lost.is_set()."""
-        self._notice_fork()
-        return self._lost
-
-    @property
-    def done(self) -> threading.Event:
-        """Set with lost, and by release."""
-        self._notice_fork()
-        return self._done
-
-    @_hooked("lock", "self.name")
-    def __enter__(self) -> Lock:
-        held = self._acquire(self._wait)
-        if held:
-            raise held
-        return self
-
-    def __exit__(self, kind: object, *exc: object) -> None:
-        try:
-            self.release()
-        except LockLostError:
-            if kind is None:  # otherwise the first exception says more
-                raise
-        except (UnavailableError, OutcomeUnknownError):
-            pass  # the ttl ends it
-
-    @_hooked("lock", "self.name")
-    def acquire(self, wait: Optional[Seconds] = None) -> bool:
-        """Waits for the lock, at most for wait, and returns whether it is held now. Others get it in order of arrival.
-
-        The default is the wait of Client.lock. math.inf sets no limit.
-
-        Another thread ends the wait with release or close, or by closing the client.
-        """
-        return self._acquire(self._wait if wait is None else wait) is None
-
-    @_hooked("unlock", "self.name")
-    def release(self) -> None:
-        """Releases the lock, or ends the wait for it. A LockLostError says that somebody else may have had it before this call."""
-        if self._end_wait() or self._inherited:
-            return
-        self.check()
-        self._released.set()
-        self._done.set()
-        self._send("unlock", "DELETE", None)
-
-    def close(self) -> None:
-        """Releases the lock, or ends the wait for it. An acquire that begins later gives up too.
-
-        It raises no Error. If the release fails, the lock expires after its ttl.
-        """
-        self._closed = True
-        try:
-            self.release()
-        except Error:
-            pass
-
-    def check(self) -> None:
-        """Raises a LockLostError if somebody else may have the lock."""
-        self._notice_fork()
-        if self._inherited:
-            raise LockLostError(f"{_quoted('lock', self.name)}: it was acquired before a fork, and stays with the parent process")
-        if not self.token or self._released.is_set():
-            raise LockLostError(f"{_quoted('lock', self.name)}: it is not acquired")
-        if self._lost.is_set() or time.monotonic() >= self._expiry:
-            self._lost.set()
-            self._done.set()
-            raise LockLostError(f"{_quoted('lock', self.name)}: it could not be renewed in time; stop the work")
-
-    def _notice_fork(self) -> None:
-        """Drops what belongs to a parent's threads. Not all servers run the hooks of os.register_at_fork, so it asks for the process id."""
-        if self._process == os.getpid():
-            return
-        self._inherited, self._mutex, self._waiting = bool(self.token or self._waiting), threading.RLock(), None
-        self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
-        if self._inherited:
-            self._lost.set()
-            self._done.set()
-        self._process = os.getpid()
-
-    def _end_wait(self) -> bool:
-        """Makes a running acquire give up. Returns whether there is one."""
-        self._notice_fork()
-        with self._mutex:
-            if self._waiting:
-                self._waiting.set()
-            return self._waiting is not None
-
-    def _acquire(self, wait: Optional[Seconds]) -> Optional[LockHeldError]:
-        """Returns who holds the lock if it could not be had."""
-        until = time.monotonic() + (float("inf") if wait is None else _seconds(wait))
-        self._notice_fork()
-        with self._mutex:
-            if self._waiting:
-                raise RuntimeError(f"{_quoted('lock', self.name)}: another thread waits with this object; call Client.lock in each thread")
-            if self.token and not self._released.is_set() and not self._lost.is_set():
-                raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
-            self._waiting = stop = threading.Event()
-        self._client._waits.add(self)
-        try:
-            return self._await(until, stop)
-        finally:
-            with self._mutex:
-                if self._waiting is stop:
-                    self._client._waits.discard(self)
-                    self._waiting = None
-
-    def _await(self, until: float, stop: threading.Event) -> Optional[LockHeldError]:
-        owner = self._owner or f"{socket.gethostname()}/{os.getpid()}"[-200:]
-        owner += f"/{uuid.uuid4().hex[:12]}"  # tells what this call gets from all other locks
-        doubt = 0.0  # more than 0 if a request without an answer may have got the lock, or may still get it
-        while not stop.is_set() and not self._closed:
-            sent, token = time.monotonic(), 0
-            held = LockHeldError(f"{_quoted('lock', self.name)}: it was lost at once")
-            try:
-                token = self._request(owner, max(0.0, min(until - sent, doubt or _MAX_WAIT)), stop)
-            except _NewToken:
-                continue
-            except LockHeldError as e:
-                held = e
-            except (OutcomeUnknownError, _GivenUp) as e:
-                held, doubt = LockHeldError(str(e)), doubt or 1.0
-            if doubt and not token:
-                token, doubt = self._granted(owner, _PARTING if stop.is_set() else None), min(2 * doubt, _MAX_WAIT)
-            if token and self._hold(token, sent, stop):
-                return None
-            if time.monotonic() >= until and not stop.is_set():
-                return held
-        return LockHeldError(f"{_quoted('lock', self.name)}: the wait was canceled")
-
-    def _request(self, owner: str, wait: float, stop: threading.Event) -> int:
-        """Asks one node for the lock. Returns the token."""
-        body = json.dumps({"owner": owner, "ttl": _go_duration(self._ttl), "wait": _go_duration(wait)}).encode()
-        headers = {"Content-Type": "application/json", "Ringkv-Heartbeat": "true"}  # or a proxy would cut a long wait as idle
-        # An acquired lock cannot be acquired again: _await finds out what became of a request without an answer.
-        request = _Request(_quoted("lock", self.name), "POST", self._target, body, headers, True, False, wait)
-        request.stop, request.meanwhile = stop, self._client._learn_aside
-        return int(self._client._send(request, self._client._timeout + wait).json()["token"])
-
-    def _granted(self, owner: str, parting: Optional[float]) -> int:
-        """Returns the token if the lock is held by this owner, else 0. With parting, it has so many seconds and raises no Error."""
-        request = _Request(_quoted("lock", self.name), "GET", self._target, absent="lock_not_found")
-        try:
-            answer = self._client._send(request, parting)
-        except Error:
-            if parting is None:
-                raise
-            return 0  # the ttl ends it
-        state = answer.json()
-        return int(state["token"]) if answer.status == 200 and state["owner"] == owner else 0
-
-    def _hold(self, token: int, sent: float, stop: threading.Event) -> bool:
-        """Starts to renew a lock that was requested at that time. Returns False if it is lost already, or not wanted any more."""
-        self.token, self._lost, self._done, self._released = token, threading.Event(), threading.Event(), threading.Event()
-        self._expiry, self._inherited = self._until(sent), False
-        if time.monotonic() - sent > self._ttl / 3 and not stop.is_set():  # it may be anywhere in its ttl
-            try:
-                self._renew(None)
-            except Error as e:
-                self.token = 0
-                if isinstance(e, LockLostError):
-                    return False
-                raise
-        with self._mutex:
-            if not stop.is_set():
-                self._client._waits.discard(self)
-                self._waiting = None
-                events = (self._lost, self._done, self._released)
-                threading.Thread(target=_background(self._keep), args=events, name="ringkv lock", daemon=True).start()
-                return True
-        try:
-            self._send("unlock", "DELETE", _PARTING)
-        except Error:
-            pass  # the ttl ends it
-        self.token = 0
-        return False
-
-    def _until(self, sent: float) -> float:
-        """When others may have a lock whose ttl was started by a request of that time. 5 % are for differences of clocks."""
-        return sent + 0.95 * self._ttl
-
-    def _renew(self, timeout: Optional[float]) -> None:
-        sent = time.monotonic()
-        self._send("renew lock", "PUT", timeout)
-        self._expiry = self._until(sent)
-
-    def _keep(self, lost: threading.Event, done: threading.Event, released: threading.Event) -> None:
-        """Renews the lock until it is released or lost."""
-        pause = self._ttl / 3
-        while not released.wait(max(0.0, min(pause, self._expiry - time.monotonic()))):
-            left = self._expiry - time.monotonic()
-            try:
-                if left > 0:
-                    self._renew(left)
-                pause = self._ttl / 3
-            except LockLostError:
-                left = 0
-            except Error:
-                pause = self._ttl / 20
-            if left <= 0 or lost.is_set():  # check may have been faster, after the process was suspended
-                lost.set()
-                done.set()
-                return
-
-    def _send(self, op: str, method: str, timeout: Optional[float]) -> None:
-        body, headers = (b"{}", {"Content-Type": "application/json"}) if method == "PUT" else (None, {})
-        self._client._send(_Request(_quoted(op, self.name), method, f"{self._target}?token={self.token}", body, headers, True), timeout)
-
-
-class _GivenUp(Exception):
-    """Another thread has ended a wait for a lock."""
-
-
-class _NewToken(Exception):
-    """A wait for a lock has ended with an access token that has been replaced: ask again for the time that is left."""
-
-
-# -------------------------------------------------------------------------------------------------------- ephemeral keys
-
-
-class Ephemeral:
-    """A key that lives as long as its client. Client.put_ephemeral makes one.
-
-    with kv.put_ephemeral("services/shop/10.0.0.7", "10.0.0.7:80", ttl=10) as key:
-        key.done.wait()  # until it is lost
-
-    A thread writes the same value again after a third of the ttl, which watchers see as a put. It never overwrites or deletes a key
-    that somebody else has written, and does not create a lost key again. If renewals fail, done is set before the key can expire.
-    Another thread watches the key, so that changes by others are told as watchers see them, and at the latest by the next renewal.
-
-    A forked process does not hold the key of its parent: there done is set, check raises, and close does nothing.
-    """
-
-    key: str
-
-    def __init__(self, client: Client, key: Data, value: Data, ttl: float, timeout: float) -> None:
-        self.key, self._done = _text(_bytes(key, "key")), threading.Event()
-        self._client, self._value, self._ttl = client, _bytes(value, "value"), ttl
-        self._op, self._target = _quoted("ephemeral key", key), _path("/v1/kv/", client._prefix, key)
-        if not ttl >= 0.1:
-            raise InvalidRequestError(f"{self._op}: the ttl must be at least 0.1 s, so that the key can be renewed")
-        _ttl(ttl, 0.1)
-        # Ends the media type, and tells the key from a successor's with the same value. The version cannot do that: it is unknown
-        # after a renewal whose answer was lost.
-        self._holder = _HOLDER + uuid.uuid4().hex
-        self._version = 0  # the last one that is known to be ours
-        self._why = ""  # it has ended
-        self._refusal = ""  # the last one since the last renewal, after a colon
-        self._watch: Optional[Watch] = None
-        self._process = os.getpid()
-        self._sent = self._create(time.monotonic() + timeout)  # of the request that has started the ttl
-        client._ephemerals.add(self)
-        for target in (self._renew, self._expire, self._observe):
-            threading.Thread(target=_background(target), name="ringkv ephemeral key", daemon=True).start()
-
-    @property
-    def done(self) -> threading.Event:
-        """Set when the key is lost or closed."""
-        if self._process == os.getpid():
-            return self._done
-        inherited = threading.Event()
-        inherited.set()
-        return inherited
-
-    def __enter__(self) -> Ephemeral:
-        return self
-
-    def __exit__(self, *exc: object) -> None:
-        try:
-            self.close()
-        except (UnavailableError, OutcomeUnknownError):
-            pass  # the ttl ends it
-
-    def check(self) -> None:
-        """Raises a KeyLostError, with the reason, if the key is lost or closed."""
-        if self._process != os.getpid():
-            raise KeyLostError(f"{self._op}: it was created before a fork, and stays with the parent process")
-        if self._left() <= 0:  # the threads may be slower, after the process was suspended
-            self._end("it could not be renewed in time" + self._refusal)
-        if self._why:
-            raise KeyLostError(f"{self._op}: {self._why}")
-
-    @_hooked("close ephemeral", "self.key")
-    def close(self, *, timeout: Optional[Seconds] = None) -> None:
-        """Stops the renewals and deletes the key, unless it is somebody else's. Call it also for a lost key: it may still exist."""
-        self._client._ephemerals.discard(self)
-        if self._process != os.getpid():  # the key is the parent's
-            return
-        self._end("it is closed")
-        deadline, version = time.monotonic() + self._client._limit(timeout), self._version
-        while version:
-            try:
-                self._send("DELETE", "", None, {"If-Match": f'"{version}"'}, deadline)
-                return
-            except ConditionFailedError:
-                version = self._own_version(deadline)
-
-    def _left(self) -> float:
-        """The time until others may see the key expire. 5 % are for differences of clocks."""
-        return self._sent + 0.95 * self._ttl - time.monotonic()
-
-    def _end(self, why: str) -> None:
-        self._why = self._why or why
-        self.done.set()
-        if self._watch:
-            self._watch.close()
-
-    def _create(self, deadline: float) -> float:
-        """Writes the key for the first time. Returns when the request was sent that has started the ttl."""
-        while True:
-            try:
-                sent = self._write(deadline)
-            except ConditionFailedError:
-                if not self._version:
-                    raise
-                self._version = 0  # a slow write of ours has expired
-                continue
-            except UnavailableError as e:
-                if not self._version and not isinstance(e.__context__, ConditionFailedError):  # which may be about our own write
-                    raise
-                raise OutcomeUnknownError(f"{self._op}: it may exist until its ttl expires. {e}") from None
-            if time.monotonic() - sent < self._ttl / 2:  # otherwise little of the ttl is left
-                return sent
-            if time.monotonic() >= deadline:
-                raise OutcomeUnknownError(f"{self._op}: a write takes more than half of the ttl; the key may exist until that expires")
-
-    def _write(self, deadline: float) -> float:
-        """Creates or renews the key. Returns when the request was sent. A ConditionFailedError says that the key is not ours."""
-        while True:
-            condition = {"If-Match": f'"{self._version}"'} if self._version else {"If-None-Match": "*"}
-            headers, sent = {**condition, "Content-Type": _OCTETS + self._holder}, time.monotonic()
-            try:
-                self._version = self._send("PUT", "?ttl=" + _go_duration(self._ttl), self._value, headers, deadline).version()
-                return sent
-            except ConditionFailedError:
-                version = self._own_version(deadline)
-                if not version or self.done.is_set():
-                    raise
-                self._version = version  # of a request without an answer; when that was written is unknown, so write again
-
-    def _own_version(self, deadline: Optional[float]) -> int:
-        """Reads the key. Returns 0 if it is absent or not ours."""
-        item = self._client.get(self.key, timeout=None if deadline is None else deadline - time.monotonic())
-        return item.version if item and (item.content_type or "").endswith(self._holder) and item.value == self._value else 0
-
-    def _send(self, method: str, query: str, body: Optional[bytes], headers: Dict[str, str], deadline: float) -> _Answer:
-        request = _Request(self._op, method, self._target + query, body, headers, write=True)  # a second copy fails on its condition
-        return self._client._send(request, deadline - time.monotonic())
-
-    def _renew(self) -> None:
-        """Renews the key until it ends."""
-        pause = 0.0
-        while not self.done.wait(max(pause, self._sent + self._ttl / 3 - time.monotonic())):
-            try:
-                self.check()
-                self._sent, self._refusal, pause = self._write(time.monotonic() + self._left()), "", 0.0
-            except ConditionFailedError:
-                self._end("it has expired, or somebody else has deleted or written it")
-            except Error as e:
-                self._refusal, pause = f": {e}" if e.node else self._refusal, self._ttl / 20
-
-    def _expire(self) -> None:
-        """Tells of the end of the ttl, whatever a renewal waits for."""
-        while self._left() > 0:
-            if self.done.wait(self._left()):
-                return
-        self._end("it could not be renewed in time" + self._refusal)
-
-    def _observe(self) -> None:
-        """Ends the key when somebody else deletes or overwrites it."""
-        pause = 0.0
-        while not self.done.wait(pause):
-            pause = max(self._ttl / 2, 1.0)
-            try:
-                with self._client.watch(key=self.key) as self._watch:
-                    if not self.done.is_set() and self._taken(self._watch):
-                        self._end("it has expired, or somebody else has deleted or written it")
-            except Error:
-                pass  # renewals find every loss too, only later
-
-    def _taken(self, changes: Watch) -> bool:
-        """Returns True as soon as the key is not ours, and False when the watch is closed."""
-        if not self._own_version(None):  # it may have changed before the watch began
-            return True
-        for change in changes:
-            if change.version > self._version:  # mostly a renewal whose answer has not arrived yet
-                if change.kind != "put" or not self._own_version(None):
-                    return True
-        return False
-
-
-# --------------------------------------------------------------------------------------------------------------- watches
-
-
-class Watch:
-    """The changes of a key, or of the keys with a prefix: iterate over it, or call poll. One thread at a time may use it.
-
-    If its node fails, it continues at another one, without gaps or duplicates. To continue after a restart of the program,
-    store the cursor of an event together with its effect. A CursorTooOldError says that changes were missed for good.
-
-    In a forked process it connects anew, and continues from the cursor that it had at the fork. The parent's watch is not affected.
-    """
-
-    cursor: str  # the position after the last event; it also advances while only other keys change; "initial" before "ready"
-
-    def __init__(
-        self,
-        client: Client,
-        prefix: Data,
-        cursor: Optional[str],
-        timeout: Optional[Seconds],
-        *,
-        exact: bool = False,
-        initial: bool = False,
-    ) -> None:
-        self.cursor = cursor or (_INITIAL if initial else "")
-        self._client = client
-        self._op = _quoted("watch", prefix)
-        self._name = _bytes(prefix, "key" if exact else "prefix")
-        self._exact, self._initial = exact, initial or cursor == _INITIAL
-        self._mark = _BY_PREFIX if exact and self.cursor.startswith(_BY_PREFIX) else ""
-        self._ready = False  # poll has returned "ready", and no "reset" since
-        self._closed = False
-        self._failures = 0  # streams that broke since the last event
-        self._stream: Optional[_Stream] = None
-        self._connect(timeout)
-
-    def __enter__(self) -> Watch:
-        return self
-
-    def __exit__(self, *exc: object) -> None:
-        self.close()
-
-    def __iter__(self) -> Watch:
-        return self
-
-    def __next__(self) -> Event:
-        event = self.poll()
-        if event is None:
-            raise StopIteration
-        return event
-
-    def close(self) -> None:
-        """Ends the watch. Any thread may call it; an iteration ends then."""
-        self._closed = True
-        if self._stream:
-            self._stream.close()
-
-    def poll(self, timeout: Optional[Seconds] = None) -> Optional[Event]:
-        """Waits for the next event, at most for timeout. Returns None if there is none, or if the watch is closed.
-
-        With 0 it returns what has arrived. Only while it has to connect anew, it may take a second more than timeout.
-        """
-        until = float("inf") if timeout is None else time.monotonic() + _seconds(timeout)
-        while not self._closed:
-            try:
-                if self._stream is None or self._stream.inherited():
-                    self._disconnect()
-                    self._connect(max(1.0, min(self._client._timeout, until - time.monotonic())))  # 0 s would never do
-                    continue
-                block = self._stream.block(until)
-                self._client._learn_aside(self._stream.node)
-            except UnavailableError as e:
-                time.sleep(max(min(e._retry_after, until - time.monotonic()), 0.0))  # it was beyond the time of the attempt
-                if time.monotonic() < until:
-                    continue
-                return None
-            except OSError as e:
-                if self._stream and isinstance(e, socket.timeout):
-                    self._stream.node.failed(e)
-                self._disconnect()
-                self._failures += 1
-                time.sleep(min(0.005 * 2 ** min(self._failures, 8), max(0.0, until - time.monotonic())))
-                if self._failures > 1 and time.monotonic() >= until:  # streams may break for ever
-                    return None
-                continue
-            if block is None:
-                return None
-            event = self._event(block)
-            if event:
-                self._failures = 0 if self._position() else self._failures  # a part of the state is no progress
-                return event
-        return None
-
-    def _position(self) -> str:
-        """The cursor as nodes know it; "" if there is none yet."""
-        return "" if self.cursor == _INITIAL else self.cursor[len(self._mark) :]
-
-    def _connect(self, timeout: Optional[Seconds]) -> None:
-        last = self._position()
-        headers = {"Accept": "text/event-stream", **({"Last-Event-ID": last} if last else {})}
-        request = _Request(self._op, "GET", self._target(self._initial), None, headers, exchange=self._open)
-        try:
-            answer = self._client._send(request, timeout)
-        except CursorTooOldError:
-            if not self._initial or not last:
-                raise
-            self.cursor = _INITIAL  # it was asked for without the state, because of an older build
-            return self._connect(timeout)
-        self._stream = answer.stream
-        if self._closed:  # meanwhile
-            self.close()
-
-    def _target(self, initial: bool) -> str:
-        name = "key" if self._exact and not self._mark else "prefix"
-        return "/v1/watch?" + urllib.parse.urlencode({name: self._client._prefix + self._name}) + ("&initial=true" if initial else "")
-
-    def _open(self, connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float) -> _Answer:
-        """Opens a stream. Builds up to feature level 6 refuse key and initial. Then the request is sent again: with a prefix in
-        place of the key if it has no cursor yet, and without initial if it has one."""
-        answer = _open_stream(connection, node, request, headers, deadline)
-        if answer.stream and not self._position():  # a process that is forked before the first poll needs it
-            first = answer.stream.block(time.monotonic() + _share(deadline, 2, _SILENCE), peek=True)
-            if first is None:
-                raise socket.timeout("no first event in time")
-            if first.get("event") == "ready":
-                self.cursor = self._mark + first.get("id", "")
-        if answer.status != 400 or answer.problem().get("where") not in ('query parameter "key"', 'query parameter "initial"'):
-            return answer
-        if self._exact and not self._initial and not self.cursor:
-            self._mark = _BY_PREFIX
-        request.target = self._target(self._initial and not self._position())
-        detail = "this node's build can neither watch a single key nor send the state"
-        return _Answer(503, answer.headers, json.dumps({"type": _PROBLEM_TYPE, "code": "upgrade_pending", "detail": detail}).encode())
-
-    def _disconnect(self) -> None:
-        if self._stream:
-            self._stream.close()
-        self._stream = None
-
-    def _event(self, block: Dict[str, str]) -> Optional[Event]:
-        """Takes one block of the stream. Returns None if it is nothing for the caller."""
-        kind = block.get("event", "")
-        if kind == "reset":
-            self.cursor = _INITIAL
-        elif block.get("id"):
-            self.cursor = self._mark + block["id"]
-        if kind == "reset" or kind == "ready" and self._initial and not self._ready:
-            self._ready = kind == "ready"
-            return Event(kind, "", None, 0, "", self.cursor)
-        if kind == "lagged":  # this program was too slow; the rest is waiting at any node
-            self._disconnect()
-        if kind not in ("put", "delete", "expire"):
-            return None
-        data = json.loads(block["data"])
-        key = _short(self._client._prefix, data)
-        if not key or self._exact and key != _text(self._name):
-            return None
-        ttl = data["ttl_ms"] / 1000 if "ttl_ms" in data else None
-        return Event(kind, key, _from_json(data, "value"), data["version"], data.get("txn", ""), self.cursor, ttl)
-
-
-# -------------------------------------------------------------------------------------------------------------- journals
-
-
-def _entry_key(journal: bytes, number: int) -> bytes:
-    return b"%s/%019d" % (journal, number)
-
-
-def _entry_number(journal: bytes, key: bytes) -> int:
-    """The number of the entry with this key; 0 if the key is no entry of the journal."""
-    digits = key[len(journal) + 1 :]
-    if not key.startswith(journal + b"/") or len(digits) != 19 or not digits.isdigit() or int(digits) > _MAX_INT:
-        return 0
-    return int(digits)
-
-
-def _point_in_time(when: Union[datetime, timedelta]) -> datetime:
-    if isinstance(when, timedelta) and when > timedelta():
-        return datetime.now(timezone.utc) - when
-    if isinstance(when, datetime) and when.utcoffset() is not None:
-        return when
-    raise InvalidRequestError(f"the time {when!r:.80}: pass a datetime with a time zone, or an age as a positive timedelta")
-
-
-def _parse_time(text: str) -> Tuple[datetime, bool]:
-    """Reads a time as the flags of ringkv do, and returns whether it is only a date. It guesses no zone. Raises a ValueError."""
-    text = text.strip().upper()
-    if re.fullmatch(r"\d{4}-\d\d-\d\d", text, re.ASCII):
-        return datetime.fromisoformat(text).replace(tzinfo=timezone.utc), True
-    found = re.fullmatch(
-        r"(\d{4})-?(\d\d)-?(\d\d)[T ]+(\d\d):?(\d\d):?(?:(\d\d)(?:[.,](\d+))?)? *(?:([+-])(\d\d)(?::?([0-5]\d))?)? *([A-Z]*)", text, re.ASCII,
-    )
-    if not found:
-        raise ValueError("it is no time")
-    year, month, day, hour, minute, second = (int(part or 0) for part in found.groups()[:6])
-    fraction, sign, hours, minutes, zone = found.groups("")[6:]
-    if zone in ("AM", "PM") or not sign and zone not in ("Z", "UTC", "GMT"):  # names such as CST and IST stand for several zones
-        raise ValueError("its zone or its hour is ambiguous")
-    offset = timedelta(hours=int(hours or 0), minutes=int(minutes or 0))
-    microsecond = int(fraction[:6].ljust(6, "0"))
-    return datetime(year, month, day, hour, minute, second, microsecond, timezone(-offset if sign == "-" else offset)), False
-
-
-class _Journal:
-    """The key of a journal, during one call that reads or trims it. timeout is for each request."""
-
-    def __init__(self, client: Client, op: str, key: Data, timeout: Optional[Seconds]) -> None:
-        self._client, self._timeout = client, timeout
-        self.key, self.op = _bytes(key, "key"), _quoted(op, key)
-        if not _has_tag(_full(client._prefix, key)):
-            raise InvalidRequestError(f"{self.op}: the key of a journal must contain a complete {{tag}}, as ledger/{{7}} does")
-        if len(_entry_key(client._prefix + self.key, 1)) > 1024:
-            raise InvalidRequestError(f"{self.op}: the key of a journal is at most 1,004 bytes long")
-
-    def count(self, counter: Optional[Item]) -> int:
-        """The number in its counter; 0 if that is absent."""
-        if counter and not re.fullmatch(rb"[0-9]{1,19}", counter.value):
-            raise InvalidRequestError(f"{self.op}: the key is not the counter of a journal: its value is {counter.value!r:.40}")
-        return counter.number if counter else 0
-
-    def count_earlier(self, stamp: str, since: datetime, last: int) -> int:
-        """Finds the first entry up to last whose stamp is at or after since. Returns its number minus 1, or last if there is none."""
-        low, high, result = 0, last, last  # the entries up to low are earlier; those above high are not, and the first follows result
-        while low < high:
-            middle = (low + high) // 2
-            entry = self._first(middle + 1, high)
-            if entry is None:
-                high = middle
-            elif self._stamp(entry, stamp)[0] < since:
-                low = entry.number
-            else:
-                high, result = middle, entry.number - 1
-        return result
-
-    def _first(self, low: int, high: int) -> Optional[Entry]:
-        """The first entry whose number lies within these inclusive bounds."""
-        start, end = _entry_key(self.key, low), _entry_key(self.key, high + 1)
-        while item := next(self._client.list(self.key + b"/", start=start, end=end, limit=1, timeout=self._timeout), None):
-            key = _bytes(item.key, "key")
-            if number := _entry_number(self.key, key):
-                return Entry(Position(number, item.version), item.value)
-            start = key + b"\0"
-        return None
-
-    def _stamp(self, entry: Entry, name: str) -> Tuple[datetime, bool]:
-        """The time in a member of an entry, and whether that is only a date, which stands for 00:00 UTC."""
-        try:
-            text = entry.json()[name]
-        except (ValueError, LookupError, TypeError):
-            raise InvalidRequestError(
-                f"{self.op}: entry {entry.number} has no member {name!r} with a time: name the stamp that the appends use. "
-                f"The entry is {entry.value!r:.80}"
-            ) from None
-        try:
-            return _parse_time(text if isinstance(text, str) else "")
-        except ValueError as e:
-            raise InvalidRequestError(
-                f"{self.op}: entry {entry.number} has the unreadable stamp {text!r:.80}: {e}. Want a date, or a time with its zone as Z or "
-                "as an offset, such as 2030-01-31T14:05:00Z or 2030-01-31T15:05:00+01:00"
-            ) from None
-
-
-class _Retention(_Journal):
-    """One call of Client.trim or Client.delete_journal."""
-
-    def __init__(
-        self, client: Client, op: str, key: Data, older_than: Union[datetime, timedelta, None], stamp: str,
-        positions: Union[str, Iterable[str]], no_consumers: bool, dry_run: bool, timeout: Optional[Seconds],
-    ) -> None:
-        super().__init__(client, op, key, timeout)
-        folder, slash, self._name = _text(self.key).rpartition("/")
-        named = [positions] if isinstance(positions, (str, bytes)) else positions
-        self._groups = [_Group(client, folder + slash, _folder("positions", group), timeout) for group in named]
-        if (older_than is None) == bool(stamp):
-            raise InvalidRequestError(f"{self.op}: older_than and stamp need each other: stamp names the member with an entry's time")
-        if bool(no_consumers) == bool(self._groups):
-            raise InvalidRequestError(f"{self.op}: pass either the positions of all groups that consume it, or no_consumers=True")
-        self._since, self._member, self._dry_run = None if older_than is None else _point_in_time(older_than), stamp, dry_run
-        self._unchanged = Txn(client)  # has the conditions of each step: the journal is still the one that was seen
-        self._deleted = 0  # entries
-        self._unreadable: Optional[Error] = None  # about the stamp of the first entry that is not old
-        self._future: Optional[datetime] = None  # that stamp, if it lies in the future
-
-    def trim(self, before: Optional[int], keep: Optional[int]) -> TrimResult:
-        """Positions need no condition, because workers only advance them."""
-        for group in self._groups:
-            group.check_folder()
-        while True:
-            counter = self._client.get(self.key, timeout=self._timeout)
-            last = self.count(counter)
-            if counter is None or counter.text != str(last):  # nodes take "007" for no number, so no step could commit
-                raise InvalidRequestError(f"{self.op}: the journal does not exist: pass the key of its counter, such as ledger/{{7}}")
-            self._unchanged = Txn(self._client).if_number(self.key, min=last)
-            needed, held_by = max(last, 1), None  # the first entry that a group needs
-            for group in self._groups:
-                if (first := max(self._status(group).handled, 1)) < needed:
-                    needed, held_by = first, group.positions
-            wanted = last - keep + 1 if keep else min(before or self._first_recent(needed) or last, last)
-            first = max(min(wanted, needed), 1)
-            with contextlib.suppress(ConditionFailedError):  # another trim may have deleted the entry at an earlier position
-                self._delete_below(first)
-                if self._unreadable:
-                    raise self._unreadable
-                return TrimResult(self._deleted, first, held_by if needed < wanted else None, self._future)
-
-    def delete(self) -> DeleteJournalResult:
-        """Its steps require the versions of the counter and of the positions, so it never plans again."""
-        for group in self._groups:
-            group.check_folder()
-        counter = self._client.get(self.key, timeout=self._timeout)
-        self._unchanged.if_version(self.key, _version(counter))
-        try:
-            return self._delete_if_ended(counter, self.count(counter))
-        except (ConditionFailedError, InvalidRequestError, JournalChangedError) as e:
-            now = self._client.get(self.key, timeout=self._timeout)  # an append or another delete explains any refusal
-            if _version(now) == _version(counter) and not isinstance(e, ConditionFailedError):
-                raise
-            return DeleteJournalResult(False, self._deleted, active=now is not None)
-
-    def _delete_if_ended(self, counter: Optional[Item], last: int) -> DeleteJournalResult:
-        others: List[Data] = [self.key] if counter else []
-        had_entry = False  # from_first_left and "journal resume" give a balance a position too, but none with a version
-        for group in self._groups:
-            status = self._status(group) if counter else self._valid_status(group)
-            if counter and (not status.position or status.handled < last):
-                return DeleteJournalResult(False, 0, held_by=group.positions)
-            if status.position and (counter or not self._since):  # retention must not take positions that wait for a restore
-                self._unchanged.if_version(group.positions + self._name, _version(status.stored_position))
-                others += group.keys(self._name)[1:]
-                had_entry = had_entry or bool(status.handled and status.position.version)
-        keys = self._client.list(self.key + b"/", end=self.key + b"/:", keys_only=True, reverse=True, timeout=self._timeout)
-        highest = next(filter(None, (_entry_number(self.key, _bytes(item.key, "key")) for item in keys)), 0)
-        if highest > last:
-            raise InvalidRequestError(f"{self.op}: the counter is absent or behind entry {highest}: set it to that number first")
-        if counter and not highest and not had_entry:
-            raise InvalidRequestError(f"{self.op}: the key has no entries, so it may be a balance: if it is a counter, delete it as an ordinary key")
-        if counter and self._since and not 0 < highest == last:
-            raise InvalidRequestError(f"{self.op}: the last entry is gone, so the age of the journal is unknown: delete it without older_than")
-        if counter and (recent := self._first_recent(last)):
-            if self._unreadable:
-                raise self._unreadable
-            return DeleteJournalResult(False, 0, active=True, future_entry=recent if self._future else 0, future_stamp=self._future)
-        if others:
-            self._delete_below(last)
-            self._delete_step([_entry_key(self.key, last)] if 0 < highest == last else [], others)
-        return DeleteJournalResult(bool(others), self._deleted)
-
-    def _valid_status(self, group: _Group) -> _Status:
-        status = group.status(self._name)
-        if status.problem and status.problem.kind == "invalid" and status.problem.error:
-            raise status.problem.error
-        return status
-
-    def _status(self, group: _Group) -> _Status:
-        """Returns the journal's status in a group. It checks the entry at the position, and requires its version from now on."""
-        status = self._valid_status(group)
-        position, how = status.position or Position.START, ""
-        if status.problem and status.problem.kind == "changed":
-            how = status.problem.reason
-        elif position.number:
-            key = _entry_key(self.key, position.number)
-            entry = self._client.get(key, timeout=self._timeout)
-            how = f"the entry has the version {entry.version}" if entry and position.version not in (0, entry.version) else ""
-            self._unchanged.if_version(key, _version(entry))
-        if how:
-            error = JournalChangedError(
-                f"{self.op}: the journal no longer has the position {position} of group {group.positions!r}: {how}. "
-                'First run "ringkv journal resume"'
-            )
-            error.position = position
-            raise error
-        return status
-
-    def _first_recent(self, end: int) -> int:
-        """The number of the first entry up to end that is not known to be old; 0 if there is none, or without older_than.
-
-        It reads all entries before it, because whoever may append can write an old time into new entries.
-        """
-        self._unreadable, self._future = None, None
-        if self._since is None:
-            return 0
-        for item in self._client.list(self.key + b"/", end=_entry_key(self.key, end) + b"\0", timeout=self._timeout):
-            number = _entry_number(self.key, _bytes(item.key, "key"))
-            old = not number or self._is_old(Entry(Position(number, item.version), item.value), self._since)
-            if not old or number == end:
-                self._unchanged.if_version(item.key, item.version)
-                return 0 if old else number
-        return 0
-
-    def _is_old(self, entry: Entry, since: datetime) -> bool:
-        """Whether an entry is older than since. It records an unreadable or future stamp."""
-        try:
-            stamp, date_only = self._stamp(entry, self._member)
-        except InvalidRequestError as e:
-            self._unreadable = e
-            return False
-        day = timedelta(hours=36 if date_only else 0)  # until the date has ended in all zones
-        if stamp > max(since, datetime.now(timezone.utc)) + day + timedelta(minutes=1):  # clocks may differ by less
-            self._future = stamp
-        return stamp < since - day
-
-    def _delete_below(self, before: int) -> None:
-        """Deletes the entries below a number. It names each key, since a range may contain others."""
-        old = self._client.list(self.key + b"/", end=_entry_key(self.key, before), keys_only=True, timeout=self._timeout)
-        keys = (item.key for item in old if _entry_number(self.key, _bytes(item.key, "key")))
-        while step := list(itertools.islice(keys, _TRIM_STEP)):
-            self._delete_step(step, [])
-
-    def _delete_step(self, entries: Sequence[Data], others: Sequence[Data]) -> None:
-        txn = Txn(self._client)
-        txn._if = self._unchanged._if
-        for key in (*entries, *others):
-            txn.delete(key)
-        if not self._dry_run:
-            txn._run(self.op, None, self._timeout)
-        self._deleted += len(entries)
-
-
-class Follower:
-    """The entries of a journal, in order and without gaps: iterate over it, or call poll. One thread at a time may use it.
-
-    with kv.follow("ledger/{7}", after=stored_position) as entries:
-        for entry in entries:
-            handle(entry.json(), entry.position)
-
-    It lists the entries, and a watch only wakes it, so it survives a pause of any length. It raises a TrimmedError if the next entry
-    is gone, and a JournalChangedError if entries that it has read were replaced.
-
-    To handle each entry exactly once, store its position in the transaction of its effect, on the condition of the old position. Keep
-    the last entry that was handled when you trim the journal, or a restore can go unnoticed.
-
-    Each read of the journal reaches the client's hook as a call "follow". Waiting does not.
-    """
-
-    position: Optional[Position]  # of the last entry that was returned; before the first, the one that was given
-
-    def __init__(self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0) -> None:
-        self._journal = _Journal(client, "follow", key, None)
-        self._page_size = page or _ROUND_ENTRIES  # at least 2, because a listing begins with the entry at position
-        self._client, self._key, self._op = client, self._journal.key, self._journal.op
-        start = None if after is None else Position.parse(str(after) if isinstance(after, Position) else after)
-        self.position = None if start == Position(0, 0) else start
-        self._origin: Optional[Position] = None  # stands in for a position of None: it lies before the entry that is due first
-        self._entries: List[Entry] = []  # read but not returned yet, the next one last
-        self._error: Optional[Error] = None  # is raised after them
-        self._behind = True  # the journal has more, so the next read need not wait
-        self._gap = (0, 0)  # if the last read had one: the number that it lacked, and the highest one that it saw
-        self._counter_version = 0  # changes up to this version need not wake it
-        self._read_at = self._watch_at = 0.0  # when the next read, and the next attempt to watch, are due
-        self._watch: Optional[Watch] = None
-        self._closed = threading.Event()
-        until = time.monotonic() + client._limit(timeout)
-        self._read(timeout)
-        while not self._at():  # a later poll would skip what is deleted until then
-            self._read(until - time.monotonic())
-
-    def __enter__(self) -> Follower:
-        return self
-
-    def __exit__(self, *exc: object) -> None:
-        self.close()
-
-    def __iter__(self) -> Follower:
-        return self
-
-    def __next__(self) -> Entry:
-        entry = self.poll()
-        if entry is None:
-            raise StopIteration
-        return entry
-
-    def close(self) -> None:
-        """Stops following. Any thread may call it; an iteration ends then."""
-        self._closed.set()
-        self._unwatch()
-
-    def poll(self, timeout: Optional[Seconds] = None) -> Optional[Entry]:
-        """Waits for the next entry, at most for timeout. Returns None if there is none, or if the follower is closed.
-
-        It reads the journal before it returns None, so iter(lambda: follower.poll(0), None) yields all entries up to the end. That
-        read has the client's time limit. After its UnavailableError, poll may be called again. Without a timeout it waits through outages.
-        """
-        until = float("inf") if timeout is None else time.monotonic() + _seconds(timeout)
-        self._behind = self._behind or timeout is not None
-        while not self._closed.is_set():
-            if self._entries:
-                self.position = self._entries[-1].position
-                return self._entries.pop()
-            if self._error:
-                self._unwatch()
-                raise self._error
-            if not self._behind and not self._wait(until):
-                return None
-            self._behind = True
-            try:
-                self._read(None)
-            except UnavailableError:
-                if timeout is not None:
-                    raise
-                self._closed.wait(1.0)
-        return None
-
-    def _page(self) -> List[Entry]:
-        """Returns the first entries of a new follower; none at the journal's end. _behind then says whether more may follow."""
-        while not self._entries and self._behind:
-            if self._error:
-                raise self._error
-            self._read(None)
-        return self._entries[::-1]
-
-    def _at(self) -> Optional[Position]:
-        """The position that the next entry must follow; None only until the first entry that is left is known."""
-        return self.position or self._origin
-
-    @_hooked("follow", "self._key")
-    def _read(self, timeout: Optional[Seconds]) -> None:
-        """Reads the entries after position, and judges the journal. If it raises, it has changed nothing."""
-        # The counter comes first. All entries up to it are committed, so the listing has those that still exist. A counter that
-        # was read afterwards could be ahead of the listing. And it is never below an entry that was read before it.
-        counter = self._client.get(self._key, timeout=timeout)
-        count = self._journal.count(counter)
-        found, more = self._list(timeout)
-        self._counter_version, self._read_at = counter.version if counter else 0, time.monotonic() + _POLL
-        if more:
-            self._unwatch()  # its events would only pile up
-        at = self._at()
-        if at and count < at.number:
-            how = f"the counter is at {count}, below the position {at}: a restore or a writer has reset it"
-            self._error = error = self._changed(at, f"{how}. If there are entries above the counter, first set it to the number of the highest one")
-            error._restarted = counter is not None
-        elif at and found and found[0].number == at.number and at.version not in (0, found[0].position.version):
-            version = found[0].position.version
-            self._error = self._changed(at, f"the entry at position {at} has the version {version}: a restore or a writer has replaced it")
-        else:
-            self._take([entry for entry in found if not at or entry.number > at.number], count, more)
-
-    def _changed(self, at: Position, how: str) -> JournalChangedError:
-        error = JournalChangedError(
-            f"{self._op}: {how}. If entry {at.number} was only copied, follow after {at.number}.0. "
-            "Otherwise compare the journal with what the consumer has done, and choose a new position"
-        )
-        error.position, error._reason = at, how
-        return error
-
-    def _list(self, timeout: Optional[Seconds]) -> Tuple[List[Entry], bool]:
-        """Returns some entries from the one at position on, and whether there may be more.
-
-        The next listing begins at position again, and not at a cursor: the journal may have been restored while the caller paused.
-        """
-        found: List[Entry] = []
-        at = self._at() or Position.START
-        size, start = 0, _entry_key(self._key, max(at.number, 1))
-        while True:
-            listed = 0
-            for item in self._client.list(self._key + b"/", start=start, end=self._key + b"/:", limit=self._page_size, timeout=timeout):
-                key = _bytes(item.key, "key")
-                listed, start = listed + 1, key + b"\0"
-                if number := _entry_number(self._key, key):
-                    found.append(Entry(Position(number, item.version), item.value))
-                    size += len(item.value)
-                if len(found) >= self._page_size or size >= _ROUND_BYTES and len(found) > 1:
-                    return found, True
-            if listed < self._page_size:
-                return found, False
-
-    def _take(self, found: List[Entry], counter: int, more: bool) -> None:
-        """Queues the entries that follow position without a gap.
-
-        A listing has every write that a read saw before it began, but of later ones any part: entry 43 without 42, for example. So an
-        entry is gone only if a listing lacks it although a number at least as high was seen earlier.
-        """
-        lacked, seen = self._gap
-        committed = max(counter, seen)  # before the listing began
-        highest = max(committed, found[-1].number) if found else committed
-        first = min(found[0].number, committed + 1) if found else committed + 1  # all lower ones after position are gone
-        if not self._at() and (not found or found[0].number == first):  # otherwise an earlier entry may be half committed
-            self._origin = Position(first - 1, 0) if first > 1 else Position.START
-        at = self._at()
-        wanted = at.number + 1 if at else first
-        self._entries = [entry for number, entry in enumerate(found, wanted) if entry.number == number][::-1]
-        wanted += len(self._entries)
-        gap = len(self._entries) < len(found) or not more and wanted <= highest
-        self._gap = (wanted, highest) if gap else (0, 0)
-        self._behind = more or gap
-        if gap and wanted == lacked and at:
-            how = f"entry {wanted} was deleted or has expired, and the journal continues with entry {first}"
-            self._error = error = TrimmedError(f"{self._op}: {how}. To accept the loss, follow after {first - 1}.0")
-            error.first, error._reason, error._left = first, how, found[-1].position if found else None
-
-    def _wait(self, until: float) -> bool:
-        """Waits until the journal may have changed. Returns False if the time is over first, or the follower is closed."""
-        end = min(self._read_at, until)
-        try:
-            if not self._watch and self._watch_at <= time.monotonic() < end:
-                self._watch = Watch(self._client, self._key, None, end - time.monotonic(), exact=True)
-                if not self._closed.is_set():
-                    return True  # an append may have preceded the watch
-                self._unwatch()
-            while (watch := self._watch) and time.monotonic() < end and (event := watch.poll(end - time.monotonic())):
-                if event.version > self._counter_version:
-                    return True
-        except Error:  # polls find every entry too, only later
-            self._unwatch()
-            self._watch_at = time.monotonic() + _POLL
-        return not self._closed.wait(max(0.0, end - time.monotonic())) and self._read_at <= until
-
-    def _unwatch(self) -> None:
-        watch, self._watch = self._watch, None
-        if watch:
-            watch.close()
-
-
-# ------------------------------------------------------------------------------------------------------- consumer groups
-
-# A later request may succeed after these errors.
-_PASSING = (UnavailableError, OutcomeUnknownError, ConflictError, CursorTooOldError)
-# What becomes of a journal after its turn: it rests until it changes, is ignored because it is none, rests until an operator comes, goes to
-# the end of the queue, or pauses. If it has advanced before its failure, it has failed anew, and gets the shortest pause.
-_TurnResult = Literal["done", "ignored", "stopped", "more", "failed", "failed anew"]
-# The phases of a report, ordered by how much is unknown in them. api/group.go explains them.
-_PHASES = _CURRENT, _CATCHING_UP, _SCANNING = "", "catching_up", "scanning"
-
-
-def _folder(what: str, prefix: Data) -> str:
-    folder = _text(_bytes(prefix, what))
-    if not folder.endswith("/"):
-        raise InvalidRequestError(f'{what} is {prefix!r:.80}: it must name a folder, and end with "/"')
-    return folder
-
-
-def _score(worker: str, name: str) -> bytes:
-    """Is highest for the worker that owns a journal (rendezvous hashing). The Go SDK computes the same."""
-    return hashlib.sha256(_bytes(f"{worker}/{name}", "name")).digest()
-
-
-def _version(item: Optional[Item]) -> int:
-    return item.version if item else 0
-
-
-class _Group:
-    """The keys of a consumer group. The Go SDK shares them; its DESIGN.md lists them. timeout is for each request."""
-
-    def __init__(self, client: Client, journals: str, positions: str, timeout: Optional[Seconds] = None) -> None:
-        self.client, self.journals, self.positions, self._timeout = client, journals, positions, timeout
-
-    def keys(self, name: str) -> List[str]:
-        """The keys of a journal's counter, position and problem."""
-        return [self.journals + name, self.positions + name, self.positions + _PROBLEMS + name]
-
-    def status(self, name: str) -> _Status:
-        status = _Status(self, name, *self.client.get_many(self.keys(name), timeout=self._timeout))
-        if status.unstored:  # separate reads may show that after an append, or after a delete of the journal
-            status = _Status(self, name, *self.client._snapshot(self.keys(name), self._timeout))
-        return status
-
-    def _path(self) -> bytes:
-        """The path from the positions to the journals, such as "../../ledger/". It takes their full names, so all clients agree."""
-        origin, target = (self.client._prefix + _bytes(folder, "folder") for folder in (self.positions, self.journals))
-        shared = origin.rfind(b"/", 0, len(os.path.commonprefix([origin, target]))) + 1
-        return b"../" * origin[shared:].count(b"/") + target[shared:]
-
-    def check_folder(self) -> bool:
-        """Returns whether the group has stored its folder of journals, and raises if that is another one."""
-        stored = self.client.get(self.positions + _FOLDER, timeout=self._timeout)
-        if stored is None or stored.value == self._path():
-            return stored is not None
-        prefix = _text(self.client._prefix)
-        folder, path = prefix + self.positions, _text(stored.value)
-        while path.startswith("../") and folder:
-            folder, path = folder[: folder.rfind("/", 0, -1) + 1], path[3:]
-        raise InvalidRequestError(
-            f"the group {self.positions!r} consumes the journals in {(folder + path).removeprefix(prefix)!r}, not those in {self.journals!r}: "
-            "correct the folder, or give it positions of its own. "
-            f"If the stored folder is wrong, or the journals have moved, stop the workers and delete the key {self.positions + _FOLDER!r}"
-        )
-
-    def claim_folder(self) -> None:
-        """Stores the folder. It first checks that the journals do not lie deeper, so that this mistake leaves nothing to delete."""
-        stray = None
-        for item in self.client.list(self.journals, start=self.journals + "\0", delimiter="/"):
-            name = item.key[len(self.journals) :]
-            if item.folded:
-                stray = stray or self.examine_folder(name)[0]
-            elif _has_tag(_full(self.client._prefix, item.key)):
-                break
-        else:
-            if stray and stray.error:
-                raise stray.error
-        try:
-            self.client.txn().if_absent(self.positions + _FOLDER).put(self.positions + _FOLDER, self._path()).commit()
-        except ConditionFailedError:
-            self.check_folder()
-
-    def examine_folder(self, folder: str) -> Tuple[Optional[JournalProblem], bool]:
-        """Returns the problem of a folder directly below the journals, and whether it contains entries.
-
-        It has none if it is that of a journal, or is gone: a listing may have missed the counter of a first append, or precede a delete.
-        """
-        counter = self.client.get(self.journals + folder[:-1]) if folder != "/" else None
-        if counter and _Status(self, folder[:-1], counter, None, None).is_journal():
-            return None, False
-        problem = None
-        for item in self.client.list(self.journals + folder, keys_only=True):
-            problem = problem or self.no_journal(folder)
-            if self.is_entry(item.key):
-                return problem, True
-        return problem, False
-
-    def is_entry(self, key: str) -> bool:
-        """Whether a key has the form of an entry of any journal."""
-        raw = _full(self.client._prefix, key)
-        journal = raw.rpartition(b"/")[0]
-        return _entry_number(journal, raw) > 0 and _has_tag(journal)
-
-    def no_journal(self, folder: str) -> JournalProblem:
-        error = InvalidRequestError(
-            f"{_quoted('the folder', self.journals + folder)} contains keys that belong to no journal directly below "
-            f"{self.journals!r:.80}. If journals lie one folder deeper, name that folder as their prefix. "
-            "The name of a journal must not contain a slash. If a counter was deleted, restore it"
-        )
-        return JournalProblem(folder, "invalid", str(error), error)
-
-
-class _Status:
-    """A journal's counter, and what a group has stored about it, as they were read or written."""
-
-    def __init__(self, group: _Group, name: str, counter: Optional[Item], position: Optional[Item], problem: Optional[Item]) -> None:
-        self.counter, self.stored_position, self.stored_problem = counter, position, problem  # the problem may be of an earlier position
-        self.last = self.handled = 0  # the numbers of the counter and of the position
-        self.position: Optional[Position] = None
-        self.problem: Optional[JournalProblem] = None
-        self.restarted = False  # the counter has been seen below the position
-        self.folder_stored = False  # _FOLDER has existed after these were read
-        self.unstored = False  # problem is such a counter, or an absent one, and no worker has stored that yet
-        try:
-            self.last = _Journal(group.client, "consume", group.journals + name, None).count(counter)
-            if position:
-                self._decode(name, group.positions + name, position)
-        except InvalidRequestError as e:
-            self.problem = JournalProblem(name, "invalid", str(e), e)
-            return
-        self.note_counter(name, self.last, counter is not None)
-
-    def note_counter(self, name: str, counter: int, exists: bool) -> None:
-        """Stops the journal if a counter is below the position. An absent one may still be restored with all its entries."""
-        known = self.problem
-        if counter < self.handled and (not known or known.kind == "failing" or known.stopped and exists and not self.restarted):
-            how = f"the counter is at {counter}, below the position {self.position}: a restore or a writer has reset it"
-            error = JournalChangedError(how)
-            error.position = self.position or Position.START
-            self.problem = JournalProblem(name, "changed", how, error)
-            self.restarted = exists
-            self.unstored = True
-
-    def _decode(self, name: str, key: str, position: Item) -> None:
-        try:
-            self.position = Position.parse(position.value)
-        except InvalidRequestError as e:
-            raise InvalidRequestError(f"{_quoted('the key', key)} has an invalid {e}") from None
-        self.handled = self.position.number
-        with contextlib.suppress(ValueError, LookupError, TypeError):
-            if self.stored_problem and (stored := self.stored_problem.json())["position"] == position.text:
-                self.problem, self.restarted = JournalProblem(name, stored["kind"], stored["reason"]), bool(stored.get("restarted"))
-
-    def is_journal(self) -> bool:
-        """Whether the name is that of a journal, or was one when the group stored its position."""
-        return not self.problem or self.problem.kind != "invalid" or self.stored_position is not None
-
-
-@dataclass
-class _ScanRequest:
-    since: float = math.inf  # what the scan finds has waited at least since then; infinite if there is no request
-    takeover: bool = False  # it may have waited much longer: the worker has gained journals, or its watch has missed events
-
-
-class _Due:
-    """A journal that is waiting, running or paused. The mutex of its queue guards it, except for what only its turn uses."""
-
-    def __init__(self, name: str, single: bool) -> None:
-        self.name = name
-        self.at: Optional[float] = None  # when its next turn is due; None while one runs
-        self.pause = 0.0  # the bound of its last pause; 0 unless its last turn has failed
-        self.woken = False  # it has become due again since the reads for its turn began
-        self.read: Optional[_SharedRead] = None  # for its next turn
-        self.retrying = False  # its turn holds one of the slots for retries
-        self.resumed: Optional[threading.Event] = None  # is set when an operator resumes it; None unless its turn is slow
-
-        # The values and versions of its counter in the watch: the last one, and the last one that was not above its predecessor.
-        self.counter: Optional[Position] = None
-        self.low_counter: Optional[Position] = None
-
-        # Only health depends on these. After a takeover it is scanning until a turn has looked at it, and then catching up.
-        self.seen: List[Tuple[int, float]] = []  # ascending: the entries up to each number have waited since its time
-        self.tracked = time.monotonic()  # since when the worker has owned it and noted its entries; infinite if it has forgotten them
-        self.lost = False  # another worker owns it now
-        self.failing = False  # a problem was reported since it last advanced
-        self.phase, self.inherited = _CURRENT, 0  # inherited is the last entry from before the takeover
-
-        # Only its turn uses these. After a start, a takeover or a failure, share is 1, and then doubles. So each attempt brings the
-        # position nearer to an entry that fails, hangs, or kills its worker.
-        self.page = _ROUND_ENTRIES  # items of its next listing
-        self.share = 1 if single else _SHARED  # the most entries of its next transaction
-        self.unreadable = math.inf  # since when its reads fail
-
-    def saw(self, number: int, since: float) -> None:
-        """Notes the entries up to a number. The notes are at least a second apart, and further in a long backlog, so that they stay few."""
-        if self.seen and number <= self.seen[-1][0]:
-            return
-        if self.seen and since - self.seen[-1][1] < max(1.0, (since - self.seen[0][1]) / 16):
-            since = self.seen.pop()[1]
-        self.seen.append((number, since))
-
-
-class _DueJournals:
-    """The journals that a worker must look at. It hands them out in the order in which they became due, and none twice at a time.
-
-    A failure may take as long as a timeout. So retries get at most half of the turns that run at a time, and other journals pass them.
-    Up to spare turns with a slow call do not count towards concurrency.
-    """
-
-    def __init__(self, concurrency: int, spare: int) -> None:
-        self.concurrency, self.spare = concurrency, spare
-        mutex = threading.RLock()  # guards all that follows
-        self._changed, self._room = threading.Condition(mutex), threading.Condition(mutex)
-        self._journals: Dict[str, _Due] = {}
-        self._waiting: Deque[_Due] = collections.deque()  # without failures
-        self._retries: List[Tuple[float, str]] = []  # a heap of the others that do not run, and of outdated items
-        self._retry_slots = max(concurrency // 2, 1)  # how many more retries may run
-        self._running = self.slow = 0  # turns, and those of them with a call that has run for _STALL
-        self._in_phase: Counter[str] = collections.Counter()  # counts the journals, except those that are current
-        self.stopped: Set[str] = set()  # the journals and folders that need an operator
-        self._closed = False
-
-    def add(self, name: str, number: int, scan: Optional[_ScanRequest] = None) -> bool:
-        """Makes a journal due that has entries up to a number. If there is no room, a scan waits, and others get False."""
-        with self._changed:
-            while name not in self._journals and len(self._waiting) >= _MAX_DUE and not self._closed:
-                if not scan:
-                    return False
-                self._room.wait()
-            if journal := self._journals.get(name):
-                journal.woken = True
-            else:
-                journal = self._journals[name] = _Due(name, bool(scan and scan.takeover))
-                self._push(name, 0.0)
-            if scan and scan.takeover and journal.tracked >= scan.since:
-                journal.inherited = number
-                self._set_phase(journal, _SCANNING)
-            journal.saw(number, min(scan.since if scan else math.inf, time.monotonic()))
-            return True
-
-    def add_counter(self, name: str, counter: Position) -> bool:
-        """Is add for a put of the counter."""
-        with self._changed:
-            if not self.add(name, counter.number):
-                return False
-            journal = self._journals[name]
-            if not journal.counter or counter.number <= journal.counter.number:
-                journal.low_counter = counter
-            journal.counter = counter
-            return True
-
-    def _push(self, name: str, pause: float) -> None:
-        journal = self._journals[name]
-        journal.at = time.monotonic() + pause
-        if journal.pause:
-            heapq.heappush(self._retries, (journal.at, name))
-        else:
-            self._waiting.append(journal)
-        self._offer()
-
-    def _next(self) -> Optional[_Due]:
-        """The journal whose turn is next, even if its pause has not ended."""
-        while self._retries and getattr(self._journals.get(self._retries[0][1]), "at", None) != self._retries[0][0]:
-            heapq.heappop(self._retries)
-        first = self._waiting[0] if self._waiting else None
-        if self._retries and self._retry_slots and (not first or self._retries[0][0] < (first.at or 0.0)):
-            return self._journals[self._retries[0][1]]
-        return first
-
-    def _has_slot(self) -> bool:
-        return self._running - min(self.slow, self.spare) < self.concurrency
-
-    def _offer(self) -> None:
-        if self._has_slot() and (self._waiting or self._retries):
-            self._changed.notify()
-
-    def any_due(self) -> bool:
-        with self._changed:
-            journal = self._next()
-            return journal is not None and (journal.at or 0.0) <= time.monotonic()
-
-    def take(self) -> Optional[Tuple[_Due, Optional[_SharedRead]]]:
-        """Waits for the next journal; None once the queue is closed. Call finish after its turn, which reads alone if it gets no read."""
-        with self._changed:
-            while not self._closed:
-                journal = self._next() if self._has_slot() else None
-                left = (journal.at or 0.0) - time.monotonic() if journal else None
-                if journal and left is not None and left <= 0:
-                    return journal, self._begin(journal)
-                self._changed.wait(left)
-            return None
-
-    def _begin(self, journal: _Due) -> Optional[_SharedRead]:
-        if journal.pause:
-            heapq.heappop(self._retries)
-            journal.retrying = True
-            self._retry_slots -= 1
-        else:
-            if not journal.read and len(self._waiting) >= _LEAST_SHARING:
-                _SharedRead(itertools.islice(self._waiting, _MOST_SHARING))
-            self._waiting.popleft()
-            self._room.notify()
-        read, journal.read = journal.read, None
-        journal.at = None
-        journal.woken = journal.woken and read is not None
-        self._running += 1
-        self._offer()  # another thread must now take the next one, or wait for the end of its pause
-        return read
-
-    def mark_slow(self, journal: _Due) -> threading.Event:
-        """Notes that a call of a running turn has run for _STALL. Returns journal.resumed."""
-        with self._changed:
-            if not journal.resumed:
-                journal.resumed = threading.Event()
-                self.slow += 1
-            self._end_retry(journal)
-            self._looked_at(journal)
-            self._offer()
-            return journal.resumed
-
-    def _end_retry(self, journal: _Due) -> None:
-        self._retry_slots += journal.retrying
-        journal.retrying = False
-
-    def abandon(self, journal: _Due) -> None:
-        """Lets a journal have further turns, although a slow one that cannot commit still runs."""
-        with self._changed:
-            successor = self._journals[journal.name] = _Due(journal.name, True)
-            successor.seen, successor.inherited = journal.seen, journal.inherited
-            self._set_phase(successor, journal.phase)
-            self._forget(journal)
-            self._push(journal.name, 0.0)
-
-    def finish(self, journal: _Due, result: _TurnResult) -> None:
-        with self._changed:
-            self._running -= 1
-            self.slow -= journal.resumed is not None
-            journal.resumed = None
-            self._end_retry(journal)
-            if self._journals.get(journal.name) is journal:
-                self._note(journal, result)
-                self._schedule(journal, result)
-            self._offer()
-
-    def _schedule(self, journal: _Due, result: _TurnResult) -> None:
-        last_pause, journal.pause = journal.pause, 0.0
-        if result in ("failed", "failed anew"):
-            journal.pause = min(2 * last_pause, 60.0) if result == "failed" and last_pause else 0.2
-            self._push(journal.name, random.uniform(0.5, 1) * journal.pause)
-        elif result == "more" or journal.woken:
-            self._push(journal.name, 0.0)
-        else:
-            del self._journals[journal.name]
-
-    def resume(self, name: str) -> None:
-        """Ends the pause of a journal, or tells its slow turn that the position may have moved."""
-        with self._changed:
-            journal = self._journals.get(name)
-            if journal and journal.resumed:
-                journal.resumed.set()
-            elif journal and journal.pause and journal.at is not None:
-                self._push(name, 0.0)
-
-    def close(self) -> None:
-        with self._changed:
-            self._closed = True
-            self._changed.notify_all()
-            self._room.notify_all()
-
-    # The figures for health
-
-    def advanced(self, journal: _Due, position: int, counter: int) -> None:
-        """Notes that the entries of a running journal are handled up to a position, and that those up to its counter exist."""
-        with self._changed:
-            journal.saw(counter, time.monotonic())
-            journal.seen = [seen for seen in journal.seen if seen[0] > position]
-            if journal.phase == _CATCHING_UP and position >= journal.inherited:
-                self._set_phase(journal, _CURRENT)
-
-    def _note(self, journal: _Due, result: _TurnResult) -> None:
-        if result == "failed" and not journal.failing:  # its reads have failed, so nothing new is known
-            return
-        self._looked_at(journal)
-        self.stopped.discard(journal.name)
-        if result == "stopped":
-            self.stopped.add(journal.name)
-        journal.failing = journal.failing and result != "done"
-        if result in ("stopped", "ignored") or result == "done" and not journal.woken:  # otherwise the next turn finds out what is left
-            self._forget(journal)
-
-    def _looked_at(self, journal: _Due) -> None:
-        if journal.phase == _SCANNING:
-            self._set_phase(journal, _CATCHING_UP)
-
-    def _forget(self, journal: _Due) -> None:
-        journal.seen = []
-        journal.tracked = math.inf
-        journal.failing = False
-        self._set_phase(journal, _CURRENT)
-
-    def _set_phase(self, journal: _Due, phase: str) -> None:
-        self._in_phase[journal.phase] -= 1
-        self._in_phase[phase] += 1
-        journal.phase = phase
-
-    def retain(self, owns: Callable[[str], bool]) -> None:
-        """Takes the journals that other workers have gained out of the figures."""
-        with self._changed:
-            self.stopped = set(filter(owns, self.stopped))
-            for name, journal in self._journals.items():
-                journal.lost = not owns(name)
-                if journal.lost and journal.phase != _CURRENT:
-                    self._forget(journal)
-
-    def phase(self) -> str:
-        with self._changed:
-            return next((phase for phase in (_SCANNING, _CATCHING_UP) if self._in_phase[phase]), _CURRENT)
-
-    def figures(self) -> Tuple[float, int, int]:
-        """Since when the oldest entry waits, and how many journals fail and have stopped."""
-        with self._changed:
-            own = [journal for journal in self._journals.values() if not journal.lost]
-            oldest = min((journal.seen[0][1] for journal in own if journal.seen), default=math.inf)
-            return oldest, sum(journal.failing for journal in own), len(self.stopped)
-
-
-class _SharedRead:
-    """Reads what the next turns of several journals begin with, by two requests. The first of these turns runs it, and the others wait.
-
-    It covers only the usual cases. For anything else, and after any error, a turn reads alone.
-    """
-
-    def __init__(self, waiting: Iterable[_Due]) -> None:
-        """Gives itself to journals. The mutex of their queue is held."""
-        self._names: List[str] = []
-        self._lock = threading.Lock()  # is held while it reads
-        self._statuses: Dict[str, _Status] = {}
-        self._entries: Dict[str, List[Entry]] = {}  # of the journals that need no listing
-        self._ended: Optional[float] = None
-        for journal in waiting:
-            if not journal.read and not journal.name.endswith("/"):
-                journal.read, journal.woken = self, False
-                self._names.append(journal.name)
-
-    def start_of(self, group: _Group, name: str) -> Tuple[Optional[_Status], Optional[List[Entry]]]:
-        """What it has found of a journal. It soon counts as unknown, so that handle seldom gets an entry that somebody has passed."""
-        with self._lock:
-            if self._ended is None:
-                self._read_statuses(group)
-                self._read_entries(group)
-                self._ended = time.monotonic()
-        if time.monotonic() > self._ended + _SHARED_READ:
-            return None, None
-        return self._statuses.pop(name, None), self._entries.pop(name, None)
-
-    def _read_statuses(self, group: _Group) -> None:
-        results = group.client._get_each([key for name in self._names for key in group.keys(name)], _SHARED_READ, batched=True)
-        for i, name in enumerate(self._names):
-            with contextlib.suppress(Error):
-                status = _Status(group, name, *_all(results[3 * i : 3 * i + 3]))
-                if not status.unstored:
-                    self._statuses[name] = status
-
-    def _read_entries(self, group: _Group) -> None:
-        """Gets the entries from the position to the counter, if they are few. If one is missing or was replaced, a listing must decide."""
-        numbers = {
-            name: range(max(status.handled, 1), status.last + 1) for name, status in self._statuses.items()
-            if not status.problem and status.last and status.last - status.handled <= _SHORT_BACKLOG
-        }
-        keys = [_entry_key(_bytes(group.journals + name, "key"), number) for name in numbers for number in numbers[name]]
-        results = iter(group.client._get_each([group.positions + _FOLDER, *keys], _SHARED_READ, batched=True))
-        folder = next(results)
-        for status in self._statuses.values():
-            status.folder_stored = isinstance(folder, Item)
-        for name in numbers:
-            found, at = {number: next(results) for number in numbers[name]}, self._statuses[name].position or Position.START
-            handled = found.pop(at.number, None)
-            entries = [Entry(Position(number, item.version), item.value) for number, item in found.items() if isinstance(item, Item)]
-            if len(entries) == len(found) and not isinstance(handled, Error) and (not handled or at.version in (0, handled.version)):
-                self._entries[name] = entries
-
-
-class _Pacer:
-    """Makes a write due at each interval, and when the view or the phase changes. So a deploy raises no warning."""
-
-    def __init__(self, interval: float) -> None:
-        self._interval, self._last, self._said = interval, -math.inf, ""
-
-    def due(self, says: str) -> bool:
-        if says == self._said and time.monotonic() < self._last + self._interval - _GLANCE:
-            return False
-        self._last, self._said = time.monotonic(), says
-        return True
-
-
-class _Worker:
-    """One call of Client.consume. Its correctness rests on counters and positions alone.
-
-    Watches, members and the queue only decide when it looks at which journal. It always counts itself as a member, even if its key has
-    expired: two workers at one journal cost only time.
-    """
-
-    due: _DueJournals  # set by run
-
-    def __init__(
-        self, client: Client, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
-        on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, timeout: Optional[Seconds],
-    ) -> None:
-        self.journals, self.positions = _folder("journals", journals), _folder("positions", positions)
-        self.op = _quoted("consume", journals)
-        if self.journals.startswith(self.positions) or self.positions.startswith(self.journals):
-            raise InvalidRequestError(
-                f'{self.op}: it overlaps the positions {positions!r:.80}: keep them in separate folders, such as "ledger/" and "points/at/"'
-            )
-        self._on_problem = on_problem or self._log
-        if not callable(handle) or not callable(self._on_problem):
-            raise TypeError(f"{self.op}: handle and on_problem must be functions")
-        self.client, self.handle, self.from_first_left = client, handle, from_first_left
-        self.timeout = None if timeout is None else _seconds(timeout)
-        self.group = _Group(client, self.journals, self.positions)
-        self.ended = threading.Event()
-        self._id = uuid.uuid4().hex
-        self._max_lag = 0.0
-        self._refused = False  # the cluster has refused a report
-        self._scan_due = threading.Event()
-        self._folder_gone = threading.Event()
-        self._scan_advanced = 0.0  # when the scan that runs has begun, has found a name, or was reported as failing
-        self._watches: Dict[str, Watch] = {}  # by prefix, those that run
-        self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
-        self._errors: List[BaseException] = []  # that have ended threads
-        self._reporting = threading.Lock()  # guards _reported, and orders the calls of _on_problem
-        self._reported: Set[Tuple[str, str]] = set()  # names and kinds, since the last scan began
-
-        # A change of the members and its request for a scan are one step, so no figures claim to cover journals that were not scanned.
-        self._state = threading.RLock()  # guards what follows
-        self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
-        self._view = ""  # names the members; workers agree on it if they divide the journals alike
-        self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
-        self._without_folder = math.inf  # since when a journal waits for _FOLDER
-
-    def run(self, due: _DueJournals, ttl: float, max_lag: float, stop: threading.Event) -> None:
-        """Joins the group, starts the threads, and stays a member until it must stop."""
-        self.due, self._max_lag = due, max_lag
-        interval = min(ttl / 3, _REPORT) if max_lag else ttl / 3
-        key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
-
-        def announce(timeout: Optional[float] = None) -> None:
-            figures = json.dumps({"name": self.client._name, **self._figures()}).encode()
-            headers = {"Content-Type": "application/json" + _HOLDER + self._id}  # so it never waits for admission
-            request = _Request(self.op, "PUT", f"{key}?ttl={_ttl(ttl)}", figures, headers, write=True)  # a second copy is harmless
-            self.client._send(request, timeout)
-
-        self.client._workers.add(self)
-        joined = False
-        try:
-            joined = self._check_folder(stop)
-            if joined and self._outlast(announce, stop):
-                self._start_threads(interval)
-                self._stay_member(lambda: announce(max(ttl, _SILENCE)), _Pacer(interval), stop)
-        finally:
-            self._end()
-            with contextlib.suppress(Error):  # then the key expires
-                if joined:
-                    self.client._send(_Request(self.op, "DELETE", key, write=True), _PARTING)
-        if self._errors:
-            raise self._errors[0]
-
-    def _check_folder(self, stop: threading.Event) -> bool:
-        """Raises if the group consumes another folder. Its first request is retried only after a 429, so a wrong address fails."""
-        while True:
-            try:
-                return self.group.check_folder() or self._outlast(self.group.claim_folder, stop, scans=True)
-            except UnavailableError as e:
-                if e.code != "too_many_requests":
-                    raise
-                if self._pause_after(e, stop):
-                    return False
-
-    def _outlast(self, step: Callable[[], None], stop: threading.Event, scans: bool = False) -> bool:
-        """Runs step again after each error that may pass. Returns False if the worker must stop first."""
-        if scans:
-            self._scan_advanced = time.monotonic()
-        while True:
-            try:
-                step()
-                return True
-            except _PASSING as e:
-                if (self._pause_scan if scans else self._pause_after)(e, stop):
-                    return False
-
-    def _pause_after(self, error: Exception, stop: threading.Event) -> bool:
-        """Returns whether the worker must stop."""
-        if stop.wait(1.0) or self.ended.is_set():
-            return True
-        logging.getLogger("ringkv").warning("%s: it tries again after this error: %s", self.op, error)
-        return False
-
-    def _start_threads(self, interval: float) -> None:
-        if self._max_lag:
-            self._send_report(self._figures())  # the first entry may kill the program. This report lowers no figure
-            self._repeat(functools.partial(self._report_for_group, _Pacer(interval)))
-        for loop in (self._watch_group, self._watch_journals, self._scan_when_due, self._recheck_stopped, self._time_calls):
-            self._repeat(loop)
-        self._repeat(self._scan_when_folder_returns)
-        self.add_turn_threads()
-
-    def add_turn_threads(self) -> None:
-        """Starts a thread for each turn that may run now."""
-        with self._state:
-            while len(self._turns) < self.due.concurrency + min(self.due.slow, self.due.spare) and not self.ended.is_set():
-                self._turns.setdefault(self._repeat(self._take_turn))
-
-    def _repeat(self, loop: Callable[[], None]) -> threading.Thread:
-        """Runs loop in a thread, again and again."""
-
-        def repeat() -> None:
-            while not self.ended.is_set():
-                self._outlast(loop, self.ended)
-
-        return self.spawn(repeat)
-
-    def spawn(self, task: Callable[[], None]) -> threading.Thread:
-        """Runs task in a thread. Its exception ends the worker."""
-
-        def guarded() -> None:
-            try:
-                task()
-            except BaseException as e:
-                self._errors.append(e)
-                self.ended.set()
-
-        thread = threading.Thread(target=_background(guarded), name="ringkv consume", daemon=True)
-        thread.start()
-        return thread
-
-    def _end(self) -> None:
-        """Stops all threads. It waits only for those that run handle, unless that hangs: the others change nothing."""
-        self.ended.set()
-        self.client._workers.discard(self)
-        self.due.close()
-        self._scan_due.set()
-        self._folder_gone.set()
-        for watch in list(self._watches.values()):
-            watch.close()
-        with self._state:
-            threads = list(self._turns)
-        for thread in threads:
-            while thread.is_alive() and not ((turn := self._turns[thread]) and turn.give_up(max(_STALL, self.timeout or 0.0))):
-                thread.join(_GLANCE)
-
-    # Members
-
-    def _stay_member(self, announce: Callable[[], None], pacer: _Pacer, stop: threading.Event) -> None:
-        """Renews this worker's key, unless a watch has no stream. The others would leave journals to one that notices no append."""
-        while not stop.wait(_GLANCE) and not self.ended.is_set():
-            if self._is_watching() and pacer.due("".join(self._phase())):
-                with contextlib.suppress(*_PASSING):
-                    announce()
-
-    def _is_watching(self) -> bool:
-        return sum(watch._stream is not None for watch in list(self._watches.values())) == 2
-
-    @contextlib.contextmanager
-    def _watch(self, prefix: str, initial: bool) -> Iterator[Iterator[Event]]:
-        """Yields the events of a watch, which ends with the worker. It logs that the watch has no stream."""
-        watch = self.client.watch(prefix, initial=initial)
-        if not initial:
-            self.request_scan(True)  # for the changes before the watch began
-        self._watches[prefix] = watch
-
-        def events() -> Iterator[Event]:
-            while not self.ended.is_set():
-                if event := watch.poll(_STALL):
-                    yield event
-                elif watch._stream is None and not self.ended.is_set():
-                    logging.getLogger("ringkv").warning("%s: it cannot watch %r, and leaves its journals to the others", self.op, prefix)
-
-        try:
-            yield events()
-        finally:
-            del self._watches[prefix]
-            watch._disconnect()  # close would keep the socket for as long as a traceback refers to the watch
-
-    def owns(self, name: str) -> bool:
-        """Whether the journal, or its folder, is this worker's. Before the other workers are known, none is."""
-        others, name = self._others, name.removesuffix("/")
-        return others is not None and all(_score(other, name) < _score(self._id, name) for other in others)
-
-    def _watch_group(self) -> None:
-        """Follows the workers of the group, and wakes the journals that an operator resumes."""
-        workers: Dict[str, Dict[str, Any]] = {}
-        with self._watch(self.positions + _LIVE, True) as events:
-            for event in events:
-                folder, _, name = event.key[len(self.positions) :].rpartition("/")
-                left = folder + "/" == _WORKERS and event.kind != "put"
-                if event.kind == "reset":
-                    workers.clear()
-                elif left:
-                    workers.pop(name, None)
-                elif folder + "/" == _WORKERS:
-                    workers[name] = self._decode_figures(event.value)
-                elif folder + "/" == _RESUMED and event.kind == "put":
-                    self.due.resume(name)
-                    self.wake(name, 0)
-                if event.cursor != _INITIAL:
-                    self._set_members(workers, event.kind == "ready", left and name != self._id)
-
-    def _set_members(self, workers: Dict[str, Dict[str, Any]], anew: bool, left: bool) -> None:
-        """If the workers are a new state, or if another one has left, this one may have gained journals."""
-        view = hashlib.sha256(b"/".join(sorted(_bytes(name, "name") for name in {self._id, *workers}))).hexdigest()[:16]
-        with self._state:
-            changed = view != self._view
-            self._view = view
-            if anew or left:
-                self.request_scan(True)
-            self._others = {name: figures for name, figures in workers.items() if name != self._id}
-        if changed:
-            self.due.retain(self.owns)
-
-    # Health
-
-    @staticmethod
-    def _decode_figures(value: Optional[bytes]) -> Dict[str, Any]:
-        """The figures in the key of a worker; none for one of release 0.7.0."""
-        try:
-            figures = json.loads(value or b"")
-            counts = {name: int(figures[name]) for name in ("lag_ms", "max_lag_ms", "failing", "stopped")}
-            return {**counts, "view": figures["view"], "phase": _PHASES[_PHASES.index(figures.get("phase", _CURRENT))]}
-        except (ValueError, LookupError, TypeError):
-            return {}
-
-    def _phase(self) -> Tuple[str, str]:
-        """The worker's view and phase. Unlike _figures, it does not walk the queue."""
-        with self._state:
-            scanning = not self._view or self.journals not in self._watches or self._requested.takeover or self._during.takeover
-            return self._view, _SCANNING if scanning else self.due.phase()
-
-    def _figures(self) -> Dict[str, Any]:
-        """The report for this worker's own journals."""
-        with self._state:
-            view, phase = self._phase()
-            oldest, failing, stopped = self.due.figures()
-            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._without_folder), 0.0)
-        counts = {"lag_ms": int(1000 * lag), "max_lag_ms": int(1000 * self._max_lag), "workers": 1, "failing": failing, "stopped": stopped}
-        return {**counts, "view": view, "phase": phase}
-
-    def _group_phase(self, view: str, phase: str) -> str:
-        """A worker with another view may have journals that its figures leave out, or may have died."""
-        others: List[str] = [other["phase"] if other["view"] == view else _SCANNING for other in (self._others or {}).values() if other]
-        return max([phase, *others], key=_PHASES.index)
-
-    def _report_for_group(self, pacer: _Pacer) -> None:
-        """Reports if that is due, and if this worker has the lowest id among those with a max_lag."""
-        self.ended.wait(_GLANCE)
-        view, phase = self._phase()
-        reports = not any(other.get("max_lag_ms") and name < self._id for name, other in (self._others or {}).items())
-        if not reports or not self._is_watching() or not pacer.due(view + self._group_phase(view, phase)):
-            return
-        with self._state:
-            report = self._figures()
-            report["phase"] = self._group_phase(report["view"], report["phase"])
-            for other in (self._others or {}).values():
-                report["lag_ms"] = max(report["lag_ms"], other.get("lag_ms", 0))
-                report["workers"] += 1
-                report["failing"] += other.get("failing", 0)
-                report["stopped"] += other.get("stopped", 0)
-        self._send_report(report)
-
-    def _send_report(self, figures: Dict[str, Any]) -> None:
-        """Ends no worker: older nodes know no reports, and health notices that they are missing."""
-        body = json.dumps({name: value for name, value in figures.items() if name != "view" and value != _CURRENT}).encode()
-        try:
-            self.client._send(_Request(self.op, "PUT", self.client._group_target(self.positions), body, write=True), _REPORT)
-        except Error as e:
-            if not isinstance(e, _PASSING) and not self._refused:
-                self._refused = True
-                logging.getLogger("ringkv").warning("the cluster takes no report of group %r, so health does not monitor it: %s", self.positions, e)
-
-    # Finding journals
-
-    def _watch_journals(self) -> None:
-        """Wakes the journals that change."""
-        woken = "", 0  # the name and the version of the last counter that has changed
-        with self._watch(self.journals, False) as events:
-            for event in events:
-                name, below, _ = event.key[len(self.journals) :].partition("/")
-                if not name and not below or below and (name, event.version) == woken and self.group.is_entry(event.key):
-                    continue  # its counter has woken the journal
-                if not below:
-                    woken = name, event.version
-                if self.owns(name):
-                    self._wake_for(name, bool(below), event)
-
-    def _wake_for(self, name: str, below: bool, event: Event) -> None:
-        journal = _bytes(self.journals + name, "key")
-        if not below:
-            is_number = event.value and re.fullmatch(rb"[0-9]{1,19}", event.value)
-            if not is_number or not self.due.add_counter(name, Position(int(event.value or 0), event.version)):
-                self.wake(name, 0)  # the turn reports a counter that is gone or no number
-        elif event.kind != "put":  # a trim matters only to a journal that is due anyway
-            return
-        elif name and (number := _entry_number(journal, _bytes(event.key, "key"))) and _has_tag(self.client._prefix + journal):
-            self.wake(name, number)
-        else:
-            self.report(self.group.no_journal(name + "/"), once=True)
-            if self.group.is_entry(event.key):
-                self.wake(name + "/", 0)
-
-    def wake(self, name: str, number: int) -> None:
-        if not self.due.add(name, number):
-            self.request_scan(False)
-
-    def _recheck_stopped(self) -> None:
-        """Notices repairs that no watch shows, such as the delete of a position."""
-        self.ended.wait(_POLL)
-        stopped = list(self.due.stopped)
-        for name in random.sample(stopped, min(len(stopped), _MOST_SHARING)):
-            self.due.add(name, 0)
-
-    def request_scan(self, takeover: bool) -> None:
-        with self._state:
-            takeover = takeover or self._requested.takeover
-            self._requested = _ScanRequest(min(self._requested.since, time.monotonic()), takeover)
-            self._scan_due.set()
-
-    def _scan_when_due(self) -> None:
-        """Scans on request, and periodically. A periodic scan takes at most a fiftieth of the time."""
-        interval = _SCAN
-        while not self.ended.is_set():
-            self._scan_due.wait(interval)
-            with self._state:
-                self._scan_due.clear()
-                if self.ended.is_set() or self._others is None:  # the first state of the group requests another scan
-                    continue
-                self._during, self._requested = self._requested, _ScanRequest()
-            began = time.monotonic()
-            self._outlast(self._scan, self.ended, scans=True)
-            interval = max(_SCAN, 50 * (time.monotonic() - began))
-            with self._state:
-                self._during = _ScanRequest()
-
-    def _scan(self) -> None:
-        """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
-        with self._reporting:
-            self._reported.clear()
-        self.group.check_folder()
-        journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        for name, counter, position, problem in self._listings():
-            if self.ended.is_set():
-                return
-            journals = [earlier for earlier in journals if name.startswith(earlier)]
-            if name.endswith("/"):
-                due = counter is not None and name[:-1] not in journals
-            elif counter or _has_tag(_full(self.client._prefix, self.journals + name)):
-                journals.append(name)
-                # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
-                ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
-                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)  # 0.8.0 also stores a mark there
-            else:  # another key of the group
-                continue
-            if due and self.owns(name):
-                self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
-
-    def note_folder_gone(self) -> None:
-        """Says that a journal without a position waits for _FOLDER. That counts as lag, so health warns."""
-        with self._state:
-            self._without_folder = min(self._without_folder, time.monotonic())
-            self._folder_gone.set()
-
-    def _scan_when_folder_returns(self) -> None:
-        """Requests the scan that finds the journals that have waited for _FOLDER."""
-        self._folder_gone.wait()
-        self._await_folder()
-        with self._state:
-            self._folder_gone.clear()
-            self._without_folder = math.inf
-            self.request_scan(False)
-
-    def _await_folder(self) -> None:
-        """Waits while _FOLDER is gone, and reports that."""
-        reported = -math.inf
-        while not self.ended.is_set() and not self.group.check_folder():
-            if time.monotonic() >= reported + _STALL:
-                reported = time.monotonic()
-                reason = (
-                    f"the key {self.positions + _FOLDER!r} is gone, and positions may have been deleted with it, so journals without a "
-                    'position wait. If that was a mistake, stop the workers, and follow "I deleted the wrong keys" in docs/disaster.md. The '
-                    "group repeats effects if a worker starts before then, or if you restore the positions without rolling the effects back"
-                )
-                self.report(JournalProblem("", "failing", reason))
-            self.ended.wait(1.0)
-
-    def _listings(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item], Optional[Item]]]:
-        """Yields the names directly below the journals, the positions and the problems in their order, each with its item in all three."""
-
-        def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
-            last = ""
-            while True:
-                try:
-                    for item in self.client.list(folder, start=last or folder + "\0", delimiter="/"):
-                        if item.key != last:
-                            yield _bytes(item.key[len(folder) :], "key"), folder, item
-                            last, self._scan_advanced = item.key, time.monotonic()
-                    return
-                except _PASSING as e:  # under a token's limit, a scan that began anew might never reach the last journals
-                    if self._pause_scan(e, self.ended):
-                        raise
-
-        folders = self.group.keys("")
-        for name, found in itertools.groupby(heapq.merge(*map(names, folders)), lambda row: row[0]):
-            items = {folder: item for _, folder, item in found}
-            yield _text(name), items.get(folders[0]), items.get(folders[1]), items.get(folders[2])
-
-    def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
-        """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
-        if time.monotonic() >= self._scan_advanced + _STALL:
-            self._scan_advanced = time.monotonic()
-            self.report(JournalProblem("", "failing", f"the scan for journals keeps failing: {error}", error))
-        return self._pause_after(error, stop)
-
-    # Turns
-
-    def _take_turn(self) -> None:
-        taken = self.due.take()
-        if taken is None:
-            return
-        journal, read = taken
-        result: _TurnResult = "failed"
-        turn = self._turns[threading.current_thread()] = _JournalTurn(self, journal)
-        try:
-            result = turn.run(read) if self.owns(journal.name) else "done"  # a new owner finds it by a scan
-        finally:
-            self.due.finish(journal, result)
-
-    def _time_calls(self) -> None:
-        self.ended.wait(_STALL / 30)
-        for turn in list(self._turns.values()):
-            if turn:
-                turn.notice_slow_call()
-
-    def report(self, problem: JournalProblem, once: bool = False) -> None:
-        """Calls on_problem. once is for a problem that every append to its journal would otherwise repeat."""
-        with self._reporting:
-            if not self.ended.is_set() and not (once and (problem.name, problem.kind) in self._reported):
-                self._reported.add((problem.name, problem.kind))
-                _within(None, self._on_problem, problem)
-
-    def _log(self, problem: JournalProblem) -> None:
-        logging.getLogger("ringkv").warning(
-            "group %r does not advance in %r (%s): %s%s", self.positions, self.journals + problem.name, problem.kind, problem.reason,
-            '. To continue, run "ringkv journal resume"' if problem.stopped else "",
-            exc_info=problem.error if problem.kind == "failing" else None,
-        )
-
-
-class _JournalTurn:
-    """Handles at most one page of a journal. It begins with what the cluster has stored, so a worker remembers no position."""
-
-    _status: _Status
-    _at: Position  # what the next entry follows; 0.0 until the first entry that is left is known
-    # Without a position, nothing else would show that the journal was deleted meanwhile. So each write then requires that this key, an
-    # entry or the counter, still has this version.
-    _witness: Tuple[str, int]
-
-    def __init__(self, worker: _Worker, due: _Due) -> None:
-        self._worker, self._due, self._name = worker, due, due.name
-        self._key, self._position_key, self._problem_key = worker.group.keys(due.name)
-        self._tried = 0  # for how many entries the last run of a transaction has called handle
-        self._abandoned = False  # it must commit nothing more
-
-        self._lock = threading.Lock()  # guards _call and _reporter
-        self._call: Optional[Tuple[int, float]] = None  # the entry's number and the start, while handle runs
-        self._reporter: Optional[threading.Thread] = None  # of a slow call. Until that returns, the other attributes are this thread's
-
-    def run(self, read: Optional[_SharedRead]) -> _TurnResult:
-        group, storable = self._worker.group, False
-        try:
-            if self._name.endswith("/"):
-                return self._rest(*group.examine_folder(self._name))
-            status, entries = read.start_of(group, self._name) if read else (None, None)
-            self._status = status = status or group.status(self._name)
-            self._at = status.position or (Position(0, 0) if self._worker.from_first_left and entries is None else Position.START)
-            self._witness = self._key, _version(status.counter)
-            if (low := self._due.low_counter) and status.position and 0 < status.position.version < low.version:
-                status.note_counter(self._name, low.number, True)  # appends may have passed the position since
-            if not status.counter and not status.stored_position:  # its entries are no journal, as in the middle of a delete by prefix
-                return "ignored"
-            if status.problem and status.unstored:
-                return self._fail(status.problem, restarted=status.restarted)
-            if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
-                return self._rest(status.problem, status.is_journal())
-            if not status.position and not status.folder_stored and not group.check_folder():  # its position may have been deleted too
-                self._worker.note_folder_gone()
-                return "ignored"
-            self._worker.due.advanced(self._due, status.handled, status.last)
-            storable, more = status.position is not None and status.last > status.handled, False
-            if entries is None:
-                entries, more = self._list()
-            if not entries and self._at.number > status.handled:
-                return self._begin_at_the_end()
-        except (TrimmedError, JournalChangedError) as e:
-            return self._stop(e)
-        except InvalidRequestError as e:
-            return self._rest(JournalProblem(self._name, "invalid", str(e), e), True)
-        except _PASSING as e:
-            self._due.unreadable = min(self._due.unreadable, time.monotonic())
-            if time.monotonic() < self._due.unreadable + _STALL:
-                raise
-            problem = self._problem("failing", str(e), e)
-            return self._fail(problem) if storable else self._report_failing(problem)  # only a commit deletes a stored problem
-        self._due.unreadable = math.inf
-        return self._handle(entries, more)
-
-    def _list(self) -> Tuple[List[Entry], bool]:
-        """Returns a page of entries, and whether more may follow."""
-        follower = Follower(self._worker.client, self._key, self._at, None, self._due.page)
-        self._at = follower._at() or self._at
-        return follower._page(), follower._behind
-
-    def _rest(self, problem: Optional[JournalProblem], needs_operator: bool) -> _TurnResult:
-        """Reports a journal or folder in which there is nothing to do for a worker."""
-        if problem:
-            self._worker.report(problem, once=True)
-        if problem and not needs_operator and not self._name.endswith("/"):  # the key is no counter, but it may have been one
-            self._worker.wake(self._name + "/", 0)
-        return "stopped" if needs_operator else "ignored"
-
-    def _begin_at_the_end(self) -> _TurnResult:
-        """Stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed."""
-        with contextlib.suppress(ConditionFailedError):
-            self._if_unmoved(self._worker.client.txn()).put(self._position_key, f"{self._status.last}.0").commit()
-        return "more"
-
-    def _handle(self, entries: List[Entry], more: bool) -> _TurnResult:
-        """Commits entries. It sizes the next page by this one, so that a slow handle does not read the same entries again and again."""
-        worker, due, began, handled = self._worker, self._due, time.monotonic(), 0
-        if self._status.stored_problem:
-            due.share = 1
-        if entries:
-            self._take_witness(entries[-1].position)  # the first ones may be about to expire
-        try:
-            while handled < len(entries) and not worker.ended.is_set():
-                try:
-                    self._commit(entries[handled : handled + due.share])
-                except Exception as e:
-                    if self._abandoned or self._has_moved(e):
-                        return "more"
-                    if self._tried <= 1:
-                        result = self._fail(self._problem("failing", f"entry {entries[handled].number}: {type(e).__name__}: {e}", e))
-                        return "failed anew" if result == "failed" and handled else result
-                    due.share = 1
-                    continue  # the turn must not end here, or each turn could end before a single entry is tried
-                handled += self._tried
-                worker.due.advanced(due, self._at.number, self._status.last)
-                must_yield = due.resumed or time.monotonic() >= began + _JOURNAL_TURN and worker.due.any_due()
-                if handled < len(entries) and (must_yield or not worker.owns(self._name)):
-                    return "more"
-            return "more" if more else "done"
-        finally:
-            due.page = min(handled + 2 if handled < len(entries) else 2 * due.page, _ROUND_ENTRIES)
-
-    def _commit(self, entries: List[Entry]) -> None:
-        """Calls handle for the first entries, in one transaction with the new position."""
-        due = self._due
-        self._tried = runs = 0
-
-        def transaction(tx: Tx) -> Tx:
-            nonlocal runs
-            runs += 1
-            if self._abandoned:
-                raise TimeoutError("the worker has given up this call")
-            tx._deadline = math.inf  # each request has its own time limit, however long handle takes
-            self._call_first(tx, entries[: max(self._tried // 2, 1)] if runs > 1 else entries)  # a shorter run meets fewer writes
-            if any(op.key == _bytes(self._position_key, "key") for op in tx._then):
-                raise ValueError(f"handle writes {self._position_key!r:.80}, which is the group's position: give the positions a folder of their own")
-            if self._status.stored_problem:
-                tx.delete(self._problem_key)
-            return self._if_unmoved(tx).put(self._position_key, str(entries[self._tried - 1].position))
-
-        result = _within(None, lambda: self._worker.client.run_transaction(transaction, timeout=self._worker.timeout))._result
-        self._at = entries[self._tried - 1].position
-        self._status.stored_position = result.get(-1) if result else None
-        self._status.stored_problem = None
-        due.failing = False
-        due.share = self._tried if runs > 1 else min(2 * due.share, _SHARED)
-
-    def _call_first(self, tx: Tx, entries: List[Entry]) -> None:
-        """Calls handle for as many of the first entries as one transaction takes."""
-        until = time.monotonic() + _SHARED_TIME
-        for self._tried, entry in enumerate(entries, 1):
-            result = self._call_handle(tx, entry)
-            if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):  # its body has not run
-                raise TypeError("handle is asynchronous or a generator: pass a plain function")
-            # Nodes evaluate conditions before all writes, so those of this entry would not see the writes of the earlier ones.
-            if self._tried > 1 and (tx._if or tx._refused_read):
-                raise ValueError("the entries cannot share a transaction")
-            if tx._if or len(tx._then) + len(tx._read) >= _SHARED or time.monotonic() >= until or self._worker.ended.is_set():
-                break
-
-    def _call_handle(self, tx: Tx, entry: Entry) -> object:
-        began, limit = time.monotonic(), self._worker.timeout
-        self._call = entry.number, began
-        try:
-            result = self._worker.handle(tx, GroupEntry(entry.position, entry.value, self._key, self._name))
-        finally:
-            with self._lock:
-                reporter, self._reporter = self._reporter, None
-                self._call = None
-            if reporter:
-                self._worker.due.mark_slow(self._due).set()
-                reporter.join()
-        if self._abandoned:
-            raise TimeoutError("the worker has given up this call")
-        if limit is not None and (took := time.monotonic() - began) > limit:
-            raise TimeoutError(f"handle has run for {took:.1f} s, but consume has timeout={limit:g}")
-        return result
-
-    def _take_witness(self, entry: Position) -> None:
-        self._witness = _text(_entry_key(_bytes(self._key, "key"), entry.number)), entry.version
-
-    def _conditions(self) -> List[Tuple[str, int]]:
-        """The keys and versions that every write requires. The text of a position would not do: it can recur after a delete or a restore."""
-        position = self._status.stored_position
-        return [(self._position_key, position.version)] if position else [(self._position_key, 0), self._witness]
-
-    def _if_unmoved(self, txn: Ops) -> Ops:
-        for key, version in self._conditions():
-            txn.if_version(key, version)
-        return txn
-
-    def _has_moved(self, error: Exception) -> bool:
-        """Whether a write has failed because another worker or an operator has moved the position, or has deleted the journal."""
-        failed = error.failed if isinstance(error, ConditionFailedError) else ()
-        return any(f.section == "if" and f.key == key and f.version != version for f in failed for key, version in self._conditions())
-
-    # Problems
-
-    def _problem(self, kind: str, reason: str, error: Optional[Exception]) -> JournalProblem:
-        return JournalProblem(self._name, kind, reason.partition("\n")[0][:1024], error)
-
-    def _stop(self, error: Union[TrimmedError, JournalChangedError]) -> _TurnResult:
-        if isinstance(error, JournalChangedError):
-            return self._fail(self._problem("changed", error._reason, error), restarted=error._restarted)
-        if error._left:  # appends would change the counter faster than a problem can be stored
-            self._take_witness(error._left)
-        return self._fail(self._problem("trimmed", error._reason, error))
-
-    def _fail(self, problem: JournalProblem, **details: int) -> _TurnResult:
-        """Stores and reports why the journal does not advance.
-
-        Nothing is wrong if the position has moved meanwhile: an entry may be trimmed as soon as another worker has handled it.
-        """
-        if self._worker.ended.is_set():
-            return "failed"
-        try:
-            self._store(problem, details)
-        except ConditionFailedError:
-            return "more"
-        except Error:  # the next turn stores it
-            return self._report_failing(problem)
-        if not problem.stopped:
-            return self._report_failing(problem)
-        self._worker.report(problem)
-        return "stopped"
-
-    def _report_failing(self, problem: JournalProblem) -> _TurnResult:
-        self._due.failing = True
-        self._worker.report(problem)
-        return "failed"
-
-    def _store(self, problem: JournalProblem, details: Mapping[str, int]) -> None:
-        """Writes a problem together with its position. It replaces no problem that this turn has not seen."""
-        status = self._status
-        txn = self._if_unmoved(self._worker.client.txn()).if_version(self._problem_key, _version(status.stored_problem))
-        position = status.stored_position
-        if position and position.value == b"0.0":
-            position = None
-        if not position:  # from now on, the failed entry must not be trimmed in silence
-            txn.put(self._position_key, str(self._at))
-        fields = {"kind": problem.kind, "position": position.text if position else str(self._at), "reason": problem.reason}
-        text = json.dumps({**fields, **{name: value for name, value in details.items() if value}})
-        result = txn.put(self._problem_key, text, content_type="application/json").commit()
-        status.stored_position = position or result.get(0)
-        status.stored_problem = result.get(-1)
-
-    def notice_slow_call(self) -> None:
-        with self._lock:
-            if self._call and not self._reporter and time.monotonic() >= self._call[1] + _STALL:
-                self._reporter = self._worker.spawn(functools.partial(self._report_slow_call, *self._call))
-
-    def _report_slow_call(self, number: int, began: float) -> None:
-        """Stores and reports a problem after each _STALL, until the call has returned.
-
-        If the position has moved, the call cannot commit any more, and its journal goes on without it.
-        """
-        worker, queue = self._worker, self._worker.due
-        woken = queue.mark_slow(self._due)
-        worker.add_turn_threads()
-        woken.clear()
-        while self._call and not worker.ended.is_set():
-            reason = f"entry {number}: handle has run for {time.monotonic() - began:.0f} s"
-            if full := queue.slow >= queue.concurrency + queue.spare:
-                reason += ". The worker is at its concurrency with such calls, so all its other journals wait"
-            problem = self._problem("failing", reason, None)
-            try:
-                if not self._abandoned:
-                    self._store(problem, {"entry": number if number > self._at.number + 1 else 0})
-            except Error as e:
-                if self._has_moved(e):
-                    self._abandoned = True
-                    queue.abandon(self._due)
-            if not self._abandoned:
-                self._report_failing(problem)
-            elif full:
-                worker.report(problem)
-            woken.wait(_STALL)
-            woken.clear()
-            queue.mark_slow(self._due)
-
-    def give_up(self, patience: float) -> bool:
-        """Keeps a call from committing if it has run for so long, and returns whether it has."""
-        with self._lock:
-            self._abandoned = self._abandoned or bool(self._call and time.monotonic() >= self._call[1] + patience)
-            return self._abandoned
-
-
-# ------------------------------------------------------------------------------------------------------------- transport
-
-
-@dataclass
-class _Request:
-    op: str  # for error texts
-    method: str
-    target: str
-    body: Optional[bytes] = None
-    headers: Dict[str, str] = field(default_factory=dict)
-    write: bool = False
-    repeat: bool = True  # a second copy has no effect, so it may be sent although the first one may have arrived
-    wait: float = 0  # how long the node may take in addition
-    absent: str = ""  # the code of a problem that is a result, too
-    exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
-    idempotency_key: str = ""  # as the caller names it
-    batch: bool = False
-    timed: bool = False  # each attempt tells the node how much time is left
-    reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
-    slow: bool = False  # a read that may take as long as a write
-    stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
-    meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
-
-
-@dataclass
-class _Answer:
-    status: int
-    headers: http.client.HTTPMessage
-    body: bytes
-    stream: Optional[_Stream] = None
-    node: str = ""  # host:port
-    token: str = field(default="", repr=False)  # the access token of the request
-
-    @property
-    def replayed(self) -> bool:
-        return bool(self.headers.get("Idempotency-Replayed") == "true")
-
-    def excerpt(self, size: int) -> bytes:
-        """The first bytes of the body, for an error. Some gateways repeat the token that they refuse."""
-        return _redacted(self.body.decode("latin-1"))[:size].encode("latin-1")
-
-    def json(self) -> Any:
-        try:
-            return json.loads(self.body)
-        except ValueError:
-            raise _not_ours(self) from None
-
-    def version(self) -> int:
-        version = self.headers.get("ETag", "").removeprefix("W/").strip('"')  # a proxy that compresses weakens it
-        if not version.isdigit():
-            raise _not_ours(self)
-        return int(version)
-
-    def retry_after(self) -> float:
-        """The seconds until a retry, at most 10. Only proxies give a date."""
-        text = self.headers.get("Retry-After", "")
-        if text.isdecimal():
-            return min(float(text), 10.0)
-        try:
-            return min(max(email.utils.mktime_tz(date) - time.time(), 0.0), 10.0) if (date := email.utils.parsedate_tz(text)) else 0.0
-        except (ValueError, OverflowError):
-            return 0.0
-
-    def fields(self) -> Dict[str, Any]:
-        """The body if it is a JSON object, else {}."""
-        try:
-            fields = json.loads(self.body)
-        except (ValueError, RecursionError):
-            return {}
-        return fields if isinstance(fields, dict) else {}
-
-    def problem(self) -> Dict[str, Any]:
-        """The problem document; {} if there is none. It goes by the type, because the errors of gateways have a code too."""
-        fields = self.fields()
-        return fields if str(fields.get("type")).startswith(_PROBLEM_TYPE) else {}
-
-
-def _not_ours(answer: _Answer) -> Error:
-    return InvalidRequestError(f"this is no answer of ringkv: {answer.excerpt(80)!r}. Use the --http address of a node")
-
-
-class _Call:
-    """What is known about one request while it is sent to one node after the other."""
-
-    def __init__(self, request: _Request, prefix: bytes, deadline: float, token: Optional[str]) -> None:
-        """token is that of an earlier call with the same idempotency key whose outcome is unknown, if there is one."""
-        self.token = token or ""  # of the last attempt
-        self.request, self.deadline, self.started = request, deadline, time.monotonic()
-        self._prefix = prefix  # of the client
-        self.tried: Set[_Node] = set()
-        self.attempts = 0
-        self.once = False  # the first refusal ends the call, unless an attempt is in doubt
-        self.failure: Error = UnavailableError("there was no time to ask a node")
-        self._doubt = token is not None  # an attempt without a clear answer may have taken effect, or may do so later
-        self._untrusted = ""  # about the last node that runs, but whose certificate was refused
-        self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
-        self._after = 0.0  # the node's Retry-After
-        self._backoff = 0.025
-        self._reserve = _reserve(deadline - self.started) if request.timed else 0.0
-
-    def spare_time(self) -> Optional[float]:
-        """How long the next attempt may wait and still leave time for its answer. None for no limit: a call in doubt has nothing to lose."""
-        if self._doubt or not self._reserve:
-            return None
-        needed = 1.5 * (max(self._reserve, self.request.reserve) if self.failure.node else self._reserve)
-        return self.deadline - time.monotonic() - needed
-
-    def too_late(self, pause: float = 0.0) -> bool:
-        spare = self.spare_time()
-        return spare is not None and spare < pause
-
-    def late_error(self, why: str = "") -> Error:
-        """The error of a call whose next attempt is too late."""
-        if self.failure.node:
-            return self.failure
-        return UnavailableError(f"{self.request.op}: it was not sent: too little time was left{why}")
-
-    def node_millis(self) -> int:
-        """How long the node may take for an attempt that begins now."""
-        left = min(self.deadline - time.monotonic(), _WRITE)
-        return max(int(1000 * (left - min(max(self._reserve, self.request.reserve), left / 2))), 0)
-
-    def keeps_token(self) -> bool:
-        """Whether an attempt with an idempotency key is in doubt. Under another access token the key would be a new one."""
-        return self._doubt and bool(self.request.idempotency_key)
-
-    def not_reached(self, node: _Node, cause: Exception) -> None:
-        """Notes that a node did not get the request. What another one has answered says more."""
-        if isinstance(cause, ssl.SSLCertVerificationError):
-            self._untrusted = f"the certificate of {node.address} is not trusted: {cause}"
-        if isinstance(cause, _NotRingkv) and cause.answer.status < 500 and cause.answer.status not in _TRY_AGAIN:
-            self._foreign[node.address] = cause.answer  # the other statuses may be of a proxy that is busy, or whose nodes are down
-        if isinstance(cause, _NotRingkv) and cause.answer.status == 429:  # its proxy has refused the question too
-            self._after, self.failure = cause.answer.retry_after(), self.error(cause.answer, {})
-            self.failure.node = node.address
-        if not self.failure.node:
-            self.failure = UnavailableError(f"{node.address} does not answer: {cause}")
-
-    def no_answer(self, node: _Node, cause: Exception) -> None:
-        """Notes that the request may have arrived, but got no complete answer."""
-        if not self.failure.node:
-            self.failure = UnavailableError(f"{node.address} broke off: {cause or type(cause).__name__}")
-        self._doubt = self._doubt or self.request.write
-        if self._doubt and not self.request.repeat:
-            raise self._given_up([])
-
-    def finished(self, node: _Node, answer: _Answer) -> bool:
-        """Judges an answer: True if it is the result, False if the request is to be sent again. Raises final errors."""
-        if answer.status < 300 or answer.status == 304:
-            return True
-        problem = answer.problem()
-        code = problem.get("code", "")
-        if code and code == self.request.absent:
-            return True
-        if code == "lock_lost" and self.request.method == "DELETE" and self._doubt:
-            return True  # the first attempt has released it
-        error = self.error(answer, problem)
-        error.node = node.address
-        if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held"):
-            raise error  # this holds for all attempts
-        self._after, self.failure = answer.retry_after(), error
-        server = answer.status >= 500 and code != "disk_full"
-        unclear = server or answer.status == 408  # a proxy may send that after it has passed the request on
-        self._doubt = self._doubt or self.request.write and problem.get("outcome", "unknown" if unclear else "") == "unknown"
-        # A node says if it will never be ready.
-        again = problem.get("retryable") or answer.status in _TRY_AGAIN or server and code != "not_ready"
-        error._refusal = bool(again) and self.once and not self._doubt
-        if not again or error._refusal or self._doubt and not self.request.repeat:
-            raise self._given_up([])
-        return False
-
-    def pause(self, met: bool, nodes: List[str]) -> None:
-        """Waits before the next attempt. Raises the last error if there is no time for one."""
-        now = time.monotonic()
-        pause = max(self._after, random.uniform(0.5, 1) * self._backoff)
-        silent = not self.failure.node and now - self.started > _FIRST_CONTACT and len(self.tried) >= len(nodes)
-        nobody = not met and (len(self._foreign) >= len(nodes) or silent)
-        if now + pause >= self.deadline or nobody or self.failure.node and self.too_late(pause):
-            raise self._given_up(nodes, met)
-        if not self.request.stop:
-            time.sleep(pause)
-        elif self.request.stop.wait(pause):
-            raise _GivenUp()
-        self._after, self._backoff = 0.0, min(2 * self._backoff, 1.0)
-
-    def _given_up(self, nodes: List[str], met: bool = True) -> Error:
-        op = self.request.op
-        if self._doubt:
-            advice = ". Another token cannot find that out: read the keys" if self.failure.code == "unauthorized" else ""
-            unknown = OutcomeUnknownError(f"{op}: it may have happened, or may still happen. {self.failure}{advice}")
-            unknown.idempotency_key = self.request.idempotency_key
-            unknown.code, unknown.node = self.failure.code, self.failure.node
-            return unknown
-        if self.failure.node:
-            self.failure._retry_after = self._after
-            return self.failure
-        if self._untrusted:
-            return UnavailableError(f'{op}: {self._untrusted}. Write the output of "ringkv ca" into the file of ca or RINGKV_CA')
-        if self._foreign and not met:
-            address, answer = next(iter(self._foreign.items()))
-            kind = InvalidRequestError if len(self._foreign) >= len(nodes) else UnavailableError
-            return kind(f"{self.error(answer, {})}. {address} is not a ringkv HTTP address, and no node answers at {', '.join(nodes)}")
-        advice = 'Start a node again. If they never return, "ringkv salvage" saves what is on their disks'
-        if not met:
-            advice = 'Check the addresses in Client(…) or RINGKV_NODES, and that the nodes run; "ringkv dev" starts a first cluster'
-        return UnavailableError(f"{op}: no answer from {', '.join(nodes)} (last: {self.failure}). {advice}")
-
-    def error(self, answer: _Answer, problem: Dict[str, Any]) -> Error:
-        """The error that an answer with this problem stands for."""
-        code = problem.get("code", _TRY_AGAIN.get(answer.status, ""))
-        failed = problem.get("failed", [])
-        kind = LockLostError if any("lock" in f or "lock_b64" in f for f in failed) else _ERRORS.get(code)
-        if any(f.get("code") == "not_json" for f in failed):
-            kind = NotJSONError
-        if kind is None:
-            kind = UnavailableError if answer.status >= 500 or problem.get("retryable") else InvalidRequestError
-        detail = problem.get("detail") or problem.get("title") or f"status {answer.status}: {answer.excerpt(200)!r}"
-        where = problem.get("where", "")
-        if code == "invalid_request" and not detail.startswith(where):  # nodes of the first release leave it out
-            detail = f"{where} {detail}"
-        if b"HTTP request to an HTTPS server" in answer.body:
-            detail = "the cluster has a secret: pass ca and token_file to Client, or set RINGKV_CA and RINGKV_TOKEN_FILE"
-        if answer.status == 426 and b"ringkv" in answer.body:  # its text is meant for an older node
-            detail = "this is the peer port of a node: use its --http address"
-        if self._prefix:
-            detail = self._without_prefix(detail, code, failed)
-        error = kind(f"{self.request.op}: {detail}")
-        error.code, error.replayed = code, answer.replayed
-        if isinstance(error, KeyReusedError):
-            error.earlier_status = problem.get("earlier_status", 0)
-        if isinstance(error, ConditionFailedError):
-            error.failed = [
-                Failure(
-                    f["in"], f["index"], _short(self._prefix, f) or _short(self._prefix, f, "prefix"), f.get("version", 0),
-                    f.get("code", ""), f.get("count", 0),
-                )
-                for f in failed
-            ]
-        return error
-
-    def _without_prefix(self, detail: str, code: str, failed: List[Dict[str, Any]]) -> str:
-        """The text of a problem, with the keys as the client names them."""
-        if code == "forbidden":
-            return detail.replace(" for " + json.dumps(_text(self._prefix), ensure_ascii=False)[:-1], ' for "', 1)
-        if not failed:
-            return detail
-        first, more = failed[0], f" (and {len(failed) - 1} more)" if len(failed) > 1 else ""
-        place, lock, key = f"/{first['in']}/{first['index']}", _short(self._prefix, first, "lock"), _short(self._prefix, first)
-        if lock:
-            return f"{place}: {_quoted('lock', lock)} is not held with this token{more}"
-        if _from_json(first, "prefix") is not None:
-            subject = _quoted("the range with prefix", _short(self._prefix, first, "prefix"))
-            return f"{place}: {subject} has {'too many keys to delete' if first.get('code') else 'another number of keys'}{more}"
-        state = f"has version {first['version']}" if first.get("version") else "does not exist"
-        if first.get("code") == "exists":
-            state = ("is behind its journal. Appends may have used numbers again, and consumers skip entries below their positions: "
-                     "stop the writers, and let consumers handle those entries. Only then set it to the number of the highest entry, "
-                     "or save and delete the entries above it")
-        return f"{place}: {first.get('code') or 'the condition does not hold'}; {_quoted('key', key)} {state}{more}"
-
-
-class _Turns:
-    """Lets _WRITERS attempts of writes run at a time. A turn expires after _TURN, so that writes which hang do not stop the others.
-
-    The write with the least time left goes first. So it waits for at most about _TURN, however many with more time are queued.
-    """
-
-    def __init__(self) -> None:
-        self._mutex = threading.Lock()  # guards all attributes
-        self._running: Dict[threading.Event, float] = {}  # when each turn expires
-        self._queue: List[Tuple[float, int, threading.Event]] = []  # a heap, by the time at which each gives up
-        self._expiring = False  # a thread runs _expire
-
-    @contextlib.contextmanager
-    def turn(self, seconds: float) -> Iterator[bool]:
-        """Waits at most so long, and yields whether the block has a turn."""
-        granted = threading.Event()
-        try:
-            with self._mutex:
-                heapq.heappush(self._queue, (time.monotonic() + seconds, id(granted), granted))
-                self._grant()
-                if self._queue and not self._expiring:
-                    threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
-                    self._expiring = True
-            yield granted.wait(min(seconds, threading.TIMEOUT_MAX))
-        finally:
-            with self._mutex:
-                self._running.pop(granted, None)
-                self._grant()
-
-    def _grant(self) -> None:
-        """Hands out the turns that are free. The caller holds the mutex."""
-        now = time.monotonic()
-        while self._queue and len(self._running) < _WRITERS:
-            until, _, granted = heapq.heappop(self._queue)
-            if until >= now:  # otherwise its thread has given up
-                self._running[granted] = now + _TURN
-                granted.set()
-
-    def _expire(self) -> None:
-        """Ends expired turns while writes are queued. If it wakes late, it ends none: the interpreter is busy, and delays the writes."""
-        while True:
-            late = time.monotonic() + 2 * _TURN_CHECK
-            time.sleep(_TURN_CHECK)
-            with self._mutex:
-                now = time.monotonic()
-                if now < late:
-                    self._running = {turn: end for turn, end in self._running.items() if end > now}
-                    self._grant()
-                if not self._queue:
-                    self._expiring = False
-                    return
-
-
-class _TLS:
-    """How to recognise the nodes of a secured cluster."""
-
-    def __init__(self, ca: Optional[str]) -> None:
-        self._ca = os.path.abspath(ca) if ca else ""  # the program may change its directory
-        self._text = b""  # of the file when it was last read again
-        self._read()
-
-    def _read(self) -> None:
-        try:
-            context = ssl.create_default_context(cafile=self._ca or None)
-        except ssl.SSLError as e:
-            raise ValueError(f"{self._ca} has no certificates in PEM ({e}): write it with \"ringkv ca\"") from None
-        certificates: List[Any] = context.get_ca_certs() if self._ca else []
-        names = [value for c in certificates for part in c["subject"] for name, value in part if name == "commonName"]
-        ours = bool(names) and all(name.startswith("ringkv HTTPS") for name in names)
-        self.context, self.server = context, "ringkv.internal" if ours else ""  # the name in all certificates that nodes make
-
-    def reread(self) -> bool:
-        """Reads the file again, and returns whether it could be used. Otherwise it is being replaced, and the old authorities stay."""
-        if not os.path.isfile(self._ca):  # a pipe would block
-            return False
-        try:
-            with open(self._ca, "rb") as file:
-                text = file.read()
-            if text != self._text:  # a new context ends all kept connections
-                self._read()
-                self._text = text
-        except (OSError, ValueError):
-            return False
-        return True
-
-    def secure(self, sock: socket.socket, host: str) -> ssl.SSLSocket:
-        """Does the handshake. After an error the socket is closed."""
-        return self.context.wrap_socket(sock, server_hostname=self.server or host)
-
-
-class _WrongCluster(OSError):
-    """An address leads to another cluster: loopback behind a tunnel, an IP address that was reused, or a node that has not joined."""
-
-    def __init__(self) -> None:
-        super().__init__("the node there belongs to another cluster")
-
-
-class _NotRingkv(OSError):
-    """Another program has answered: a web server on the same port, or a proxy that reaches no node."""
-
-    def __init__(self, answer: _Answer) -> None:
-        super().__init__(f"this is no answer of ringkv: status {answer.status}: {answer.excerpt(80)!r}")
-        self.answer = answer
-
-
-class _Unnamed(OSError):
-    """A node of an older build has not said which cluster it belongs to."""
-
-    def __init__(self, status: int) -> None:
-        super().__init__(f"it does not name its cluster: status {status}")
-        self.status = status
-
-
-class _Connection(http.client.HTTPConnection):
-    """A kept connection to one node."""
-
-    def __init__(self, host: str, port: int, tls: Optional[_TLS]) -> None:
-        super().__init__(host, port)
-        self._tls = tls
-        self.process = os.getpid()
-        self.used = 0.0  # when the last answer came
-        self.cluster = ""  # that the other end has named to verify
-        self.headerless = False  # the node omits Ringkv-Cluster: it is of 0.2.0 or older, is no member yet, or a proxy removes it
-
-    def connect(self) -> None:
-        super().connect()
-        if not self._tls:
-            return
-        try:
-            self.sock = self._tls.secure(self.sock, self.host)
-        except ssl.SSLCertVerificationError:
-            if not self._tls.reread():
-                raise
-            super().connect()
-            self.sock = self._tls.secure(self.sock, self.host)
-
-    def __del__(self) -> None:
-        self.close()
-
-    def usable(self) -> bool:
-        """Whether the node has kept it open. A child process must not use the connections of its parent."""
-        if self.sock is None or self.process != os.getpid() or time.monotonic() - self.used > 60:
-            return False
-        if self._tls and isinstance(self.sock, ssl.SSLSocket) and self.sock.context is not self._tls.context:
-            return False  # its authority may have leaked, so it must not get the next token
-        self.sock.settimeout(0)
-        try:
-            socket.socket.recv(self.sock, 1, socket.MSG_PEEK)
-            return False  # the end of the stream, the close_notify of TLS, or an answer that nobody has asked for
-        except (BlockingIOError, ssl.SSLWantReadError):
-            return True
-        except OSError:
-            return False
-
-    def ping(self, timeout: float) -> None:
-        """Raises an OSError if the node does not answer in time. A frozen one still accepts connections."""
-        self._get("/healthz", {}, timeout)
-
-    def identify(self, headers: Dict[str, str], timeout: float) -> Tuple[str, int]:
-        """Returns the cluster of the node at the other end, "" if it does not tell, and the status of that answer.
-
-        Raises an OSError unless a node answers. The last path is for a proxy that forwards only requests for keys.
-        """
-        for target in ("/healthz", "/v1/cluster", "/v1/kv/"):
-            answer = self._get(target, headers, timeout)
-            found, fields = answer.headers.get("Ringkv-Cluster"), answer.fields()
-            self.headerless, self.used = found is None, time.monotonic()
-            if found or "cluster_id" in fields or answer.problem():
-                return str(found or fields.get("cluster_id", "")), answer.status
-        raise _NotRingkv(answer)
-
-    def verify(self, cluster: str, headers: Dict[str, str], timeout: float) -> None:
-        """Raises an OSError unless a node of this cluster answers. Older builds would ignore that a request names one."""
-        found, status = self.identify(headers, timeout)
-        if not found:
-            raise _Unnamed(status)
-        if found != cluster:
-            raise _WrongCluster()
-        self.cluster = cluster
-
-    def _get(self, target: str, headers: Dict[str, str], timeout: float) -> _Answer:
-        if self.sock is None:
-            self.timeout = timeout
-            self.connect()
-        assert self.sock
-        self.sock.settimeout(timeout)
-        self.request("GET", target, headers=headers)
-        try:
-            response = self.getresponse()
-            answer = _Answer(response.status, response.headers, response.read())
-        except http.client.HTTPException as e:
-            raise OSError(f"it does not speak HTTP: {e!r}") from None
-        if self.sock is None:  # a proxy has closed it
-            self.connect()
-        return answer
-
-
-class _Node:
-    """One node, with its idle connections. All threads may use it: each step is atomic."""
-
-    def __init__(self, name: str, tls: Optional[_TLS]) -> None:
-        if not isinstance(name, str):
-            raise TypeError("nodes are arguments of their own: Client(*nodes)")
-        scheme = "https" if tls else "http"
-        url = urllib.parse.urlsplit(name if "://" in name else f"{scheme}://{name}")
-        if not url.hostname or not url.port or url.path.strip("/") or url.query or url.username:
-            raise ValueError(f"node {name!r}: want host:port")
-        if url.scheme == "https" and not tls:
-            raise ValueError(f"node {name!r}: https needs ca or a token: pass ca and token_file, or set RINGKV_CA and RINGKV_TOKEN_FILE")
-        if url.scheme != scheme:
-            raise ValueError(f"node {name!r}: want {scheme}://, because there is {'a' if tls else 'no'} ca or token")
-        self.host, self.port, self._tls = url.hostname, url.port, tls
-        self.address = url.netloc
-        self.cluster = ""  # the id of the cluster that the address must lead to; "" if the program has named the address
-        self.idle: List[_Connection] = []
-        self.accepted = False  # it has led to the client's cluster at some time
-        self.failures = 0  # in a row
-        self.heard = 0.0  # when it last answered
-        self.retry_at = 0.0  # until then, others are asked first
-
-    def unspecified(self) -> bool:
-        """Whether the address says only that the node listens everywhere."""
-        try:
-            return ipaddress.ip_address(self.host).is_unspecified
-        except ValueError:
-            return False
-
-    def belongs_to(self, cluster: str) -> None:
-        """Notes that a cluster has named this address. Failures in another cluster do not count."""
-        if cluster != self.cluster:
-            self.cluster = cluster
-            self.answered()
-
-    def new(self) -> _Connection:
-        return _Connection(self.host, self.port, self._tls)
-
-    def connect(self, deadline: float, headers: Dict[str, str], follow: Callable[[_Node, str, float], None]) -> _Connection:
-        """Returns a connection for requests with these headers. A node of the client's cluster has answered on it.
-
-        If the headers name no cluster, follow gets the one at the other end of a new connection, and raises if that is a wrong one.
-        """
-        cluster = headers.get("Ringkv-Cluster", "")
-        while self.idle:
-            try:
-                connection = self.idle.pop()
-            except IndexError:
-                break
-            if connection.cluster == cluster and connection.usable():
-                return connection
-            connection.close()
-        connection = self.new()
-        connection.timeout = timeout = _share(deadline, 4, _CONNECT)
-        try:
-            if cluster:
-                connection.verify(cluster, headers, timeout)
-            else:
-                follow(self, connection.identify(headers, timeout)[0], deadline)
-        except OSError:
-            connection.close()
-            raise
-        return connection
-
-    def keep(self, connection: _Connection) -> None:
-        connection.used = time.monotonic()
-        self.idle.append(connection)
-
-    def answered(self) -> None:
-        self.failures, self.retry_at, self.heard = 0, 0.0, time.monotonic()
-
-    def check(self, silence: float) -> None:
-        """Raises an OSError if the node is frozen. An answer to another thread is proof enough: in a crowd, health checks time out."""
-        began = time.monotonic()
-        try:
-            if began - self.heard >= silence:
-                self.new().ping(min(_CONNECT, silence))
-        except OSError:
-            if self.heard < began:
-                raise
-
-    def failed(self, cause: Optional[Exception] = None) -> None:
-        """Notes that the node did not answer: others are asked first, for a time that grows. It grows faster if asking costs a timeout."""
-        self.failures += 5 if isinstance(cause, socket.timeout) else 1
-        self.retry_at = time.monotonic() + min(0.25 * 2 ** min(self.failures, 7), 30.0)
-        self.close()
-
-    def close(self) -> None:
-        while self.idle:
-            try:
-                self.idle.pop().close()
-            except IndexError:
-                return
-
-
-class _Guarded(io.RawIOBase):
-    """Stands in for a socket during one request. It waits until the limit, but only while the node answers health checks.
-
-    A read is not worth that check: it ends after the first silence, and another node is asked.
-    """
-
-    def __init__(self, sock: socket.socket, node: _Node, request: _Request, deadline: float) -> None:
-        self._sock, self._node, self._request = sock, node, request
-        parts = 4 if request.write and request.repeat else 2  # a silence and a check leave half of the time for another node
-        self._silence = _share(deadline, parts, _SILENCE)
-        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
-
-    def sendall(self, data: bytes) -> None:
-        rest = memoryview(data)
-        while rest:
-            rest = rest[self._wait_for(self._sock.send, rest) :]
-
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        count = self._wait_for(self._sock.recv_into, buffer)
-        self._limit = max(self._limit, time.monotonic() + self._silence)  # a long answer may take its time while it flows
-        return count
-
-    def close(self) -> None:
-        """Does nothing: http.client closes a socket before it has read the last answer."""
-
-    def _wait_for(self, transfer: Callable[[Any], int], buffer: Any) -> int:
-        request, check = self._request, time.monotonic() + self._silence
-        while True:
-            now = time.monotonic()
-            self._sock.settimeout(max(0.001, min(check - now, self._limit - now, _GLANCE if request.stop else _SILENCE)))
-            try:
-                return transfer(buffer)
-            except socket.timeout:
-                if time.monotonic() >= self._limit:
-                    raise
-            if request.stop and request.stop.is_set():
-                _shut_down(self._sock)  # a forked process may have a copy of the socket
-                raise _GivenUp()
-            if time.monotonic() >= check:
-                self._node.check(self._silence)
-                check = time.monotonic() + self._silence
-                if request.meanwhile:
-                    request.meanwhile(self._node)
-
-
-def _shut_down(sock: socket.socket) -> None:
-    """Ends a connection for all threads and processes that have it."""
-    try:
-        socket.socket.shutdown(sock, socket.SHUT_RDWR)
-    except OSError:
-        pass  # it has ended already
-
-
-def _exchange(
-    connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
-) -> _Answer:
-    """Sends a request and reads the answer. Raises an OSError or HTTPException if none comes in time."""
-    sock, broken = connection.sock, False
-    connection.sock = _Guarded(sock, node, request, deadline)
-    try:
-        try:
-            connection.request(request.method, request.target, request.body, headers)
-        except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
-            broken = True
-        response = connection.getresponse()
-        answer = _Answer(response.status, response.headers, response.read())
-    finally:
-        connection.sock = sock
-    if answer.status == 202 and request.stop:  # heartbeats, and then the lock, or a problem with the status
-        try:
-            answer.status = json.loads(answer.body).get("status", 201)
-        except ValueError:
-            raise ConnectionError("the wait for the lock was cut") from None
-    if response.will_close or broken:
-        connection.close()
-    else:
-        node.keep(connection)
-    return answer
-
-
-def _open_stream(
-    connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
-) -> _Answer:
-    """Opens a stream of events. http.client cannot read it: after a timeout it could not go on."""
-    stream = _Stream(connection, node)
-    until = time.monotonic() + _share(deadline, 2, _SILENCE)
-    headers = {"Host": node.address, "Accept-Encoding": "identity", "Connection": "close", **headers}
-    lines = [f"{request.method} {request.target} HTTP/1.1", *(f"{k}: {v}" for k, v in headers.items())]
-    connection.sock.settimeout(_SILENCE)
-    connection.sock.sendall("\r\n".join(lines + ["", ""]).encode("latin-1"))
-    head = stream.until(b"\r\n\r\n", until)
-    if head is None:
-        raise socket.timeout("no answer in time")
-    line, _, fields = head.partition(b"\r\n")
-    status = line.split()[1:2]
-    if not status or not status[0].isdigit():
-        raise http.client.BadStatusLine(repr(line))
-    answer = _Answer(int(status[0]), http.client.parse_headers(io.BytesIO(fields + b"\r\n\r\n")), b"")
-    if answer.headers.get("Transfer-Encoding", "").lower() == "chunked":
-        stream.begin_chunks()
-    if answer.status == 200:
-        answer.stream = stream
-    else:
-        answer.body = stream.rest(until)
-        connection.close()
-    return answer
-
-
-class _Stream:
-    """Reads an answer without an end."""
-
-    def __init__(self, connection: _Connection, node: _Node) -> None:
-        self.node, self._connection, self._sock = node, connection, connection.sock
-        self._buffer = bytearray()
-        self._seen = 0  # no separator begins before this place in _buffer
-        self._heard = time.monotonic()  # when the last byte was read
-        self._chunks: Optional[_Chunks] = None
-
-    def begin_chunks(self) -> None:
-        """Says that all which has not been read yet is in chunks."""
-        self._chunks = _Chunks()
-        self._buffer = self._chunks.decode(bytes(self._buffer))
-
-    def inherited(self) -> bool:
-        """Whether a parent process has opened it. Each would get a part of the bytes."""
-        return self._connection.process != os.getpid()
-
-    def close(self) -> None:
-        """Ends the stream, unless it is a parent's; a thread that reads it gets an OSError."""
-        if not self.inherited():
-            _shut_down(self._sock)
-
-    def block(self, until: float, peek: bool = False) -> Optional[Dict[str, str]]:
-        """The fields of the next event; None if the time is over. With peek, it stays the next one."""
-        raw = self.until(b"\n\n", until)
-        if raw is None:
-            return None
-        if peek:
-            self._buffer[:0] = raw + b"\n\n"
-        fields = (line.partition(":") for line in raw.decode().split("\n"))
-        return {name: value[1:] if value.startswith(" ") else value for name, _, value in fields}
-
-    def until(self, separator: bytes, until: float) -> Optional[bytes]:
-        """What comes before the next separator; None if the time is over and it has not arrived. Nothing is lost then."""
-        while True:
-            end = self._buffer.find(separator, self._seen)
-            if end >= 0:
-                part = bytes(self._buffer[:end])
-                del self._buffer[: end + len(separator)]
-                self._seen = 0
-                return part
-            self._seen = max(0, len(self._buffer) - len(separator) + 1)
-            if not self._receive(until - time.monotonic()) and time.monotonic() >= until:
-                return None
-
-    def rest(self, until: float) -> bytes:
-        """Everything until the node ends the answer."""
-        try:
-            while time.monotonic() < until:
-                self._receive(until - time.monotonic())
-        except ConnectionError:
-            pass
-        return bytes(self._buffer)
-
-    def _receive(self, timeout: float) -> bool:
-        """Returns whether bytes have arrived. It looks also if there is no time."""
-        if self._chunks and self._chunks.ended:
-            raise ConnectionError("the node has ended the stream")
-        self._sock.settimeout(max(0.0, min(timeout, self._heard + _HEARTBEATS - time.monotonic())))
-        try:
-            data = self._sock.recv(65536)
-        except (socket.timeout, BlockingIOError, ssl.SSLWantReadError):
-            if time.monotonic() >= self._heard + _HEARTBEATS:
-                raise socket.timeout("the node has become silent") from None
-            return False
-        if not data:
-            raise ConnectionError("the node has ended the stream")
-        self._heard = time.monotonic()
-        self._buffer += self._chunks.decode(data) if self._chunks else data
-        return True
-
-
-class _Chunks:
-    """Decodes a body in chunks (RFC 9112, 7.1) that arrives in any pieces."""
-
-    def __init__(self) -> None:
-        self.ended = False
-        self._left = 0  # bytes of the current chunk
-        self._line = b""  # the beginning of a line between two chunks
-
-    def decode(self, piece: bytes) -> bytearray:
-        """Returns the data in the next piece."""
-        source, data = io.BytesIO(piece), bytearray()
-        while source.tell() < len(piece) and not self.ended:
-            if self._left:
-                part = source.read(self._left)
-                data += part
-                self._left -= len(part)
-                continue
-            self._line += source.readline()
-            if self._line.endswith(b"\n"):
-                size, self._line = self._line.partition(b";")[0].strip(), b""
-                if size.strip(b"0123456789abcdefABCDEF"):
-                    raise ConnectionError(f"{size[:20]!r} is not the size of a chunk")
-                if size:  # otherwise the line has ended a chunk
-                    self._left = int(size, 16)
-                    self.ended = self._left == 0
-        return data

@@ -1,0 +1,41 @@
+"""Client of ringkv, a distributed key-value store with transactions, locks and watches.
+
+It is one file and needs only the standard library of Python 3.9 or later: install it with pip, or copy it beside your program.
+
+    import ringkv
+
+    kv = ringkv.Client("10.0.0.1:8080", "10.0.0.2:8080")
+    kv.put("acct/1", "150")
+    item = kv.get("acct/1")             # None if the key is absent
+    item.value, item.text, item.number  # b"150", "150", 150
+
+Keys and values may be given as str or bytes; str is encoded as UTF-8. Keys come back as str, values as bytes. A key that
+is not UTF-8 comes back with surrogate escapes, like file names in Python, and is accepted in that form.
+
+Every write takes effect exactly once, even if nodes die meanwhile: the client sends it as a transaction with an idempotency
+key, and again to the next node until one answers. Durations are seconds or timedeltas.
+
+A client may be shared by threads, and inherited by a forked process. Locks and ephemeral keys stay with the process that has
+acquired them. An inherited watch connects anew. All calls block: in asyncio, run them with asyncio.to_thread.
+"""
+
+from ._errors import (
+    AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, InvalidRequestError, JournalChangedError,
+    KeyLostError, KeyReusedError, LockHeldError, LockLostError, NotJSONError, OutcomeUnknownError, TrimmedError, UnavailableError,
+)
+from ._values import DeleteJournalResult, Entry, Event, Failure, GroupEntry, Item, JournalProblem, Position, TrimResult, TxnResult, Written
+from ._hook import Call
+from ._lock import Lock
+from ._watch import Watch
+from ._ephemeral import Ephemeral
+from ._txn import Txn
+from ._tx import Tx
+from ._follower import Follower
+from ._client import Client
+
+__all__ = [
+    "AccessDeniedError", "Call", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry",
+    "Ephemeral", "Error", "Event", "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem",
+    "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError", "OutcomeUnknownError", "Position",
+    "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+]

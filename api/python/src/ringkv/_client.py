@@ -1,0 +1,994 @@
+"""The blocking client."""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import http.client
+import itertools
+import json
+import os
+import random
+import re
+import socket
+import threading
+import time
+import urllib.parse
+from datetime import datetime, timedelta
+from typing import Any, Callable, ContextManager, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Union
+
+from ._call import _Call
+from ._connection import _Node, _TLS, _exchange
+from ._deadlines import _CONNECT, _PARTING, _SILENCE, _share
+from ._encoding import (
+    Data, Document, Seconds, T, _OCTETS, _all, _bytes, _from_json, _full, _go_duration, _integers, _path, _quoted, _seconds, _short, _text,
+)
+from ._ephemeral import Ephemeral
+from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError, OutcomeUnknownError, UnavailableError
+from ._follower import Follower
+from ._group import _FOLDER
+from ._group_queue import _DueJournals
+from ._group_worker import _SPARE, _Worker
+from ._hook import Call, _attempted, _background, _batched, _current, _hooked
+from ._journal import _Journal, _point_in_time
+from ._lock import Lock
+from ._messages import _Answer, _NewToken, _NotRingkv, _Request, _Unnamed, _WrongCluster, _not_ours
+from ._retention import _Retention
+from ._tokens import _checked_token, _redacted
+from ._turns import _Turns, _WRITERS
+from ._tx import Tx, _Commits, _Runs, _Stale
+from ._txn import Txn, _Op
+from ._values import DeleteJournalResult, GroupEntry, Item, JournalProblem, Position, TrimResult, Written
+from ._watch import Watch
+
+# Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
+_DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")
+_LEARN = 30.0  # how often to ask for the members of the cluster
+_DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
+_BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
+
+
+class Client:
+    """Reads and writes the keys of one cluster. Make one for the whole program: all threads may use it.
+
+    nodes are any nodes of the cluster, as "host:port"; the client asks the next one when one does not answer, and learns
+    the others by itself. Without nodes it uses RINGKV_NODES, a list with commas, or else the ones that "ringkv dev" starts on
+    this machine.
+
+    The client's cluster is that of the first of nodes that answers. The client skips an address that leads to another program or
+    cluster. It follows another cluster only if none of nodes answers for its own, as after a rebuild.
+
+    With direct, the client learns no nodes, and asks those that are named in their order. Set it behind a load balancer, or
+    wherever the nodes' own addresses cannot be reached.
+
+    A cluster with a secret needs ca, the file that "ringkv ca" writes, and a token or a token_file. Their defaults are
+    RINGKV_CA, RINGKV_TOKEN and RINGKV_TOKEN_FILE. Without a ca, the authorities of the system are trusted. Both files are
+    read again when the token or a node's certificate is refused, so tokens and the secret can be replaced while the program runs.
+    A missing permission counts as a refusal too. With both token and token_file, the client begins with the token. White space around a
+    token is ignored.
+
+    timeout is the time limit for each call with all its retries; most methods take another one.
+
+    Each write leaves a record for 24 hours, by which a retry is recognised. It has some hundred bytes, and all values that the request
+    has read. With exactly_once=False a write leaves none, and is faster. Then a write whose answer is lost raises an
+    OutcomeUnknownError, unless it has an idempotency_key.
+
+    name tells this program from others with the same token or address, in "ringkv top", the dashboard and the log of slow requests. It
+    has up to 64 visible ASCII characters, without spaces.
+
+    hook, for tracing and metrics, takes a Call and returns a context manager. Each call that may send requests runs inside it, once,
+    however many requests and retries it needs. Each page of a list is a call, and so is each read of a journal. The loop over them,
+    waiting for the events of a watch, and background work such as the renewal of locks, do not reach the hook.
+    """
+
+    def __init__(
+        self, *nodes: str, ca: Optional[str] = None, token: Optional[str] = None, token_file: Optional[str] = None,
+        timeout: Seconds = 30.0, exactly_once: bool = True, direct: bool = False, name: str = "",
+        hook: Optional[Callable[[Call], ContextManager[object]]] = None,
+    ) -> None:
+        if not isinstance(name, str) or not re.fullmatch("[!-~]{0,64}", name):
+            raise ValueError(f"name {name!r:.80}: use up to 64 visible ASCII characters, without spaces")
+        if hook is not None and not callable(hook):
+            raise TypeError(f"hook is of type {type(hook).__name__}: pass a function that takes a Call and returns a context manager")
+        self._name, self._hook = name, hook
+        env = os.environ.get
+        ca = ca or env("RINGKV_CA")
+        if token is None:
+            self._token_file = token_file or env("RINGKV_TOKEN_FILE") or ""
+            self._token = "" if self._token_file else _checked_token(env("RINGKV_TOKEN", ""), "RINGKV_TOKEN")
+        else:
+            self._token_file, self._token = token_file or "", _checked_token(token, "the token")
+        if self._token_file:
+            self._token_file = os.path.abspath(self._token_file)  # the program may change its directory
+        if self._token_file and not self._token:
+            self._token = self._read_token()
+        self._timeout, self._exactly_once = _seconds(timeout), exactly_once
+        self._tls = _TLS(ca) if ca or self._token else None
+        names = nodes or tuple(n.strip() for n in env("RINGKV_NODES", "").split(",") if n.strip()) or _DEFAULT_NODES
+        self._known = {node.address: node for node in (_Node(address, self._tls) for address in names)}
+        self._in_order = list(self._known.values())  # until the cluster is known, so that all clients choose the same one
+        self._named = self._in_order[:]
+        if not direct:
+            random.shuffle(self._named)  # clients spread over the nodes
+        self._nodes, self._direct = self._named, direct
+        self._cluster = ""  # the id of the client's cluster; "" until a node has named one
+        self._follower: Optional[threading.Thread] = None  # the last one of _follow_aside
+        self._learn_at = 0.0
+        self._relearn = False  # an address has led to another cluster: ask the next named node that answers
+        self._met = False  # a node has answered
+        self._ephemerals: Set[Ephemeral] = set()  # that are not closed
+        self._waits: Set[Lock] = set()  # that a thread waits for
+        self._workers: Set[_Worker] = set()  # of the calls of consume that run
+        self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
+        self._doubts: Dict[str, str] = {}  # the token of each idempotency key whose call has ended with an unknown outcome
+        self._turns: Dict[int, _Turns] = {}  # by process id, since a child has none of its parent's threads
+        self._commits = _Commits()  # shared with the clients of with_prefix
+        self._prefix = b""
+        self._root: Optional[Client] = None  # sends the requests of a client from with_prefix
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *exc: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Deletes ephemeral keys, stops consume and waits for locks, and closes idle connections. Watches and held locks remain."""
+        for worker in list(self._workers):
+            worker.ended.set()
+        for lock in list(self._waits):
+            lock._end_wait()
+        for key in list(self._ephemerals):
+            try:
+                key.close(timeout=_PARTING)
+            except Error:
+                pass  # the ttl ends it
+        for node in list(self._known.values()):
+            node.close()
+
+    def with_prefix(self, prefix: Data) -> Client:
+        """Returns a client that is confined to the keys and locks with this prefix, and names them without it.
+
+        That holds for calls, listings, watches, transactions and errors. Its idempotency keys are its own too. It guards
+        against mistakes; only an access token for the prefix guards against the program itself. Both clients share their
+        connections, and close of either closes both.
+        """
+        confined = copy.copy(self)
+        confined._prefix, confined._root = self._prefix + _bytes(prefix, "prefix"), self._root or self
+        return confined
+
+    # Keys
+
+    @_hooked("get", "key")
+    def get(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> Optional[Item]:
+        """Returns the key as it is now, None if it is absent. With stale, the answer may be old, but needs no majority."""
+        answer = self._read("get", key, stale, {}, timeout)
+        if answer.status == 404:
+            return None
+        ttl = answer.headers.get("Ringkv-Ttl-Ms")
+        return Item(
+            _text(_bytes(key, "key")), answer.body, answer.version(), int(ttl) / 1000 if ttl else None,
+            _text(answer.headers.get("Content-Type", "").encode("latin-1")) or None,  # the header's own bytes
+            answer.headers.get("Content-Encoding"),
+        )
+
+    @_hooked("exists", "key")
+    def exists(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> bool:
+        """Returns whether the key exists. Its value is not transferred."""
+        answer = self._read("exists", key, stale, {"If-None-Match": "*"}, timeout)  # the errors of a HEAD would have no text
+        return answer.status != 404 and answer.version() > 0
+
+    @_hooked("get many")
+    def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]:
+        """Returns what get would for each key, in their order, with few requests. Each key is read separately, not atomically."""
+        if isinstance(keys, (str, bytes)):
+            raise TypeError("keys is a single key: pass a list")
+        names = [_bytes(key, "key") for key in keys]
+        _batched("get many", len(names))
+        return _all(self._get_each(names, timeout))
+
+    def _get_each(self, keys: Sequence[Data], timeout: Optional[Seconds], batched: bool = False) -> List[Union[Optional[Item], Error]]:
+        """With batched, a key fails instead of being read alone. So the values take no more memory than one batch may return."""
+        names = [_bytes(key, "key") for key in keys]
+
+        def alone(kv: Client, i: int, left: float) -> Optional[Item]:
+            if batched:
+                raise InvalidRequestError("get_many: the batch has not returned this key")
+            return kv.get(names[i], timeout=left)
+
+        def item(i: int, result: Mapping[str, Any]) -> Optional[Item]:
+            if "code" in result:
+                return None
+            ttl, content_type = result.get("ttl_ms"), _text(_from_json(result, "content_type") or b"")
+            value, coding = _from_json(result, "value") or b"", result.get("content_encoding")
+            return Item(_text(names[i]), value, result["version"], ttl / 1000 if ttl else None, content_type, coding)
+
+        ops = [_Op("get", name, None, {}) for name in names]
+        return self._many("get_many", ops, item, alone, timeout)
+
+    @_hooked("put many")
+    def put_many(
+        self, values: Mapping[Any, Data], *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
+        content_type: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> List[Written]:
+        """Stores a value for each key with few requests, and returns the results in their order.
+
+        The puts are independent: some may fail while others succeed. Then one of their errors is raised, an OutcomeUnknownError
+        if there is one, and its results have the Written or the Error of each. A put whose answer is lost is not retried.
+        """
+        if not hasattr(values, "items"):
+            raise TypeError(f"values is of type {type(values).__name__}: pass a dict from keys to values")
+        pairs, txn = list(values.items()), self.txn()
+        _batched("put many", len(pairs))
+        for key, value in pairs:
+            txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
+
+        def put(kv: Client, i: int, left: float) -> Written:
+            return kv.put(*pairs[i], ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, timeout=left)
+
+        results = self._many("put_many", txn._then, lambda _, result: Written(result["version"], False), put, timeout)
+        try:
+            return _all(results)
+        except Error as worst:
+            worst.results = results
+            raise
+
+    def _many(
+        self, name: str, ops: Sequence[_Op], take: Callable[[int, Mapping[str, Any]], T], alone: Callable[[Client, int, float], T],
+        timeout: Optional[Seconds],
+    ) -> List[Union[T, Error]]:
+        """Runs independent operations of one kind in rounds. Each gets one attempt in a round, so none uses up the time of the others.
+
+        take reads the result of the operation with an index. alone runs it without a batch, in the seconds that are left.
+        """
+        deadline, pause = time.monotonic() + self._limit(timeout), 0.025
+        results: List[Union[T, Error]] = [UnavailableError(f"{name}: the time was over before all keys were sent")] * len(ops)
+        sender, todo = self.with_prefix(""), list(range(len(ops)))
+        refusing: Set[str] = set()
+        sender._refusing = refusing
+        rounds = itertools.count(1)
+        while True:
+            _attempted(next(rounds))
+            began, again = time.monotonic(), []
+            for i, result in list(zip(todo, sender._batches(name, [ops[i] for i in todo], deadline))):
+                try:
+                    if isinstance(result, Error):
+                        results[i] = result
+                    elif result:
+                        results[i] = take(i, result)
+                    elif time.monotonic() < deadline:
+                        results[i] = alone(sender, i, deadline - time.monotonic())
+                except Error as e:
+                    results[i] = e
+                error = results[i]
+                if isinstance(error, Error) and error._refusal:
+                    again.append(i)
+                    refusing.add(error.node)
+            now = time.monotonic()
+            if not again or now + pause + (now - began) >= deadline:  # a round that is cut short would leave its writes in doubt
+                return results
+            if refusing.issuperset(node.address for node in (self._root or self)._nodes):
+                refusing.clear()
+            time.sleep(random.uniform(0.5, 1) * pause)
+            todo, pause = again, min(2 * pause, 1.0)
+
+    def _batches(self, name: str, ops: Sequence[_Op], deadline: float) -> Iterator[Union[Mapping[str, Any], Error]]:
+        """Sends ops in batches until the deadline, and yields the result of each: {} if it must be sent alone."""
+        texts = [json.dumps(op.json(self._prefix), ensure_ascii=False, separators=(",", ":")).encode() for op in ops]
+        begin = 0
+        while begin < len(texts) and time.monotonic() < deadline:
+            end, size = begin + 1, len(texts[begin])
+            while end < min(len(texts), begin + _BATCH_OPS) and size + len(texts[end]) <= _BATCH_BYTES:
+                end, size = end + 1, size + len(texts[end])
+            yield from self._batch(name, ops[begin:end], b",".join(texts[begin:end]), deadline - time.monotonic())
+            begin = end
+
+    def _batch(self, name: str, ops: Sequence[_Op], text: bytes, left: float) -> Sequence[Union[Mapping[str, Any], Error]]:
+        kind = ops[0].kind
+        write = kind != "get"
+        # The node must answer for the other keys while one is locked or unavailable, before the client gives up the request.
+        limit = min(0.8 * left, 10.0) if write else 0.8 * min(left / 2, _SILENCE)
+        body = b'{"ops":[%s],"timeout":"%s"}' % (text, _go_duration(max(limit, 0.001)).encode())
+        request = _Request(name, "POST", "/v1/batch", body, {"Content-Type": "application/json"}, write, kind != "put", batch=True)
+        unsent: Mapping[str, Any] = {}
+        try:
+            answer = self._send(request, left)
+        except Error as e:  # the 404 of a node without batches, or one bad key, says nothing about the others
+            return [unsent if isinstance(e, InvalidRequestError) or e.code == "forbidden" else e] * len(ops)
+        try:
+            results = json.loads(answer.body)["results"]
+        except (ValueError, KeyError, TypeError):
+            results = []
+        if len(results) != len(ops):
+            return [OutcomeUnknownError(f"{name}: it may have happened. {_not_ours(answer)}") if write else _not_ours(answer)] * len(ops)
+        return [self._result(op, result, answer) for op, result in zip(ops, results)]
+
+    def _result(self, op: _Op, result: Dict[str, Any], batch: _Answer) -> Union[Mapping[str, Any], Error]:
+        """Judges the result of one operation of a batch, as _batches yields it."""
+        if "code" not in result or op.kind == "get" and result["code"] == "not_found":
+            return result
+        if op.kind == "delete" and (result["status"] == 412 or result.get("outcome") != "aborted"):  # delete_prefix finds out
+            return {}
+        if op.kind == "get" and result["status"] == 413:  # beyond the values of one batch
+            return {}
+        what = _quoted(op.kind, op.key or b"")
+        error = _Call(_Request(what, "", ""), self._prefix, 0, None).error(_Answer(result["status"], batch.headers, b""), result)
+        if op.kind == "put" and result.get("outcome") != "aborted":
+            error = OutcomeUnknownError(f"{what}: it may have happened, or may still happen. {error}")
+        else:
+            error._refusal = (self._root or self)._replaced(batch.token, result["status"]) or bool(result.get("retryable"))
+        error.code, error.node = result["code"], batch.node
+        return error
+
+    def _read(self, op: str, key: Data, stale: bool, headers: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
+        target = _path("/v1/kv/", self._prefix, key) + ("?consistency=stale" if stale else "")
+        return self._send(_Request(_quoted(op, key), "GET", target, None, headers, absent="not_found"), timeout)
+
+    @_hooked("put", "key")
+    def put(
+        self, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
+        content_type: Optional[str] = None, if_version: Optional[int] = None, if_absent: bool = False,
+        if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> Written:
+        """Stores a value. Without ttl or keep_ttl the key does not expire.
+
+        if_version, if_absent and if_exists are conditions: if one does not hold, a ConditionFailedError is raised. Calls
+        with the same idempotency_key and arguments store the value once in 24 hours.
+        """
+        txn = self._conditions(key, if_version, if_absent, if_exists)
+        txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
+        result = txn._run(_quoted("put", key), idempotency_key, timeout)
+        return Written(result[0].version, result.replayed)
+
+    @_hooked("delete", "key")
+    def delete(
+        self, key: Data, *, if_version: Optional[int] = None, if_exists: bool = False,
+        idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> Written:
+        """Deletes a key. Without a condition, it succeeds even if the key is absent."""
+        txn = self._conditions(key, if_version, False, if_exists).delete(key)
+        return Written(0, txn._run(_quoted("delete", key), idempotency_key, timeout).replayed)
+
+    @_hooked("delete prefix", "prefix")
+    def delete_prefix(self, prefix: Data, *, timeout: Optional[Seconds] = None) -> int:
+        """Deletes the keys with a prefix, and returns how many of them are gone. timeout is for each thousand keys.
+
+        It is not atomic: after an error, some keys are deleted and others not. A key that somebody writes meanwhile may stay. The
+        prefix must not be empty, so that a variable without a value does not delete everything.
+        """
+        if not _bytes(prefix, "prefix"):
+            raise InvalidRequestError("delete_prefix: the prefix is empty")
+        listing, gone = self.list(prefix, keys_only=True, timeout=timeout), 0
+        items: Sequence[Item]
+
+        def delete(kv: Client, i: int, left: float) -> bool:
+            try:
+                kv.delete(items[i].key, if_version=items[i].version, timeout=left)
+                return True
+            except ConditionFailedError as e:
+                return e.version == 0
+
+        while items := list(itertools.islice(listing, 1000)):
+            for item in items:
+                if f"/{item.key}".endswith("/" + _FOLDER):  # it goes first, so that workers take no deleted position for a new journal
+                    with contextlib.suppress(ConditionFailedError):
+                        self.delete(item.key, if_version=item.version, timeout=timeout)
+            ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
+            gone += sum(_all(self._many(_quoted("delete_prefix", prefix), ops, lambda _, result: True, delete, timeout)))
+        return gone
+
+    @_hooked("touch", "key")
+    def touch(self, key: Data, ttl: Optional[Seconds] = None, *, timeout: Optional[Seconds] = None) -> bool:
+        """Gives a key a new ttl, or none, and leaves its value alone. Returns False if the key is absent."""
+        try:
+            self.txn().touch(key, ttl)._run(_quoted("touch", key), None, timeout)
+            return True
+        except ConditionFailedError:
+            return False
+
+    @_hooked("add", "key")
+    def add(
+        self, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
+        ttl: Optional[Seconds] = None, field: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> int:
+        """Adds to the number in a key, or in a field of its JSON value, and returns the sum. Arguments as for Txn.add."""
+        return self.txn().add(key, by, min=min, max=max, ttl=ttl, field=field)._run(_quoted("add", key), None, timeout)[0].number
+
+    @_hooked("patch", "key")
+    def patch(
+        self, key: Data, patch: Document, *, if_version: Optional[int] = None, idempotency_key: Optional[str] = None,
+        version_only: bool = False, timeout: Optional[Seconds] = None,
+    ) -> Item:
+        """Changes members of a JSON object as Txn.patch does, and returns the new document.
+
+        The cluster keeps that copy of the document for 24 hours, to answer a retry. With version_only it keeps none, and the result has
+        the new version and the value b"".
+
+        If the key is absent, a ConditionFailedError with the version 0 is raised.
+        """
+        txn = self._conditions(key, if_version, False, False).patch(key, patch)
+        if not version_only:
+            txn.get(key)
+        return txn._run(_quoted("patch", key), idempotency_key, timeout)[-1]
+
+    @_hooked("append", "key")
+    def append(
+        self, key: Data, value: Union[Data, Document], *, ttl: Optional[Seconds] = None, content_type: Optional[str] = None,
+        include: Optional[Mapping[str, Data]] = None, stamp: Optional[str] = None, idempotency_key: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Position:
+        """Adds an entry to a journal, and returns its position. Arguments as for Txn.append."""
+        txn = self.txn().append(key, value, ttl=ttl, content_type=content_type, include=include, stamp=stamp)
+        counter = txn._run(_quoted("append", key), idempotency_key, timeout)[0]
+        return Position(counter.number, counter.version)
+
+    @_hooked("put ephemeral", "key")
+    def put_ephemeral(self, key: Data, value: Data, *, ttl: Seconds = 30.0, timeout: Optional[Seconds] = None) -> Ephemeral:
+        """Creates a key that lives as long as this client, for example to announce a service.
+
+        close of the result or of the client deletes it. If the process dies, it expires after ttl, which is at least 0.1 s. With
+        10 s or more, the key outlives the loss of a node. A ConditionFailedError says that the key exists, perhaps from a process
+        that died less than ttl ago.
+        """
+        return Ephemeral(self, key, value, _seconds(ttl), self._limit(timeout))
+
+    def _conditions(self, key: Data, version: Optional[int], absent: bool, exists: bool) -> Txn:
+        txn = self.txn()
+        if version is not None:
+            txn.if_version(key, version)
+        if absent:
+            txn.if_absent(key)
+        if exists:
+            txn.if_exists(key)
+        return txn
+
+    def list(
+        self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
+        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
+    ) -> Iterator[Item]:
+        """Yields the keys with a prefix in byte order, from start (inclusive) to end (exclusive), at most limit.
+
+        It asks for them page by page; timeout is for each. Even one page may show half of a transaction. With snapshot all keys are
+        as of one point in time: it reads the whole range into memory unless one page contains them, and may delay writes to it
+        by 200 ms, or by up to 2 s between distant nodes.
+
+        delimiter folds keys, as directories do with "/": all keys that contain it after the prefix, and are equal up to it, become one
+        item with folded set. It excludes snapshot.
+        """
+        bounds = {"start": _bytes(start, "start"), "end": _bytes(end, "end")}
+        query = {"prefix": self._prefix + _bytes(prefix, "prefix"), **{name: key and self._prefix + key for name, key in bounds.items()}}
+        switches = {"keys_only": b"true" if keys_only else b"", "reverse": b"true" if reverse else b""}
+        params = {name: value for name, value in {**query, **switches, "delimiter": _bytes(delimiter, "delimiter")}.items() if value}
+        size = 500
+        if snapshot:
+            size, params["consistency"] = 1000, b"snapshot"
+        while limit is None or limit > 0:
+            params["limit"] = b"%d" % (size if limit is None else min(limit, size))
+            page = self._page(prefix, params, limit, snapshot, timeout)
+            folded = [{"key" + form: key, "version": 0} for form in ("", "_b64") for key in page.get("prefixes" + form, ())]
+            if folded:
+                page["items"] = sorted(page["items"] + folded, key=lambda fields: _from_json(fields, "key") or b"", reverse=reverse)
+            for fields in page["items"]:
+                if limit == 0:
+                    return
+                key, ttl = _short(self._prefix, fields), fields.get("ttl_ms")
+                if key:
+                    value, version = _from_json(fields, "value") or b"", fields["version"]
+                    yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
+                    limit = None if limit is None else limit - 1
+            if not page.get("next_cursor"):
+                return
+            params = {"cursor": page["next_cursor"].encode()}
+
+    @_hooked("count", "prefix")
+    def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
+        """Returns the number of keys with a prefix. It lists them without their values; timeout is for each page."""
+        return sum(1 for _ in self.list(prefix, keys_only=True, timeout=timeout))
+
+    @_hooked("list", "prefix")
+    def _page(self, prefix: Data, params: Dict[str, bytes], limit: Optional[int], snapshot: bool, timeout: Optional[Seconds]) -> Any:
+        """Returns a page of a listing that needs limit more items. That of a snapshot has them all."""
+        op = _quoted("list", prefix)
+        page = self._send(_Request(op, "GET", "/v1/kv?" + urllib.parse.urlencode(params), slow=snapshot), timeout).json()
+        if snapshot and page.get("next_cursor") and (limit is None or len(page["items"]) < limit):  # the next page has another moment
+            return {"items": self._stream_items(op, params, timeout)}
+        return page
+
+    def _stream_items(self, op: str, params: Dict[str, bytes], timeout: Optional[Seconds]) -> List[Any]:
+        """Returns all items of a listing, by one request."""
+        target = "/v1/kv?" + urllib.parse.urlencode({name: value for name, value in params.items() if name != "limit"})
+        answer = self._send(_Request(op, "GET", target, headers={"Accept": "application/x-ndjson"}, slow=True), timeout)
+        lines = [_Answer(answer.status, answer.headers, line).json() for line in answer.body.splitlines()]
+        if not lines or lines.pop() != {"end": True, "count": len(lines)}:
+            raise UnavailableError(f"{op}: the stream was cut")
+        return lines
+
+    # Transactions
+
+    def txn(self) -> Txn:
+        """Returns an empty transaction, for conditions and operations that are known in advance."""
+        return Txn(self)
+
+    def _snapshot(self, keys: Sequence[Data], timeout: Optional[Seconds]) -> List[Optional[Item]]:
+        """Reads keys as of one point in time."""
+        txn = Txn(self)
+        for key in keys:
+            txn.get(key)
+        result = txn._run("transaction", None, timeout)
+        return [result.get(i) for i in range(len(keys))]
+
+    @_hooked("txn")
+    def run_transaction(self, fn: Callable[[Tx], T], *, timeout: Optional[Seconds] = None) -> T:
+        """Runs a function that reads, decides and writes, as one transaction, and returns what it returns.
+
+        Its writes are committed when it returns, if nothing that it has read has changed meanwhile. Otherwise nothing is
+        written, and it runs again; so it must have no other effects. A ConflictError is raised if others were faster until
+        the time was over.
+
+        If it raises, nothing is written. Its exception is passed on only if its reads were consistent; otherwise it runs again.
+        If they cannot be checked, the Error of the check is raised, with the function's exception as its __cause__.
+        """
+        runs = _Runs(self._limit(timeout), self._commits)
+        count = itertools.count(1)
+        while True:
+            _attempted(next(count))
+            tx = Tx(self, runs.deadline, runs)
+            try:
+                return tx._attempt(fn)
+            except _Stale as e:
+                stale = str(e)
+            pause = runs.next_pause()
+            if pause is None:
+                raise ConflictError(f"transaction: {stale}, again and again until the time was over") from None
+            time.sleep(pause)
+
+    @_hooked("update", "key")
+    def update(
+        self, key: Data, fn: Callable[[Optional[Item]], Optional[Data]], *, timeout: Optional[Seconds] = None
+    ) -> None:
+        """Replaces a value by what fn makes of it. fn gets None if the key is absent, and returns None to delete it.
+
+        fn runs again if somebody else has changed the key meanwhile. The key keeps its TTL, content type and content encoding.
+        """
+
+        def change(tx: Tx) -> None:
+            old = tx.get(key)
+            new = fn(old)
+            if new is not None:
+                kind = old.content_type if old else None
+                if old and old.content_encoding:  # nodes store it as the last parameter of the media type
+                    kind = f'{kind or _OCTETS}; ringkv-content-encoding="{old.content_encoding}"'
+                tx.put(key, new, keep_ttl=True, content_type=None if kind == _OCTETS else kind)
+            elif old is not None:
+                tx.delete(key)
+
+        self.run_transaction(change, timeout=timeout)
+
+    # Locks and watches
+
+    def lock(
+        self, name: Data, *, ttl: Seconds = 30.0, wait: Optional[Seconds] = None, owner: Optional[str] = None
+    ) -> Lock:
+        """Returns a lock, not acquired yet: use it in a with statement, or call acquire. Both wait for it, at most for wait.
+
+        It is renewed by a thread while it is held, and expires a ttl after the process exits. With 10 s or more, it
+        outlives the loss of a node. owner tells others who has it; the default is the host and the process id.
+        """
+        return Lock(self, name, ttl, wait, owner)
+
+    @_hooked("watch", "prefix")
+    def watch(
+        self,
+        prefix: Data = "",
+        *,
+        key: Optional[Data] = None,
+        initial: bool = False,
+        cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Watch:
+        """Watches the keys with a prefix, or exactly one key: iterate over the result.
+
+        It has every change that is committed after this call has returned, or after the event with this cursor. timeout
+        is only for the start.
+
+        With initial it begins with the current state: an event "reset", the keys as changes, and "ready".
+        Apply them in their order; a key may recur, even with an older version. The state comes again if its stream breaks,
+        and in place of a CursorTooOldError. With a cursor that is recent enough, the first event is "ready". Nodes of older
+        builds cannot send the state: they count as unavailable.
+
+        Events before "ready" have the cursor "initial", which implies initial. An empty cursor is like none.
+        """
+        if cursor is not None and not isinstance(cursor, str):
+            raise TypeError(f"cursor is of type {type(cursor).__name__}: pass the cursor of an event or of a watch, a str")
+        if key is None:
+            return Watch(self, prefix, cursor, timeout, initial=initial)
+        if prefix or not key:
+            raise InvalidRequestError("watch: pass either a prefix, or a key that is not empty")
+        return Watch(self, key, cursor, timeout, exact=True, initial=initial)
+
+    # Journals
+
+    @_hooked("follow", "key")
+    def follow(self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None) -> Follower:
+        """Follows a journal: iterate over the result. timeout is only for the start.
+
+        It begins after the entry with this position, which may be given as text. Position.START requires entry 1. Without a position it
+        begins at the first entry that is left now, or else at the next one that is appended.
+        """
+        return Follower(self, key, after, timeout)
+
+    @_hooked("seek", "key")
+    def seek(self, key: Data, stamp: str, since: Union[datetime, timedelta], *, timeout: Optional[Seconds] = None) -> Position:
+        """Returns the position before the first entry whose stamp is at or after since, for follow; the journal's end if there is none.
+
+        stamp names the member with the time, as in append. since is a datetime with a time zone, or an age. It bisects the entries
+        that are left; timeout is for each read. Entries whose stamps are out of order may fall on either side.
+        """
+        journal = _Journal(self, "seek", key, timeout)
+        earlier = journal.count_earlier(stamp, _point_in_time(since), journal.count(self.get(key, timeout=timeout)))
+        return Position(earlier, 0) if earlier else Position.START
+
+    @_hooked("trim", "key")
+    def trim(
+        self, key: Data, *, before: Optional[int] = None, keep: Optional[int] = None, older_than: Union[datetime, timedelta, None] = None,
+        stamp: str = "", positions: Union[str, Iterable[str]] = (), no_consumers: bool = False, dry_run: bool = False,
+        timeout: Optional[Seconds] = None,
+    ) -> TrimResult:
+        """Deletes old entries of a journal. Exactly one argument says which are old.
+
+        before: those below this number. keep: all but this many last ones. older_than, a datetime with a time zone or an age: those
+        before the first entry whose member stamp is at or after that time. An entry without a readable stamp is never old: trim deletes
+        the old ones before it, and then raises an InvalidRequestError.
+
+        positions names the groups that consume the journal, as in consume. Without any, pass no_consumers. It keeps the last entry,
+        and every entry from a group's position on; all entries if a group has no position. It raises a JournalChangedError if the
+        journal no longer has such a position.
+
+        It deletes in steps, the oldest first; timeout is for each request. After an error, call it again. dry_run only counts.
+        """
+        journal = _Retention(self, "trim", key, older_than, stamp, positions, no_consumers, dry_run, timeout)
+        numbers = _integers(before=before, keep=keep)
+        if len(numbers) + (older_than is not None) != 1 or any(number < 1 for number in numbers.values()):
+            raise InvalidRequestError(f"{journal.op}: pass exactly one of before, keep and older_than; a number must be at least 1")
+        return journal.trim(before, keep)
+
+    @_hooked("delete journal", "key")
+    def delete_journal(
+        self, key: Data, *, older_than: Union[datetime, timedelta, None] = None, stamp: str = "", positions: Union[str, Iterable[str]] = (),
+        no_consumers: bool = False, dry_run: bool = False, timeout: Optional[Seconds] = None,
+    ) -> DeleteJournalResult:
+        """Ends a journal, such as that of a delivered parcel. A later append begins at entry 1, and groups handle it.
+
+        The arguments are those of trim. It keeps the journal if a group has not handled its last entry, or if an entry is not older than
+        older_than. Otherwise it trims it. Then one transaction deletes the rest, with the groups' positions and problems, on the
+        condition that nothing was appended. After an error, call it again. The token needs read and write for the positions too.
+
+        If the journal was deleted in another way, and there is no older_than, it deletes the positions that are left. It refuses a
+        number without entries, because that may be a balance, unless a named group has handled an entry of that journal.
+
+        Upgrade all workers first: a slow one of release 0.7.0 could repeat the first entry of a deleted journal.
+        """
+        return _Retention(self, "delete journal", key, older_than, stamp, positions, no_consumers, dry_run, timeout).delete()
+
+    def consume(
+        self, *, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object], stop: Optional[threading.Event] = None,
+        on_problem: Optional[Callable[[JournalProblem], object]] = None, from_first_left: bool = False, concurrency: Optional[int] = None,
+        takeover: Seconds = 15.0, timeout: Optional[Seconds] = None, max_lag: Optional[Seconds] = None,
+    ) -> None:
+        """Works in a consumer group: it calls handle(tx, entry) for each entry of its share of the journals, old and new ones.
+
+        The journals are the keys directly below the folder journals, such as "ledger/". The folder positions, such as "points/at/",
+        identifies the group, and has its keys. A group consumes one folder, and refuses another. The token needs read for the first, and
+        read and write for the second. Run up to about 16 workers, in Python or Go. When one dies, the others take its journals within
+        takeover.
+
+        The writes of handle commit together with the group's position, on the condition of the old one. So each entry takes effect
+        exactly once, in the order of its journal. handle may run more than once for an entry, as in run_transaction: give outside
+        receivers a business id. Consecutive entries may share one tx, and the hook gets a call for each transaction.
+
+        If handle raises an Exception, its journal waits, and retries with pauses that grow to a minute. If entries were trimmed or
+        replaced, the journal stops until "ringkv journal resume". All other journals go on. on_problem gets the reason, one call at a
+        time; the default is a warning to the logger "ringkv". A journal without a position requires entry 1, unless from_first_left.
+
+        A call of handle that has run for 30 s is reported as failing too. It goes on, and may still commit, unless it has exceeded a
+        timeout that is given here. That also limits each request of a transaction. Threads handle concurrency journals at a time. The
+        default is 8, and up to 64 further ones with such a call.
+
+        If the folder positions is deleted while it runs, journals without a position wait until it is restored, or a worker starts.
+
+        With max_lag, which is at least takeover, the group reports to the cluster. Health then warns if an entry has waited longer, if
+        no worker has reported for that long, or if a journal needs an operator.
+
+        Once it has reached the cluster, it outlasts outages. It returns when stop is set or the client is closed. It raises on
+        KeyboardInterrupt, on an exception of on_problem, and on an Error that no retry can fix. In all cases it first waits for its
+        running transactions, and leaves the group. It gives up a call of handle that has run for 30 s, or for a longer timeout.
+        """
+        worker = _Worker(self, journals, positions, handle, on_problem, from_first_left, timeout)
+        if _integers(concurrency=concurrency).get("concurrency", 1) < 1 or not 1 <= _seconds(takeover) <= 86400:
+            raise InvalidRequestError(f"{worker.op}: concurrency must be at least 1, and takeover from 1 s to a day")
+        if max_lag is not None and not _seconds(takeover) <= _seconds(max_lag) <= 87600 * 3600:
+            raise InvalidRequestError(f"{worker.op}: max_lag must be from takeover, which is {_seconds(takeover):g} s, to ten years")
+        due = _DueJournals(8, _SPARE) if concurrency is None else _DueJournals(concurrency, 0)
+        ttl = _seconds(takeover) * 2 / 3  # a third is left for the expiry and the scans
+        _background(worker.run)(due, ttl, _seconds(max_lag or 0), stop or worker.ended)
+
+    def _group_target(self, positions: str) -> str:
+        return "/v1/consumer-groups?" + urllib.parse.urlencode({"positions": _full(self._prefix, positions)})
+
+    # Requests
+
+    def _limit(self, timeout: Optional[Seconds]) -> float:
+        return self._timeout if timeout is None else _seconds(timeout)
+
+    def _read_token(self) -> str:
+        try:
+            with open(self._token_file, "rb") as file:
+                raw = file.read(65537)
+        except OSError as e:
+            e.filename = _redacted(self._token_file)  # the token itself may have been given in place of its file
+            raise
+        if len(raw) > 65536:
+            raise ValueError(f"the token file {self._token_file} is larger than 65536 bytes")
+        text = raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")  # as Windows saves it
+        token = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith("#")).strip()
+        if not token:
+            raise ValueError(f"the token file {self._token_file} is empty")
+        return _checked_token(token, f"the token file {self._token_file}")
+
+    def _replaced(self, sent: str, status: int) -> bool:
+        """Takes the status of an answer to a request with the token sent. Returns whether that was refused, and there is another.
+
+        Nodes refuse with 429 once an address has sent many wrong tokens.
+        """
+        if status not in (401, 403, 429) or not os.path.isfile(self._token_file):  # a pipe would block
+            return False
+        if self._tls:
+            self._tls.reread()  # tokens are revoked after a secret has leaked: its authority must go too
+        try:
+            self._token = token = self._read_token()
+        except (OSError, ValueError):  # it is being replaced; the error of the request says enough
+            token = self._token
+        return token != sent
+
+    def _headers(self, node: _Node, token: str) -> Dict[str, str]:
+        """The headers of every request to a node."""
+        headers = {"Ringkv-Cluster": node.cluster} if node.cluster else {}
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
+        if self._name:
+            headers["Ringkv-Client"] = self._name
+        return headers
+
+    def _send(self, request: _Request, timeout: Optional[Seconds]) -> _Answer:
+        """Sends a request to one node after the other, until one answers it for good or the time is over."""
+        key = request.headers.get("Idempotency-Key", "")
+        call = _Call(request, self._prefix, time.monotonic() + self._limit(timeout), self._doubts.get(key))
+        if self._refusing is not None:
+            call.tried = {node for node in (self._root or self)._nodes if node.address in self._refusing}
+            call.once = not request.batch
+        reported = _current.get()
+        if reported and re.fullmatch("[!-~]+", reported.traceparent or ""):  # it goes into a header
+            request.headers = {**request.headers, "traceparent": reported.traceparent}
+        earlier = reported.outcome if reported else ""
+        if reported and request.write:
+            reported.outcome = "unknown"  # stays so if an exception such as KeyboardInterrupt ends the request
+        try:
+            answer = (self._root or self)._complete(call)
+        except OutcomeUnknownError:
+            if key and self._token_file:
+                self._doubts[key] = call.token
+                for oldest in list(self._doubts)[:-_DOUBTS]:
+                    self._doubts.pop(oldest, None)
+            raise
+        except Error:  # which holds for the earlier call too
+            self._doubts.pop(key, None)
+            if reported and request.write:
+                reported.outcome = earlier or "aborted"
+            raise
+        self._doubts.pop(key, None)
+        if reported and request.write:
+            reported.outcome = "committed"
+        return answer
+
+    def _complete(self, call: _Call) -> _Answer:
+        while True:
+            answer = self._ask_in_turn(call)
+            if answer:
+                return answer
+            call.pause(self._met, [n.address for n in self._nodes])
+
+    def _ask_in_turn(self, call: _Call) -> Optional[_Answer]:
+        """Is _ask, but a write first waits for its turn. Other requests do not wait."""
+        spare = call.spare_time()
+        if spare is None:
+            return self._ask(call)
+        if spare < 0:
+            raise call.late_error()
+        pid = os.getpid()
+        turns = self._turns.get(pid) or self._turns.setdefault(pid, _Turns())
+        with turns.turn(spare) as granted:
+            if not granted:
+                raise call.late_error(f" behind other threads: a client runs {_WRITERS} writes at a time")
+            return self._ask(call)
+
+    def _ask(self, call: _Call) -> Optional[_Answer]:
+        """Makes attempts until one has the result, or returns None if the next one needs a pause."""
+        request = call.request
+        while True:
+            node = self._choose(call.tried)
+            call.tried.add(node)
+            call.attempts += 1
+            _attempted(call.attempts, node.address)
+            token = call.token = call.token if call.keeps_token() else self._token
+            own = self._headers(node, token)
+            headers = {**request.headers, **own}
+            try:
+                connection = node.connect(call.deadline, own, self._follow)
+                if request.wait or not request.repeat and time.monotonic() - connection.used > 1:
+                    connection.ping(_share(call.deadline, 4, _CONNECT))  # a frozen node would leave us in doubt
+            except OSError as e:
+                if isinstance(e, _Unnamed) and self._replaced(token, e.status) and not call.keeps_token():
+                    continue
+                node.failed(e)
+                if isinstance(e, _WrongCluster) and node.cluster:
+                    self._drop(node)
+                call.not_reached(node, e)
+                if node.cluster and isinstance(e, socket.timeout):  # a firewall may hide all learned addresses
+                    call.tried.difference_update(self._named)
+                if not call.tried.issuperset(self._nodes) and time.monotonic() < call.deadline:
+                    continue
+            else:
+                if request.timed:
+                    if call.too_late():
+                        node.keep(connection)
+                        raise call.late_error()
+                    headers["Ringkv-Timeout-Ms"] = str(call.node_millis())
+                elif request.method == "GET" and not request.slow:
+                    # Otherwise a node that cannot admit the read in time would look like one that has failed.
+                    headers["Ringkv-Timeout-Ms"] = str(max(int(1000 * _share(call.deadline, 2, _SILENCE)), 0))
+                try:
+                    answer = (request.exchange or _exchange)(connection, node, request, headers, call.deadline)
+                    self._check(node, answer, connection.headerless, call.deadline)
+                except (_NotRingkv, _WrongCluster) as e:  # the connection is idle again, or in use by another thread
+                    node.failed()
+                    call.no_answer(node, e)
+                except (OSError, http.client.HTTPException) as e:
+                    connection.close()
+                    node.failed(e)
+                    call.no_answer(node, e)
+                except BaseException:  # above all KeyboardInterrupt: the answer would be taken for that of the next request
+                    connection.close()
+                    raise
+                else:
+                    if answer.status == 421 and node.cluster:
+                        node.failed()
+                        self._drop(node)
+                        call.not_reached(node, _WrongCluster())
+                        continue
+                    node.answered()
+                    self._met, answer.node, answer.token = True, node.address, token
+                    if self._replaced(token, answer.status) and not call.keeps_token():
+                        if request.wait:
+                            raise _NewToken()
+                        continue
+                    if call.finished(node, answer):
+                        self._learn(node)
+                        return answer
+            return None
+
+    def _choose(self, tried: Set[_Node]) -> _Node:
+        """The next node for a request: one that has answered last time, if possible."""
+        known = self._nodes if self._cluster else self._in_order
+        nodes = [n for n in known if n not in tried]
+        if not nodes:
+            tried.clear()
+            nodes = known
+        now = time.monotonic()
+        return min(nodes, key=lambda n: max(n.retry_at - now, 0.0))
+
+    def _check(self, node: _Node, answer: _Answer, headerless: bool, deadline: float) -> None:
+        """Raises an OSError unless an answer counts. Behind a proxy, one connection may lead to several servers."""
+        found = answer.headers.get("Ringkv-Cluster", "")
+        if not found and not headerless and answer.status < 400:  # a proxy's own page, such as one to log in
+            raise _NotRingkv(answer)
+        self._follow(node, found, deadline)
+
+    def _follow(self, node: _Node, found: str, deadline: float) -> None:
+        """Takes the cluster that a node has named. The first one becomes the client's.
+
+        Another one replaces it only if the client's own no longer answers, as after a restore into new nodes. Otherwise a
+        _WrongCluster is raised.
+        """
+        if not found or node.cluster:  # learned addresses are verified, and refuse requests for another cluster
+            return
+        own = self._cluster
+        if own and found != own and self._still_answers(own, node, deadline):
+            if time.monotonic() >= deadline and not (self._follower and self._follower.is_alive()):
+                follower = threading.Thread(target=self._follow_aside, args=(node, found), name="ringkv cluster", daemon=True)
+                follower.start()
+                self._follower = follower
+            raise _WrongCluster()
+        if own != self._cluster:  # another thread has chosen meanwhile
+            return self._follow(node, found, deadline)
+        if found != own:
+            self._nodes, self._cluster, self._relearn = self._named, found, True
+        if own and found != own:
+            for other in self._named:
+                other.close()  # its connections lead to the old cluster
+        node.accepted = True
+
+    def _follow_aside(self, node: _Node, found: str) -> None:
+        """Is _follow without a deadline. One silent address may outlast every call of a program."""
+        try:
+            self._follow(node, found, float("inf"))
+        except _WrongCluster:
+            return
+        node.answered()
+
+    def _still_answers(self, own: str, stray: _Node, deadline: float) -> bool:
+        """Whether a named node other than stray answers for the cluster own; also True if there is no time to find out.
+
+        If stray has never led there, nothing was rebuilt behind it, so learned nodes count too: a restart of the named nodes must
+        not move the client to another cluster.
+        """
+        for node in sorted(self._nodes, key=lambda n: n.failures):
+            if node is stray or node.cluster and (stray.accepted or node.failures):
+                continue
+            timeout = min(_CONNECT, deadline - time.monotonic())
+            if timeout <= 0:
+                return True
+            connection = node.new()
+            try:
+                if connection.identify(self._headers(node, self._token), timeout)[0] == own:
+                    return True
+            except OSError as e:
+                node.failed(e)
+            finally:
+                connection.close()
+        return time.monotonic() >= deadline
+
+    def _drop(self, node: _Node) -> None:
+        """Gives up a learned address that leads to another cluster."""
+        self._nodes = [n for n in self._nodes if n is not node]
+        self._relearn = True
+
+    def _learn_aside(self, node: _Node) -> None:
+        """Is _learn during a watch or a wait for a lock at node, which it does not delay. A program may make no other call for days."""
+        root = self._root or self
+        if not root._direct and time.monotonic() >= root._learn_at:
+            root._learn_at = time.monotonic() + _LEARN
+            threading.Thread(target=root._ask_for_members, args=(node,), name="ringkv members", daemon=True).start()
+
+    def _learn(self, node: _Node) -> None:
+        """Asks node, which has just answered, for the others from time to time. They are used when none of the named ones answers."""
+        if self._direct:
+            return
+        now = time.monotonic()
+        if not node.cluster and self._relearn:
+            self._relearn = False
+        elif now < self._learn_at:
+            return
+        self._learn_at = now + _LEARN
+        self._ask_for_members(node)
+
+    def _ask_for_members(self, node: _Node) -> None:
+        if node.cluster not in ("", self._cluster):
+            return
+        now = time.monotonic()
+        request, headers = _Request("cluster", "GET", "/v1/cluster"), self._headers(node, self._token)
+        try:
+            answer = _exchange(node.connect(now + _CONNECT, headers, self._follow), node, request, headers, now + _CONNECT)
+            if answer.status != 200:
+                return
+            described = answer.json()
+            cluster = described["cluster_id"]
+            self._follow(node, cluster, now + 2 * _CONNECT)
+            found = [_Node(m["http"], self._tls) for m in described["nodes"] if m["state"] != "left"]
+        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
+            return  # the next call works without, and a later one asks again
+        others = [self._known.setdefault(n.address, n) for n in found if not n.unspecified()]
+        others = [n for n in others if n not in self._named]
+        for other in others:
+            other.belongs_to(cluster)
+        if cluster == self._cluster:
+            self._nodes = self._named + others

@@ -1,0 +1,320 @@
+"""The HTTP connections to one node, and one exchange of a request and its answer."""
+
+from __future__ import annotations
+
+import http.client
+import io
+import ipaddress
+import json
+import os
+import socket
+import ssl
+import time
+import urllib.parse
+from typing import Any, Callable, Dict, List, Optional, Tuple
+
+from ._deadlines import _CONNECT, _GLANCE, _SILENCE, _WRITE, _share
+from ._messages import _Answer, _GivenUp, _NotRingkv, _Request, _Unnamed, _WrongCluster
+
+
+class _TLS:
+    """How to recognise the nodes of a secured cluster."""
+
+    def __init__(self, ca: Optional[str]) -> None:
+        self._ca = os.path.abspath(ca) if ca else ""  # the program may change its directory
+        self._text = b""  # of the file when it was last read again
+        self._read()
+
+    def _read(self) -> None:
+        try:
+            context = ssl.create_default_context(cafile=self._ca or None)
+        except ssl.SSLError as e:
+            raise ValueError(f"{self._ca} has no certificates in PEM ({e}): write it with \"ringkv ca\"") from None
+        certificates: List[Any] = context.get_ca_certs() if self._ca else []
+        names = [value for c in certificates for part in c["subject"] for name, value in part if name == "commonName"]
+        ours = bool(names) and all(name.startswith("ringkv HTTPS") for name in names)
+        self.context, self.server = context, "ringkv.internal" if ours else ""  # the name in all certificates that nodes make
+
+    def reread(self) -> bool:
+        """Reads the file again, and returns whether it could be used. Otherwise it is being replaced, and the old authorities stay."""
+        if not os.path.isfile(self._ca):  # a pipe would block
+            return False
+        try:
+            with open(self._ca, "rb") as file:
+                text = file.read()
+            if text != self._text:  # a new context ends all kept connections
+                self._read()
+                self._text = text
+        except (OSError, ValueError):
+            return False
+        return True
+
+    def secure(self, sock: socket.socket, host: str) -> ssl.SSLSocket:
+        """Does the handshake. After an error the socket is closed."""
+        return self.context.wrap_socket(sock, server_hostname=self.server or host)
+
+
+class _Connection(http.client.HTTPConnection):
+    """A kept connection to one node."""
+
+    def __init__(self, host: str, port: int, tls: Optional[_TLS]) -> None:
+        super().__init__(host, port)
+        self._tls = tls
+        self.process = os.getpid()
+        self.used = 0.0  # when the last answer came
+        self.cluster = ""  # that the other end has named to verify
+        self.headerless = False  # the node omits Ringkv-Cluster: it is of 0.2.0 or older, is no member yet, or a proxy removes it
+
+    def connect(self) -> None:
+        super().connect()
+        if not self._tls:
+            return
+        try:
+            self.sock = self._tls.secure(self.sock, self.host)
+        except ssl.SSLCertVerificationError:
+            if not self._tls.reread():
+                raise
+            super().connect()
+            self.sock = self._tls.secure(self.sock, self.host)
+
+    def __del__(self) -> None:
+        self.close()
+
+    def usable(self) -> bool:
+        """Whether the node has kept it open. A child process must not use the connections of its parent."""
+        if self.sock is None or self.process != os.getpid() or time.monotonic() - self.used > 60:
+            return False
+        if self._tls and isinstance(self.sock, ssl.SSLSocket) and self.sock.context is not self._tls.context:
+            return False  # its authority may have leaked, so it must not get the next token
+        self.sock.settimeout(0)
+        try:
+            socket.socket.recv(self.sock, 1, socket.MSG_PEEK)
+            return False  # the end of the stream, the close_notify of TLS, or an answer that nobody has asked for
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return True
+        except OSError:
+            return False
+
+    def ping(self, timeout: float) -> None:
+        """Raises an OSError if the node does not answer in time. A frozen one still accepts connections."""
+        self._get("/healthz", {}, timeout)
+
+    def identify(self, headers: Dict[str, str], timeout: float) -> Tuple[str, int]:
+        """Returns the cluster of the node at the other end, "" if it does not tell, and the status of that answer.
+
+        Raises an OSError unless a node answers. The last path is for a proxy that forwards only requests for keys.
+        """
+        for target in ("/healthz", "/v1/cluster", "/v1/kv/"):
+            answer = self._get(target, headers, timeout)
+            found, fields = answer.headers.get("Ringkv-Cluster"), answer.fields()
+            self.headerless, self.used = found is None, time.monotonic()
+            if found or "cluster_id" in fields or answer.problem():
+                return str(found or fields.get("cluster_id", "")), answer.status
+        raise _NotRingkv(answer)
+
+    def verify(self, cluster: str, headers: Dict[str, str], timeout: float) -> None:
+        """Raises an OSError unless a node of this cluster answers. Older builds would ignore that a request names one."""
+        found, status = self.identify(headers, timeout)
+        if not found:
+            raise _Unnamed(status)
+        if found != cluster:
+            raise _WrongCluster()
+        self.cluster = cluster
+
+    def _get(self, target: str, headers: Dict[str, str], timeout: float) -> _Answer:
+        if self.sock is None:
+            self.timeout = timeout
+            self.connect()
+        assert self.sock
+        self.sock.settimeout(timeout)
+        self.request("GET", target, headers=headers)
+        try:
+            response = self.getresponse()
+            answer = _Answer(response.status, response.headers, response.read())
+        except http.client.HTTPException as e:
+            raise OSError(f"it does not speak HTTP: {e!r}") from None
+        if self.sock is None:  # a proxy has closed it
+            self.connect()
+        return answer
+
+
+class _Node:
+    """One node, with its idle connections. All threads may use it: each step is atomic."""
+
+    def __init__(self, name: str, tls: Optional[_TLS]) -> None:
+        if not isinstance(name, str):
+            raise TypeError("nodes are arguments of their own: Client(*nodes)")
+        scheme = "https" if tls else "http"
+        url = urllib.parse.urlsplit(name if "://" in name else f"{scheme}://{name}")
+        if not url.hostname or not url.port or url.path.strip("/") or url.query or url.username:
+            raise ValueError(f"node {name!r}: want host:port")
+        if url.scheme == "https" and not tls:
+            raise ValueError(f"node {name!r}: https needs ca or a token: pass ca and token_file, or set RINGKV_CA and RINGKV_TOKEN_FILE")
+        if url.scheme != scheme:
+            raise ValueError(f"node {name!r}: want {scheme}://, because there is {'a' if tls else 'no'} ca or token")
+        self.host, self.port, self._tls = url.hostname, url.port, tls
+        self.address = url.netloc
+        self.cluster = ""  # the id of the cluster that the address must lead to; "" if the program has named the address
+        self.idle: List[_Connection] = []
+        self.accepted = False  # it has led to the client's cluster at some time
+        self.failures = 0  # in a row
+        self.heard = 0.0  # when it last answered
+        self.retry_at = 0.0  # until then, others are asked first
+
+    def unspecified(self) -> bool:
+        """Whether the address says only that the node listens everywhere."""
+        try:
+            return ipaddress.ip_address(self.host).is_unspecified
+        except ValueError:
+            return False
+
+    def belongs_to(self, cluster: str) -> None:
+        """Notes that a cluster has named this address. Failures in another cluster do not count."""
+        if cluster != self.cluster:
+            self.cluster = cluster
+            self.answered()
+
+    def new(self) -> _Connection:
+        return _Connection(self.host, self.port, self._tls)
+
+    def connect(self, deadline: float, headers: Dict[str, str], follow: Callable[[_Node, str, float], None]) -> _Connection:
+        """Returns a connection for requests with these headers. A node of the client's cluster has answered on it.
+
+        If the headers name no cluster, follow gets the one at the other end of a new connection, and raises if that is a wrong one.
+        """
+        cluster = headers.get("Ringkv-Cluster", "")
+        while self.idle:
+            try:
+                connection = self.idle.pop()
+            except IndexError:
+                break
+            if connection.cluster == cluster and connection.usable():
+                return connection
+            connection.close()
+        connection = self.new()
+        connection.timeout = timeout = _share(deadline, 4, _CONNECT)
+        try:
+            if cluster:
+                connection.verify(cluster, headers, timeout)
+            else:
+                follow(self, connection.identify(headers, timeout)[0], deadline)
+        except OSError:
+            connection.close()
+            raise
+        return connection
+
+    def keep(self, connection: _Connection) -> None:
+        connection.used = time.monotonic()
+        self.idle.append(connection)
+
+    def answered(self) -> None:
+        self.failures, self.retry_at, self.heard = 0, 0.0, time.monotonic()
+
+    def check(self, silence: float) -> None:
+        """Raises an OSError if the node is frozen. An answer to another thread is proof enough: in a crowd, health checks time out."""
+        began = time.monotonic()
+        try:
+            if began - self.heard >= silence:
+                self.new().ping(min(_CONNECT, silence))
+        except OSError:
+            if self.heard < began:
+                raise
+
+    def failed(self, cause: Optional[Exception] = None) -> None:
+        """Notes that the node did not answer: others are asked first, for a time that grows. It grows faster if asking costs a timeout."""
+        self.failures += 5 if isinstance(cause, socket.timeout) else 1
+        self.retry_at = time.monotonic() + min(0.25 * 2 ** min(self.failures, 7), 30.0)
+        self.close()
+
+    def close(self) -> None:
+        while self.idle:
+            try:
+                self.idle.pop().close()
+            except IndexError:
+                return
+
+
+class _Guarded(io.RawIOBase):
+    """Stands in for a socket during one request. It waits until the limit, but only while the node answers health checks.
+
+    A read is not worth that check: it ends after the first silence, and another node is asked.
+    """
+
+    def __init__(self, sock: socket.socket, node: _Node, request: _Request, deadline: float) -> None:
+        self._sock, self._node, self._request = sock, node, request
+        parts = 4 if request.write and request.repeat else 2  # a silence and a check leave half of the time for another node
+        self._silence = _share(deadline, parts, _SILENCE)
+        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
+
+    def sendall(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._wait_for(self._sock.send, rest) :]
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        count = self._wait_for(self._sock.recv_into, buffer)
+        self._limit = max(self._limit, time.monotonic() + self._silence)  # a long answer may take its time while it flows
+        return count
+
+    def close(self) -> None:
+        """Does nothing: http.client closes a socket before it has read the last answer."""
+
+    def _wait_for(self, transfer: Callable[[Any], int], buffer: Any) -> int:
+        request, check = self._request, time.monotonic() + self._silence
+        while True:
+            now = time.monotonic()
+            self._sock.settimeout(max(0.001, min(check - now, self._limit - now, _GLANCE if request.stop else _SILENCE)))
+            try:
+                return transfer(buffer)
+            except socket.timeout:
+                if time.monotonic() >= self._limit:
+                    raise
+            if request.stop and request.stop.is_set():
+                _shut_down(self._sock)  # a forked process may have a copy of the socket
+                raise _GivenUp()
+            if time.monotonic() >= check:
+                self._node.check(self._silence)
+                check = time.monotonic() + self._silence
+                if request.meanwhile:
+                    request.meanwhile(self._node)
+
+
+def _shut_down(sock: socket.socket) -> None:
+    """Ends a connection for all threads and processes that have it."""
+    try:
+        socket.socket.shutdown(sock, socket.SHUT_RDWR)
+    except OSError:
+        pass  # it has ended already
+
+
+def _exchange(
+    connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
+) -> _Answer:
+    """Sends a request and reads the answer. Raises an OSError or HTTPException if none comes in time."""
+    sock, broken = connection.sock, False
+    connection.sock = _Guarded(sock, node, request, deadline)
+    try:
+        try:
+            connection.request(request.method, request.target, request.body, headers)
+        except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
+            broken = True
+        response = connection.getresponse()
+        answer = _Answer(response.status, response.headers, response.read())
+    finally:
+        connection.sock = sock
+    if answer.status == 202 and request.stop:  # heartbeats, and then the lock, or a problem with the status
+        try:
+            answer.status = json.loads(answer.body).get("status", 201)
+        except ValueError:
+            raise ConnectionError("the wait for the lock was cut") from None
+    if response.will_close or broken:
+        connection.close()
+    else:
+        node.keep(connection)
+    return answer

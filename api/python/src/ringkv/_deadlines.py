@@ -1,0 +1,22 @@
+"""The time limits that several modules share, and how a call divides its time among its attempts."""
+
+from __future__ import annotations
+
+import time
+
+_CONNECT = 2.0  # seconds for a connection, and for an answer to a health check
+_SILENCE = 3.0  # after this, a read asks the next node, and a write checks that its node is alive
+_WRITE = 15.0  # a node answers a write within 10 s
+_GLANCE = 0.2  # how often a wait for a lock, and consume, check whether they must stop
+_PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
+
+
+def _share(deadline: float, parts: int, most: float) -> float:
+    """A part of the time until the deadline, so that some remains to ask another node. With less than 0.5 s, distant ones would fail."""
+    left = deadline - time.monotonic()
+    return max(0.001, min(most, left, max(0.5, left / parts)))
+
+
+def _reserve(limit: float) -> float:
+    """The end of a call's time that is kept for the answer of a write. An answer after the deadline leaves the outcome unknown."""
+    return min(limit / 5, 3.0)

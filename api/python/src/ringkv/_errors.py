@@ -1,0 +1,103 @@
+"""The exceptions that the client raises."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Optional, Sequence, Union
+
+if TYPE_CHECKING:
+    from ._values import Failure, Position, Written
+
+
+class Error(Exception):
+    """Base of all errors here. The call has changed nothing, except after an OutcomeUnknownError, and for calls that work in steps.
+
+    These are put_many, delete_prefix, trim, delete_journal and consume.
+    """
+
+    code = ""  # of the HTTP API: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md
+    node = ""  # host:port of the node that answered last
+    replayed = False  # this is the stored answer to an earlier request with the same idempotency key
+    results: Sequence[Union[Written, Error]] = ()  # of put_many: what became of each put
+    _retry_after = 0.0  # the seconds that the last answer has asked to wait
+    _refusal = False  # a node has refused one attempt of a Client._many, and another may succeed
+    _reason = ""  # why a follower has stopped, without the advice to its caller
+
+
+class UnavailableError(Error):
+    """No node answered in time, or the key's partition has no majority, or the disks are full."""
+
+
+class OutcomeUnknownError(Error):
+    """The write may have happened, or may still happen. The same call with this idempotency_key finds out, for 24 hours.
+
+    If there is no such key, or the access token has expired meanwhile, read the keys before you write again.
+    """
+
+    idempotency_key = ""
+
+
+class ConditionFailedError(Error):
+    """A condition does not hold, or an add would pass its bounds. failed has the reasons."""
+
+    failed: Sequence[Failure] = ()
+
+    @property
+    def version(self) -> int:
+        """The current version of the first key in failed; 0 if it is absent."""
+        return self.failed[0].version if self.failed else 0
+
+
+class NotJSONError(ConditionFailedError):
+    """The value that a patch, an add with field or an include needs is not JSON, or the value to patch is not an object."""
+
+
+class ConflictError(Error):
+    """Others changed the same keys until the time was over."""
+
+
+class LockHeldError(Error):
+    """Somebody else held the lock until the time was over."""
+
+
+class LockLostError(Error):
+    """The lock is not held any more, and somebody else may have it: stop the work."""
+
+
+class KeyLostError(Error):
+    """An ephemeral key was deleted or overwritten by somebody else, could not be renewed in time, or is closed."""
+
+
+class CursorTooOldError(Error):
+    """The changes since the cursor are not stored any more. Watch again with initial=True, and without the cursor."""
+
+
+class TrimmedError(Error):
+    """The next entry of a journal was deleted or has expired. To accept the loss, follow after Position(first - 1, 0)."""
+
+    first = 0  # the first number that is left; if no entry is left, the number that the next one will get
+    _left: Optional[Position] = None  # of an entry after the gap
+
+
+class JournalChangedError(Error):
+    """A restore or a writer has replaced entries that were already read.
+
+    A restore, an import, a touch and a patch give an entry a new version. If it still stands for the same event, follow after
+    Position(position.number, 0). Otherwise compare the journal with what the consumer has done, and choose a new position.
+    """
+
+    position: Position  # of the follower
+    _restarted = False  # the counter exists, and is below the position
+
+
+class InvalidRequestError(Error, ValueError):
+    """The request is malformed or exceeds a limit, or the address is not that of a node."""
+
+
+class KeyReusedError(InvalidRequestError):
+    """The idempotency key was used for another request. That one has finished, and may have taken effect; this one was not executed."""
+
+    earlier_status = 0  # of the earlier request: 200, 201 or 204 if it took effect, 412 if it changed nothing, 0 if the node cannot tell
+
+
+class AccessDeniedError(Error):
+    """The access token is missing, not valid any more, or does not permit this."""

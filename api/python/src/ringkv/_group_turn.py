@@ -1,0 +1,299 @@
+"""One turn of a worker at one journal: it reads entries, calls handle, and commits."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import json
+import math
+import threading
+import time
+from typing import TYPE_CHECKING, List, Mapping, Optional, Tuple, Union
+
+from ._encoding import _bytes, _entry_key, _text
+from ._errors import ConditionFailedError, Error, InvalidRequestError, JournalChangedError, TrimmedError
+from ._follower import Follower, _ROUND_ENTRIES
+from ._group import _PASSING, _Status
+from ._group_queue import _Due, _SHARED, _SHARED_TIME, _SharedRead, _TurnResult
+from ._hook import _within
+from ._tx import Tx
+from ._txn import Ops
+from ._values import Entry, GroupEntry, JournalProblem, Position, _version
+
+if TYPE_CHECKING:
+    from ._group_worker import _Worker
+
+_JOURNAL_TURN = 0.25  # how long a worker stays with one journal while others wait
+_STALL = 30.0  # how long a call of handle may run, or reads may fail, until a worker reports that
+
+
+class _JournalTurn:
+    """Handles at most one page of a journal. It begins with what the cluster has stored, so a worker remembers no position."""
+
+    _status: _Status
+    _at: Position  # what the next entry follows; 0.0 until the first entry that is left is known
+    # Without a position, nothing else would show that the journal was deleted meanwhile. So each write then requires that this key, an
+    # entry or the counter, still has this version.
+    _witness: Tuple[str, int]
+
+    def __init__(self, worker: _Worker, due: _Due) -> None:
+        self._worker, self._due, self._name = worker, due, due.name
+        self._key, self._position_key, self._problem_key = worker.group.keys(due.name)
+        self._tried = 0  # for how many entries the last run of a transaction has called handle
+        self._abandoned = False  # it must commit nothing more
+
+        self._lock = threading.Lock()  # guards _call and _reporter
+        self._call: Optional[Tuple[int, float]] = None  # the entry's number and the start, while handle runs
+        self._reporter: Optional[threading.Thread] = None  # of a slow call. Until that returns, the other attributes are this thread's
+
+    def run(self, read: Optional[_SharedRead]) -> _TurnResult:
+        group, storable = self._worker.group, False
+        try:
+            if self._name.endswith("/"):
+                return self._rest(*group.examine_folder(self._name))
+            status, entries = read.start_of(group, self._name) if read else (None, None)
+            self._status = status = status or group.status(self._name)
+            self._at = status.position or (Position(0, 0) if self._worker.from_first_left and entries is None else Position.START)
+            self._witness = self._key, _version(status.counter)
+            if (low := self._due.low_counter) and status.position and 0 < status.position.version < low.version:
+                status.note_counter(self._name, low.number, True)  # appends may have passed the position since
+            if not status.counter and not status.stored_position:  # its entries are no journal, as in the middle of a delete by prefix
+                return "ignored"
+            if status.problem and status.unstored:
+                return self._fail(status.problem, restarted=status.restarted)
+            if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
+                return self._rest(status.problem, status.is_journal())
+            if not status.position and not status.folder_stored and not group.check_folder():  # its position may have been deleted too
+                self._worker.note_folder_gone()
+                return "ignored"
+            self._worker.due.advanced(self._due, status.handled, status.last)
+            storable, more = status.position is not None and status.last > status.handled, False
+            if entries is None:
+                entries, more = self._list()
+            if not entries and self._at.number > status.handled:
+                return self._begin_at_the_end()
+        except (TrimmedError, JournalChangedError) as e:
+            return self._stop(e)
+        except InvalidRequestError as e:
+            return self._rest(JournalProblem(self._name, "invalid", str(e), e), True)
+        except _PASSING as e:
+            self._due.unreadable = min(self._due.unreadable, time.monotonic())
+            if time.monotonic() < self._due.unreadable + _STALL:
+                raise
+            problem = self._problem("failing", str(e), e)
+            return self._fail(problem) if storable else self._report_failing(problem)  # only a commit deletes a stored problem
+        self._due.unreadable = math.inf
+        return self._handle(entries, more)
+
+    def _list(self) -> Tuple[List[Entry], bool]:
+        """Returns a page of entries, and whether more may follow."""
+        follower = Follower(self._worker.client, self._key, self._at, None, self._due.page)
+        self._at = follower._at() or self._at
+        return follower._page(), follower._behind
+
+    def _rest(self, problem: Optional[JournalProblem], needs_operator: bool) -> _TurnResult:
+        """Reports a journal or folder in which there is nothing to do for a worker."""
+        if problem:
+            self._worker.report(problem, once=True)
+        if problem and not needs_operator and not self._name.endswith("/"):  # the key is no counter, but it may have been one
+            self._worker.wake(self._name + "/", 0)
+        return "stopped" if needs_operator else "ignored"
+
+    def _begin_at_the_end(self) -> _TurnResult:
+        """Stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed."""
+        with contextlib.suppress(ConditionFailedError):
+            self._if_unmoved(self._worker.client.txn()).put(self._position_key, f"{self._status.last}.0").commit()
+        return "more"
+
+    def _handle(self, entries: List[Entry], more: bool) -> _TurnResult:
+        """Commits entries. It sizes the next page by this one, so that a slow handle does not read the same entries again and again."""
+        worker, due, began, handled = self._worker, self._due, time.monotonic(), 0
+        if self._status.stored_problem:
+            due.share = 1
+        if entries:
+            self._take_witness(entries[-1].position)  # the first ones may be about to expire
+        try:
+            while handled < len(entries) and not worker.ended.is_set():
+                try:
+                    self._commit(entries[handled : handled + due.share])
+                except Exception as e:
+                    if self._abandoned or self._has_moved(e):
+                        return "more"
+                    if self._tried <= 1:
+                        result = self._fail(self._problem("failing", f"entry {entries[handled].number}: {type(e).__name__}: {e}", e))
+                        return "failed anew" if result == "failed" and handled else result
+                    due.share = 1
+                    continue  # the turn must not end here, or each turn could end before a single entry is tried
+                handled += self._tried
+                worker.due.advanced(due, self._at.number, self._status.last)
+                must_yield = due.resumed or time.monotonic() >= began + _JOURNAL_TURN and worker.due.any_due()
+                if handled < len(entries) and (must_yield or not worker.owns(self._name)):
+                    return "more"
+            return "more" if more else "done"
+        finally:
+            due.page = min(handled + 2 if handled < len(entries) else 2 * due.page, _ROUND_ENTRIES)
+
+    def _commit(self, entries: List[Entry]) -> None:
+        """Calls handle for the first entries, in one transaction with the new position."""
+        due = self._due
+        self._tried = runs = 0
+
+        def transaction(tx: Tx) -> Tx:
+            nonlocal runs
+            runs += 1
+            if self._abandoned:
+                raise TimeoutError("the worker has given up this call")
+            tx._deadline = math.inf  # each request has its own time limit, however long handle takes
+            self._call_first(tx, entries[: max(self._tried // 2, 1)] if runs > 1 else entries)  # a shorter run meets fewer writes
+            if any(op.key == _bytes(self._position_key, "key") for op in tx._then):
+                raise ValueError(f"handle writes {self._position_key!r:.80}, which is the group's position: give the positions a folder of their own")
+            if self._status.stored_problem:
+                tx.delete(self._problem_key)
+            return self._if_unmoved(tx).put(self._position_key, str(entries[self._tried - 1].position))
+
+        result = _within(None, lambda: self._worker.client.run_transaction(transaction, timeout=self._worker.timeout))._result
+        self._at = entries[self._tried - 1].position
+        self._status.stored_position = result.get(-1) if result else None
+        self._status.stored_problem = None
+        due.failing = False
+        due.share = self._tried if runs > 1 else min(2 * due.share, _SHARED)
+
+    def _call_first(self, tx: Tx, entries: List[Entry]) -> None:
+        """Calls handle for as many of the first entries as one transaction takes."""
+        until = time.monotonic() + _SHARED_TIME
+        for self._tried, entry in enumerate(entries, 1):
+            result = self._call_handle(tx, entry)
+            if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):  # its body has not run
+                raise TypeError("handle is asynchronous or a generator: pass a plain function")
+            # Nodes evaluate conditions before all writes, so those of this entry would not see the writes of the earlier ones.
+            if self._tried > 1 and (tx._if or tx._refused_read):
+                raise ValueError("the entries cannot share a transaction")
+            if tx._if or len(tx._then) + len(tx._read) >= _SHARED or time.monotonic() >= until or self._worker.ended.is_set():
+                break
+
+    def _call_handle(self, tx: Tx, entry: Entry) -> object:
+        began, limit = time.monotonic(), self._worker.timeout
+        self._call = entry.number, began
+        try:
+            result = self._worker.handle(tx, GroupEntry(entry.position, entry.value, self._key, self._name))
+        finally:
+            with self._lock:
+                reporter, self._reporter = self._reporter, None
+                self._call = None
+            if reporter:
+                self._worker.due.mark_slow(self._due).set()
+                reporter.join()
+        if self._abandoned:
+            raise TimeoutError("the worker has given up this call")
+        if limit is not None and (took := time.monotonic() - began) > limit:
+            raise TimeoutError(f"handle has run for {took:.1f} s, but consume has timeout={limit:g}")
+        return result
+
+    def _take_witness(self, entry: Position) -> None:
+        self._witness = _text(_entry_key(_bytes(self._key, "key"), entry.number)), entry.version
+
+    def _conditions(self) -> List[Tuple[str, int]]:
+        """The keys and versions that every write requires. The text of a position would not do: it can recur after a delete or a restore."""
+        position = self._status.stored_position
+        return [(self._position_key, position.version)] if position else [(self._position_key, 0), self._witness]
+
+    def _if_unmoved(self, txn: Ops) -> Ops:
+        for key, version in self._conditions():
+            txn.if_version(key, version)
+        return txn
+
+    def _has_moved(self, error: Exception) -> bool:
+        """Whether a write has failed because another worker or an operator has moved the position, or has deleted the journal."""
+        failed = error.failed if isinstance(error, ConditionFailedError) else ()
+        return any(f.section == "if" and f.key == key and f.version != version for f in failed for key, version in self._conditions())
+
+    # Problems
+
+    def _problem(self, kind: str, reason: str, error: Optional[Exception]) -> JournalProblem:
+        return JournalProblem(self._name, kind, reason.partition("\n")[0][:1024], error)
+
+    def _stop(self, error: Union[TrimmedError, JournalChangedError]) -> _TurnResult:
+        if isinstance(error, JournalChangedError):
+            return self._fail(self._problem("changed", error._reason, error), restarted=error._restarted)
+        if error._left:  # appends would change the counter faster than a problem can be stored
+            self._take_witness(error._left)
+        return self._fail(self._problem("trimmed", error._reason, error))
+
+    def _fail(self, problem: JournalProblem, **details: int) -> _TurnResult:
+        """Stores and reports why the journal does not advance.
+
+        Nothing is wrong if the position has moved meanwhile: an entry may be trimmed as soon as another worker has handled it.
+        """
+        if self._worker.ended.is_set():
+            return "failed"
+        try:
+            self._store(problem, details)
+        except ConditionFailedError:
+            return "more"
+        except Error:  # the next turn stores it
+            return self._report_failing(problem)
+        if not problem.stopped:
+            return self._report_failing(problem)
+        self._worker.report(problem)
+        return "stopped"
+
+    def _report_failing(self, problem: JournalProblem) -> _TurnResult:
+        self._due.failing = True
+        self._worker.report(problem)
+        return "failed"
+
+    def _store(self, problem: JournalProblem, details: Mapping[str, int]) -> None:
+        """Writes a problem together with its position. It replaces no problem that this turn has not seen."""
+        status = self._status
+        txn = self._if_unmoved(self._worker.client.txn()).if_version(self._problem_key, _version(status.stored_problem))
+        position = status.stored_position
+        if position and position.value == b"0.0":
+            position = None
+        if not position:  # from now on, the failed entry must not be trimmed in silence
+            txn.put(self._position_key, str(self._at))
+        fields = {"kind": problem.kind, "position": position.text if position else str(self._at), "reason": problem.reason}
+        text = json.dumps({**fields, **{name: value for name, value in details.items() if value}})
+        result = txn.put(self._problem_key, text, content_type="application/json").commit()
+        status.stored_position = position or result.get(0)
+        status.stored_problem = result.get(-1)
+
+    def notice_slow_call(self) -> None:
+        with self._lock:
+            if self._call and not self._reporter and time.monotonic() >= self._call[1] + _STALL:
+                self._reporter = self._worker.spawn(functools.partial(self._report_slow_call, *self._call))
+
+    def _report_slow_call(self, number: int, began: float) -> None:
+        """Stores and reports a problem after each _STALL, until the call has returned.
+
+        If the position has moved, the call cannot commit any more, and its journal goes on without it.
+        """
+        worker, queue = self._worker, self._worker.due
+        woken = queue.mark_slow(self._due)
+        worker.add_turn_threads()
+        woken.clear()
+        while self._call and not worker.ended.is_set():
+            reason = f"entry {number}: handle has run for {time.monotonic() - began:.0f} s"
+            if full := queue.slow >= queue.concurrency + queue.spare:
+                reason += ". The worker is at its concurrency with such calls, so all its other journals wait"
+            problem = self._problem("failing", reason, None)
+            try:
+                if not self._abandoned:
+                    self._store(problem, {"entry": number if number > self._at.number + 1 else 0})
+            except Error as e:
+                if self._has_moved(e):
+                    self._abandoned = True
+                    queue.abandon(self._due)
+            if not self._abandoned:
+                self._report_failing(problem)
+            elif full:
+                worker.report(problem)
+            woken.wait(_STALL)
+            woken.clear()
+            queue.mark_slow(self._due)
+
+    def give_up(self, patience: float) -> bool:
+        """Keeps a call from committing if it has run for so long, and returns whether it has."""
+        with self._lock:
+            self._abandoned = self._abandoned or bool(self._call and time.monotonic() >= self._call[1] + patience)
+            return self._abandoned

@@ -1,0 +1,516 @@
+"""A worker of a consumer group: its membership, its reports, and how it finds journals with new entries."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import hashlib
+import heapq
+import itertools
+import json
+import logging
+import math
+import random
+import re
+import threading
+import time
+import uuid
+from typing import TYPE_CHECKING, Any, Callable, Dict, Iterator, List, Optional, Set, Tuple
+
+from ._deadlines import _GLANCE, _PARTING, _SILENCE
+from ._encoding import Seconds, _HOLDER, _bytes, _entry_number, _full, _has_tag, _path, _quoted, _seconds, _text, _ttl
+from ._errors import Error, InvalidRequestError, UnavailableError
+from ._follower import _POLL
+from ._group import _FOLDER, _Group, _LIVE, _PASSING, _RESUMED, _WORKERS, _folder
+from ._group_queue import _CURRENT, _DueJournals, _MOST_SHARING, _PHASES, _SCANNING, _ScanRequest, _TurnResult
+from ._group_turn import _JournalTurn, _STALL
+from ._hook import _background, _within
+from ._messages import _Request
+from ._tx import Tx
+from ._values import Event, GroupEntry, Item, JournalProblem, Position
+from ._watch import Watch, _INITIAL
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+_SCAN = 600.0  # the longest time for which a worker of a consumer group relies on its watch
+_SPARE = 64  # turns with such a call that do not count towards the default concurrency
+_REPORT = 3.0  # the longest time between two reports of a monitored group
+
+
+def _score(worker: str, name: str) -> bytes:
+    """Is highest for the worker that owns a journal (rendezvous hashing). The Go SDK computes the same."""
+    return hashlib.sha256(_bytes(f"{worker}/{name}", "name")).digest()
+
+
+class _Pacer:
+    """Makes a write due at each interval, and when the view or the phase changes. So a deploy raises no warning."""
+
+    def __init__(self, interval: float) -> None:
+        self._interval, self._last, self._said = interval, -math.inf, ""
+
+    def due(self, says: str) -> bool:
+        if says == self._said and time.monotonic() < self._last + self._interval - _GLANCE:
+            return False
+        self._last, self._said = time.monotonic(), says
+        return True
+
+
+class _Worker:
+    """One call of Client.consume. Its correctness rests on counters and positions alone.
+
+    Watches, members and the queue only decide when it looks at which journal. It always counts itself as a member, even if its key has
+    expired: two workers at one journal cost only time.
+    """
+
+    due: _DueJournals  # set by run
+
+    def __init__(
+        self, client: Client, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
+        on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, timeout: Optional[Seconds],
+    ) -> None:
+        self.journals, self.positions = _folder("journals", journals), _folder("positions", positions)
+        self.op = _quoted("consume", journals)
+        if self.journals.startswith(self.positions) or self.positions.startswith(self.journals):
+            raise InvalidRequestError(
+                f'{self.op}: it overlaps the positions {positions!r:.80}: keep them in separate folders, such as "ledger/" and "points/at/"'
+            )
+        self._on_problem = on_problem or self._log
+        if not callable(handle) or not callable(self._on_problem):
+            raise TypeError(f"{self.op}: handle and on_problem must be functions")
+        self.client, self.handle, self.from_first_left = client, handle, from_first_left
+        self.timeout = None if timeout is None else _seconds(timeout)
+        self.group = _Group(client, self.journals, self.positions)
+        self.ended = threading.Event()
+        self._id = uuid.uuid4().hex
+        self._max_lag = 0.0
+        self._refused = False  # the cluster has refused a report
+        self._scan_due = threading.Event()
+        self._folder_gone = threading.Event()
+        self._scan_advanced = 0.0  # when the scan that runs has begun, has found a name, or was reported as failing
+        self._watches: Dict[str, Watch] = {}  # by prefix, those that run
+        self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
+        self._errors: List[BaseException] = []  # that have ended threads
+        self._reporting = threading.Lock()  # guards _reported, and orders the calls of _on_problem
+        self._reported: Set[Tuple[str, str]] = set()  # names and kinds, since the last scan began
+
+        # A change of the members and its request for a scan are one step, so no figures claim to cover journals that were not scanned.
+        self._state = threading.RLock()  # guards what follows
+        self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
+        self._view = ""  # names the members; workers agree on it if they divide the journals alike
+        self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
+        self._without_folder = math.inf  # since when a journal waits for _FOLDER
+
+    def run(self, due: _DueJournals, ttl: float, max_lag: float, stop: threading.Event) -> None:
+        """Joins the group, starts the threads, and stays a member until it must stop."""
+        self.due, self._max_lag = due, max_lag
+        interval = min(ttl / 3, _REPORT) if max_lag else ttl / 3
+        key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
+
+        def announce(timeout: Optional[float] = None) -> None:
+            figures = json.dumps({"name": self.client._name, **self._figures()}).encode()
+            headers = {"Content-Type": "application/json" + _HOLDER + self._id}  # so it never waits for admission
+            request = _Request(self.op, "PUT", f"{key}?ttl={_ttl(ttl)}", figures, headers, write=True)  # a second copy is harmless
+            self.client._send(request, timeout)
+
+        self.client._workers.add(self)
+        joined = False
+        try:
+            joined = self._check_folder(stop)
+            if joined and self._outlast(announce, stop):
+                self._start_threads(interval)
+                self._stay_member(lambda: announce(max(ttl, _SILENCE)), _Pacer(interval), stop)
+        finally:
+            self._end()
+            with contextlib.suppress(Error):  # then the key expires
+                if joined:
+                    self.client._send(_Request(self.op, "DELETE", key, write=True), _PARTING)
+        if self._errors:
+            raise self._errors[0]
+
+    def _check_folder(self, stop: threading.Event) -> bool:
+        """Raises if the group consumes another folder. Its first request is retried only after a 429, so a wrong address fails."""
+        while True:
+            try:
+                return self.group.check_folder() or self._outlast(self.group.claim_folder, stop, scans=True)
+            except UnavailableError as e:
+                if e.code != "too_many_requests":
+                    raise
+                if self._pause_after(e, stop):
+                    return False
+
+    def _outlast(self, step: Callable[[], None], stop: threading.Event, scans: bool = False) -> bool:
+        """Runs step again after each error that may pass. Returns False if the worker must stop first."""
+        if scans:
+            self._scan_advanced = time.monotonic()
+        while True:
+            try:
+                step()
+                return True
+            except _PASSING as e:
+                if (self._pause_scan if scans else self._pause_after)(e, stop):
+                    return False
+
+    def _pause_after(self, error: Exception, stop: threading.Event) -> bool:
+        """Returns whether the worker must stop."""
+        if stop.wait(1.0) or self.ended.is_set():
+            return True
+        logging.getLogger("ringkv").warning("%s: it tries again after this error: %s", self.op, error)
+        return False
+
+    def _start_threads(self, interval: float) -> None:
+        if self._max_lag:
+            self._send_report(self._figures())  # the first entry may kill the program. This report lowers no figure
+            self._repeat(functools.partial(self._report_for_group, _Pacer(interval)))
+        for loop in (self._watch_group, self._watch_journals, self._scan_when_due, self._recheck_stopped, self._time_calls):
+            self._repeat(loop)
+        self._repeat(self._scan_when_folder_returns)
+        self.add_turn_threads()
+
+    def add_turn_threads(self) -> None:
+        """Starts a thread for each turn that may run now."""
+        with self._state:
+            while len(self._turns) < self.due.concurrency + min(self.due.slow, self.due.spare) and not self.ended.is_set():
+                self._turns.setdefault(self._repeat(self._take_turn))
+
+    def _repeat(self, loop: Callable[[], None]) -> threading.Thread:
+        """Runs loop in a thread, again and again."""
+
+        def repeat() -> None:
+            while not self.ended.is_set():
+                self._outlast(loop, self.ended)
+
+        return self.spawn(repeat)
+
+    def spawn(self, task: Callable[[], None]) -> threading.Thread:
+        """Runs task in a thread. Its exception ends the worker."""
+
+        def guarded() -> None:
+            try:
+                task()
+            except BaseException as e:
+                self._errors.append(e)
+                self.ended.set()
+
+        thread = threading.Thread(target=_background(guarded), name="ringkv consume", daemon=True)
+        thread.start()
+        return thread
+
+    def _end(self) -> None:
+        """Stops all threads. It waits only for those that run handle, unless that hangs: the others change nothing."""
+        self.ended.set()
+        self.client._workers.discard(self)
+        self.due.close()
+        self._scan_due.set()
+        self._folder_gone.set()
+        for watch in list(self._watches.values()):
+            watch.close()
+        with self._state:
+            threads = list(self._turns)
+        for thread in threads:
+            while thread.is_alive() and not ((turn := self._turns[thread]) and turn.give_up(max(_STALL, self.timeout or 0.0))):
+                thread.join(_GLANCE)
+
+    # Members
+
+    def _stay_member(self, announce: Callable[[], None], pacer: _Pacer, stop: threading.Event) -> None:
+        """Renews this worker's key, unless a watch has no stream. The others would leave journals to one that notices no append."""
+        while not stop.wait(_GLANCE) and not self.ended.is_set():
+            if self._is_watching() and pacer.due("".join(self._phase())):
+                with contextlib.suppress(*_PASSING):
+                    announce()
+
+    def _is_watching(self) -> bool:
+        return sum(watch._stream is not None for watch in list(self._watches.values())) == 2
+
+    @contextlib.contextmanager
+    def _watch(self, prefix: str, initial: bool) -> Iterator[Iterator[Event]]:
+        """Yields the events of a watch, which ends with the worker. It logs that the watch has no stream."""
+        watch = self.client.watch(prefix, initial=initial)
+        if not initial:
+            self.request_scan(True)  # for the changes before the watch began
+        self._watches[prefix] = watch
+
+        def events() -> Iterator[Event]:
+            while not self.ended.is_set():
+                if event := watch.poll(_STALL):
+                    yield event
+                elif watch._stream is None and not self.ended.is_set():
+                    logging.getLogger("ringkv").warning("%s: it cannot watch %r, and leaves its journals to the others", self.op, prefix)
+
+        try:
+            yield events()
+        finally:
+            del self._watches[prefix]
+            watch._disconnect()  # close would keep the socket for as long as a traceback refers to the watch
+
+    def owns(self, name: str) -> bool:
+        """Whether the journal, or its folder, is this worker's. Before the other workers are known, none is."""
+        others, name = self._others, name.removesuffix("/")
+        return others is not None and all(_score(other, name) < _score(self._id, name) for other in others)
+
+    def _watch_group(self) -> None:
+        """Follows the workers of the group, and wakes the journals that an operator resumes."""
+        workers: Dict[str, Dict[str, Any]] = {}
+        with self._watch(self.positions + _LIVE, True) as events:
+            for event in events:
+                folder, _, name = event.key[len(self.positions) :].rpartition("/")
+                left = folder + "/" == _WORKERS and event.kind != "put"
+                if event.kind == "reset":
+                    workers.clear()
+                elif left:
+                    workers.pop(name, None)
+                elif folder + "/" == _WORKERS:
+                    workers[name] = self._decode_figures(event.value)
+                elif folder + "/" == _RESUMED and event.kind == "put":
+                    self.due.resume(name)
+                    self.wake(name, 0)
+                if event.cursor != _INITIAL:
+                    self._set_members(workers, event.kind == "ready", left and name != self._id)
+
+    def _set_members(self, workers: Dict[str, Dict[str, Any]], anew: bool, left: bool) -> None:
+        """If the workers are a new state, or if another one has left, this one may have gained journals."""
+        view = hashlib.sha256(b"/".join(sorted(_bytes(name, "name") for name in {self._id, *workers}))).hexdigest()[:16]
+        with self._state:
+            changed = view != self._view
+            self._view = view
+            if anew or left:
+                self.request_scan(True)
+            self._others = {name: figures for name, figures in workers.items() if name != self._id}
+        if changed:
+            self.due.retain(self.owns)
+
+    # Health
+
+    @staticmethod
+    def _decode_figures(value: Optional[bytes]) -> Dict[str, Any]:
+        """The figures in the key of a worker; none for one of release 0.7.0."""
+        try:
+            figures = json.loads(value or b"")
+            counts = {name: int(figures[name]) for name in ("lag_ms", "max_lag_ms", "failing", "stopped")}
+            return {**counts, "view": figures["view"], "phase": _PHASES[_PHASES.index(figures.get("phase", _CURRENT))]}
+        except (ValueError, LookupError, TypeError):
+            return {}
+
+    def _phase(self) -> Tuple[str, str]:
+        """The worker's view and phase. Unlike _figures, it does not walk the queue."""
+        with self._state:
+            scanning = not self._view or self.journals not in self._watches or self._requested.takeover or self._during.takeover
+            return self._view, _SCANNING if scanning else self.due.phase()
+
+    def _figures(self) -> Dict[str, Any]:
+        """The report for this worker's own journals."""
+        with self._state:
+            view, phase = self._phase()
+            oldest, failing, stopped = self.due.figures()
+            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._without_folder), 0.0)
+        counts = {"lag_ms": int(1000 * lag), "max_lag_ms": int(1000 * self._max_lag), "workers": 1, "failing": failing, "stopped": stopped}
+        return {**counts, "view": view, "phase": phase}
+
+    def _group_phase(self, view: str, phase: str) -> str:
+        """A worker with another view may have journals that its figures leave out, or may have died."""
+        others: List[str] = [other["phase"] if other["view"] == view else _SCANNING for other in (self._others or {}).values() if other]
+        return max([phase, *others], key=_PHASES.index)
+
+    def _report_for_group(self, pacer: _Pacer) -> None:
+        """Reports if that is due, and if this worker has the lowest id among those with a max_lag."""
+        self.ended.wait(_GLANCE)
+        view, phase = self._phase()
+        reports = not any(other.get("max_lag_ms") and name < self._id for name, other in (self._others or {}).items())
+        if not reports or not self._is_watching() or not pacer.due(view + self._group_phase(view, phase)):
+            return
+        with self._state:
+            report = self._figures()
+            report["phase"] = self._group_phase(report["view"], report["phase"])
+            for other in (self._others or {}).values():
+                report["lag_ms"] = max(report["lag_ms"], other.get("lag_ms", 0))
+                report["workers"] += 1
+                report["failing"] += other.get("failing", 0)
+                report["stopped"] += other.get("stopped", 0)
+        self._send_report(report)
+
+    def _send_report(self, figures: Dict[str, Any]) -> None:
+        """Ends no worker: older nodes know no reports, and health notices that they are missing."""
+        body = json.dumps({name: value for name, value in figures.items() if name != "view" and value != _CURRENT}).encode()
+        try:
+            self.client._send(_Request(self.op, "PUT", self.client._group_target(self.positions), body, write=True), _REPORT)
+        except Error as e:
+            if not isinstance(e, _PASSING) and not self._refused:
+                self._refused = True
+                logging.getLogger("ringkv").warning("the cluster takes no report of group %r, so health does not monitor it: %s", self.positions, e)
+
+    # Finding journals
+
+    def _watch_journals(self) -> None:
+        """Wakes the journals that change."""
+        woken = "", 0  # the name and the version of the last counter that has changed
+        with self._watch(self.journals, False) as events:
+            for event in events:
+                name, below, _ = event.key[len(self.journals) :].partition("/")
+                if not name and not below or below and (name, event.version) == woken and self.group.is_entry(event.key):
+                    continue  # its counter has woken the journal
+                if not below:
+                    woken = name, event.version
+                if self.owns(name):
+                    self._wake_for(name, bool(below), event)
+
+    def _wake_for(self, name: str, below: bool, event: Event) -> None:
+        journal = _bytes(self.journals + name, "key")
+        if not below:
+            is_number = event.value and re.fullmatch(rb"[0-9]{1,19}", event.value)
+            if not is_number or not self.due.add_counter(name, Position(int(event.value or 0), event.version)):
+                self.wake(name, 0)  # the turn reports a counter that is gone or no number
+        elif event.kind != "put":  # a trim matters only to a journal that is due anyway
+            return
+        elif name and (number := _entry_number(journal, _bytes(event.key, "key"))) and _has_tag(self.client._prefix + journal):
+            self.wake(name, number)
+        else:
+            self.report(self.group.no_journal(name + "/"), once=True)
+            if self.group.is_entry(event.key):
+                self.wake(name + "/", 0)
+
+    def wake(self, name: str, number: int) -> None:
+        if not self.due.add(name, number):
+            self.request_scan(False)
+
+    def _recheck_stopped(self) -> None:
+        """Notices repairs that no watch shows, such as the delete of a position."""
+        self.ended.wait(_POLL)
+        stopped = list(self.due.stopped)
+        for name in random.sample(stopped, min(len(stopped), _MOST_SHARING)):
+            self.due.add(name, 0)
+
+    def request_scan(self, takeover: bool) -> None:
+        with self._state:
+            takeover = takeover or self._requested.takeover
+            self._requested = _ScanRequest(min(self._requested.since, time.monotonic()), takeover)
+            self._scan_due.set()
+
+    def _scan_when_due(self) -> None:
+        """Scans on request, and periodically. A periodic scan takes at most a fiftieth of the time."""
+        interval = _SCAN
+        while not self.ended.is_set():
+            self._scan_due.wait(interval)
+            with self._state:
+                self._scan_due.clear()
+                if self.ended.is_set() or self._others is None:  # the first state of the group requests another scan
+                    continue
+                self._during, self._requested = self._requested, _ScanRequest()
+            began = time.monotonic()
+            self._outlast(self._scan, self.ended, scans=True)
+            interval = max(_SCAN, 50 * (time.monotonic() - began))
+            with self._state:
+                self._during = _ScanRequest()
+
+    def _scan(self) -> None:
+        """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
+        with self._reporting:
+            self._reported.clear()
+        self.group.check_folder()
+        journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
+        for name, counter, position, problem in self._listings():
+            if self.ended.is_set():
+                return
+            journals = [earlier for earlier in journals if name.startswith(earlier)]
+            if name.endswith("/"):
+                due = counter is not None and name[:-1] not in journals
+            elif counter or _has_tag(_full(self.client._prefix, self.journals + name)):
+                journals.append(name)
+                # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
+                ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
+                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)  # 0.8.0 also stores a mark there
+            else:  # another key of the group
+                continue
+            if due and self.owns(name):
+                self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
+
+    def note_folder_gone(self) -> None:
+        """Says that a journal without a position waits for _FOLDER. That counts as lag, so health warns."""
+        with self._state:
+            self._without_folder = min(self._without_folder, time.monotonic())
+            self._folder_gone.set()
+
+    def _scan_when_folder_returns(self) -> None:
+        """Requests the scan that finds the journals that have waited for _FOLDER."""
+        self._folder_gone.wait()
+        self._await_folder()
+        with self._state:
+            self._folder_gone.clear()
+            self._without_folder = math.inf
+            self.request_scan(False)
+
+    def _await_folder(self) -> None:
+        """Waits while _FOLDER is gone, and reports that."""
+        reported = -math.inf
+        while not self.ended.is_set() and not self.group.check_folder():
+            if time.monotonic() >= reported + _STALL:
+                reported = time.monotonic()
+                reason = (
+                    f"the key {self.positions + _FOLDER!r} is gone, and positions may have been deleted with it, so journals without a "
+                    'position wait. If that was a mistake, stop the workers, and follow "I deleted the wrong keys" in docs/disaster.md. The '
+                    "group repeats effects if a worker starts before then, or if you restore the positions without rolling the effects back"
+                )
+                self.report(JournalProblem("", "failing", reason))
+            self.ended.wait(1.0)
+
+    def _listings(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item], Optional[Item]]]:
+        """Yields the names directly below the journals, the positions and the problems in their order, each with its item in all three."""
+
+        def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
+            last = ""
+            while True:
+                try:
+                    for item in self.client.list(folder, start=last or folder + "\0", delimiter="/"):
+                        if item.key != last:
+                            yield _bytes(item.key[len(folder) :], "key"), folder, item
+                            last, self._scan_advanced = item.key, time.monotonic()
+                    return
+                except _PASSING as e:  # under a token's limit, a scan that began anew might never reach the last journals
+                    if self._pause_scan(e, self.ended):
+                        raise
+
+        folders = self.group.keys("")
+        for name, found in itertools.groupby(heapq.merge(*map(names, folders)), lambda row: row[0]):
+            items = {folder: item for _, folder, item in found}
+            yield _text(name), items.get(folders[0]), items.get(folders[1]), items.get(folders[2])
+
+    def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
+        """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
+        if time.monotonic() >= self._scan_advanced + _STALL:
+            self._scan_advanced = time.monotonic()
+            self.report(JournalProblem("", "failing", f"the scan for journals keeps failing: {error}", error))
+        return self._pause_after(error, stop)
+
+    # Turns
+
+    def _take_turn(self) -> None:
+        taken = self.due.take()
+        if taken is None:
+            return
+        journal, read = taken
+        result: _TurnResult = "failed"
+        turn = self._turns[threading.current_thread()] = _JournalTurn(self, journal)
+        try:
+            result = turn.run(read) if self.owns(journal.name) else "done"  # a new owner finds it by a scan
+        finally:
+            self.due.finish(journal, result)
+
+    def _time_calls(self) -> None:
+        self.ended.wait(_STALL / 30)
+        for turn in list(self._turns.values()):
+            if turn:
+                turn.notice_slow_call()
+
+    def report(self, problem: JournalProblem, once: bool = False) -> None:
+        """Calls on_problem. once is for a problem that every append to its journal would otherwise repeat."""
+        with self._reporting:
+            if not self.ended.is_set() and not (once and (problem.name, problem.kind) in self._reported):
+                self._reported.add((problem.name, problem.kind))
+                _within(None, self._on_problem, problem)
+
+    def _log(self, problem: JournalProblem) -> None:
+        logging.getLogger("ringkv").warning(
+            "group %r does not advance in %r (%s): %s%s", self.positions, self.journals + problem.name, problem.kind, problem.reason,
+            '. To continue, run "ringkv journal resume"' if problem.stopped else "",
+            exc_info=problem.error if problem.kind == "failing" else None,
+        )

@@ -1,0 +1,267 @@
+"""Distributed locks."""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import threading
+import time
+import uuid
+from typing import TYPE_CHECKING, Optional
+
+from ._deadlines import _PARTING
+from ._encoding import Data, Seconds, _go_duration, _path, _quoted, _seconds, _ttl
+from ._errors import Error, InvalidRequestError, LockHeldError, LockLostError, OutcomeUnknownError, UnavailableError
+from ._hook import _background, _hooked
+from ._messages import _GivenUp, _NewToken, _Request
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+_MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
+
+
+class Lock:
+    """A lock that one process at a time holds, in the whole cluster. It is not re-entrant.
+
+    with kv.lock("nightly") as lock:
+        for page in pages:
+            lock.check()  # raises a LockLostError once somebody else may have the lock
+            kv.txn().if_lock(lock).put("report/" + page, make(page)).commit()
+
+    A process that was suspended can lose the lock without knowing. if_lock makes its writes fail then. Send lock.token to
+    other systems: later holders have larger ones.
+
+    A forked process does not hold the lock of its parent: there lost is set, check raises, and release does nothing. It may
+    acquire the lock for itself.
+    """
+
+    name: Data
+    token: int  # the fencing token; 0 before acquire
+
+    def __init__(
+        self, client: Client, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]
+    ) -> None:
+        if owner is not None and (not owner or any("\ud800" <= c <= "\udfff" for c in owner)):
+            raise InvalidRequestError(f"{_quoted('lock', name)}: the owner is empty, or no valid text; leave it out for the default")
+        _ttl(ttl, 0.1, 24 * 3600)
+        self.name, self.token = name, 0
+        self._client, self._ttl, self._wait, self._owner = client, _seconds(ttl), wait, owner
+        self._target = _path("/v1/locks/", client._prefix, name)
+        self._expiry = 0.0  # when others may have it, on this process's clock
+        self._closed = False
+        self._process, self._inherited = os.getpid(), False  # token is that of a parent
+        self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
+        self._waiting: Optional[threading.Event] = None  # while a thread is in acquire; set when it shall give up
+        self._mutex = threading.RLock()  # makes acquire either give up or hold the lock; a signal handler may call release
+
+    @property
+    def lost(self) -> threading.Event:
+        """Set when the lock is lost: wait for it, or ask lost.is_set()."""
+        self._notice_fork()
+        return self._lost
+
+    @property
+    def done(self) -> threading.Event:
+        """Set with lost, and by release."""
+        self._notice_fork()
+        return self._done
+
+    @_hooked("lock", "self.name")
+    def __enter__(self) -> Lock:
+        held = self._acquire(self._wait)
+        if held:
+            raise held
+        return self
+
+    def __exit__(self, kind: object, *exc: object) -> None:
+        try:
+            self.release()
+        except LockLostError:
+            if kind is None:  # otherwise the first exception says more
+                raise
+        except (UnavailableError, OutcomeUnknownError):
+            pass  # the ttl ends it
+
+    @_hooked("lock", "self.name")
+    def acquire(self, wait: Optional[Seconds] = None) -> bool:
+        """Waits for the lock, at most for wait, and returns whether it is held now. Others get it in order of arrival.
+
+        The default is the wait of Client.lock. math.inf sets no limit.
+
+        Another thread ends the wait with release or close, or by closing the client.
+        """
+        return self._acquire(self._wait if wait is None else wait) is None
+
+    @_hooked("unlock", "self.name")
+    def release(self) -> None:
+        """Releases the lock, or ends the wait for it. A LockLostError says that somebody else may have had it before this call."""
+        if self._end_wait() or self._inherited:
+            return
+        self.check()
+        self._released.set()
+        self._done.set()
+        self._send("unlock", "DELETE", None)
+
+    def close(self) -> None:
+        """Releases the lock, or ends the wait for it. An acquire that begins later gives up too.
+
+        It raises no Error. If the release fails, the lock expires after its ttl.
+        """
+        self._closed = True
+        try:
+            self.release()
+        except Error:
+            pass
+
+    def check(self) -> None:
+        """Raises a LockLostError if somebody else may have the lock."""
+        self._notice_fork()
+        if self._inherited:
+            raise LockLostError(f"{_quoted('lock', self.name)}: it was acquired before a fork, and stays with the parent process")
+        if not self.token or self._released.is_set():
+            raise LockLostError(f"{_quoted('lock', self.name)}: it is not acquired")
+        if self._lost.is_set() or time.monotonic() >= self._expiry:
+            self._lost.set()
+            self._done.set()
+            raise LockLostError(f"{_quoted('lock', self.name)}: it could not be renewed in time; stop the work")
+
+    def _notice_fork(self) -> None:
+        """Drops what belongs to a parent's threads. Not all servers run the hooks of os.register_at_fork, so it asks for the process id."""
+        if self._process == os.getpid():
+            return
+        self._inherited, self._mutex, self._waiting = bool(self.token or self._waiting), threading.RLock(), None
+        self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
+        if self._inherited:
+            self._lost.set()
+            self._done.set()
+        self._process = os.getpid()
+
+    def _end_wait(self) -> bool:
+        """Makes a running acquire give up. Returns whether there is one."""
+        self._notice_fork()
+        with self._mutex:
+            if self._waiting:
+                self._waiting.set()
+            return self._waiting is not None
+
+    def _acquire(self, wait: Optional[Seconds]) -> Optional[LockHeldError]:
+        """Returns who holds the lock if it could not be had."""
+        until = time.monotonic() + (float("inf") if wait is None else _seconds(wait))
+        self._notice_fork()
+        with self._mutex:
+            if self._waiting:
+                raise RuntimeError(f"{_quoted('lock', self.name)}: another thread waits with this object; call Client.lock in each thread")
+            if self.token and not self._released.is_set() and not self._lost.is_set():
+                raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
+            self._waiting = stop = threading.Event()
+        self._client._waits.add(self)
+        try:
+            return self._await(until, stop)
+        finally:
+            with self._mutex:
+                if self._waiting is stop:
+                    self._client._waits.discard(self)
+                    self._waiting = None
+
+    def _await(self, until: float, stop: threading.Event) -> Optional[LockHeldError]:
+        owner = self._owner or f"{socket.gethostname()}/{os.getpid()}"[-200:]
+        owner += f"/{uuid.uuid4().hex[:12]}"  # tells what this call gets from all other locks
+        doubt = 0.0  # more than 0 if a request without an answer may have got the lock, or may still get it
+        while not stop.is_set() and not self._closed:
+            sent, token = time.monotonic(), 0
+            held = LockHeldError(f"{_quoted('lock', self.name)}: it was lost at once")
+            try:
+                token = self._request(owner, max(0.0, min(until - sent, doubt or _MAX_WAIT)), stop)
+            except _NewToken:
+                continue
+            except LockHeldError as e:
+                held = e
+            except (OutcomeUnknownError, _GivenUp) as e:
+                held, doubt = LockHeldError(str(e)), doubt or 1.0
+            if doubt and not token:
+                token, doubt = self._granted(owner, _PARTING if stop.is_set() else None), min(2 * doubt, _MAX_WAIT)
+            if token and self._hold(token, sent, stop):
+                return None
+            if time.monotonic() >= until and not stop.is_set():
+                return held
+        return LockHeldError(f"{_quoted('lock', self.name)}: the wait was canceled")
+
+    def _request(self, owner: str, wait: float, stop: threading.Event) -> int:
+        """Asks one node for the lock. Returns the token."""
+        body = json.dumps({"owner": owner, "ttl": _go_duration(self._ttl), "wait": _go_duration(wait)}).encode()
+        headers = {"Content-Type": "application/json", "Ringkv-Heartbeat": "true"}  # or a proxy would cut a long wait as idle
+        # An acquired lock cannot be acquired again: _await finds out what became of a request without an answer.
+        request = _Request(_quoted("lock", self.name), "POST", self._target, body, headers, True, False, wait)
+        request.stop, request.meanwhile = stop, self._client._learn_aside
+        return int(self._client._send(request, self._client._timeout + wait).json()["token"])
+
+    def _granted(self, owner: str, parting: Optional[float]) -> int:
+        """Returns the token if the lock is held by this owner, else 0. With parting, it has so many seconds and raises no Error."""
+        request = _Request(_quoted("lock", self.name), "GET", self._target, absent="lock_not_found")
+        try:
+            answer = self._client._send(request, parting)
+        except Error:
+            if parting is None:
+                raise
+            return 0  # the ttl ends it
+        state = answer.json()
+        return int(state["token"]) if answer.status == 200 and state["owner"] == owner else 0
+
+    def _hold(self, token: int, sent: float, stop: threading.Event) -> bool:
+        """Starts to renew a lock that was requested at that time. Returns False if it is lost already, or not wanted any more."""
+        self.token, self._lost, self._done, self._released = token, threading.Event(), threading.Event(), threading.Event()
+        self._expiry, self._inherited = self._until(sent), False
+        if time.monotonic() - sent > self._ttl / 3 and not stop.is_set():  # it may be anywhere in its ttl
+            try:
+                self._renew(None)
+            except Error as e:
+                self.token = 0
+                if isinstance(e, LockLostError):
+                    return False
+                raise
+        with self._mutex:
+            if not stop.is_set():
+                self._client._waits.discard(self)
+                self._waiting = None
+                events = (self._lost, self._done, self._released)
+                threading.Thread(target=_background(self._keep), args=events, name="ringkv lock", daemon=True).start()
+                return True
+        try:
+            self._send("unlock", "DELETE", _PARTING)
+        except Error:
+            pass  # the ttl ends it
+        self.token = 0
+        return False
+
+    def _until(self, sent: float) -> float:
+        """When others may have a lock whose ttl was started by a request of that time. 5 % are for differences of clocks."""
+        return sent + 0.95 * self._ttl
+
+    def _renew(self, timeout: Optional[float]) -> None:
+        sent = time.monotonic()
+        self._send("renew lock", "PUT", timeout)
+        self._expiry = self._until(sent)
+
+    def _keep(self, lost: threading.Event, done: threading.Event, released: threading.Event) -> None:
+        """Renews the lock until it is released or lost."""
+        pause = self._ttl / 3
+        while not released.wait(max(0.0, min(pause, self._expiry - time.monotonic()))):
+            left = self._expiry - time.monotonic()
+            try:
+                if left > 0:
+                    self._renew(left)
+                pause = self._ttl / 3
+            except LockLostError:
+                left = 0
+            except Error:
+                pause = self._ttl / 20
+            if left <= 0 or lost.is_set():  # check may have been faster, after the process was suspended
+                lost.set()
+                done.set()
+                return
+
+    def _send(self, op: str, method: str, timeout: Optional[float]) -> None:
+        body, headers = (b"{}", {"Content-Type": "application/json"}) if method == "PUT" else (None, {})
+        self._client._send(_Request(_quoted(op, self.name), method, f"{self._target}?token={self.token}", body, headers, True), timeout)
