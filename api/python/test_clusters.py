@@ -116,12 +116,12 @@ class TestOwnCluster(unittest.TestCase):
     def test_named_address_is_asked_again_after_one_that_a_firewall_hides(self) -> None:
         def hidden(*args: object) -> None:
             self.given.down = False
-            kv._named[0].retry_at = 0  # the timeout has taken longer than its pause
+            kv._cluster.named[0].retry_at = 0  # the timeout has taken longer than its pause
             raise socket.timeout()
 
         kv = self.connect(Member(self, "own", False))
         learned = [mock.Mock(cluster="own", retry_at=0, **{"connect.side_effect": hidden}) for _ in range(3)]
-        kv._nodes = [*kv._named, *learned]
+        kv._cluster.nodes = [*kv._cluster.named, *learned]
         self.assertEqual(self.answering(kv), "own")
         self.assertEqual([node.connect.call_count for node in learned], [1, 0, 0])
 
@@ -132,7 +132,7 @@ class TestOwnCluster(unittest.TestCase):
             reader.start()
             self.addCleanup(reader.join)
             old.advertised = new.address
-            eventually("it knows the new node", lambda: len(kv._nodes) == 2)
+            eventually("it knows the new node", lambda: len(kv._cluster.nodes) == 2)
             old.down = True
             old.disconnect()
             eventually("it watches there", lambda: len(new.connections) >= 2)  # after the check of the cluster

@@ -235,8 +235,8 @@ class TestConsume(GroupTest):
         with ringkv.Client(*self.cluster.addresses, timeout=3) as impatient, self.assertLogs("ringkv") as logs:
             self.start(kv=impatient.with_prefix(self.at))
             self.await_seen({"{7}": "a"})
-            ask = impatient._ask
-            with mock.patch.object(impatient, "_ask", lambda call: ask(call) if call.request.exchange else None):  # only watches work
+            ask = impatient._sender._ask
+            with mock.patch.object(impatient._sender, "_ask", lambda call: ask(call) if call.request.exchange else None):  # only watches
                 self.append("{7}", "b")
                 eventually("a read has failed", lambda: logs.output)
             self.await_seen({"{7}": "ab"})

@@ -201,7 +201,7 @@ class TestMany(unittest.TestCase):
 class TestFailures(unittest.TestCase):
     def client(self, *servers: Fake, timeout: float = 60) -> ringkv.Client:
         client = ringkv.Client(*(s.address for s in servers), timeout=timeout)
-        client._nodes = client._named = [client._known[s.address] for s in servers]  # in this order
+        client._cluster.nodes = client._cluster.named = [client._cluster.known[s.address] for s in servers]  # in this order
         self.addCleanup(client.close)
         return client
 
@@ -251,7 +251,7 @@ class TestFailures(unittest.TestCase):
         kv = self.client(server)
         for _ in range(3):
             kv.put("a", "1")
-            self.assertEqual(kv._nodes[0].failures, 0)
+            self.assertEqual(kv._cluster.nodes[0].failures, 0)
         self.assertEqual(len(server.requests), 3)
 
     def test_lock_whose_answer_was_lost_is_found(self) -> None:
@@ -285,16 +285,16 @@ class TestFailures(unittest.TestCase):
     def test_write_that_a_stopping_node_has_not_read_is_repeated(self) -> None:
         stopping, other = Fake(self, COMMITTED), Fake(self, COMMITTED)
         kv = ringkv.Client(stopping.address, other.address, exactly_once=False)
-        kv._nodes = kv._named = [kv._known[s.address] for s in (stopping, other)]
+        kv._cluster.nodes = kv._cluster.named = [kv._cluster.known[s.address] for s in (stopping, other)]
         self.addCleanup(kv.close)
         with socket.create_server(("127.0.0.1", 0)) as listener:
             ours, theirs = socket.create_connection(listener.getsockname()), listener.accept()[0]
         body = json.dumps(document("request_timeout", outcome="aborted", retryable=True)).encode()
         with theirs:
             theirs.sendall(b"HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
-        connection = kv._nodes[0].new()
+        connection = kv._cluster.nodes[0].new()
         connection.sock, connection.used = ours, time.monotonic() + PATIENCE  # it needs no ping
-        with mock.patch.object(kv._nodes[0], "connect", return_value=connection):  # the node has closed it after the client's check
+        with mock.patch.object(kv._cluster.nodes[0], "connect", return_value=connection):  # the node has closed it after the client's check
             self.assertEqual(kv.put("a", "1").version, 7)
         self.assertEqual(len(other.requests), 1)
 
@@ -374,7 +374,7 @@ class TestFailures(unittest.TestCase):
         kv = ringkv.Client(server.address, exactly_once=False)
         self.addCleanup(kv.close)
         kv.put("a", "1")
-        connection = kv._nodes[0].idle[0]
+        connection = kv._cluster.nodes[0].idle[0]
         connection.used -= 2  # so long ago that a ping precedes the next write
         with mock.patch.object(connection, "ping", side_effect=ConnectionResetError()) as ping:
             self.assertEqual(kv.put("a", "1").version, 7)
@@ -539,7 +539,7 @@ class TestFailures(unittest.TestCase):
 
     def test_salvage_is_advised_only_for_nodes_that_have_answered(self) -> None:
         kv = self.client(Fake(self, say(200, "", ETag='"3"')))
-        refuse = mock.patch.object(kv._nodes[0], "connect", side_effect=ConnectionRefusedError())
+        refuse = mock.patch.object(kv._cluster.nodes[0], "connect", side_effect=ConnectionRefusedError())
         with refuse:
             self.assertRaisesRegex(ringkv.UnavailableError, "Check the addresses .* starts a first cluster$", kv.get, "a", timeout=0.1)
         kv.get("a")

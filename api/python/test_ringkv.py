@@ -323,7 +323,7 @@ class TestSecured(unittest.TestCase):
                 with open(path, "wb") as file:
                     file.write("# shop\r\nt0k\r\n".encode(encoding))
                 with ringkv.Client("127.0.0.1:1", token_file=path) as kv:
-                    self.assertEqual(kv._read_token(), "t0k")
+                    self.assertEqual(kv._cluster.credentials.read_token(), "t0k")
             write(path, "t0k" + " " * 65536)
             with self.assertRaisesRegex(ValueError, "larger than 65536 bytes"):
                 ringkv.Client("127.0.0.1:1", token_file=path)
@@ -365,8 +365,8 @@ class TestSecured(unittest.TestCase):
             valid = run("token", "create", "shop", *rights)
             write(token, valid)
             with ringkv.Client(node.http, ca=ca, token_file=token, timeout=PATIENCE) as kv:
-                assert kv._tls
-                kv._tls.context.verify_flags |= ssl.VERIFY_X509_STRICT  # the default since Python 3.13
+                assert kv._cluster.credentials.tls
+                kv._cluster.credentials.tls.context.verify_flags |= ssl.VERIFY_X509_STRICT  # the default since Python 3.13
                 watch = kv.watch("shop/")
                 kv.put("shop/a", "1")
                 event = watch.poll(PATIENCE)
@@ -384,7 +384,7 @@ class TestSecured(unittest.TestCase):
                 assert node.process
                 node.process.terminate()  # it sends a close_notify
                 node.process.wait()
-                self.assertEqual([connection.usable() for connection in kv._nodes[0].idle], [False])
+                self.assertEqual([connection.usable() for connection in kv._cluster.nodes[0].idle], [False])
                 node.start()
                 kv.put("shop/a", "1")
             write(token, "x" * 40)
@@ -404,7 +404,7 @@ class TestSecured(unittest.TestCase):
             old = run("ca", "--secret-file", secret + ".old")
             write(ca, old)
             with ringkv.Client(node.http, ca=ca, token_file=token, timeout=PATIENCE) as kv:
-                kv._met = True  # as if the secret had been replaced since
+                kv._cluster.met = True  # as if the secret had been replaced since
                 for text in (old, "", right[:99], None):
                     if text is None:
                         os.remove(ca)

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import copy
-import http.client
 import itertools
 import json
-import os
 import random
 import re
-import socket
 import threading
 import time
 import urllib.parse
@@ -18,8 +15,9 @@ from datetime import datetime, timedelta
 from typing import Any, Callable, ContextManager, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Union
 
 from ._call import _Call
-from ._connection import _Node, _TLS, _exchange
-from ._deadlines import _CONNECT, _PARTING, _SILENCE, _share
+from ._cluster import _Cluster
+from ._credentials import _Credentials
+from ._deadlines import _PARTING, _SILENCE
 from ._encoding import (
     Data, Document, Seconds, T, _OCTETS, _all, _bytes, _from_json, _full, _go_duration, _integers, _path, _quoted, _seconds, _short, _text,
 )
@@ -29,22 +27,17 @@ from ._follower import Follower
 from ._group import _FOLDER
 from ._group_queue import _DueJournals
 from ._group_worker import _SPARE, _Worker
-from ._hook import Call, _attempted, _background, _batched, _current, _hooked
+from ._hook import Call, _attempted, _background, _batched, _hooked
 from ._journal import _Journal, _point_in_time
 from ._lock import Lock
-from ._messages import _Answer, _NewToken, _NotRingkv, _Request, _Unnamed, _WrongCluster, _not_ours
+from ._messages import _Answer, _Request, _not_ours
 from ._retention import _Retention
-from ._tokens import _checked_token, _redacted
-from ._turns import _Turns, _WRITERS
+from ._sender import _Sender
 from ._tx import Tx, _Commits, _Runs, _Stale
 from ._txn import Txn, _Op
 from ._values import DeleteJournalResult, GroupEntry, Item, JournalProblem, Position, TrimResult, Written
 from ._watch import Watch
 
-# Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
-_DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")
-_LEARN = 30.0  # how often to ask for the members of the cluster
-_DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
 _BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
 
 
@@ -91,40 +84,15 @@ class Client:
         if hook is not None and not callable(hook):
             raise TypeError(f"hook is of type {type(hook).__name__}: pass a function that takes a Call and returns a context manager")
         self._name, self._hook = name, hook
-        env = os.environ.get
-        ca = ca or env("RINGKV_CA")
-        if token is None:
-            self._token_file = token_file or env("RINGKV_TOKEN_FILE") or ""
-            self._token = "" if self._token_file else _checked_token(env("RINGKV_TOKEN", ""), "RINGKV_TOKEN")
-        else:
-            self._token_file, self._token = token_file or "", _checked_token(token, "the token")
-        if self._token_file:
-            self._token_file = os.path.abspath(self._token_file)  # the program may change its directory
-        if self._token_file and not self._token:
-            self._token = self._read_token()
         self._timeout, self._exactly_once = _seconds(timeout), exactly_once
-        self._tls = _TLS(ca) if ca or self._token else None
-        names = nodes or tuple(n.strip() for n in env("RINGKV_NODES", "").split(",") if n.strip()) or _DEFAULT_NODES
-        self._known = {node.address: node for node in (_Node(address, self._tls) for address in names)}
-        self._in_order = list(self._known.values())  # until the cluster is known, so that all clients choose the same one
-        self._named = self._in_order[:]
-        if not direct:
-            random.shuffle(self._named)  # clients spread over the nodes
-        self._nodes, self._direct = self._named, direct
-        self._cluster = ""  # the id of the client's cluster; "" until a node has named one
-        self._follower: Optional[threading.Thread] = None  # the last one of _follow_aside
-        self._learn_at = 0.0
-        self._relearn = False  # an address has led to another cluster: ask the next named node that answers
-        self._met = False  # a node has answered
+        self._cluster = _Cluster(nodes, _Credentials(ca, token, token_file), direct, name)
+        self._sender = _Sender(self._cluster)
         self._ephemerals: Set[Ephemeral] = set()  # that are not closed
         self._waits: Set[Lock] = set()  # that a thread waits for
         self._workers: Set[_Worker] = set()  # of the calls of consume that run
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
-        self._doubts: Dict[str, str] = {}  # the token of each idempotency key whose call has ended with an unknown outcome
-        self._turns: Dict[int, _Turns] = {}  # by process id, since a child has none of its parent's threads
         self._commits = _Commits()  # shared with the clients of with_prefix
         self._prefix = b""
-        self._root: Optional[Client] = None  # sends the requests of a client from with_prefix
 
     def __enter__(self) -> Client:
         return self
@@ -143,8 +111,7 @@ class Client:
                 key.close(timeout=_PARTING)
             except Error:
                 pass  # the ttl ends it
-        for node in list(self._known.values()):
-            node.close()
+        self._cluster.close()
 
     def with_prefix(self, prefix: Data) -> Client:
         """Returns a client that is confined to the keys and locks with this prefix, and names them without it.
@@ -154,7 +121,7 @@ class Client:
         connections, and close of either closes both.
         """
         confined = copy.copy(self)
-        confined._prefix, confined._root = self._prefix + _bytes(prefix, "prefix"), self._root or self
+        confined._prefix = self._prefix + _bytes(prefix, "prefix")
         return confined
 
     # Keys
@@ -267,7 +234,7 @@ class Client:
             now = time.monotonic()
             if not again or now + pause + (now - began) >= deadline:  # a round that is cut short would leave its writes in doubt
                 return results
-            if refusing.issuperset(node.address for node in (self._root or self)._nodes):
+            if refusing.issuperset(node.address for node in self._cluster.nodes):
                 refusing.clear()
             time.sleep(random.uniform(0.5, 1) * pause)
             todo, pause = again, min(2 * pause, 1.0)
@@ -316,7 +283,7 @@ class Client:
         if op.kind == "put" and result.get("outcome") != "aborted":
             error = OutcomeUnknownError(f"{what}: it may have happened, or may still happen. {error}")
         else:
-            error._refusal = (self._root or self)._replaced(batch.token, result["status"]) or bool(result.get("retryable"))
+            error._refusal = self._cluster.credentials.replaced(batch.token, result["status"]) or bool(result.get("retryable"))
         error.code, error.node = result["code"], batch.node
         return error
 
@@ -720,275 +687,5 @@ class Client:
     def _limit(self, timeout: Optional[Seconds]) -> float:
         return self._timeout if timeout is None else _seconds(timeout)
 
-    def _read_token(self) -> str:
-        try:
-            with open(self._token_file, "rb") as file:
-                raw = file.read(65537)
-        except OSError as e:
-            e.filename = _redacted(self._token_file)  # the token itself may have been given in place of its file
-            raise
-        if len(raw) > 65536:
-            raise ValueError(f"the token file {self._token_file} is larger than 65536 bytes")
-        text = raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")  # as Windows saves it
-        token = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith("#")).strip()
-        if not token:
-            raise ValueError(f"the token file {self._token_file} is empty")
-        return _checked_token(token, f"the token file {self._token_file}")
-
-    def _replaced(self, sent: str, status: int) -> bool:
-        """Takes the status of an answer to a request with the token sent. Returns whether that was refused, and there is another.
-
-        Nodes refuse with 429 once an address has sent many wrong tokens.
-        """
-        if status not in (401, 403, 429) or not os.path.isfile(self._token_file):  # a pipe would block
-            return False
-        if self._tls:
-            self._tls.reread()  # tokens are revoked after a secret has leaked: its authority must go too
-        try:
-            self._token = token = self._read_token()
-        except (OSError, ValueError):  # it is being replaced; the error of the request says enough
-            token = self._token
-        return token != sent
-
-    def _headers(self, node: _Node, token: str) -> Dict[str, str]:
-        """The headers of every request to a node."""
-        headers = {"Ringkv-Cluster": node.cluster} if node.cluster else {}
-        if token:
-            headers["Authorization"] = f"Bearer {token}"
-        if self._name:
-            headers["Ringkv-Client"] = self._name
-        return headers
-
     def _send(self, request: _Request, timeout: Optional[Seconds]) -> _Answer:
-        """Sends a request to one node after the other, until one answers it for good or the time is over."""
-        key = request.headers.get("Idempotency-Key", "")
-        call = _Call(request, self._prefix, time.monotonic() + self._limit(timeout), self._doubts.get(key))
-        if self._refusing is not None:
-            call.tried = {node for node in (self._root or self)._nodes if node.address in self._refusing}
-            call.once = not request.batch
-        reported = _current.get()
-        if reported and re.fullmatch("[!-~]+", reported.traceparent or ""):  # it goes into a header
-            request.headers = {**request.headers, "traceparent": reported.traceparent}
-        earlier = reported.outcome if reported else ""
-        if reported and request.write:
-            reported.outcome = "unknown"  # stays so if an exception such as KeyboardInterrupt ends the request
-        try:
-            answer = (self._root or self)._complete(call)
-        except OutcomeUnknownError:
-            if key and self._token_file:
-                self._doubts[key] = call.token
-                for oldest in list(self._doubts)[:-_DOUBTS]:
-                    self._doubts.pop(oldest, None)
-            raise
-        except Error:  # which holds for the earlier call too
-            self._doubts.pop(key, None)
-            if reported and request.write:
-                reported.outcome = earlier or "aborted"
-            raise
-        self._doubts.pop(key, None)
-        if reported and request.write:
-            reported.outcome = "committed"
-        return answer
-
-    def _complete(self, call: _Call) -> _Answer:
-        while True:
-            answer = self._ask_in_turn(call)
-            if answer:
-                return answer
-            call.pause(self._met, [n.address for n in self._nodes])
-
-    def _ask_in_turn(self, call: _Call) -> Optional[_Answer]:
-        """Is _ask, but a write first waits for its turn. Other requests do not wait."""
-        spare = call.spare_time()
-        if spare is None:
-            return self._ask(call)
-        if spare < 0:
-            raise call.late_error()
-        pid = os.getpid()
-        turns = self._turns.get(pid) or self._turns.setdefault(pid, _Turns())
-        with turns.turn(spare) as granted:
-            if not granted:
-                raise call.late_error(f" behind other threads: a client runs {_WRITERS} writes at a time")
-            return self._ask(call)
-
-    def _ask(self, call: _Call) -> Optional[_Answer]:
-        """Makes attempts until one has the result, or returns None if the next one needs a pause."""
-        request = call.request
-        while True:
-            node = self._choose(call.tried)
-            call.tried.add(node)
-            call.attempts += 1
-            _attempted(call.attempts, node.address)
-            token = call.token = call.token if call.keeps_token() else self._token
-            own = self._headers(node, token)
-            headers = {**request.headers, **own}
-            try:
-                connection = node.connect(call.deadline, own, self._follow)
-                if request.wait or not request.repeat and time.monotonic() - connection.used > 1:
-                    connection.ping(_share(call.deadline, 4, _CONNECT))  # a frozen node would leave us in doubt
-            except OSError as e:
-                if isinstance(e, _Unnamed) and self._replaced(token, e.status) and not call.keeps_token():
-                    continue
-                node.failed(e)
-                if isinstance(e, _WrongCluster) and node.cluster:
-                    self._drop(node)
-                call.not_reached(node, e)
-                if node.cluster and isinstance(e, socket.timeout):  # a firewall may hide all learned addresses
-                    call.tried.difference_update(self._named)
-                if not call.tried.issuperset(self._nodes) and time.monotonic() < call.deadline:
-                    continue
-            else:
-                if request.timed:
-                    if call.too_late():
-                        node.keep(connection)
-                        raise call.late_error()
-                    headers["Ringkv-Timeout-Ms"] = str(call.node_millis())
-                elif request.method == "GET" and not request.slow:
-                    # Otherwise a node that cannot admit the read in time would look like one that has failed.
-                    headers["Ringkv-Timeout-Ms"] = str(max(int(1000 * _share(call.deadline, 2, _SILENCE)), 0))
-                try:
-                    answer = (request.exchange or _exchange)(connection, node, request, headers, call.deadline)
-                    self._check(node, answer, connection.headerless, call.deadline)
-                except (_NotRingkv, _WrongCluster) as e:  # the connection is idle again, or in use by another thread
-                    node.failed()
-                    call.no_answer(node, e)
-                except (OSError, http.client.HTTPException) as e:
-                    connection.close()
-                    node.failed(e)
-                    call.no_answer(node, e)
-                except BaseException:  # above all KeyboardInterrupt: the answer would be taken for that of the next request
-                    connection.close()
-                    raise
-                else:
-                    if answer.status == 421 and node.cluster:
-                        node.failed()
-                        self._drop(node)
-                        call.not_reached(node, _WrongCluster())
-                        continue
-                    node.answered()
-                    self._met, answer.node, answer.token = True, node.address, token
-                    if self._replaced(token, answer.status) and not call.keeps_token():
-                        if request.wait:
-                            raise _NewToken()
-                        continue
-                    if call.finished(node, answer):
-                        self._learn(node)
-                        return answer
-            return None
-
-    def _choose(self, tried: Set[_Node]) -> _Node:
-        """The next node for a request: one that has answered last time, if possible."""
-        known = self._nodes if self._cluster else self._in_order
-        nodes = [n for n in known if n not in tried]
-        if not nodes:
-            tried.clear()
-            nodes = known
-        now = time.monotonic()
-        return min(nodes, key=lambda n: max(n.retry_at - now, 0.0))
-
-    def _check(self, node: _Node, answer: _Answer, headerless: bool, deadline: float) -> None:
-        """Raises an OSError unless an answer counts. Behind a proxy, one connection may lead to several servers."""
-        found = answer.headers.get("Ringkv-Cluster", "")
-        if not found and not headerless and answer.status < 400:  # a proxy's own page, such as one to log in
-            raise _NotRingkv(answer)
-        self._follow(node, found, deadline)
-
-    def _follow(self, node: _Node, found: str, deadline: float) -> None:
-        """Takes the cluster that a node has named. The first one becomes the client's.
-
-        Another one replaces it only if the client's own no longer answers, as after a restore into new nodes. Otherwise a
-        _WrongCluster is raised.
-        """
-        if not found or node.cluster:  # learned addresses are verified, and refuse requests for another cluster
-            return
-        own = self._cluster
-        if own and found != own and self._still_answers(own, node, deadline):
-            if time.monotonic() >= deadline and not (self._follower and self._follower.is_alive()):
-                follower = threading.Thread(target=self._follow_aside, args=(node, found), name="ringkv cluster", daemon=True)
-                follower.start()
-                self._follower = follower
-            raise _WrongCluster()
-        if own != self._cluster:  # another thread has chosen meanwhile
-            return self._follow(node, found, deadline)
-        if found != own:
-            self._nodes, self._cluster, self._relearn = self._named, found, True
-        if own and found != own:
-            for other in self._named:
-                other.close()  # its connections lead to the old cluster
-        node.accepted = True
-
-    def _follow_aside(self, node: _Node, found: str) -> None:
-        """Is _follow without a deadline. One silent address may outlast every call of a program."""
-        try:
-            self._follow(node, found, float("inf"))
-        except _WrongCluster:
-            return
-        node.answered()
-
-    def _still_answers(self, own: str, stray: _Node, deadline: float) -> bool:
-        """Whether a named node other than stray answers for the cluster own; also True if there is no time to find out.
-
-        If stray has never led there, nothing was rebuilt behind it, so learned nodes count too: a restart of the named nodes must
-        not move the client to another cluster.
-        """
-        for node in sorted(self._nodes, key=lambda n: n.failures):
-            if node is stray or node.cluster and (stray.accepted or node.failures):
-                continue
-            timeout = min(_CONNECT, deadline - time.monotonic())
-            if timeout <= 0:
-                return True
-            connection = node.new()
-            try:
-                if connection.identify(self._headers(node, self._token), timeout)[0] == own:
-                    return True
-            except OSError as e:
-                node.failed(e)
-            finally:
-                connection.close()
-        return time.monotonic() >= deadline
-
-    def _drop(self, node: _Node) -> None:
-        """Gives up a learned address that leads to another cluster."""
-        self._nodes = [n for n in self._nodes if n is not node]
-        self._relearn = True
-
-    def _learn_aside(self, node: _Node) -> None:
-        """Is _learn during a watch or a wait for a lock at node, which it does not delay. A program may make no other call for days."""
-        root = self._root or self
-        if not root._direct and time.monotonic() >= root._learn_at:
-            root._learn_at = time.monotonic() + _LEARN
-            threading.Thread(target=root._ask_for_members, args=(node,), name="ringkv members", daemon=True).start()
-
-    def _learn(self, node: _Node) -> None:
-        """Asks node, which has just answered, for the others from time to time. They are used when none of the named ones answers."""
-        if self._direct:
-            return
-        now = time.monotonic()
-        if not node.cluster and self._relearn:
-            self._relearn = False
-        elif now < self._learn_at:
-            return
-        self._learn_at = now + _LEARN
-        self._ask_for_members(node)
-
-    def _ask_for_members(self, node: _Node) -> None:
-        if node.cluster not in ("", self._cluster):
-            return
-        now = time.monotonic()
-        request, headers = _Request("cluster", "GET", "/v1/cluster"), self._headers(node, self._token)
-        try:
-            answer = _exchange(node.connect(now + _CONNECT, headers, self._follow), node, request, headers, now + _CONNECT)
-            if answer.status != 200:
-                return
-            described = answer.json()
-            cluster = described["cluster_id"]
-            self._follow(node, cluster, now + 2 * _CONNECT)
-            found = [_Node(m["http"], self._tls) for m in described["nodes"] if m["state"] != "left"]
-        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
-            return  # the next call works without, and a later one asks again
-        others = [self._known.setdefault(n.address, n) for n in found if not n.unspecified()]
-        others = [n for n in others if n not in self._named]
-        for other in others:
-            other.belongs_to(cluster)
-        if cluster == self._cluster:
-            self._nodes = self._named + others
+        return self._sender.send(request, self._prefix, self._limit(timeout), self._refusing)

@@ -13,45 +13,9 @@ import time
 import urllib.parse
 from typing import Any, Callable, Dict, List, Optional, Tuple
 
+from ._credentials import _TLS
 from ._deadlines import _CONNECT, _GLANCE, _SILENCE, _WRITE, _share
 from ._messages import _Answer, _GivenUp, _NotRingkv, _Request, _Unnamed, _WrongCluster
-
-
-class _TLS:
-    """How to recognise the nodes of a secured cluster."""
-
-    def __init__(self, ca: Optional[str]) -> None:
-        self._ca = os.path.abspath(ca) if ca else ""  # the program may change its directory
-        self._text = b""  # of the file when it was last read again
-        self._read()
-
-    def _read(self) -> None:
-        try:
-            context = ssl.create_default_context(cafile=self._ca or None)
-        except ssl.SSLError as e:
-            raise ValueError(f"{self._ca} has no certificates in PEM ({e}): write it with \"ringkv ca\"") from None
-        certificates: List[Any] = context.get_ca_certs() if self._ca else []
-        names = [value for c in certificates for part in c["subject"] for name, value in part if name == "commonName"]
-        ours = bool(names) and all(name.startswith("ringkv HTTPS") for name in names)
-        self.context, self.server = context, "ringkv.internal" if ours else ""  # the name in all certificates that nodes make
-
-    def reread(self) -> bool:
-        """Reads the file again, and returns whether it could be used. Otherwise it is being replaced, and the old authorities stay."""
-        if not os.path.isfile(self._ca):  # a pipe would block
-            return False
-        try:
-            with open(self._ca, "rb") as file:
-                text = file.read()
-            if text != self._text:  # a new context ends all kept connections
-                self._read()
-                self._text = text
-        except (OSError, ValueError):
-            return False
-        return True
-
-    def secure(self, sock: socket.socket, host: str) -> ssl.SSLSocket:
-        """Does the handshake. After an error the socket is closed."""
-        return self.context.wrap_socket(sock, server_hostname=self.server or host)
 
 
 class _Connection(http.client.HTTPConnection):

@@ -194,7 +194,7 @@ class Lock:
         headers = {"Content-Type": "application/json", "Ringkv-Heartbeat": "true"}  # or a proxy would cut a long wait as idle
         # An acquired lock cannot be acquired again: _await finds out what became of a request without an answer.
         request = _Request(_quoted("lock", self.name), "POST", self._target, body, headers, True, False, wait)
-        request.stop, request.meanwhile = stop, self._client._learn_aside
+        request.stop, request.meanwhile = stop, self._client._cluster.learn_aside
         return int(self._client._send(request, self._client._timeout + wait).json()["token"])
 
     def _granted(self, owner: str, parting: Optional[float]) -> int:

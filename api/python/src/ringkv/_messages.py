@@ -5,13 +5,13 @@ from __future__ import annotations
 import email.utils
 import http.client
 import json
+import re
 import threading
 import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Callable, Dict, Optional
 
 from ._errors import Error, InvalidRequestError
-from ._tokens import _redacted
 
 if TYPE_CHECKING:
     from ._connection import _Connection, _Node
@@ -27,6 +27,11 @@ class _GivenUp(Exception):
 
 class _NewToken(Exception):
     """A wait for a lock has ended with an access token that has been replaced: ask again for the time that is left."""
+
+
+def _redacted(text: str) -> str:
+    """Removes access tokens from a text that goes into an error."""
+    return re.sub("rkv-[A-Za-z0-9_-]{20,}", "rkv-REDACTED", text)
 
 
 @dataclass

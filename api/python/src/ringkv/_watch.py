@@ -90,7 +90,7 @@ class Watch:
                     self._connect(max(1.0, min(self._client._timeout, until - time.monotonic())))  # 0 s would never do
                     continue
                 block = self._stream.block(until)
-                self._client._learn_aside(self._stream.node)
+                self._client._cluster.learn_aside(self._stream.node)
             except UnavailableError as e:
                 time.sleep(max(min(e._retry_after, until - time.monotonic()), 0.0))  # it was beyond the time of the attempt
                 if time.monotonic() < until:
