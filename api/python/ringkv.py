@@ -79,7 +79,7 @@ class Error(Exception):
     replayed = False  # this is the stored answer to an earlier request with the same idempotency key
     results: Sequence[Union[Written, Error]] = ()  # of put_many: what became of each put
     _retry_after = 0.0  # the seconds that the last answer has asked to wait
-    _refusal = False  # a node has refused one attempt of a Client._many, and another may succeed
+    _refusal = False  # a node has refused one attempt of _many, and another may succeed
     _reason = ""  # why a follower has stopped, without the advice to its caller
 
 
@@ -2878,6 +2878,126 @@ class _Call:
         return f"{place}: {first.get('code') or 'the condition does not hold'}; {_quoted('key', key)} {state}{more}"
 
 
+# ------------------------------------------------------------------------------------------------------------------------------ _batches.py
+# Sends independent operations on many keys in batches, and retries those that a node has refused.
+
+
+_BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
+
+
+def _get_each(
+    client: Client, keys: Sequence[Data], timeout: Optional[Seconds], batched: bool = False,
+) -> List[Union[Optional[Item], Error]]:
+    """With batched, a key fails instead of being read alone. So the values take no more memory than one batch may return."""
+    names = [_bytes(key, "key") for key in keys]
+
+    def alone(kv: Client, i: int, left: float) -> Optional[Item]:
+        if batched:
+            raise InvalidRequestError("get_many: the batch has not returned this key")
+        return kv.get(names[i], timeout=left)
+
+    def item(i: int, result: Mapping[str, Any]) -> Optional[Item]:
+        if "code" in result:
+            return None
+        ttl, content_type = result.get("ttl_ms"), _text(_from_json(result, "content_type") or b"")
+        value, coding = _from_json(result, "value") or b"", result.get("content_encoding")
+        return Item(_text(names[i]), value, result["version"], ttl / 1000 if ttl else None, content_type, coding)
+
+    ops = [_Op("get", name, None, {}) for name in names]
+    return _many(client, "get_many", ops, item, alone, timeout)
+
+
+def _many(
+    client: Client, name: str, ops: Sequence[_Op], take: Callable[[int, Mapping[str, Any]], T], alone: Callable[[Client, int, float], T],
+    timeout: Optional[Seconds],
+) -> List[Union[T, Error]]:
+    """Runs independent operations of one kind in rounds. Each gets one attempt in a round, so none uses up the time of the others.
+
+    take reads the result of the operation with an index. alone runs it without a batch, in the seconds that are left.
+    """
+    deadline, pause = time.monotonic() + client._limit(timeout), 0.025
+    results: List[Union[T, Error]] = [UnavailableError(f"{name}: the time was over before all keys were sent")] * len(ops)
+    sender, todo = client.with_prefix(""), list(range(len(ops)))
+    refusing: Set[str] = set()
+    sender._refusing = refusing
+    rounds = itertools.count(1)
+    while True:
+        _attempted(next(rounds))
+        began, again = time.monotonic(), []
+        for i, result in list(zip(todo, _batches(sender, name, [ops[i] for i in todo], deadline))):
+            try:
+                if isinstance(result, Error):
+                    results[i] = result
+                elif result:
+                    results[i] = take(i, result)
+                elif time.monotonic() < deadline:
+                    results[i] = alone(sender, i, deadline - time.monotonic())
+            except Error as e:
+                results[i] = e
+            error = results[i]
+            if isinstance(error, Error) and error._refusal:
+                again.append(i)
+                refusing.add(error.node)
+        now = time.monotonic()
+        if not again or now + pause + (now - began) >= deadline:  # a round that is cut short would leave its writes in doubt
+            return results
+        if refusing.issuperset(node.address for node in client._cluster.nodes):
+            refusing.clear()
+        time.sleep(random.uniform(0.5, 1) * pause)
+        todo, pause = again, min(2 * pause, 1.0)
+
+
+def _batches(client: Client, name: str, ops: Sequence[_Op], deadline: float) -> Iterator[Union[Mapping[str, Any], Error]]:
+    """Sends ops in batches until the deadline, and yields the result of each: {} if it must be sent alone."""
+    texts = [json.dumps(op.json(client._prefix), ensure_ascii=False, separators=(",", ":")).encode() for op in ops]
+    begin = 0
+    while begin < len(texts) and time.monotonic() < deadline:
+        end, size = begin + 1, len(texts[begin])
+        while end < min(len(texts), begin + _BATCH_OPS) and size + len(texts[end]) <= _BATCH_BYTES:
+            end, size = end + 1, size + len(texts[end])
+        yield from _batch(client, name, ops[begin:end], b",".join(texts[begin:end]), deadline - time.monotonic())
+        begin = end
+
+
+def _batch(client: Client, name: str, ops: Sequence[_Op], text: bytes, left: float) -> Sequence[Union[Mapping[str, Any], Error]]:
+    kind = ops[0].kind
+    write = kind != "get"
+    # The node must answer for the other keys while one is locked or unavailable, before the client gives up the request.
+    limit = min(0.8 * left, 10.0) if write else 0.8 * min(left / 2, _SILENCE)
+    body = b'{"ops":[%s],"timeout":"%s"}' % (text, _go_duration(max(limit, 0.001)).encode())
+    request = _Request(name, "POST", "/v1/batch", body, {"Content-Type": "application/json"}, write, kind != "put", batch=True)
+    unsent: Mapping[str, Any] = {}
+    try:
+        answer = client._send(request, left)
+    except Error as e:  # the 404 of a node without batches, or one bad key, says nothing about the others
+        return [unsent if isinstance(e, InvalidRequestError) or e.code == "forbidden" else e] * len(ops)
+    try:
+        results = json.loads(answer.body)["results"]
+    except (ValueError, KeyError, TypeError):
+        results = []
+    if len(results) != len(ops):
+        return [OutcomeUnknownError(f"{name}: it may have happened. {_not_ours(answer)}") if write else _not_ours(answer)] * len(ops)
+    return [_batch_result(client, op, result, answer) for op, result in zip(ops, results)]
+
+
+def _batch_result(client: Client, op: _Op, result: Dict[str, Any], batch: _Answer) -> Union[Mapping[str, Any], Error]:
+    """Judges the result of one operation of a batch, as _batches yields it."""
+    if "code" not in result or op.kind == "get" and result["code"] == "not_found":
+        return result
+    if op.kind == "delete" and (result["status"] == 412 or result.get("outcome") != "aborted"):  # delete_prefix finds out
+        return {}
+    if op.kind == "get" and result["status"] == 413:  # beyond the values of one batch
+        return {}
+    what = _quoted(op.kind, op.key or b"")
+    error = _Call(_Request(what, "", ""), client._prefix, 0, None).error(_Answer(result["status"], batch.headers, b""), result)
+    if op.kind == "put" and result.get("outcome") != "aborted":
+        error = OutcomeUnknownError(f"{what}: it may have happened, or may still happen. {error}")
+    else:
+        error._refusal = client._cluster.credentials.replaced(batch.token, result["status"]) or bool(result.get("retryable"))
+    error.code, error.node = result["code"], batch.node
+    return error
+
+
 # ------------------------------------------------------------------------------------------------------------------------------ _cluster.py
 # Discovery: which cluster a client belongs to, which nodes that has, and which of them to ask next.
 
@@ -3503,7 +3623,7 @@ class _SharedRead:
         return self._statuses.pop(name, None), self._entries.pop(name, None)
 
     def _read_statuses(self, group: _Group) -> None:
-        results = group.client._get_each([key for name in self._names for key in group.keys(name)], _SHARED_READ, batched=True)
+        results = _get_each(group.client, [key for name in self._names for key in group.keys(name)], _SHARED_READ, batched=True)
         for i, name in enumerate(self._names):
             with contextlib.suppress(Error):
                 status = _Status(group, name, *_all(results[3 * i : 3 * i + 3]))
@@ -3517,7 +3637,7 @@ class _SharedRead:
             if not status.problem and status.last and status.last - status.handled <= _SHORT_BACKLOG
         }
         keys = [_entry_key(_bytes(group.journals + name, "key"), number) for name in numbers for number in numbers[name]]
-        results = iter(group.client._get_each([group.positions + _FOLDER, *keys], _SHARED_READ, batched=True))
+        results = iter(_get_each(group.client, [group.positions + _FOLDER, *keys], _SHARED_READ, batched=True))
         folder = next(results)
         for status in self._statuses.values():
             status.folder_stored = isinstance(folder, Item)
@@ -4295,6 +4415,75 @@ class _Worker:
         )
 
 
+# ------------------------------------------------------------------------------------------------------------------------------ _listing.py
+# Lists a range of keys page by page.
+
+
+class _Listing:
+    """One call of Client.list, which documents the arguments. It sends a request only for next_page."""
+
+    def __init__(
+        self, client: Client, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool, snapshot: bool,
+        delimiter: Data,
+    ) -> None:
+        bounds = {"start": _bytes(start, "start"), "end": _bytes(end, "end")}
+        own = client._prefix
+        query = {"prefix": own + _bytes(prefix, "prefix"), **{name: key and own + key for name, key in bounds.items()}}
+        switches = {"keys_only": b"true" if keys_only else b"", "reverse": b"true" if reverse else b""}
+        self._params = {name: value for name, value in {**query, **switches, "delimiter": _bytes(delimiter, "delimiter")}.items() if value}
+        if snapshot:
+            self._params["consistency"] = b"snapshot"
+        self._client, self._prefix, self._reverse, self._snapshot = client, prefix, reverse, snapshot
+        self._op = _quoted("list", prefix)
+        self._wanted = limit  # The caller wants so many further items, or all of them if this is None.
+        self.ended = limit is not None and limit <= 0
+
+    def next_page(self, timeout: Optional[Seconds]) -> List[Item]:
+        """Returns the next items. A page may be empty although the listing has not ended."""
+        size = 1000 if self._snapshot else 500
+        self._params["limit"] = b"%d" % (size if self._wanted is None else min(self._wanted, size))
+        page = self._request_page(timeout)
+        items: List[Item] = []
+        for item in self._items(page):
+            if self._wanted is not None and len(items) >= self._wanted:  # a limit may be math.inf, which no slice takes
+                break
+            items.append(item)
+        if self._wanted is not None:
+            self._wanted -= len(items)
+        self._params = {"cursor": (page.get("next_cursor") or "").encode()}
+        self.ended = self._wanted == 0 or not self._params["cursor"]
+        return items
+
+    def _items(self, page: Dict[str, Any]) -> Iterator[Item]:
+        found = page["items"]
+        folded = [{"key" + form: key, "version": 0} for form in ("", "_b64") for key in page.get("prefixes" + form, ())]
+        if folded:
+            found = sorted(found + folded, key=lambda fields: _from_json(fields, "key") or b"", reverse=self._reverse)
+        for fields in found:
+            key, ttl = _short(self._client._prefix, fields), fields.get("ttl_ms")
+            if key:
+                value, version = _from_json(fields, "value") or b"", fields["version"]
+                yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
+
+    @_hooked("list", "self._prefix")
+    def _request_page(self, timeout: Optional[Seconds]) -> Any:
+        """Returns the JSON of a page. That of a snapshot has all items that are wanted, because a next page would have another time."""
+        request = _Request(self._op, "GET", "/v1/kv?" + urllib.parse.urlencode(self._params), slow=self._snapshot)
+        page = self._client._send(request, timeout).json()
+        if self._snapshot and page.get("next_cursor") and (self._wanted is None or len(page["items"]) < self._wanted):
+            return {"items": self._stream_items(timeout)}
+        return page
+
+    def _stream_items(self, timeout: Optional[Seconds]) -> List[Any]:
+        """Returns all items of the listing, by one request."""
+        target = "/v1/kv?" + urllib.parse.urlencode({name: value for name, value in self._params.items() if name != "limit"})
+        answer = self._client._send(_Request(self._op, "GET", target, headers={"Accept": "application/x-ndjson"}, slow=True), timeout)
+        lines = [_Answer(answer.status, answer.headers, line).json() for line in answer.body.splitlines()]
+        if not lines or lines.pop() != {"end": True, "count": len(lines)}:
+            raise UnavailableError(f"{self._op}: the stream was cut")
+        return lines
+
+
 # ---------------------------------------------------------------------------------------------------------------------------- _retention.py
 # Trims and deletes journals, and keeps the entries that consumer groups still need.
 
@@ -4661,9 +4850,6 @@ class _Sender:
 # The blocking client.
 
 
-_BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
-
-
 class Client:
     """Reads and writes the keys of one cluster. Make one for the whole program: all threads may use it.
 
@@ -4775,26 +4961,7 @@ class Client:
             raise TypeError("keys is a single key: pass a list")
         names = [_bytes(key, "key") for key in keys]
         _batched("get many", len(names))
-        return _all(self._get_each(names, timeout))
-
-    def _get_each(self, keys: Sequence[Data], timeout: Optional[Seconds], batched: bool = False) -> List[Union[Optional[Item], Error]]:
-        """With batched, a key fails instead of being read alone. So the values take no more memory than one batch may return."""
-        names = [_bytes(key, "key") for key in keys]
-
-        def alone(kv: Client, i: int, left: float) -> Optional[Item]:
-            if batched:
-                raise InvalidRequestError("get_many: the batch has not returned this key")
-            return kv.get(names[i], timeout=left)
-
-        def item(i: int, result: Mapping[str, Any]) -> Optional[Item]:
-            if "code" in result:
-                return None
-            ttl, content_type = result.get("ttl_ms"), _text(_from_json(result, "content_type") or b"")
-            value, coding = _from_json(result, "value") or b"", result.get("content_encoding")
-            return Item(_text(names[i]), value, result["version"], ttl / 1000 if ttl else None, content_type, coding)
-
-        ops = [_Op("get", name, None, {}) for name in names]
-        return self._many("get_many", ops, item, alone, timeout)
+        return _all(_get_each(self, names, timeout))
 
     @_hooked("put many")
     def put_many(
@@ -4816,99 +4983,12 @@ class Client:
         def put(kv: Client, i: int, left: float) -> Written:
             return kv.put(*pairs[i], ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, timeout=left)
 
-        results = self._many("put_many", txn._then, lambda _, result: Written(result["version"], False), put, timeout)
+        results = _many(self, "put_many", txn._then, lambda _, result: Written(result["version"], False), put, timeout)
         try:
             return _all(results)
         except Error as worst:
             worst.results = results
             raise
-
-    def _many(
-        self, name: str, ops: Sequence[_Op], take: Callable[[int, Mapping[str, Any]], T], alone: Callable[[Client, int, float], T],
-        timeout: Optional[Seconds],
-    ) -> List[Union[T, Error]]:
-        """Runs independent operations of one kind in rounds. Each gets one attempt in a round, so none uses up the time of the others.
-
-        take reads the result of the operation with an index. alone runs it without a batch, in the seconds that are left.
-        """
-        deadline, pause = time.monotonic() + self._limit(timeout), 0.025
-        results: List[Union[T, Error]] = [UnavailableError(f"{name}: the time was over before all keys were sent")] * len(ops)
-        sender, todo = self.with_prefix(""), list(range(len(ops)))
-        refusing: Set[str] = set()
-        sender._refusing = refusing
-        rounds = itertools.count(1)
-        while True:
-            _attempted(next(rounds))
-            began, again = time.monotonic(), []
-            for i, result in list(zip(todo, sender._batches(name, [ops[i] for i in todo], deadline))):
-                try:
-                    if isinstance(result, Error):
-                        results[i] = result
-                    elif result:
-                        results[i] = take(i, result)
-                    elif time.monotonic() < deadline:
-                        results[i] = alone(sender, i, deadline - time.monotonic())
-                except Error as e:
-                    results[i] = e
-                error = results[i]
-                if isinstance(error, Error) and error._refusal:
-                    again.append(i)
-                    refusing.add(error.node)
-            now = time.monotonic()
-            if not again or now + pause + (now - began) >= deadline:  # a round that is cut short would leave its writes in doubt
-                return results
-            if refusing.issuperset(node.address for node in self._cluster.nodes):
-                refusing.clear()
-            time.sleep(random.uniform(0.5, 1) * pause)
-            todo, pause = again, min(2 * pause, 1.0)
-
-    def _batches(self, name: str, ops: Sequence[_Op], deadline: float) -> Iterator[Union[Mapping[str, Any], Error]]:
-        """Sends ops in batches until the deadline, and yields the result of each: {} if it must be sent alone."""
-        texts = [json.dumps(op.json(self._prefix), ensure_ascii=False, separators=(",", ":")).encode() for op in ops]
-        begin = 0
-        while begin < len(texts) and time.monotonic() < deadline:
-            end, size = begin + 1, len(texts[begin])
-            while end < min(len(texts), begin + _BATCH_OPS) and size + len(texts[end]) <= _BATCH_BYTES:
-                end, size = end + 1, size + len(texts[end])
-            yield from self._batch(name, ops[begin:end], b",".join(texts[begin:end]), deadline - time.monotonic())
-            begin = end
-
-    def _batch(self, name: str, ops: Sequence[_Op], text: bytes, left: float) -> Sequence[Union[Mapping[str, Any], Error]]:
-        kind = ops[0].kind
-        write = kind != "get"
-        # The node must answer for the other keys while one is locked or unavailable, before the client gives up the request.
-        limit = min(0.8 * left, 10.0) if write else 0.8 * min(left / 2, _SILENCE)
-        body = b'{"ops":[%s],"timeout":"%s"}' % (text, _go_duration(max(limit, 0.001)).encode())
-        request = _Request(name, "POST", "/v1/batch", body, {"Content-Type": "application/json"}, write, kind != "put", batch=True)
-        unsent: Mapping[str, Any] = {}
-        try:
-            answer = self._send(request, left)
-        except Error as e:  # the 404 of a node without batches, or one bad key, says nothing about the others
-            return [unsent if isinstance(e, InvalidRequestError) or e.code == "forbidden" else e] * len(ops)
-        try:
-            results = json.loads(answer.body)["results"]
-        except (ValueError, KeyError, TypeError):
-            results = []
-        if len(results) != len(ops):
-            return [OutcomeUnknownError(f"{name}: it may have happened. {_not_ours(answer)}") if write else _not_ours(answer)] * len(ops)
-        return [self._result(op, result, answer) for op, result in zip(ops, results)]
-
-    def _result(self, op: _Op, result: Dict[str, Any], batch: _Answer) -> Union[Mapping[str, Any], Error]:
-        """Judges the result of one operation of a batch, as _batches yields it."""
-        if "code" not in result or op.kind == "get" and result["code"] == "not_found":
-            return result
-        if op.kind == "delete" and (result["status"] == 412 or result.get("outcome") != "aborted"):  # delete_prefix finds out
-            return {}
-        if op.kind == "get" and result["status"] == 413:  # beyond the values of one batch
-            return {}
-        what = _quoted(op.kind, op.key or b"")
-        error = _Call(_Request(what, "", ""), self._prefix, 0, None).error(_Answer(result["status"], batch.headers, b""), result)
-        if op.kind == "put" and result.get("outcome") != "aborted":
-            error = OutcomeUnknownError(f"{what}: it may have happened, or may still happen. {error}")
-        else:
-            error._refusal = self._cluster.credentials.replaced(batch.token, result["status"]) or bool(result.get("retryable"))
-        error.code, error.node = result["code"], batch.node
-        return error
 
     def _read(self, op: str, key: Data, stale: bool, headers: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
         target = _path("/v1/kv/", self._prefix, key) + ("?consistency=stale" if stale else "")
@@ -4964,7 +5044,7 @@ class Client:
                     with contextlib.suppress(ConditionFailedError):
                         self.delete(item.key, if_version=item.version, timeout=timeout)
             ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
-            gone += sum(_all(self._many(_quoted("delete_prefix", prefix), ops, lambda _, result: True, delete, timeout)))
+            gone += sum(_all(_many(self, _quoted("delete_prefix", prefix), ops, lambda _, result: True, delete, timeout)))
         return gone
 
     @_hooked("touch", "key")
@@ -5045,53 +5125,14 @@ class Client:
         delimiter folds keys, as directories do with "/": all keys that contain it after the prefix, and are equal up to it, become one
         item with folded set. It excludes snapshot.
         """
-        bounds = {"start": _bytes(start, "start"), "end": _bytes(end, "end")}
-        query = {"prefix": self._prefix + _bytes(prefix, "prefix"), **{name: key and self._prefix + key for name, key in bounds.items()}}
-        switches = {"keys_only": b"true" if keys_only else b"", "reverse": b"true" if reverse else b""}
-        params = {name: value for name, value in {**query, **switches, "delimiter": _bytes(delimiter, "delimiter")}.items() if value}
-        size = 500
-        if snapshot:
-            size, params["consistency"] = 1000, b"snapshot"
-        while limit is None or limit > 0:
-            params["limit"] = b"%d" % (size if limit is None else min(limit, size))
-            page = self._page(prefix, params, limit, snapshot, timeout)
-            folded = [{"key" + form: key, "version": 0} for form in ("", "_b64") for key in page.get("prefixes" + form, ())]
-            if folded:
-                page["items"] = sorted(page["items"] + folded, key=lambda fields: _from_json(fields, "key") or b"", reverse=reverse)
-            for fields in page["items"]:
-                if limit == 0:
-                    return
-                key, ttl = _short(self._prefix, fields), fields.get("ttl_ms")
-                if key:
-                    value, version = _from_json(fields, "value") or b"", fields["version"]
-                    yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
-                    limit = None if limit is None else limit - 1
-            if not page.get("next_cursor"):
-                return
-            params = {"cursor": page["next_cursor"].encode()}
+        listing = _Listing(self, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter)
+        while not listing.ended:
+            yield from listing.next_page(timeout)
 
     @_hooked("count", "prefix")
     def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
         """Returns the number of keys with a prefix. It lists them without their values; timeout is for each page."""
         return sum(1 for _ in self.list(prefix, keys_only=True, timeout=timeout))
-
-    @_hooked("list", "prefix")
-    def _page(self, prefix: Data, params: Dict[str, bytes], limit: Optional[int], snapshot: bool, timeout: Optional[Seconds]) -> Any:
-        """Returns a page of a listing that needs limit more items. That of a snapshot has them all."""
-        op = _quoted("list", prefix)
-        page = self._send(_Request(op, "GET", "/v1/kv?" + urllib.parse.urlencode(params), slow=snapshot), timeout).json()
-        if snapshot and page.get("next_cursor") and (limit is None or len(page["items"]) < limit):  # the next page has another moment
-            return {"items": self._stream_items(op, params, timeout)}
-        return page
-
-    def _stream_items(self, op: str, params: Dict[str, bytes], timeout: Optional[Seconds]) -> List[Any]:
-        """Returns all items of a listing, by one request."""
-        target = "/v1/kv?" + urllib.parse.urlencode({name: value for name, value in params.items() if name != "limit"})
-        answer = self._send(_Request(op, "GET", target, headers={"Accept": "application/x-ndjson"}, slow=True), timeout)
-        lines = [_Answer(answer.status, answer.headers, line).json() for line in answer.body.splitlines()]
-        if not lines or lines.pop() != {"end": True, "count": len(lines)}:
-            raise UnavailableError(f"{op}: the stream was cut")
-        return lines
 
     # Transactions
 

@@ -111,8 +111,8 @@ class TestStalls(CommandTest):
 
     def test_delete_prefix_begins_a_group_with_the_key_of_its_folder(self):
         self.kv.put_many({"at/group/journals": "../j/", "at/live/workers/a": "", "at/{1}": "1.0"})
-        many, folders = self.kv._many, []
-        with mock.patch.object(self.kv, "_many", lambda *args: folders.append(self.values("at/group/")) or many(*args)):
+        many, folders = ringkv._many, []
+        with mock.patch.object(ringkv, "_many", lambda *args: folders.append(self.values("at/group/")) or many(*args)):
             self.assertEqual(self.kv.delete_prefix("at/"), 3)
         self.assertEqual(folders, [{}])
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 import contextlib
 import copy
 import itertools
-import json
-import random
 import re
 import threading
 import time
@@ -14,31 +12,28 @@ import urllib.parse
 from datetime import datetime, timedelta
 from typing import Any, Callable, ContextManager, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Union
 
-from ._call import _Call
+from ._batches import _get_each, _many
 from ._cluster import _Cluster
 from ._credentials import _Credentials
-from ._deadlines import _PARTING, _SILENCE
-from ._encoding import (
-    Data, Document, Seconds, T, _OCTETS, _all, _bytes, _from_json, _full, _go_duration, _integers, _path, _quoted, _seconds, _short, _text,
-)
+from ._deadlines import _PARTING
+from ._encoding import Data, Document, Seconds, T, _OCTETS, _all, _bytes, _full, _integers, _path, _quoted, _seconds, _text
 from ._ephemeral import Ephemeral
-from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError, OutcomeUnknownError, UnavailableError
+from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
 from ._follower import Follower
 from ._group import _FOLDER
 from ._group_queue import _DueJournals
 from ._group_worker import _SPARE, _Worker
 from ._hook import Call, _attempted, _background, _batched, _hooked
 from ._journal import _Journal, _point_in_time
+from ._listing import _Listing
 from ._lock import Lock
-from ._messages import _Answer, _Request, _not_ours
+from ._messages import _Answer, _Request
 from ._retention import _Retention
 from ._sender import _Sender
 from ._tx import Tx, _Commits, _Runs, _Stale
 from ._txn import Txn, _Op
 from ._values import DeleteJournalResult, GroupEntry, Item, JournalProblem, Position, TrimResult, Written
 from ._watch import Watch
-
-_BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
 
 
 class Client:
@@ -152,26 +147,7 @@ class Client:
             raise TypeError("keys is a single key: pass a list")
         names = [_bytes(key, "key") for key in keys]
         _batched("get many", len(names))
-        return _all(self._get_each(names, timeout))
-
-    def _get_each(self, keys: Sequence[Data], timeout: Optional[Seconds], batched: bool = False) -> List[Union[Optional[Item], Error]]:
-        """With batched, a key fails instead of being read alone. So the values take no more memory than one batch may return."""
-        names = [_bytes(key, "key") for key in keys]
-
-        def alone(kv: Client, i: int, left: float) -> Optional[Item]:
-            if batched:
-                raise InvalidRequestError("get_many: the batch has not returned this key")
-            return kv.get(names[i], timeout=left)
-
-        def item(i: int, result: Mapping[str, Any]) -> Optional[Item]:
-            if "code" in result:
-                return None
-            ttl, content_type = result.get("ttl_ms"), _text(_from_json(result, "content_type") or b"")
-            value, coding = _from_json(result, "value") or b"", result.get("content_encoding")
-            return Item(_text(names[i]), value, result["version"], ttl / 1000 if ttl else None, content_type, coding)
-
-        ops = [_Op("get", name, None, {}) for name in names]
-        return self._many("get_many", ops, item, alone, timeout)
+        return _all(_get_each(self, names, timeout))
 
     @_hooked("put many")
     def put_many(
@@ -193,99 +169,12 @@ class Client:
         def put(kv: Client, i: int, left: float) -> Written:
             return kv.put(*pairs[i], ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, timeout=left)
 
-        results = self._many("put_many", txn._then, lambda _, result: Written(result["version"], False), put, timeout)
+        results = _many(self, "put_many", txn._then, lambda _, result: Written(result["version"], False), put, timeout)
         try:
             return _all(results)
         except Error as worst:
             worst.results = results
             raise
-
-    def _many(
-        self, name: str, ops: Sequence[_Op], take: Callable[[int, Mapping[str, Any]], T], alone: Callable[[Client, int, float], T],
-        timeout: Optional[Seconds],
-    ) -> List[Union[T, Error]]:
-        """Runs independent operations of one kind in rounds. Each gets one attempt in a round, so none uses up the time of the others.
-
-        take reads the result of the operation with an index. alone runs it without a batch, in the seconds that are left.
-        """
-        deadline, pause = time.monotonic() + self._limit(timeout), 0.025
-        results: List[Union[T, Error]] = [UnavailableError(f"{name}: the time was over before all keys were sent")] * len(ops)
-        sender, todo = self.with_prefix(""), list(range(len(ops)))
-        refusing: Set[str] = set()
-        sender._refusing = refusing
-        rounds = itertools.count(1)
-        while True:
-            _attempted(next(rounds))
-            began, again = time.monotonic(), []
-            for i, result in list(zip(todo, sender._batches(name, [ops[i] for i in todo], deadline))):
-                try:
-                    if isinstance(result, Error):
-                        results[i] = result
-                    elif result:
-                        results[i] = take(i, result)
-                    elif time.monotonic() < deadline:
-                        results[i] = alone(sender, i, deadline - time.monotonic())
-                except Error as e:
-                    results[i] = e
-                error = results[i]
-                if isinstance(error, Error) and error._refusal:
-                    again.append(i)
-                    refusing.add(error.node)
-            now = time.monotonic()
-            if not again or now + pause + (now - began) >= deadline:  # a round that is cut short would leave its writes in doubt
-                return results
-            if refusing.issuperset(node.address for node in self._cluster.nodes):
-                refusing.clear()
-            time.sleep(random.uniform(0.5, 1) * pause)
-            todo, pause = again, min(2 * pause, 1.0)
-
-    def _batches(self, name: str, ops: Sequence[_Op], deadline: float) -> Iterator[Union[Mapping[str, Any], Error]]:
-        """Sends ops in batches until the deadline, and yields the result of each: {} if it must be sent alone."""
-        texts = [json.dumps(op.json(self._prefix), ensure_ascii=False, separators=(",", ":")).encode() for op in ops]
-        begin = 0
-        while begin < len(texts) and time.monotonic() < deadline:
-            end, size = begin + 1, len(texts[begin])
-            while end < min(len(texts), begin + _BATCH_OPS) and size + len(texts[end]) <= _BATCH_BYTES:
-                end, size = end + 1, size + len(texts[end])
-            yield from self._batch(name, ops[begin:end], b",".join(texts[begin:end]), deadline - time.monotonic())
-            begin = end
-
-    def _batch(self, name: str, ops: Sequence[_Op], text: bytes, left: float) -> Sequence[Union[Mapping[str, Any], Error]]:
-        kind = ops[0].kind
-        write = kind != "get"
-        # The node must answer for the other keys while one is locked or unavailable, before the client gives up the request.
-        limit = min(0.8 * left, 10.0) if write else 0.8 * min(left / 2, _SILENCE)
-        body = b'{"ops":[%s],"timeout":"%s"}' % (text, _go_duration(max(limit, 0.001)).encode())
-        request = _Request(name, "POST", "/v1/batch", body, {"Content-Type": "application/json"}, write, kind != "put", batch=True)
-        unsent: Mapping[str, Any] = {}
-        try:
-            answer = self._send(request, left)
-        except Error as e:  # the 404 of a node without batches, or one bad key, says nothing about the others
-            return [unsent if isinstance(e, InvalidRequestError) or e.code == "forbidden" else e] * len(ops)
-        try:
-            results = json.loads(answer.body)["results"]
-        except (ValueError, KeyError, TypeError):
-            results = []
-        if len(results) != len(ops):
-            return [OutcomeUnknownError(f"{name}: it may have happened. {_not_ours(answer)}") if write else _not_ours(answer)] * len(ops)
-        return [self._result(op, result, answer) for op, result in zip(ops, results)]
-
-    def _result(self, op: _Op, result: Dict[str, Any], batch: _Answer) -> Union[Mapping[str, Any], Error]:
-        """Judges the result of one operation of a batch, as _batches yields it."""
-        if "code" not in result or op.kind == "get" and result["code"] == "not_found":
-            return result
-        if op.kind == "delete" and (result["status"] == 412 or result.get("outcome") != "aborted"):  # delete_prefix finds out
-            return {}
-        if op.kind == "get" and result["status"] == 413:  # beyond the values of one batch
-            return {}
-        what = _quoted(op.kind, op.key or b"")
-        error = _Call(_Request(what, "", ""), self._prefix, 0, None).error(_Answer(result["status"], batch.headers, b""), result)
-        if op.kind == "put" and result.get("outcome") != "aborted":
-            error = OutcomeUnknownError(f"{what}: it may have happened, or may still happen. {error}")
-        else:
-            error._refusal = self._cluster.credentials.replaced(batch.token, result["status"]) or bool(result.get("retryable"))
-        error.code, error.node = result["code"], batch.node
-        return error
 
     def _read(self, op: str, key: Data, stale: bool, headers: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
         target = _path("/v1/kv/", self._prefix, key) + ("?consistency=stale" if stale else "")
@@ -341,7 +230,7 @@ class Client:
                     with contextlib.suppress(ConditionFailedError):
                         self.delete(item.key, if_version=item.version, timeout=timeout)
             ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
-            gone += sum(_all(self._many(_quoted("delete_prefix", prefix), ops, lambda _, result: True, delete, timeout)))
+            gone += sum(_all(_many(self, _quoted("delete_prefix", prefix), ops, lambda _, result: True, delete, timeout)))
         return gone
 
     @_hooked("touch", "key")
@@ -422,53 +311,14 @@ class Client:
         delimiter folds keys, as directories do with "/": all keys that contain it after the prefix, and are equal up to it, become one
         item with folded set. It excludes snapshot.
         """
-        bounds = {"start": _bytes(start, "start"), "end": _bytes(end, "end")}
-        query = {"prefix": self._prefix + _bytes(prefix, "prefix"), **{name: key and self._prefix + key for name, key in bounds.items()}}
-        switches = {"keys_only": b"true" if keys_only else b"", "reverse": b"true" if reverse else b""}
-        params = {name: value for name, value in {**query, **switches, "delimiter": _bytes(delimiter, "delimiter")}.items() if value}
-        size = 500
-        if snapshot:
-            size, params["consistency"] = 1000, b"snapshot"
-        while limit is None or limit > 0:
-            params["limit"] = b"%d" % (size if limit is None else min(limit, size))
-            page = self._page(prefix, params, limit, snapshot, timeout)
-            folded = [{"key" + form: key, "version": 0} for form in ("", "_b64") for key in page.get("prefixes" + form, ())]
-            if folded:
-                page["items"] = sorted(page["items"] + folded, key=lambda fields: _from_json(fields, "key") or b"", reverse=reverse)
-            for fields in page["items"]:
-                if limit == 0:
-                    return
-                key, ttl = _short(self._prefix, fields), fields.get("ttl_ms")
-                if key:
-                    value, version = _from_json(fields, "value") or b"", fields["version"]
-                    yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
-                    limit = None if limit is None else limit - 1
-            if not page.get("next_cursor"):
-                return
-            params = {"cursor": page["next_cursor"].encode()}
+        listing = _Listing(self, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter)
+        while not listing.ended:
+            yield from listing.next_page(timeout)
 
     @_hooked("count", "prefix")
     def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
         """Returns the number of keys with a prefix. It lists them without their values; timeout is for each page."""
         return sum(1 for _ in self.list(prefix, keys_only=True, timeout=timeout))
-
-    @_hooked("list", "prefix")
-    def _page(self, prefix: Data, params: Dict[str, bytes], limit: Optional[int], snapshot: bool, timeout: Optional[Seconds]) -> Any:
-        """Returns a page of a listing that needs limit more items. That of a snapshot has them all."""
-        op = _quoted("list", prefix)
-        page = self._send(_Request(op, "GET", "/v1/kv?" + urllib.parse.urlencode(params), slow=snapshot), timeout).json()
-        if snapshot and page.get("next_cursor") and (limit is None or len(page["items"]) < limit):  # the next page has another moment
-            return {"items": self._stream_items(op, params, timeout)}
-        return page
-
-    def _stream_items(self, op: str, params: Dict[str, bytes], timeout: Optional[Seconds]) -> List[Any]:
-        """Returns all items of a listing, by one request."""
-        target = "/v1/kv?" + urllib.parse.urlencode({name: value for name, value in params.items() if name != "limit"})
-        answer = self._send(_Request(op, "GET", target, headers={"Accept": "application/x-ndjson"}, slow=True), timeout)
-        lines = [_Answer(answer.status, answer.headers, line).json() for line in answer.body.splitlines()]
-        if not lines or lines.pop() != {"end": True, "count": len(lines)}:
-            raise UnavailableError(f"{op}: the stream was cut")
-        return lines
 
     # Transactions
 

@@ -19,7 +19,7 @@ class Error(Exception):
     replayed = False  # this is the stored answer to an earlier request with the same idempotency key
     results: Sequence[Union[Written, Error]] = ()  # of put_many: what became of each put
     _retry_after = 0.0  # the seconds that the last answer has asked to wait
-    _refusal = False  # a node has refused one attempt of a Client._many, and another may succeed
+    _refusal = False  # a node has refused one attempt of _many, and another may succeed
     _reason = ""  # why a follower has stopped, without the advice to its caller
 
 

@@ -13,6 +13,7 @@ import time
 from dataclasses import dataclass
 from typing import Callable, Counter, Deque, Dict, Iterable, List, Literal, Optional, Set, Tuple
 
+from ._batches import _get_each
 from ._encoding import _all, _bytes, _entry_key
 from ._errors import Error
 from ._follower import _ROUND_ENTRIES
@@ -331,7 +332,7 @@ class _SharedRead:
         return self._statuses.pop(name, None), self._entries.pop(name, None)
 
     def _read_statuses(self, group: _Group) -> None:
-        results = group.client._get_each([key for name in self._names for key in group.keys(name)], _SHARED_READ, batched=True)
+        results = _get_each(group.client, [key for name in self._names for key in group.keys(name)], _SHARED_READ, batched=True)
         for i, name in enumerate(self._names):
             with contextlib.suppress(Error):
                 status = _Status(group, name, *_all(results[3 * i : 3 * i + 3]))
@@ -345,7 +346,7 @@ class _SharedRead:
             if not status.problem and status.last and status.last - status.handled <= _SHORT_BACKLOG
         }
         keys = [_entry_key(_bytes(group.journals + name, "key"), number) for name in numbers for number in numbers[name]]
-        results = iter(group.client._get_each([group.positions + _FOLDER, *keys], _SHARED_READ, batched=True))
+        results = iter(_get_each(group.client, [group.positions + _FOLDER, *keys], _SHARED_READ, batched=True))
         folder = next(results)
         for status in self._statuses.values():
             status.folder_stored = isinstance(folder, Item)
