@@ -52,8 +52,8 @@ import uuid
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import (
-    Any, Callable, ClassVar, ContextManager, Counter, Deque, Dict, Iterable, Iterator, List, Literal, Mapping, Optional, Sequence, Set,
-    Tuple, Type, TypeVar, Union, cast
+    Any, Callable, ClassVar, ContextManager, Coroutine, Counter, Deque, Dict, Iterable, Iterator, List, Literal, Mapping, Optional,
+    Sequence, Set, Tuple, Type, TypeVar, Union, cast
 )
 
 __all__ = [
@@ -552,6 +552,39 @@ def _version(item: Optional[Item]) -> int:
     return item.version if item else 0
 
 
+# ---------------------------------------------------------------------------------------------------------------------------- _functions.py
+# Checks the functions that a program passes to the client.
+#
+# Calling an async def function or a generator function does not run its body. A transaction would then commit nothing, and report success.
+
+
+_USE_ASYNC = "pass a plain function, or use AsyncClient"
+
+
+def _is_generator(fn: object) -> bool:
+    return inspect.isgeneratorfunction(fn) or inspect.isasyncgenfunction(fn)
+
+
+def _refuse_generator(fn: object, what: str) -> None:
+    if _is_generator(fn):
+        raise TypeError(f"{what} contains yield, so its body would not run: let it return its result")
+
+
+def _require_plain(fn: object, what: str) -> None:
+    """Raises a TypeError unless a call of fn runs its body."""
+    _refuse_generator(fn, what)
+    if inspect.iscoroutinefunction(fn):
+        raise TypeError(f"{what} is an async def function, so its body would not run: {_USE_ASYNC}")
+
+
+def _refuse_coroutine(result: T, what: str, remedy: str = _USE_ASYNC) -> T:
+    """Returns the result of a function, unless it is a coroutine. A lambda or a decorator can hide an async def function."""
+    if isinstance(result, Coroutine):
+        result.close()  # Python would otherwise warn about it too
+        raise TypeError(f"{what} has returned a coroutine, whose body has not run: {remedy}")
+    return result
+
+
 # --------------------------------------------------------------------------------------------------------------------------------- _hook.py
 # Reports each call to the hook of its client, for tracing and metrics.
 
@@ -596,7 +629,9 @@ def _outside(argument: Any) -> Any:
     if inspect.isgenerator(argument) or isinstance(argument, (map, filter)):
         end = object()
         return iter(lambda: _within(None, next, argument, end), end)
-    return functools.partial(_within, None, argument) if callable(argument) else argument
+    if not callable(argument) or _is_generator(argument) or inspect.iscoroutinefunction(argument):  # the method must see what to refuse
+        return argument
+    return functools.partial(_within, None, argument)
 
 
 def _attempted(count: int, node: str = "") -> None:
@@ -2004,8 +2039,7 @@ class _Operations:
         prefix. The prefix, or that of the client, must contain a complete {tag}. A transaction may have 16 ranges.
         """
         count = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
-        self._if.append({**_bounds(self._client._prefix, prefix, start, end), "count": count})
-        return self
+        return self._add_condition({**_bounds(self._client._prefix, prefix, start, end), "count": count})
 
     def if_lock(self: Ops, lock: Lock) -> Ops:
         """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
@@ -2112,7 +2146,10 @@ class _Operations:
 
     def _require(self: Ops, name: str, key: Data, **test: Any) -> Ops:
         raw = _bytes(key, name)  # an empty one stays so, and is refused
-        self._if.append({**_json_field(name, raw and self._client._prefix + raw, name), **test})
+        return self._add_condition({**_json_field(name, raw and self._client._prefix + raw, name), **test})
+
+    def _add_condition(self: Ops, condition: Dict[str, Any]) -> Ops:
+        self._if.append(condition)
         return self
 
     def _do(self: Ops, kind: str, key: Data, value: Optional[bytes], fields: Dict[str, Any]) -> Ops:
@@ -2193,7 +2230,10 @@ class Txn(_Operations):
 
 
 class Tx(_Operations):
-    """One run of a function that Client.run_transaction calls. Its writes happen when the function has returned."""
+    """One run of a function that Client.run_transaction calls. Its writes happen when the function has returned.
+
+    From then on it refuses writes and conditions with a RuntimeError, because nothing would commit them.
+    """
 
     def __init__(self, client: Client, deadline: float, runs: Optional[_Runs] = None) -> None:
         super().__init__(client)
@@ -2204,6 +2244,7 @@ class Tx(_Operations):
         self._read: Dict[bytes, Optional[Item]] = {}
         self._listed = Txn(client)  # has the conditions that list adds
         self._refused_read = False  # a read has come too late, even if the function has caught that error
+        self._finished = False  # the function has returned or raised
 
     @_hooked("txn get", "key")
     def get(self, key: Data) -> Optional[Item]:
@@ -2281,6 +2322,18 @@ class Tx(_Operations):
         self._listed.if_count(head, start=low, end=high, min=len(stored), max=len(stored))
         return [item for item in items if item]
 
+    def _add_condition(self, condition: Dict[str, Any]) -> Tx:
+        self._check_running()
+        return super()._add_condition(condition)
+
+    def _append(self, op: _Op) -> Tx:
+        self._check_running()
+        return super()._append(op)
+
+    def _check_running(self) -> None:
+        if self._finished:
+            raise RuntimeError("the function of this transaction has ended, so nothing would commit this: use tx only inside that function")
+
     def _read_too_late(self, key: bytes, kind: str) -> ValueError:
         self._refused_read = True
         article = "an" if kind in ("add", "append") else "a"
@@ -2298,14 +2351,24 @@ class Tx(_Operations):
         try:
             result = fn(self)
         except Exception as raised:  # perhaps only because it has read keys at different points in time
-            try:
-                self._send([], [])
-            except Error as failed:
-                failed.args = (f"the reads that led to {raised!r} could not be checked: {failed}",)
-                raise failed from raised
+            self._check_reads(raised)
             raise
-        self._result = self._send(self._if, self._then)
+        finally:
+            self._finished = True
+        _refuse_coroutine(result, "the function of a transaction")
+        self._commit()
         return result
+
+    def _check_reads(self, raised: Exception) -> None:
+        """Returns if the function has raised its exception after consistent reads."""
+        try:
+            self._send([], [])
+        except Error as failed:
+            failed.args = (f"the reads that led to {raised!r} could not be checked: {failed}",)
+            raise failed from raised
+
+    def _commit(self) -> None:
+        self._result = self._send(self._if, self._then)
 
     def _send(self, conditions: Sequence[Dict[str, Any]], writes: Sequence[_Op]) -> Optional[TxnResult]:
         """Commits writes if nothing has changed that was read; otherwise it raises _Stale. Returns None if that needs no request."""
@@ -3792,7 +3855,7 @@ class _JournalTurn:
         """Calls handle for as many of the first entries as one transaction takes."""
         until = time.monotonic() + _SHARED_TIME
         for self._tried, entry in enumerate(entries, 1):
-            result = self._call_handle(tx, entry)
+            result = _refuse_coroutine(self._call_handle(tx, entry), "handle")
             if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):  # its body has not run
                 raise TypeError("handle is asynchronous or a generator: pass a plain function")
             # Nodes evaluate conditions before all writes, so those of this entry would not see the writes of the earlier ones.
@@ -3977,6 +4040,8 @@ class _Worker:
         self._on_problem = on_problem or self._log
         if not callable(handle) or not callable(self._on_problem):
             raise TypeError(f"{self.op}: handle and on_problem must be functions")
+        _require_plain(handle, f"{self.op}: handle")
+        _require_plain(on_problem, f"{self.op}: on_problem")
         self.client, self.handle, self.from_first_left = client, handle, from_first_left
         self.timeout = None if timeout is None else _seconds(timeout)
         self.group = _Group(client, self.journals, self.positions)
@@ -4405,7 +4470,7 @@ class _Worker:
         with self._reporting:
             if not self.ended.is_set() and not (once and (problem.name, problem.kind) in self._reported):
                 self._reported.add((problem.name, problem.kind))
-                _within(None, self._on_problem, problem)
+                _refuse_coroutine(_within(None, self._on_problem, problem), f"{self.op}: on_problem")
 
     def _log(self, problem: JournalProblem) -> None:
         logging.getLogger("ringkv").warning(
@@ -4892,6 +4957,8 @@ class Client:
             raise ValueError(f"name {name!r:.80}: use up to 64 visible ASCII characters, without spaces")
         if hook is not None and not callable(hook):
             raise TypeError(f"hook is of type {type(hook).__name__}: pass a function that takes a Call and returns a context manager")
+        if _is_generator(hook) or inspect.iscoroutinefunction(hook):
+            raise TypeError("hook returns no context manager: write it with def, not async def, and with @contextlib.contextmanager")
         self._name, self._hook = name, hook
         self._timeout, self._exactly_once = _seconds(timeout), exactly_once
         self._cluster = _Cluster(nodes, _Credentials(ca, token, token_file), direct, name)
@@ -5158,7 +5225,10 @@ class Client:
 
         If it raises, nothing is written. Its exception is passed on only if its reads were consistent; otherwise it runs again.
         If they cannot be checked, the Error of the check is raised, with the function's exception as its __cause__.
+
+        An async def function, or one with yield, is refused with a TypeError. AsyncClient takes the former.
         """
+        _require_plain(fn, "the function of a transaction")
         runs = _Runs(self._limit(timeout), self._commits)
         count = itertools.count(1)
         while True:
@@ -5181,10 +5251,11 @@ class Client:
 
         fn runs again if somebody else has changed the key meanwhile. The key keeps its TTL, content type and content encoding.
         """
+        _require_plain(fn, "the function of update")
 
         def change(tx: Tx) -> None:
             old = tx.get(key)
-            new = fn(old)
+            new = _refuse_coroutine(fn(old), "the function of update")
             if new is not None:
                 kind = old.content_type if old else None
                 if old and old.content_encoding:  # nodes store it as the last parameter of the media type

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import inspect
 import itertools
 import re
 import threading
@@ -20,6 +21,7 @@ from ._encoding import Data, Document, Seconds, T, _OCTETS, _all, _bytes, _full,
 from ._ephemeral import Ephemeral
 from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
 from ._follower import Follower
+from ._functions import _is_generator, _refuse_coroutine, _require_plain
 from ._group import _FOLDER
 from ._group_queue import _DueJournals
 from ._group_worker import _SPARE, _Worker
@@ -78,6 +80,8 @@ class Client:
             raise ValueError(f"name {name!r:.80}: use up to 64 visible ASCII characters, without spaces")
         if hook is not None and not callable(hook):
             raise TypeError(f"hook is of type {type(hook).__name__}: pass a function that takes a Call and returns a context manager")
+        if _is_generator(hook) or inspect.iscoroutinefunction(hook):
+            raise TypeError("hook returns no context manager: write it with def, not async def, and with @contextlib.contextmanager")
         self._name, self._hook = name, hook
         self._timeout, self._exactly_once = _seconds(timeout), exactly_once
         self._cluster = _Cluster(nodes, _Credentials(ca, token, token_file), direct, name)
@@ -344,7 +348,10 @@ class Client:
 
         If it raises, nothing is written. Its exception is passed on only if its reads were consistent; otherwise it runs again.
         If they cannot be checked, the Error of the check is raised, with the function's exception as its __cause__.
+
+        An async def function, or one with yield, is refused with a TypeError. AsyncClient takes the former.
         """
+        _require_plain(fn, "the function of a transaction")
         runs = _Runs(self._limit(timeout), self._commits)
         count = itertools.count(1)
         while True:
@@ -367,10 +374,11 @@ class Client:
 
         fn runs again if somebody else has changed the key meanwhile. The key keeps its TTL, content type and content encoding.
         """
+        _require_plain(fn, "the function of update")
 
         def change(tx: Tx) -> None:
             old = tx.get(key)
-            new = fn(old)
+            new = _refuse_coroutine(fn(old), "the function of update")
             if new is not None:
                 kind = old.content_type if old else None
                 if old and old.content_encoding:  # nodes store it as the last parameter of the media type

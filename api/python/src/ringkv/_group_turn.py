@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, List, Mapping, Optional, Tuple, Union
 from ._encoding import _bytes, _entry_key, _text
 from ._errors import ConditionFailedError, Error, InvalidRequestError, JournalChangedError, TrimmedError
 from ._follower import Follower, _ROUND_ENTRIES
+from ._functions import _refuse_coroutine
 from ._group import _PASSING, _Status
 from ._group_queue import _Due, _SHARED, _SHARED_TIME, _SharedRead, _TurnResult
 from ._hook import _within
@@ -163,7 +164,7 @@ class _JournalTurn:
         """Calls handle for as many of the first entries as one transaction takes."""
         until = time.monotonic() + _SHARED_TIME
         for self._tried, entry in enumerate(entries, 1):
-            result = self._call_handle(tx, entry)
+            result = _refuse_coroutine(self._call_handle(tx, entry), "handle")
             if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):  # its body has not run
                 raise TypeError("handle is asynchronous or a generator: pass a plain function")
             # Nodes evaluate conditions before all writes, so those of this entry would not see the writes of the earlier ones.

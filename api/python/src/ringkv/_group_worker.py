@@ -21,6 +21,7 @@ from ._deadlines import _GLANCE, _PARTING, _SILENCE
 from ._encoding import Seconds, _HOLDER, _bytes, _entry_number, _full, _has_tag, _path, _quoted, _seconds, _text, _ttl
 from ._errors import Error, InvalidRequestError, UnavailableError
 from ._follower import _POLL
+from ._functions import _refuse_coroutine, _require_plain
 from ._group import _FOLDER, _Group, _LIVE, _PASSING, _RESUMED, _WORKERS, _folder
 from ._group_queue import _CURRENT, _DueJournals, _MOST_SHARING, _PHASES, _SCANNING, _ScanRequest, _TurnResult
 from ._group_turn import _JournalTurn, _STALL
@@ -78,6 +79,8 @@ class _Worker:
         self._on_problem = on_problem or self._log
         if not callable(handle) or not callable(self._on_problem):
             raise TypeError(f"{self.op}: handle and on_problem must be functions")
+        _require_plain(handle, f"{self.op}: handle")
+        _require_plain(on_problem, f"{self.op}: on_problem")
         self.client, self.handle, self.from_first_left = client, handle, from_first_left
         self.timeout = None if timeout is None else _seconds(timeout)
         self.group = _Group(client, self.journals, self.positions)
@@ -506,7 +509,7 @@ class _Worker:
         with self._reporting:
             if not self.ended.is_set() and not (once and (problem.name, problem.kind) in self._reported):
                 self._reported.add((problem.name, problem.kind))
-                _within(None, self._on_problem, problem)
+                _refuse_coroutine(_within(None, self._on_problem, problem), f"{self.op}: on_problem")
 
     def _log(self, problem: JournalProblem) -> None:
         logging.getLogger("ringkv").warning(

@@ -11,6 +11,7 @@ from typing import Any, Callable, ContextManager, Iterator, Optional, TypeVar, c
 
 from ._encoding import T, _text
 from ._errors import Error, OutcomeUnknownError
+from ._functions import _is_generator
 
 Method = TypeVar("Method", bound=Callable[..., Any])
 
@@ -52,7 +53,9 @@ def _outside(argument: Any) -> Any:
     if inspect.isgenerator(argument) or isinstance(argument, (map, filter)):
         end = object()
         return iter(lambda: _within(None, next, argument, end), end)
-    return functools.partial(_within, None, argument) if callable(argument) else argument
+    if not callable(argument) or _is_generator(argument) or inspect.iscoroutinefunction(argument):  # the method must see what to refuse
+        return argument
+    return functools.partial(_within, None, argument)
 
 
 def _attempted(count: int, node: str = "") -> None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Callable, Dict, Iterable, List, Optional,
 from ._deadlines import _reserve
 from ._encoding import Data, T, _bytes, _entry_key, _entry_number, _has_tag, _quoted, _text
 from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
+from ._functions import _refuse_coroutine
 from ._hook import _batched, _hooked
 from ._txn import Txn, _Op, _Operations, _Range
 from ._values import Item, TxnResult
@@ -19,7 +20,10 @@ if TYPE_CHECKING:
 
 
 class Tx(_Operations):
-    """One run of a function that Client.run_transaction calls. Its writes happen when the function has returned."""
+    """One run of a function that Client.run_transaction calls. Its writes happen when the function has returned.
+
+    From then on it refuses writes and conditions with a RuntimeError, because nothing would commit them.
+    """
 
     def __init__(self, client: Client, deadline: float, runs: Optional[_Runs] = None) -> None:
         super().__init__(client)
@@ -30,6 +34,7 @@ class Tx(_Operations):
         self._read: Dict[bytes, Optional[Item]] = {}
         self._listed = Txn(client)  # has the conditions that list adds
         self._refused_read = False  # a read has come too late, even if the function has caught that error
+        self._finished = False  # the function has returned or raised
 
     @_hooked("txn get", "key")
     def get(self, key: Data) -> Optional[Item]:
@@ -107,6 +112,18 @@ class Tx(_Operations):
         self._listed.if_count(head, start=low, end=high, min=len(stored), max=len(stored))
         return [item for item in items if item]
 
+    def _add_condition(self, condition: Dict[str, Any]) -> Tx:
+        self._check_running()
+        return super()._add_condition(condition)
+
+    def _append(self, op: _Op) -> Tx:
+        self._check_running()
+        return super()._append(op)
+
+    def _check_running(self) -> None:
+        if self._finished:
+            raise RuntimeError("the function of this transaction has ended, so nothing would commit this: use tx only inside that function")
+
     def _read_too_late(self, key: bytes, kind: str) -> ValueError:
         self._refused_read = True
         article = "an" if kind in ("add", "append") else "a"
@@ -124,14 +141,24 @@ class Tx(_Operations):
         try:
             result = fn(self)
         except Exception as raised:  # perhaps only because it has read keys at different points in time
-            try:
-                self._send([], [])
-            except Error as failed:
-                failed.args = (f"the reads that led to {raised!r} could not be checked: {failed}",)
-                raise failed from raised
+            self._check_reads(raised)
             raise
-        self._result = self._send(self._if, self._then)
+        finally:
+            self._finished = True
+        _refuse_coroutine(result, "the function of a transaction")
+        self._commit()
         return result
+
+    def _check_reads(self, raised: Exception) -> None:
+        """Returns if the function has raised its exception after consistent reads."""
+        try:
+            self._send([], [])
+        except Error as failed:
+            failed.args = (f"the reads that led to {raised!r} could not be checked: {failed}",)
+            raise failed from raised
+
+    def _commit(self) -> None:
+        self._result = self._send(self._if, self._then)
 
     def _send(self, conditions: Sequence[Dict[str, Any]], writes: Sequence[_Op]) -> Optional[TxnResult]:
         """Commits writes if nothing has changed that was read; otherwise it raises _Stale. Returns None if that needs no request."""

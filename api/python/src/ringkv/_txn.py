@@ -122,8 +122,7 @@ class _Operations:
         prefix. The prefix, or that of the client, must contain a complete {tag}. A transaction may have 16 ranges.
         """
         count = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
-        self._if.append({**_bounds(self._client._prefix, prefix, start, end), "count": count})
-        return self
+        return self._add_condition({**_bounds(self._client._prefix, prefix, start, end), "count": count})
 
     def if_lock(self: Ops, lock: Lock) -> Ops:
         """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
@@ -230,7 +229,10 @@ class _Operations:
 
     def _require(self: Ops, name: str, key: Data, **test: Any) -> Ops:
         raw = _bytes(key, name)  # an empty one stays so, and is refused
-        self._if.append({**_json_field(name, raw and self._client._prefix + raw, name), **test})
+        return self._add_condition({**_json_field(name, raw and self._client._prefix + raw, name), **test})
+
+    def _add_condition(self: Ops, condition: Dict[str, Any]) -> Ops:
+        self._if.append(condition)
         return self
 
     def _do(self: Ops, kind: str, key: Data, value: Optional[bytes], fields: Dict[str, Any]) -> Ops:
