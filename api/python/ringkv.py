@@ -56,6 +56,8 @@ from typing import (
     Sequence, Set, Tuple, Type, TypeVar, Union, cast
 )
 
+__version__ = "0.9.0"
+
 __all__ = [
     "AccessDeniedError", "Call", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry",
     "Ephemeral", "Error", "Event", "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem",
@@ -2562,8 +2564,10 @@ class Follower:
 
     position: Optional[Position]  # of the last entry that was returned; before the first, the one that was given
 
-    def __init__(self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0) -> None:
-        self._journal = _Journal(client, "follow", key, None)
+    def __init__(
+        self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0, op: str = "follow",
+    ) -> None:
+        self._journal = _Journal(client, op, key, None)
         self._page_size = page or _ROUND_ENTRIES  # at least 2, because a listing begins with the entry at position
         self._client, self._key, self._op = client, self._journal.key, self._journal.op
         start = None if after is None else Position.parse(str(after) if isinstance(after, Position) else after)
@@ -2573,6 +2577,7 @@ class Follower:
         self._error: Optional[Error] = None  # is raised after them
         self._behind = True  # the journal has more, so the next read need not wait
         self._gap = (0, 0)  # if the last read had one: the number that it lacked, and the highest one that it saw
+        self._count = 0  # The counter had this number at the last read.
         self._counter_version = 0  # changes up to this version need not wake it
         self._read_at = self._watch_at = 0.0  # when the next read, and the next attempt to watch, are due
         self._watch: Optional[Watch] = None
@@ -2605,8 +2610,8 @@ class Follower:
     def poll(self, timeout: Optional[Seconds] = None) -> Optional[Entry]:
         """Waits for the next entry, at most for timeout. Returns None if there is none, or if the follower is closed.
 
-        It reads the journal before it returns None, so iter(lambda: follower.poll(0), None) yields all entries up to the end. That
-        read has the client's time limit. After its UnavailableError, poll may be called again. Without a timeout it waits through outages.
+        It reads the journal before it returns None, so poll(0) returns None only at the end. That read has the client's time limit.
+        After its UnavailableError, poll may be called again. Without a timeout it waits through outages.
         """
         until = float("inf") if timeout is None else time.monotonic() + _seconds(timeout)
         self._behind = self._behind or timeout is not None
@@ -2628,13 +2633,17 @@ class Follower:
                 self._closed.wait(1.0)
         return None
 
-    def _page(self) -> List[Entry]:
-        """Returns the first entries of a new follower; none at the journal's end. _behind then says whether more may follow."""
+    def _page(self, timeout: Optional[Seconds] = None) -> List[Entry]:
+        """Returns the next entries; none at the journal's end. _behind then says whether more may follow."""
         while not self._entries and self._behind:
             if self._error:
                 raise self._error
-            self._read(None)
-        return self._entries[::-1]
+            self._read(timeout)
+        page = self._entries[::-1]
+        self._entries = []
+        if page:
+            self.position = page[-1].position
+        return page
 
     def _at(self) -> Optional[Position]:
         """The position that the next entry must follow; None only until the first entry that is left is known."""
@@ -2649,6 +2658,7 @@ class Follower:
         count = self._journal.count(counter)
         found, more = self._list(timeout)
         self._counter_version, self._read_at = counter.version if counter else 0, time.monotonic() + _POLL
+        self._count = count
         if more:
             self._unwatch()  # its events would only pile up
         at = self._at()
@@ -2736,6 +2746,27 @@ class Follower:
         watch, self._watch = self._watch, None
         if watch:
             watch.close()
+
+
+class _EntryPages:
+    """One call of Client.entries. It sends requests only for next_page."""
+
+    def __init__(self, client: Client, key: Data, after: Union[Position, Data, None]) -> None:
+        self._open = functools.partial(Follower, client, key, after, op="entries")
+        self._follower: Optional[Follower] = None
+        self._last = 0  # The counter had this number at the first read.
+        self.ended = False
+
+    def next_page(self, timeout: Optional[Seconds]) -> List[Entry]:
+        if not self._follower:
+            self._follower = self._open(timeout)
+            self._last = self._follower._count
+        page = self._follower._page(timeout)
+        # If the counter has grown, the entries after _last are new. If it has not, they show that the counter is behind its journal, and
+        # a further read reports that.
+        rest_is_new = bool(page) and page[-1].number >= self._last and self._follower._count > self._last
+        self.ended = rest_is_new or not self._follower._behind
+        return page
 
 
 # --------------------------------------------------------------------------------------------------------------------------------- _call.py
@@ -5115,10 +5146,12 @@ class Client:
         return gone
 
     @_hooked("touch", "key")
-    def touch(self, key: Data, ttl: Optional[Seconds] = None, *, timeout: Optional[Seconds] = None) -> bool:
+    def touch(
+        self, key: Data, ttl: Optional[Seconds] = None, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> bool:
         """Gives a key a new ttl, or none, and leaves its value alone. Returns False if the key is absent."""
         try:
-            self.txn().touch(key, ttl)._run(_quoted("touch", key), None, timeout)
+            self.txn().touch(key, ttl)._run(_quoted("touch", key), idempotency_key, timeout)
             return True
         except ConditionFailedError:
             return False
@@ -5126,10 +5159,12 @@ class Client:
     @_hooked("add", "key")
     def add(
         self, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
-        ttl: Optional[Seconds] = None, field: Optional[str] = None, timeout: Optional[Seconds] = None,
+        ttl: Optional[Seconds] = None, field: Optional[str] = None, idempotency_key: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
     ) -> int:
         """Adds to the number in a key, or in a field of its JSON value, and returns the sum. Arguments as for Txn.add."""
-        return self.txn().add(key, by, min=min, max=max, ttl=ttl, field=field)._run(_quoted("add", key), None, timeout)[0].number
+        txn = self.txn().add(key, by, min=min, max=max, ttl=ttl, field=field)
+        return txn._run(_quoted("add", key), idempotency_key, timeout)[0].number
 
     @_hooked("patch", "key")
     def patch(
@@ -5318,6 +5353,16 @@ class Client:
         begins at the first entry that is left now, or else at the next one that is appended.
         """
         return Follower(self, key, after, timeout)
+
+    def entries(self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None) -> Iterator[Entry]:
+        """Is follow without waiting: it yields the entries that the journal has when the loop begins, and perhaps some later ones.
+
+        It ends however fast others append. It raises the errors of a Follower, and fails as other reads do if nodes are unavailable.
+        timeout is for each request.
+        """
+        pages = _EntryPages(self, key, after)
+        while not pages.ended:
+            yield from pages.next_page(timeout)
 
     @_hooked("seek", "key")
     def seek(self, key: Data, stamp: str, since: Union[datetime, timedelta], *, timeout: Optional[Seconds] = None) -> Position:

@@ -46,6 +46,7 @@ CALLS = {
     "Client.patch": lambda kv: kv.patch("doc", {}),
     "Client.append": lambda kv: kv.append("{j}", "x"),
     "Client.follow": lambda kv: kv.follow("{j}").close(),
+    "Client.entries": lambda kv: list(kv.entries("{j}")),
     "Client.seek": lambda kv: kv.seek("{j}", "at", timedelta(days=1)),
     "Client.delete_journal": lambda kv: kv.delete_journal("{none}", no_consumers=True),
     "Client.trim": lambda kv: kv.trim("{j}", keep=1, no_consumers=True),

@@ -33,6 +33,8 @@ from ._tx import Tx
 from ._follower import Follower
 from ._client import Client
 
+__version__ = "0.9.0"
+
 __all__ = [
     "AccessDeniedError", "Call", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry",
     "Ephemeral", "Error", "Event", "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem",

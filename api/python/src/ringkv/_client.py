@@ -20,7 +20,7 @@ from ._deadlines import _PARTING
 from ._encoding import Data, Document, Seconds, T, _OCTETS, _all, _bytes, _full, _integers, _path, _quoted, _seconds, _text
 from ._ephemeral import Ephemeral
 from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
-from ._follower import Follower
+from ._follower import Follower, _EntryPages
 from ._functions import _is_generator, _refuse_coroutine, _require_plain
 from ._group import _FOLDER
 from ._group_queue import _DueJournals
@@ -34,7 +34,7 @@ from ._retention import _Retention
 from ._sender import _Sender
 from ._tx import Tx, _Commits, _Runs, _Stale
 from ._txn import Txn, _Op
-from ._values import DeleteJournalResult, GroupEntry, Item, JournalProblem, Position, TrimResult, Written
+from ._values import DeleteJournalResult, Entry, GroupEntry, Item, JournalProblem, Position, TrimResult, Written
 from ._watch import Watch
 
 
@@ -238,10 +238,12 @@ class Client:
         return gone
 
     @_hooked("touch", "key")
-    def touch(self, key: Data, ttl: Optional[Seconds] = None, *, timeout: Optional[Seconds] = None) -> bool:
+    def touch(
+        self, key: Data, ttl: Optional[Seconds] = None, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> bool:
         """Gives a key a new ttl, or none, and leaves its value alone. Returns False if the key is absent."""
         try:
-            self.txn().touch(key, ttl)._run(_quoted("touch", key), None, timeout)
+            self.txn().touch(key, ttl)._run(_quoted("touch", key), idempotency_key, timeout)
             return True
         except ConditionFailedError:
             return False
@@ -249,10 +251,12 @@ class Client:
     @_hooked("add", "key")
     def add(
         self, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
-        ttl: Optional[Seconds] = None, field: Optional[str] = None, timeout: Optional[Seconds] = None,
+        ttl: Optional[Seconds] = None, field: Optional[str] = None, idempotency_key: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
     ) -> int:
         """Adds to the number in a key, or in a field of its JSON value, and returns the sum. Arguments as for Txn.add."""
-        return self.txn().add(key, by, min=min, max=max, ttl=ttl, field=field)._run(_quoted("add", key), None, timeout)[0].number
+        txn = self.txn().add(key, by, min=min, max=max, ttl=ttl, field=field)
+        return txn._run(_quoted("add", key), idempotency_key, timeout)[0].number
 
     @_hooked("patch", "key")
     def patch(
@@ -441,6 +445,16 @@ class Client:
         begins at the first entry that is left now, or else at the next one that is appended.
         """
         return Follower(self, key, after, timeout)
+
+    def entries(self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None) -> Iterator[Entry]:
+        """Is follow without waiting: it yields the entries that the journal has when the loop begins, and perhaps some later ones.
+
+        It ends however fast others append. It raises the errors of a Follower, and fails as other reads do if nodes are unavailable.
+        timeout is for each request.
+        """
+        pages = _EntryPages(self, key, after)
+        while not pages.ended:
+            yield from pages.next_page(timeout)
 
     @_hooked("seek", "key")
     def seek(self, key: Data, stamp: str, since: Union[datetime, timedelta], *, timeout: Optional[Seconds] = None) -> Position:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import threading
 import time
 from typing import TYPE_CHECKING, List, Optional, Tuple, Union
@@ -38,8 +39,10 @@ class Follower:
 
     position: Optional[Position]  # of the last entry that was returned; before the first, the one that was given
 
-    def __init__(self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0) -> None:
-        self._journal = _Journal(client, "follow", key, None)
+    def __init__(
+        self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0, op: str = "follow",
+    ) -> None:
+        self._journal = _Journal(client, op, key, None)
         self._page_size = page or _ROUND_ENTRIES  # at least 2, because a listing begins with the entry at position
         self._client, self._key, self._op = client, self._journal.key, self._journal.op
         start = None if after is None else Position.parse(str(after) if isinstance(after, Position) else after)
@@ -49,6 +52,7 @@ class Follower:
         self._error: Optional[Error] = None  # is raised after them
         self._behind = True  # the journal has more, so the next read need not wait
         self._gap = (0, 0)  # if the last read had one: the number that it lacked, and the highest one that it saw
+        self._count = 0  # The counter had this number at the last read.
         self._counter_version = 0  # changes up to this version need not wake it
         self._read_at = self._watch_at = 0.0  # when the next read, and the next attempt to watch, are due
         self._watch: Optional[Watch] = None
@@ -81,8 +85,8 @@ class Follower:
     def poll(self, timeout: Optional[Seconds] = None) -> Optional[Entry]:
         """Waits for the next entry, at most for timeout. Returns None if there is none, or if the follower is closed.
 
-        It reads the journal before it returns None, so iter(lambda: follower.poll(0), None) yields all entries up to the end. That
-        read has the client's time limit. After its UnavailableError, poll may be called again. Without a timeout it waits through outages.
+        It reads the journal before it returns None, so poll(0) returns None only at the end. That read has the client's time limit.
+        After its UnavailableError, poll may be called again. Without a timeout it waits through outages.
         """
         until = float("inf") if timeout is None else time.monotonic() + _seconds(timeout)
         self._behind = self._behind or timeout is not None
@@ -104,13 +108,17 @@ class Follower:
                 self._closed.wait(1.0)
         return None
 
-    def _page(self) -> List[Entry]:
-        """Returns the first entries of a new follower; none at the journal's end. _behind then says whether more may follow."""
+    def _page(self, timeout: Optional[Seconds] = None) -> List[Entry]:
+        """Returns the next entries; none at the journal's end. _behind then says whether more may follow."""
         while not self._entries and self._behind:
             if self._error:
                 raise self._error
-            self._read(None)
-        return self._entries[::-1]
+            self._read(timeout)
+        page = self._entries[::-1]
+        self._entries = []
+        if page:
+            self.position = page[-1].position
+        return page
 
     def _at(self) -> Optional[Position]:
         """The position that the next entry must follow; None only until the first entry that is left is known."""
@@ -125,6 +133,7 @@ class Follower:
         count = self._journal.count(counter)
         found, more = self._list(timeout)
         self._counter_version, self._read_at = counter.version if counter else 0, time.monotonic() + _POLL
+        self._count = count
         if more:
             self._unwatch()  # its events would only pile up
         at = self._at()
@@ -212,3 +221,24 @@ class Follower:
         watch, self._watch = self._watch, None
         if watch:
             watch.close()
+
+
+class _EntryPages:
+    """One call of Client.entries. It sends requests only for next_page."""
+
+    def __init__(self, client: Client, key: Data, after: Union[Position, Data, None]) -> None:
+        self._open = functools.partial(Follower, client, key, after, op="entries")
+        self._follower: Optional[Follower] = None
+        self._last = 0  # The counter had this number at the first read.
+        self.ended = False
+
+    def next_page(self, timeout: Optional[Seconds]) -> List[Entry]:
+        if not self._follower:
+            self._follower = self._open(timeout)
+            self._last = self._follower._count
+        page = self._follower._page(timeout)
+        # If the counter has grown, the entries after _last are new. If it has not, they show that the counter is behind its journal, and
+        # a further read reports that.
+        rest_is_new = bool(page) and page[-1].number >= self._last and self._follower._count > self._last
+        self.ended = rest_is_new or not self._follower._behind
+        return page

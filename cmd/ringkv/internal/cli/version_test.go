@@ -35,6 +35,7 @@ func TestEveryBuildHasANumber(t *testing.T) {
 func TestNextReleaseHasOneNumber(t *testing.T) {
 	for page, want := range map[string]string{
 		"api/python/pyproject.toml": `version = "` + nextRelease + `"`,
+		"api/python/ringkv.py":      `__version__ = "` + nextRelease + `"`,
 		"CHANGELOG.md":              "## " + nextRelease,
 		"docs/install.md":           "scripts/release.sh " + nextRelease,
 	} {
