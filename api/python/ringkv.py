@@ -53,7 +53,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import (
     Any, Callable, ClassVar, ContextManager, Coroutine, Counter, Deque, Dict, Iterable, Iterator, List, Literal, Mapping, Optional,
-    Sequence, Set, Tuple, Type, TypeVar, Union, cast
+    Protocol, Sequence, Set, Tuple, Type, TypeVar, Union, cast
 )
 
 __version__ = "0.9.0"
@@ -621,6 +621,16 @@ def _within(call: Optional[Call], fn: Callable[..., T], /, *args: Any, **kwargs:
         _current.reset(token)
 
 
+@contextlib.contextmanager
+def _inside(call: Optional[Call]) -> Iterator[None]:
+    """Is _within for a block, which may await."""
+    token = _current.set(call)
+    try:
+        yield
+    finally:
+        _current.reset(token)
+
+
 def _background(target: Callable[..., None]) -> Callable[..., None]:
     """The target of a thread whose calls do not reach the hook."""
     return lambda *args: _within(Call("background", ""), target, *args)
@@ -712,6 +722,22 @@ def _share(deadline: float, parts: int, most: float) -> float:
 def _reserve(limit: float) -> float:
     """The end of a call's time that is kept for the answer of a write. An answer after the deadline leaves the outcome unknown."""
     return min(limit / 5, 3.0)
+
+
+class _Interruption:
+    """Ends the time of a call early, from another thread. The call finishes the attempt that is under way, and begins no other."""
+
+    def __init__(self) -> None:
+        self.event = threading.Event()
+        self.reason = ""
+
+    def set(self, reason: str) -> None:
+        self.reason = reason
+        self.event.set()
+
+
+# A thread of an AsyncClient sets this for each call that it runs.
+_interruption: contextvars.ContextVar[Optional[_Interruption]] = contextvars.ContextVar("ringkv interruption", default=None)
 
 
 # ----------------------------------------------------------------------------------------------------------------------------- _messages.py
@@ -1527,6 +1553,10 @@ class _Stream:
         fields = (line.partition(":") for line in raw.decode().split("\n"))
         return {name: value[1:] if value.startswith(" ") else value for name, _, value in fields}
 
+    def buffered_block(self) -> Optional[Dict[str, str]]:
+        """Is block, but does not read the socket."""
+        return self.block(0.0) if self._buffer.find(b"\n\n", self._seen) >= 0 else None
+
     def until(self, separator: bytes, until: float) -> Optional[bytes]:
         """What comes before the next separator; None if the time is over and it has not arrived. Nothing is lost then."""
         while True:
@@ -1687,11 +1717,22 @@ class Watch:
                 continue
             if block is None:
                 return None
-            event = self._event(block)
-            if event:
-                self._failures = 0 if self._position() else self._failures  # a part of the state is no progress
+            if event := self._take(block):
                 return event
         return None
+
+    def _buffered(self) -> Optional[Event]:
+        """Returns the next event if an earlier poll has received it already. It never blocks."""
+        while self._stream and not self._stream.inherited() and (block := self._stream.buffered_block()) is not None:
+            if event := self._take(block):
+                return event
+        return None
+
+    def _take(self, block: Dict[str, str]) -> Optional[Event]:
+        event = self._event(block)
+        if event and self._position():  # a part of the state is no progress
+            self._failures = 0
+        return event
 
     def _position(self) -> str:
         """The cursor as nodes know it; "" if there is none yet."""
@@ -2262,7 +2303,8 @@ class Tx(_Operations):
             if op.key == raw and op.kind != "touch":
                 return None if op.value is None else Item(_text(raw), op.value, 0)
         if raw not in self._read:
-            self._read[raw] = self._client.get(raw, timeout=self._left())
+            # The tasks of an AsyncTx may read a key at the same time. All get the first result, which is the one that the commit checks.
+            self._read.setdefault(raw, self._client.get(raw, timeout=self._left()))
         return self._read[raw]
 
     @_hooked("txn get many")
@@ -2275,7 +2317,8 @@ class Tx(_Operations):
         known = {*self._read, *(op.key for op in self._then if op.kind != "touch")}
         unknown = [name for name in dict.fromkeys(names) if name not in known]
         if unknown:
-            self._read.update(zip(unknown, self._client._snapshot(unknown, self._left())))
+            for name, item in zip(unknown, self._client._snapshot(unknown, self._left())):
+                self._read.setdefault(name, item)
         return [self.get(name) for name in names]
 
     @_hooked("txn check")
@@ -2323,6 +2366,16 @@ class Tx(_Operations):
         # Versions are never reused, so they show that each key is unchanged, and the count then shows that there is no other.
         self._listed.if_count(head, start=low, end=high, min=len(stored), max=len(stored))
         return [item for item in items if item]
+
+    def _replace(self, key: Data, old: Optional[Item], new: Optional[Data]) -> None:
+        """Writes the result of the function of Client.update."""
+        if new is not None:
+            kind = old.content_type if old else None
+            if old and old.content_encoding:  # nodes store it as the last parameter of the media type
+                kind = f'{kind or _OCTETS}; ringkv-content-encoding="{old.content_encoding}"'
+            self.put(key, new, keep_ttl=True, content_type=None if kind == _OCTETS else kind)
+        elif old is not None:
+            self.delete(key)
 
     def _add_condition(self, condition: Dict[str, Any]) -> Tx:
         self._check_running()
@@ -2380,7 +2433,7 @@ class Tx(_Operations):
             return None
         txn = Tx(self._client, self._deadline, self._runs)
         txn._if += self._listed._if
-        for key, item in self._read.items():
+        for key, item in self._read.copy().items():  # the read of a canceled task may still add one
             txn.if_version(key, item.version if item else 0)
         reads = len(txn._if)
         txn._if += conditions
@@ -2421,6 +2474,13 @@ class _Runs:
         self._late = self.deadline - self.reserve  # a later commit may be cut short, which leaves its outcome unknown
         self._commits = commits or _Commits()
         self._window = 0.0  # 0 until a run has lost
+        self._count = 0
+
+    def begin(self, client: Client) -> Tx:
+        """Returns the transaction for the next run."""
+        self._count += 1
+        _attempted(self._count)
+        return Tx(client, self.deadline, self)
 
     def before_commit(self) -> bool:
         """Notes that a run sends its commit or check. Returns False if other writers have made the call too late for writes."""
@@ -2430,6 +2490,13 @@ class _Runs:
     def committed(self) -> None:
         took = time.monotonic() - self._committing
         self._commits.fastest = min(self._commits.fastest or took, took)
+
+    def pause_after(self, stale: str) -> float:
+        """Returns the pause after a run that has lost for this reason. Raises a ConflictError if there is no time for another run."""
+        pause = self.next_pause()
+        if pause is None:
+            raise ConflictError(f"transaction: {stale}, again and again until the time was over") from None
+        return pause
 
     def next_pause(self) -> Optional[float]:
         """Draws the pause before the next run; None if there is no time for one."""
@@ -2616,9 +2683,8 @@ class Follower:
         until = float("inf") if timeout is None else time.monotonic() + _seconds(timeout)
         self._behind = self._behind or timeout is not None
         while not self._closed.is_set():
-            if self._entries:
-                self.position = self._entries[-1].position
-                return self._entries.pop()
+            if entry := self._buffered():
+                return entry
             if self._error:
                 self._unwatch()
                 raise self._error
@@ -2632,6 +2698,13 @@ class Follower:
                     raise
                 self._closed.wait(1.0)
         return None
+
+    def _buffered(self) -> Optional[Entry]:
+        """Returns the next entry if it has been read already. It never blocks."""
+        if not self._entries:
+            return None
+        self.position = self._entries[-1].position
+        return self._entries.pop()
 
     def _page(self, timeout: Optional[Seconds] = None) -> List[Entry]:
         """Returns the next entries; none at the journal's end. _behind then says whether more may follow."""
@@ -2809,6 +2882,7 @@ class _Call:
         self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
         self._after = 0.0  # the node's Retry-After
         self._backoff = 0.025
+        self._interruption = _interruption.get()
         self._reserve = _reserve(deadline - self.started) if request.timed else 0.0
 
     def spare_time(self) -> Optional[float]:
@@ -2817,6 +2891,12 @@ class _Call:
             return None
         needed = 1.5 * (max(self._reserve, self.request.reserve) if self.failure.node else self._reserve)
         return self.deadline - time.monotonic() - needed
+
+    def check_interruption(self) -> None:
+        """Raises the error of the call if it must begin no further attempt."""
+        if self._interruption and self._interruption.event.is_set():
+            self.failure = UnavailableError(f"{self.request.op}: {self._interruption.reason}")
+            raise self._given_up([]) if self._doubt else self.failure
 
     def too_late(self, pause: float = 0.0) -> bool:
         spare = self.spare_time()
@@ -2890,10 +2970,13 @@ class _Call:
         nobody = not met and (len(self._foreign) >= len(nodes) or silent)
         if now + pause >= self.deadline or nobody or self.failure.node and self.too_late(pause):
             raise self._given_up(nodes, met)
-        if not self.request.stop:
+        if self.request.stop:
+            if self.request.stop.wait(pause):
+                raise _GivenUp()
+        elif self._interruption:
+            self._interruption.event.wait(pause)
+        else:
             time.sleep(pause)
-        elif self.request.stop.wait(pause):
-            raise _GivenUp()
         self._after, self._backoff = 0.0, min(2 * self._backoff, 1.0)
 
     def _given_up(self, nodes: List[str], met: bool = True) -> Error:
@@ -4056,11 +4139,10 @@ class _Worker:
     expired: two workers at one journal cost only time.
     """
 
-    due: _DueJournals  # set by run
-
     def __init__(
         self, client: Client, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
-        on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, timeout: Optional[Seconds],
+        on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, concurrency: Optional[int], takeover: Seconds,
+        timeout: Optional[Seconds], max_lag: Optional[Seconds],
     ) -> None:
         self.journals, self.positions = _folder("journals", journals), _folder("positions", positions)
         self.op = _quoted("consume", journals)
@@ -4073,12 +4155,18 @@ class _Worker:
             raise TypeError(f"{self.op}: handle and on_problem must be functions")
         _require_plain(handle, f"{self.op}: handle")
         _require_plain(on_problem, f"{self.op}: on_problem")
+        if _integers(concurrency=concurrency).get("concurrency", 1) < 1 or not 1 <= _seconds(takeover) <= 86400:
+            raise InvalidRequestError(f"{self.op}: concurrency must be at least 1, and takeover from 1 s to a day")
+        if max_lag is not None and not _seconds(takeover) <= _seconds(max_lag) <= 87600 * 3600:
+            raise InvalidRequestError(f"{self.op}: max_lag must be from takeover, which is {_seconds(takeover):g} s, to ten years")
+        self.due = _DueJournals(8, _SPARE) if concurrency is None else _DueJournals(concurrency, 0)
+        self._ttl = _seconds(takeover) * 2 / 3  # a third is left for the expiry and the scans
         self.client, self.handle, self.from_first_left = client, handle, from_first_left
         self.timeout = None if timeout is None else _seconds(timeout)
         self.group = _Group(client, self.journals, self.positions)
         self.ended = threading.Event()
         self._id = uuid.uuid4().hex
-        self._max_lag = 0.0
+        self._max_lag = _seconds(max_lag or 0)
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
         self._folder_gone = threading.Event()
@@ -4096,10 +4184,10 @@ class _Worker:
         self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
         self._without_folder = math.inf  # since when a journal waits for _FOLDER
 
-    def run(self, due: _DueJournals, ttl: float, max_lag: float, stop: threading.Event) -> None:
+    def run(self, stop: threading.Event) -> None:
         """Joins the group, starts the threads, and stays a member until it must stop."""
-        self.due, self._max_lag = due, max_lag
-        interval = min(ttl / 3, _REPORT) if max_lag else ttl / 3
+        ttl = self._ttl
+        interval = min(ttl / 3, _REPORT) if self._max_lag else ttl / 3
         key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
 
         def announce(timeout: Optional[float] = None) -> None:
@@ -4752,6 +4840,13 @@ _TURN = 0.5  # after this a write does not count among those: it waits for its n
 _TURN_CHECK = 0.05  # how often to look for such writes while others are queued
 
 
+class _Waiter(Protocol):
+    """Waits for a turn. A threading.Event is one."""
+
+    def set(self) -> None:
+        """Says that the turn begins. It must not block, because the mutex of the turns is held."""
+
+
 class _Turns:
     """Lets _WRITERS attempts of writes run at a time. A turn expires after _TURN, so that writes which hang do not stop the others.
 
@@ -4760,8 +4855,8 @@ class _Turns:
 
     def __init__(self) -> None:
         self._mutex = threading.Lock()  # guards all attributes
-        self._running: Dict[threading.Event, float] = {}  # when each turn expires
-        self._queue: List[Tuple[float, int, threading.Event]] = []  # a heap, by the time at which each gives up
+        self._running: Dict[_Waiter, float] = {}  # when each turn expires
+        self._queue: List[Tuple[float, int, _Waiter]] = []  # a heap, by the time at which each gives up
         self._expiring = False  # a thread runs _expire
 
     @contextlib.contextmanager
@@ -4769,17 +4864,25 @@ class _Turns:
         """Waits at most so long, and yields whether the block has a turn."""
         granted = threading.Event()
         try:
-            with self._mutex:
-                heapq.heappush(self._queue, (time.monotonic() + seconds, id(granted), granted))
-                self._grant()
-                if self._queue and not self._expiring:
-                    threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
-                    self._expiring = True
+            self.enter(granted, seconds)
             yield granted.wait(min(seconds, threading.TIMEOUT_MAX))
         finally:
-            with self._mutex:
-                self._running.pop(granted, None)
-                self._grant()
+            self.leave(granted)
+
+    def enter(self, waiter: _Waiter, seconds: float) -> None:
+        """Queues a waiter. It gets its turn within so many seconds, or never."""
+        with self._mutex:
+            heapq.heappush(self._queue, (time.monotonic() + seconds, id(waiter), waiter))
+            self._grant()
+            if self._queue and not self._expiring:
+                threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
+                self._expiring = True
+
+    def leave(self, waiter: _Waiter) -> None:
+        """Ends the turn of a waiter, if it has one."""
+        with self._mutex:
+            self._running.pop(waiter, None)
+            self._grant()
 
     def _grant(self) -> None:
         """Hands out the turns that are free. The caller holds the mutex."""
@@ -4864,6 +4967,7 @@ class _Sender:
 
     def _ask_in_turn(self, call: _Call) -> Optional[_Answer]:
         """Is _ask, but a write first waits for its turn. Other requests do not wait."""
+        call.check_interruption()
         spare = call.spare_time()
         if spare is None:
             return self._ask(call)
@@ -4880,6 +4984,7 @@ class _Sender:
         """Makes attempts until one has the result, or returns None if the next one needs a pause."""
         request = call.request
         while True:
+            call.check_interruption()
             node = self._cluster.choose(call.tried)
             call.tried.add(node)
             call.attempts += 1
@@ -5265,18 +5370,12 @@ class Client:
         """
         _require_plain(fn, "the function of a transaction")
         runs = _Runs(self._limit(timeout), self._commits)
-        count = itertools.count(1)
         while True:
-            _attempted(next(count))
-            tx = Tx(self, runs.deadline, runs)
             try:
-                return tx._attempt(fn)
+                return runs.begin(self)._attempt(fn)
             except _Stale as e:
                 stale = str(e)
-            pause = runs.next_pause()
-            if pause is None:
-                raise ConflictError(f"transaction: {stale}, again and again until the time was over") from None
-            time.sleep(pause)
+            time.sleep(runs.pause_after(stale))
 
     @_hooked("update", "key")
     def update(
@@ -5290,14 +5389,7 @@ class Client:
 
         def change(tx: Tx) -> None:
             old = tx.get(key)
-            new = _refuse_coroutine(fn(old), "the function of update")
-            if new is not None:
-                kind = old.content_type if old else None
-                if old and old.content_encoding:  # nodes store it as the last parameter of the media type
-                    kind = f'{kind or _OCTETS}; ringkv-content-encoding="{old.content_encoding}"'
-                tx.put(key, new, keep_ttl=True, content_type=None if kind == _OCTETS else kind)
-            elif old is not None:
-                tx.delete(key)
+            tx._replace(key, old, _refuse_coroutine(fn(old), "the function of update"))
 
         self.run_transaction(change, timeout=timeout)
 
@@ -5450,14 +5542,8 @@ class Client:
         KeyboardInterrupt, on an exception of on_problem, and on an Error that no retry can fix. In all cases it first waits for its
         running transactions, and leaves the group. It gives up a call of handle that has run for 30 s, or for a longer timeout.
         """
-        worker = _Worker(self, journals, positions, handle, on_problem, from_first_left, timeout)
-        if _integers(concurrency=concurrency).get("concurrency", 1) < 1 or not 1 <= _seconds(takeover) <= 86400:
-            raise InvalidRequestError(f"{worker.op}: concurrency must be at least 1, and takeover from 1 s to a day")
-        if max_lag is not None and not _seconds(takeover) <= _seconds(max_lag) <= 87600 * 3600:
-            raise InvalidRequestError(f"{worker.op}: max_lag must be from takeover, which is {_seconds(takeover):g} s, to ten years")
-        due = _DueJournals(8, _SPARE) if concurrency is None else _DueJournals(concurrency, 0)
-        ttl = _seconds(takeover) * 2 / 3  # a third is left for the expiry and the scans
-        _background(worker.run)(due, ttl, _seconds(max_lag or 0), stop or worker.ended)
+        worker = _Worker(self, journals, positions, handle, on_problem, from_first_left, concurrency, takeover, timeout, max_lag)
+        _background(worker.run)(stop or worker.ended)
 
     def _group_target(self, positions: str) -> str:
         return "/v1/consumer-groups?" + urllib.parse.urlencode({"positions": _full(self._prefix, positions)})

@@ -9,7 +9,7 @@ import time
 from typing import Any, Dict, List, Optional, Set, Type
 
 from ._connection import _Node
-from ._deadlines import _WRITE, _reserve
+from ._deadlines import _WRITE, _interruption, _reserve
 from ._encoding import _from_json, _quoted, _short, _text
 from ._errors import (
     AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, InvalidRequestError, KeyReusedError, LockHeldError,
@@ -54,6 +54,7 @@ class _Call:
         self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
         self._after = 0.0  # the node's Retry-After
         self._backoff = 0.025
+        self._interruption = _interruption.get()
         self._reserve = _reserve(deadline - self.started) if request.timed else 0.0
 
     def spare_time(self) -> Optional[float]:
@@ -62,6 +63,12 @@ class _Call:
             return None
         needed = 1.5 * (max(self._reserve, self.request.reserve) if self.failure.node else self._reserve)
         return self.deadline - time.monotonic() - needed
+
+    def check_interruption(self) -> None:
+        """Raises the error of the call if it must begin no further attempt."""
+        if self._interruption and self._interruption.event.is_set():
+            self.failure = UnavailableError(f"{self.request.op}: {self._interruption.reason}")
+            raise self._given_up([]) if self._doubt else self.failure
 
     def too_late(self, pause: float = 0.0) -> bool:
         spare = self.spare_time()
@@ -135,10 +142,13 @@ class _Call:
         nobody = not met and (len(self._foreign) >= len(nodes) or silent)
         if now + pause >= self.deadline or nobody or self.failure.node and self.too_late(pause):
             raise self._given_up(nodes, met)
-        if not self.request.stop:
+        if self.request.stop:
+            if self.request.stop.wait(pause):
+                raise _GivenUp()
+        elif self._interruption:
+            self._interruption.event.wait(pause)
+        else:
             time.sleep(pause)
-        elif self.request.stop.wait(pause):
-            raise _GivenUp()
         self._after, self._backoff = 0.0, min(2 * self._backoff, 1.0)
 
     def _given_up(self, nodes: List[str], met: bool = True) -> Error:

@@ -17,15 +17,14 @@ from ._batches import _get_each, _many
 from ._cluster import _Cluster
 from ._credentials import _Credentials
 from ._deadlines import _PARTING
-from ._encoding import Data, Document, Seconds, T, _OCTETS, _all, _bytes, _full, _integers, _path, _quoted, _seconds, _text
+from ._encoding import Data, Document, Seconds, T, _all, _bytes, _full, _integers, _path, _quoted, _seconds, _text
 from ._ephemeral import Ephemeral
-from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
+from ._errors import ConditionFailedError, Error, InvalidRequestError
 from ._follower import Follower, _EntryPages
 from ._functions import _is_generator, _refuse_coroutine, _require_plain
 from ._group import _FOLDER
-from ._group_queue import _DueJournals
-from ._group_worker import _SPARE, _Worker
-from ._hook import Call, _attempted, _background, _batched, _hooked
+from ._group_worker import _Worker
+from ._hook import Call, _background, _batched, _hooked
 from ._journal import _Journal, _point_in_time
 from ._listing import _Listing
 from ._lock import Lock
@@ -357,18 +356,12 @@ class Client:
         """
         _require_plain(fn, "the function of a transaction")
         runs = _Runs(self._limit(timeout), self._commits)
-        count = itertools.count(1)
         while True:
-            _attempted(next(count))
-            tx = Tx(self, runs.deadline, runs)
             try:
-                return tx._attempt(fn)
+                return runs.begin(self)._attempt(fn)
             except _Stale as e:
                 stale = str(e)
-            pause = runs.next_pause()
-            if pause is None:
-                raise ConflictError(f"transaction: {stale}, again and again until the time was over") from None
-            time.sleep(pause)
+            time.sleep(runs.pause_after(stale))
 
     @_hooked("update", "key")
     def update(
@@ -382,14 +375,7 @@ class Client:
 
         def change(tx: Tx) -> None:
             old = tx.get(key)
-            new = _refuse_coroutine(fn(old), "the function of update")
-            if new is not None:
-                kind = old.content_type if old else None
-                if old and old.content_encoding:  # nodes store it as the last parameter of the media type
-                    kind = f'{kind or _OCTETS}; ringkv-content-encoding="{old.content_encoding}"'
-                tx.put(key, new, keep_ttl=True, content_type=None if kind == _OCTETS else kind)
-            elif old is not None:
-                tx.delete(key)
+            tx._replace(key, old, _refuse_coroutine(fn(old), "the function of update"))
 
         self.run_transaction(change, timeout=timeout)
 
@@ -542,14 +528,8 @@ class Client:
         KeyboardInterrupt, on an exception of on_problem, and on an Error that no retry can fix. In all cases it first waits for its
         running transactions, and leaves the group. It gives up a call of handle that has run for 30 s, or for a longer timeout.
         """
-        worker = _Worker(self, journals, positions, handle, on_problem, from_first_left, timeout)
-        if _integers(concurrency=concurrency).get("concurrency", 1) < 1 or not 1 <= _seconds(takeover) <= 86400:
-            raise InvalidRequestError(f"{worker.op}: concurrency must be at least 1, and takeover from 1 s to a day")
-        if max_lag is not None and not _seconds(takeover) <= _seconds(max_lag) <= 87600 * 3600:
-            raise InvalidRequestError(f"{worker.op}: max_lag must be from takeover, which is {_seconds(takeover):g} s, to ten years")
-        due = _DueJournals(8, _SPARE) if concurrency is None else _DueJournals(concurrency, 0)
-        ttl = _seconds(takeover) * 2 / 3  # a third is left for the expiry and the scans
-        _background(worker.run)(due, ttl, _seconds(max_lag or 0), stop or worker.ended)
+        worker = _Worker(self, journals, positions, handle, on_problem, from_first_left, concurrency, takeover, timeout, max_lag)
+        _background(worker.run)(stop or worker.ended)
 
     def _group_target(self, positions: str) -> str:
         return "/v1/consumer-groups?" + urllib.parse.urlencode({"positions": _full(self._prefix, positions)})

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import contextvars
+import threading
 import time
+from typing import Optional
 
 _CONNECT = 2.0  # seconds for a connection, and for an answer to a health check
 _SILENCE = 3.0  # after this, a read asks the next node, and a write checks that its node is alive
@@ -20,3 +23,19 @@ def _share(deadline: float, parts: int, most: float) -> float:
 def _reserve(limit: float) -> float:
     """The end of a call's time that is kept for the answer of a write. An answer after the deadline leaves the outcome unknown."""
     return min(limit / 5, 3.0)
+
+
+class _Interruption:
+    """Ends the time of a call early, from another thread. The call finishes the attempt that is under way, and begins no other."""
+
+    def __init__(self) -> None:
+        self.event = threading.Event()
+        self.reason = ""
+
+    def set(self, reason: str) -> None:
+        self.reason = reason
+        self.event.set()
+
+
+# A thread of an AsyncClient sets this for each call that it runs.
+_interruption: contextvars.ContextVar[Optional[_Interruption]] = contextvars.ContextVar("ringkv interruption", default=None)

@@ -91,9 +91,8 @@ class Follower:
         until = float("inf") if timeout is None else time.monotonic() + _seconds(timeout)
         self._behind = self._behind or timeout is not None
         while not self._closed.is_set():
-            if self._entries:
-                self.position = self._entries[-1].position
-                return self._entries.pop()
+            if entry := self._buffered():
+                return entry
             if self._error:
                 self._unwatch()
                 raise self._error
@@ -107,6 +106,13 @@ class Follower:
                     raise
                 self._closed.wait(1.0)
         return None
+
+    def _buffered(self) -> Optional[Entry]:
+        """Returns the next entry if it has been read already. It never blocks."""
+        if not self._entries:
+            return None
+        self.position = self._entries[-1].position
+        return self._entries.pop()
 
     def _page(self, timeout: Optional[Seconds] = None) -> List[Entry]:
         """Returns the next entries; none at the journal's end. _behind then says whether more may follow."""

@@ -18,7 +18,7 @@ import uuid
 from typing import TYPE_CHECKING, Any, Callable, Dict, Iterator, List, Optional, Set, Tuple
 
 from ._deadlines import _GLANCE, _PARTING, _SILENCE
-from ._encoding import Seconds, _HOLDER, _bytes, _entry_number, _full, _has_tag, _path, _quoted, _seconds, _text, _ttl
+from ._encoding import Seconds, _HOLDER, _bytes, _entry_number, _full, _has_tag, _integers, _path, _quoted, _seconds, _text, _ttl
 from ._errors import Error, InvalidRequestError, UnavailableError
 from ._follower import _POLL
 from ._functions import _refuse_coroutine, _require_plain
@@ -64,11 +64,10 @@ class _Worker:
     expired: two workers at one journal cost only time.
     """
 
-    due: _DueJournals  # set by run
-
     def __init__(
         self, client: Client, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
-        on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, timeout: Optional[Seconds],
+        on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, concurrency: Optional[int], takeover: Seconds,
+        timeout: Optional[Seconds], max_lag: Optional[Seconds],
     ) -> None:
         self.journals, self.positions = _folder("journals", journals), _folder("positions", positions)
         self.op = _quoted("consume", journals)
@@ -81,12 +80,18 @@ class _Worker:
             raise TypeError(f"{self.op}: handle and on_problem must be functions")
         _require_plain(handle, f"{self.op}: handle")
         _require_plain(on_problem, f"{self.op}: on_problem")
+        if _integers(concurrency=concurrency).get("concurrency", 1) < 1 or not 1 <= _seconds(takeover) <= 86400:
+            raise InvalidRequestError(f"{self.op}: concurrency must be at least 1, and takeover from 1 s to a day")
+        if max_lag is not None and not _seconds(takeover) <= _seconds(max_lag) <= 87600 * 3600:
+            raise InvalidRequestError(f"{self.op}: max_lag must be from takeover, which is {_seconds(takeover):g} s, to ten years")
+        self.due = _DueJournals(8, _SPARE) if concurrency is None else _DueJournals(concurrency, 0)
+        self._ttl = _seconds(takeover) * 2 / 3  # a third is left for the expiry and the scans
         self.client, self.handle, self.from_first_left = client, handle, from_first_left
         self.timeout = None if timeout is None else _seconds(timeout)
         self.group = _Group(client, self.journals, self.positions)
         self.ended = threading.Event()
         self._id = uuid.uuid4().hex
-        self._max_lag = 0.0
+        self._max_lag = _seconds(max_lag or 0)
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
         self._folder_gone = threading.Event()
@@ -104,10 +109,10 @@ class _Worker:
         self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
         self._without_folder = math.inf  # since when a journal waits for _FOLDER
 
-    def run(self, due: _DueJournals, ttl: float, max_lag: float, stop: threading.Event) -> None:
+    def run(self, stop: threading.Event) -> None:
         """Joins the group, starts the threads, and stays a member until it must stop."""
-        self.due, self._max_lag = due, max_lag
-        interval = min(ttl / 3, _REPORT) if max_lag else ttl / 3
+        ttl = self._ttl
+        interval = min(ttl / 3, _REPORT) if self._max_lag else ttl / 3
         key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
 
         def announce(timeout: Optional[float] = None) -> None:

@@ -43,6 +43,16 @@ def _within(call: Optional[Call], fn: Callable[..., T], /, *args: Any, **kwargs:
         _current.reset(token)
 
 
+@contextlib.contextmanager
+def _inside(call: Optional[Call]) -> Iterator[None]:
+    """Is _within for a block, which may await."""
+    token = _current.set(call)
+    try:
+        yield
+    finally:
+        _current.reset(token)
+
+
 def _background(target: Callable[..., None]) -> Callable[..., None]:
     """The target of a thread whose calls do not reach the hook."""
     return lambda *args: _within(Call("background", ""), target, *args)

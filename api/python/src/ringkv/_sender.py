@@ -73,6 +73,7 @@ class _Sender:
 
     def _ask_in_turn(self, call: _Call) -> Optional[_Answer]:
         """Is _ask, but a write first waits for its turn. Other requests do not wait."""
+        call.check_interruption()
         spare = call.spare_time()
         if spare is None:
             return self._ask(call)
@@ -89,6 +90,7 @@ class _Sender:
         """Makes attempts until one has the result, or returns None if the next one needs a pause."""
         request = call.request
         while True:
+            call.check_interruption()
             node = self._cluster.choose(call.tried)
             call.tried.add(node)
             call.attempts += 1

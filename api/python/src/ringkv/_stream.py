@@ -79,6 +79,10 @@ class _Stream:
         fields = (line.partition(":") for line in raw.decode().split("\n"))
         return {name: value[1:] if value.startswith(" ") else value for name, _, value in fields}
 
+    def buffered_block(self) -> Optional[Dict[str, str]]:
+        """Is block, but does not read the socket."""
+        return self.block(0.0) if self._buffer.find(b"\n\n", self._seen) >= 0 else None
+
     def until(self, separator: bytes, until: float) -> Optional[bytes]:
         """What comes before the next separator; None if the time is over and it has not arrived. Nothing is lost then."""
         while True:

@@ -6,11 +6,18 @@ import contextlib
 import heapq
 import threading
 import time
-from typing import Dict, Iterator, List, Tuple
+from typing import Dict, Iterator, List, Protocol, Tuple
 
 _WRITERS = 128  # writes of one client under way at a time: more threads starve each other of the interpreter, and miss their answers
 _TURN = 0.5  # after this a write does not count among those: it waits for its node, and needs no interpreter
 _TURN_CHECK = 0.05  # how often to look for such writes while others are queued
+
+
+class _Waiter(Protocol):
+    """Waits for a turn. A threading.Event is one."""
+
+    def set(self) -> None:
+        """Says that the turn begins. It must not block, because the mutex of the turns is held."""
 
 
 class _Turns:
@@ -21,8 +28,8 @@ class _Turns:
 
     def __init__(self) -> None:
         self._mutex = threading.Lock()  # guards all attributes
-        self._running: Dict[threading.Event, float] = {}  # when each turn expires
-        self._queue: List[Tuple[float, int, threading.Event]] = []  # a heap, by the time at which each gives up
+        self._running: Dict[_Waiter, float] = {}  # when each turn expires
+        self._queue: List[Tuple[float, int, _Waiter]] = []  # a heap, by the time at which each gives up
         self._expiring = False  # a thread runs _expire
 
     @contextlib.contextmanager
@@ -30,17 +37,25 @@ class _Turns:
         """Waits at most so long, and yields whether the block has a turn."""
         granted = threading.Event()
         try:
-            with self._mutex:
-                heapq.heappush(self._queue, (time.monotonic() + seconds, id(granted), granted))
-                self._grant()
-                if self._queue and not self._expiring:
-                    threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
-                    self._expiring = True
+            self.enter(granted, seconds)
             yield granted.wait(min(seconds, threading.TIMEOUT_MAX))
         finally:
-            with self._mutex:
-                self._running.pop(granted, None)
-                self._grant()
+            self.leave(granted)
+
+    def enter(self, waiter: _Waiter, seconds: float) -> None:
+        """Queues a waiter. It gets its turn within so many seconds, or never."""
+        with self._mutex:
+            heapq.heappush(self._queue, (time.monotonic() + seconds, id(waiter), waiter))
+            self._grant()
+            if self._queue and not self._expiring:
+                threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
+                self._expiring = True
+
+    def leave(self, waiter: _Waiter) -> None:
+        """Ends the turn of a waiter, if it has one."""
+        with self._mutex:
+            self._running.pop(waiter, None)
+            self._grant()
 
     def _grant(self) -> None:
         """Hands out the turns that are free. The caller holds the mutex."""

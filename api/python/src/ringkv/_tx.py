@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Callable, Dict, Iterable, List, Optional, Sequence, Set
 
 from ._deadlines import _reserve
-from ._encoding import Data, T, _bytes, _entry_key, _entry_number, _has_tag, _quoted, _text
+from ._encoding import Data, T, _OCTETS, _bytes, _entry_key, _entry_number, _has_tag, _quoted, _text
 from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
 from ._functions import _refuse_coroutine
-from ._hook import _batched, _hooked
+from ._hook import _attempted, _batched, _hooked
 from ._txn import Txn, _Op, _Operations, _Range
 from ._values import Item, TxnResult
 
@@ -50,7 +50,8 @@ class Tx(_Operations):
             if op.key == raw and op.kind != "touch":
                 return None if op.value is None else Item(_text(raw), op.value, 0)
         if raw not in self._read:
-            self._read[raw] = self._client.get(raw, timeout=self._left())
+            # The tasks of an AsyncTx may read a key at the same time. All get the first result, which is the one that the commit checks.
+            self._read.setdefault(raw, self._client.get(raw, timeout=self._left()))
         return self._read[raw]
 
     @_hooked("txn get many")
@@ -63,7 +64,8 @@ class Tx(_Operations):
         known = {*self._read, *(op.key for op in self._then if op.kind != "touch")}
         unknown = [name for name in dict.fromkeys(names) if name not in known]
         if unknown:
-            self._read.update(zip(unknown, self._client._snapshot(unknown, self._left())))
+            for name, item in zip(unknown, self._client._snapshot(unknown, self._left())):
+                self._read.setdefault(name, item)
         return [self.get(name) for name in names]
 
     @_hooked("txn check")
@@ -111,6 +113,16 @@ class Tx(_Operations):
         # Versions are never reused, so they show that each key is unchanged, and the count then shows that there is no other.
         self._listed.if_count(head, start=low, end=high, min=len(stored), max=len(stored))
         return [item for item in items if item]
+
+    def _replace(self, key: Data, old: Optional[Item], new: Optional[Data]) -> None:
+        """Writes the result of the function of Client.update."""
+        if new is not None:
+            kind = old.content_type if old else None
+            if old and old.content_encoding:  # nodes store it as the last parameter of the media type
+                kind = f'{kind or _OCTETS}; ringkv-content-encoding="{old.content_encoding}"'
+            self.put(key, new, keep_ttl=True, content_type=None if kind == _OCTETS else kind)
+        elif old is not None:
+            self.delete(key)
 
     def _add_condition(self, condition: Dict[str, Any]) -> Tx:
         self._check_running()
@@ -168,7 +180,7 @@ class Tx(_Operations):
             return None
         txn = Tx(self._client, self._deadline, self._runs)
         txn._if += self._listed._if
-        for key, item in self._read.items():
+        for key, item in self._read.copy().items():  # the read of a canceled task may still add one
             txn.if_version(key, item.version if item else 0)
         reads = len(txn._if)
         txn._if += conditions
@@ -209,6 +221,13 @@ class _Runs:
         self._late = self.deadline - self.reserve  # a later commit may be cut short, which leaves its outcome unknown
         self._commits = commits or _Commits()
         self._window = 0.0  # 0 until a run has lost
+        self._count = 0
+
+    def begin(self, client: Client) -> Tx:
+        """Returns the transaction for the next run."""
+        self._count += 1
+        _attempted(self._count)
+        return Tx(client, self.deadline, self)
 
     def before_commit(self) -> bool:
         """Notes that a run sends its commit or check. Returns False if other writers have made the call too late for writes."""
@@ -218,6 +237,13 @@ class _Runs:
     def committed(self) -> None:
         took = time.monotonic() - self._committing
         self._commits.fastest = min(self._commits.fastest or took, took)
+
+    def pause_after(self, stale: str) -> float:
+        """Returns the pause after a run that has lost for this reason. Raises a ConflictError if there is no time for another run."""
+        pause = self.next_pause()
+        if pause is None:
+            raise ConflictError(f"transaction: {stale}, again and again until the time was over") from None
+        return pause
 
     def next_pause(self) -> Optional[float]:
         """Draws the pause before the next run; None if there is no time for one."""

@@ -107,11 +107,22 @@ class Watch:
                 continue
             if block is None:
                 return None
-            event = self._event(block)
-            if event:
-                self._failures = 0 if self._position() else self._failures  # a part of the state is no progress
+            if event := self._take(block):
                 return event
         return None
+
+    def _buffered(self) -> Optional[Event]:
+        """Returns the next event if an earlier poll has received it already. It never blocks."""
+        while self._stream and not self._stream.inherited() and (block := self._stream.buffered_block()) is not None:
+            if event := self._take(block):
+                return event
+        return None
+
+    def _take(self, block: Dict[str, str]) -> Optional[Event]:
+        event = self._event(block)
+        if event and self._position():  # a part of the state is no progress
+            self._failures = 0
+        return event
 
     def _position(self) -> str:
         """The cursor as nodes know it; "" if there is none yet."""
