@@ -18,13 +18,15 @@ Every write takes effect exactly once, even if nodes die meanwhile: the client s
 key, and again to the next node until one answers. Durations are seconds or timedeltas.
 
 A client may be shared by threads, and inherited by a forked process. Locks and ephemeral keys stay with the process that has
-acquired them. An inherited watch connects anew. All calls block: in asyncio, run them with asyncio.to_thread.
+acquired them. An inherited watch connects anew. The calls of a Client block: under asyncio, use AsyncClient.
 """
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import collections
+import concurrent.futures
 import contextlib
 import contextvars
 import copy
@@ -52,17 +54,18 @@ import uuid
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import (
-    Any, Callable, ClassVar, ContextManager, Coroutine, Counter, Deque, Dict, Iterable, Iterator, List, Literal, Mapping, Optional,
-    Protocol, Sequence, Set, Tuple, Type, TypeVar, Union, cast
+    Any, AsyncContextManager, AsyncIterator, Awaitable, Callable, ClassVar, ContextManager, Coroutine, Counter, Deque, Dict, Generator,
+    Generic, Iterable, Iterator, List, Literal, Mapping, Optional, Protocol, Sequence, Set, Tuple, Type, TypeVar, Union, cast, overload
 )
 
 __version__ = "0.9.0"
 
 __all__ = [
-    "AccessDeniedError", "Call", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry",
-    "Ephemeral", "Error", "Event", "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem",
-    "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError", "OutcomeUnknownError", "Position",
-    "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch", "Call",
+    "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral", "Error", "Event",
+    "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem", "KeyLostError",
+    "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError", "OutcomeUnknownError", "Position", "TrimResult",
+    "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]
 
 
@@ -188,6 +191,12 @@ def _bytes(data: Data, what: str) -> bytes:
     if isinstance(data, (bytes, bytearray, memoryview)):
         return bytes(data)
     raise TypeError(f"{what} is of type {type(data).__name__}: pass str or bytes")
+
+
+def _key_list(keys: Iterable[Data]) -> List[bytes]:
+    if isinstance(keys, (str, bytes)):
+        raise TypeError("keys is a single key: pass a list")
+    return [_bytes(key, "key") for key in keys]
 
 
 def _text(key: bytes) -> str:
@@ -554,39 +563,6 @@ def _version(item: Optional[Item]) -> int:
     return item.version if item else 0
 
 
-# ---------------------------------------------------------------------------------------------------------------------------- _functions.py
-# Checks the functions that a program passes to the client.
-#
-# Calling an async def function or a generator function does not run its body. A transaction would then commit nothing, and report success.
-
-
-_USE_ASYNC = "pass a plain function, or use AsyncClient"
-
-
-def _is_generator(fn: object) -> bool:
-    return inspect.isgeneratorfunction(fn) or inspect.isasyncgenfunction(fn)
-
-
-def _refuse_generator(fn: object, what: str) -> None:
-    if _is_generator(fn):
-        raise TypeError(f"{what} contains yield, so its body would not run: let it return its result")
-
-
-def _require_plain(fn: object, what: str) -> None:
-    """Raises a TypeError unless a call of fn runs its body."""
-    _refuse_generator(fn, what)
-    if inspect.iscoroutinefunction(fn):
-        raise TypeError(f"{what} is an async def function, so its body would not run: {_USE_ASYNC}")
-
-
-def _refuse_coroutine(result: T, what: str, remedy: str = _USE_ASYNC) -> T:
-    """Returns the result of a function, unless it is a coroutine. A lambda or a decorator can hide an async def function."""
-    if isinstance(result, Coroutine):
-        result.close()  # Python would otherwise warn about it too
-        raise TypeError(f"{what} has returned a coroutine, whose body has not run: {remedy}")
-    return result
-
-
 # --------------------------------------------------------------------------------------------------------------------------------- _hook.py
 # Reports each call to the hook of its client, for tracing and metrics.
 
@@ -634,6 +610,10 @@ def _inside(call: Optional[Call]) -> Iterator[None]:
 def _background(target: Callable[..., None]) -> Callable[..., None]:
     """The target of a thread whose calls do not reach the hook."""
     return lambda *args: _within(Call("background", ""), target, *args)
+
+
+def _is_generator(fn: object) -> bool:
+    return inspect.isgeneratorfunction(fn) or inspect.isasyncgenfunction(fn)
 
 
 def _outside(argument: Any) -> Any:
@@ -898,6 +878,7 @@ class Lock:
         self._target = _path("/v1/locks/", client._prefix, name)
         self._expiry = 0.0  # when others may have it, on this process's clock
         self._closed = False
+        self._parting = _PARTING  # After a wait has ended, it tries for so many seconds to release a lock that was granted meanwhile.
         self._process, self._inherited = os.getpid(), False  # token is that of a parent
         self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
         self._waiting: Optional[threading.Event] = None  # while a thread is in acquire; set when it shall give up
@@ -1028,7 +1009,7 @@ class Lock:
             except (OutcomeUnknownError, _GivenUp) as e:
                 held, doubt = LockHeldError(str(e)), doubt or 1.0
             if doubt and not token:
-                token, doubt = self._granted(owner, _PARTING if stop.is_set() else None), min(2 * doubt, _MAX_WAIT)
+                token, doubt = self._granted(owner, self._parting if stop.is_set() else None), min(2 * doubt, _MAX_WAIT)
             if token and self._hold(token, sent, stop):
                 return None
             if time.monotonic() >= until and not stop.is_set():
@@ -1076,7 +1057,7 @@ class Lock:
                 threading.Thread(target=_background(self._keep), args=events, name="ringkv lock", daemon=True).start()
                 return True
         try:
-            self._send("unlock", "DELETE", _PARTING)
+            self._send("unlock", "DELETE", self._parting)
         except Error:
             pass  # the ttl ends it
         self.token = 0
@@ -2268,6 +2249,47 @@ class Txn(_Operations):
         return self._run("transaction", idempotency_key, timeout)
 
 
+# ---------------------------------------------------------------------------------------------------------------------------- _functions.py
+# Checks the functions that a program passes to the client.
+#
+# Calling an async def function or a generator function does not run its body. A transaction would then commit nothing, and report success.
+
+
+_USE_ASYNC = "pass a plain function, or use AsyncClient"
+
+
+def _require_function(fn: object, what: str) -> None:
+    """Raises a TypeError unless fn is a plain or an async def function."""
+    if not callable(fn):
+        raise TypeError(f"{what} is of type {type(fn).__name__}: pass a function")
+    if _is_generator(fn):
+        raise TypeError(f"{what} contains yield, so its body would not run: let it return its result")
+
+
+def _require_plain(fn: object, what: str) -> None:
+    """Raises a TypeError unless a call of fn runs its body."""
+    _require_function(fn, what)
+    if inspect.iscoroutinefunction(fn):
+        raise TypeError(f"{what} is an async def function, so its body would not run: {_USE_ASYNC}")
+
+
+async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], *args: object) -> T:
+    """Runs a function of the program for an AsyncClient, be it plain or async def. Its calls reach the hook as calls of their own."""
+    with _inside(None):
+        result = fn(*args)
+        if inspect.isawaitable(result):
+            result = await result
+    return _refuse_coroutine(cast(T, result), what, "await it inside the function")
+
+
+def _refuse_coroutine(result: T, what: str, remedy: str = _USE_ASYNC) -> T:
+    """Returns the result of a function, unless it is a coroutine. A lambda or a decorator can hide an async def function."""
+    if isinstance(result, Coroutine):
+        result.close()  # Python would otherwise warn about it too
+        raise TypeError(f"{what} has returned a coroutine, whose body has not run: {remedy}")
+    return result
+
+
 # ----------------------------------------------------------------------------------------------------------------------------------- _tx.py
 # Transactions that run a function, and run it again after a conflict.
 
@@ -2310,9 +2332,7 @@ class Tx(_Operations):
     @_hooked("txn get many")
     def get_many(self, keys: Iterable[Data]) -> List[Optional[Item]]:
         """Returns the keys as get would, in their order, but without TTLs and content types. One request reads all that are not known yet."""
-        if isinstance(keys, (str, bytes)):
-            raise TypeError("keys is a single key: pass a list")
-        names = [_bytes(key, "key") for key in keys]
+        names = _key_list(keys)
         _batched("txn get many", len(names))
         known = {*self._read, *(op.key for op in self._then if op.kind != "touch")}
         unknown = [name for name in dict.fromkeys(names) if name not in known]
@@ -2672,7 +2692,7 @@ class Follower:
     def close(self) -> None:
         """Stops following. Any thread may call it; an iteration ends then."""
         self._closed.set()
-        self._unwatch()
+        self._disconnect()
 
     def poll(self, timeout: Optional[Seconds] = None) -> Optional[Entry]:
         """Waits for the next entry, at most for timeout. Returns None if there is none, or if the follower is closed.
@@ -2686,7 +2706,7 @@ class Follower:
             if entry := self._buffered():
                 return entry
             if self._error:
-                self._unwatch()
+                self._disconnect()
                 raise self._error
             if not self._behind and not self._wait(until):
                 return None
@@ -2733,7 +2753,7 @@ class Follower:
         self._counter_version, self._read_at = counter.version if counter else 0, time.monotonic() + _POLL
         self._count = count
         if more:
-            self._unwatch()  # its events would only pile up
+            self._disconnect()  # its events would only pile up
         at = self._at()
         if at and count < at.number:
             how = f"the counter is at {count}, below the position {at}: a restore or a writer has reset it"
@@ -2806,16 +2826,16 @@ class Follower:
                 self._watch = Watch(self._client, self._key, None, end - time.monotonic(), exact=True)
                 if not self._closed.is_set():
                     return True  # an append may have preceded the watch
-                self._unwatch()
+                self._disconnect()
             while (watch := self._watch) and time.monotonic() < end and (event := watch.poll(end - time.monotonic())):
                 if event.version > self._counter_version:
                     return True
         except Error:  # polls find every entry too, only later
-            self._unwatch()
+            self._disconnect()
             self._watch_at = time.monotonic() + _POLL
         return not self._closed.wait(max(0.0, end - time.monotonic())) and self._read_at <= until
 
-    def _unwatch(self) -> None:
+    def _disconnect(self) -> None:
         watch, self._watch = self._watch, None
         if watch:
             watch.close()
@@ -4151,10 +4171,8 @@ class _Worker:
                 f'{self.op}: it overlaps the positions {positions!r:.80}: keep them in separate folders, such as "ledger/" and "points/at/"'
             )
         self._on_problem = on_problem or self._log
-        if not callable(handle) or not callable(self._on_problem):
-            raise TypeError(f"{self.op}: handle and on_problem must be functions")
         _require_plain(handle, f"{self.op}: handle")
-        _require_plain(on_problem, f"{self.op}: on_problem")
+        _require_plain(self._on_problem, f"{self.op}: on_problem")
         if _integers(concurrency=concurrency).get("concurrency", 1) < 1 or not 1 <= _seconds(takeover) <= 86400:
             raise InvalidRequestError(f"{self.op}: concurrency must be at least 1, and takeover from 1 s to a day")
         if max_lag is not None and not _seconds(takeover) <= _seconds(max_lag) <= 87600 * 3600:
@@ -4205,6 +4223,7 @@ class _Worker:
                 self._stay_member(lambda: announce(max(ttl, _SILENCE)), _Pacer(interval), stop)
         finally:
             self._end()
+            _interruption.set(None)  # a worker whose task was canceled still leaves its group
             with contextlib.suppress(Error):  # then the key expires
                 if joined:
                     self.client._send(_Request(self.op, "DELETE", key, write=True), _PARTING)
@@ -5160,9 +5179,7 @@ class Client:
     @_hooked("get many")
     def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]:
         """Returns what get would for each key, in their order, with few requests. Each key is read separately, not atomically."""
-        if isinstance(keys, (str, bytes)):
-            raise TypeError("keys is a single key: pass a list")
-        names = [_bytes(key, "key") for key in keys]
+        names = _key_list(keys)
         _batched("get many", len(names))
         return _all(_get_each(self, names, timeout))
 
@@ -5555,3 +5572,1006 @@ class Client:
 
     def _send(self, request: _Request, timeout: Optional[Seconds]) -> _Answer:
         return self._sender.send(request, self._prefix, self._limit(timeout), self._refusing)
+
+
+# ------------------------------------------------------------------------------------------------------------------------ _async_threads.py
+# Runs calls of the blocking client in threads, for tasks that await them.
+#
+# The number of threads has no fixed limit, so no call can starve one that would end its wait. Only ordinary requests first wait for one of
+# the _Turns, without a thread. Turns expire, so requests that hang do not stop the others either.
+
+
+_IDLE_SECONDS = 5.0  # A thread ends when it has had no job for so long.
+_CANCELED = "its task was canceled"
+_QUEUED_TOO_LONG = (
+    "it was not sent, because it has waited behind other calls for half of its timeout. Run fewer tasks at a time, or use get_many and "
+    "put_many"
+)
+
+
+class _Job(Generic[T]):
+    """One call of the blocking client. It sees the context variables of its task, such as the current span."""
+
+    def __init__(self, call: Callable[[], T], *, waits: bool = False, after: Optional[Callable[[], None]] = None) -> None:
+        self.waits = waits  # The call may last until another one ends its wait.
+        self._call = call
+        self._after = after
+        self._context = contextvars.copy_context()
+        self.interruption = _Interruption()
+        self.future: concurrent.futures.Future[T] = concurrent.futures.Future()
+        self.future.set_running_or_notify_cancel()  # so that it runs even if its task is canceled
+
+    def run(self) -> None:
+        try:
+            self._context.run(_interruption.set, self.interruption)
+            self.future.set_result(self._context.run(self._call))
+        except BaseException as e:
+            self.future.set_exception(e)
+        if self._after:
+            self._after()
+        del self._call, self._after  # they refer back to the job, and would keep its values until the garbage collector runs
+
+    def refuse(self) -> None:
+        reason = "the call was not sent, because the process cannot start another thread. Let fewer tasks wait, or raise its limit"
+        self.future.set_exception(UnavailableError(reason))
+
+    def result(self) -> Awaitable[T]:
+        return asyncio.wrap_future(self.future)
+
+    async def wait_briefly(self) -> None:
+        """Gives the cleanup of a canceled task _PARTING seconds, because the program may exit next. It then goes on in the background."""
+        done = asyncio.wrap_future(self.future)
+        try:
+            await asyncio.wait([done], timeout=_PARTING)
+        finally:
+            done.cancel()  # the task raises its CancelledError, not an error of the job
+
+
+class _Pool:
+    """The threads of a client in one process.
+
+    Thread.start blocks until the new thread runs, and the event loop must not wait for that hundreds of times. So the pool keeps a spare
+    thread: when the last spare one takes a job, it first starts its successor.
+    """
+
+    def __init__(self, close_connections: Callable[[], None]) -> None:
+        self.turns = _Turns()
+        self._close_connections = close_connections
+        self._changed = threading.Condition(threading.Lock())  # It guards the attributes below.
+        self._jobs: Deque[_Job[Any]] = collections.deque()
+        self._spare = 0  # This counts the threads that run no job, and those that are starting.
+        self._closed = False
+
+    def submit(self, job: _Job[Any]) -> None:
+        with self._changed:
+            self._jobs.append(job)
+            self._changed.notify()
+            if self._spare:
+                return
+            self._spare = 1
+        if not self._start_thread():
+            with self._changed:
+                self._spare -= 1
+                refused = [] if self._spare else [self._jobs.popleft() for _ in range(len(self._jobs))]
+            for job in refused:
+                job.refuse()
+
+    def set_closed(self, closed: bool) -> None:
+        """A closed pool still runs jobs. But it keeps no spare thread, and no connection that a job has left."""
+        with self._changed:
+            self._closed = closed
+            self._changed.notify_all()
+
+    def _start_thread(self) -> bool:
+        """Returns False if the process may have no further thread."""
+        try:
+            threading.Thread(target=self._serve, name="ringkv asyncio", daemon=True).start()
+            return True
+        except RuntimeError:
+            return False
+
+    def _serve(self) -> None:
+        while self._run_next():
+            pass
+        if self._closed:
+            self._close_connections()
+
+    def _run_next(self) -> bool:
+        """Waits for a job, and runs it. Returns whether this thread is a spare one again; otherwise it ends."""
+        with self._changed:
+            if not self._changed.wait_for(lambda: self._jobs or self._closed, _IDLE_SECONDS) or not self._jobs:
+                self._spare -= 1
+                return False
+            job = self._jobs.popleft()
+            is_last = self._spare == 1
+            if not is_last:  # otherwise its successor takes its place
+                self._spare -= 1
+        if is_last and not self._start_thread():
+            self._run_as_last(job)
+            return True
+        job.run()
+        with self._changed:
+            if self._spare >= _WRITERS:  # they are enough for all turns
+                return False
+            self._spare += 1
+            return True
+
+    @staticmethod
+    def _run_as_last(job: _Job[Any]) -> None:
+        """The last thread that the process may have stays free for the calls that end waits, such as the release of a lock."""
+        if job.waits:
+            job.refuse()
+        else:
+            job.run()
+
+
+class _QueuedRequest(Generic[T]):
+    """A job that first waits for a turn. Its call gets the time that is left of limit.
+
+    If it has no turn after half of that time, it runs interrupted. It then sends nothing, and fails through the hook like any call.
+    """
+
+    def __init__(self, pool: _Pool, call: Callable[[float], T], limit: float) -> None:
+        deadline = time.monotonic() + limit
+        self._job = _Job(lambda: call(deadline - time.monotonic()), after=functools.partial(pool.turns.leave, self))
+        self._pool = pool
+        self._patience = limit / 2
+        self._submitted = threading.Lock()  # Whoever acquires it submits the job: the thread that grants the turn, or the timer.
+
+    def set(self) -> None:
+        if self._submitted.acquire(blocking=False):
+            self._pool.submit(self._job)
+
+    def _expire(self) -> None:
+        if self._submitted.acquire(blocking=False):
+            self._job.interruption.set(_QUEUED_TOO_LONG)
+            self._pool.submit(self._job)
+
+    async def result(self) -> T:
+        timer = None
+        try:
+            self._pool.turns.enter(self, self._patience)
+            if not self._submitted.locked():
+                timer = asyncio.get_running_loop().call_later(self._patience, self._expire)
+            return await self._job.result()
+        except BaseException:
+            self._job.interruption.set(_CANCELED)
+            raise
+        finally:
+            if timer:
+                timer.cancel()
+
+
+class _Threads:
+    """Runs the calls of an AsyncClient, and of those that with_prefix has made of it. Any event loop may use it."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._pools: Dict[int, _Pool] = {}  # The key is the process id, because a child has none of its parent's threads.
+
+    def pool(self) -> _Pool:
+        pid = os.getpid()
+        return self._pools.get(pid) or self._pools.setdefault(pid, _Pool(self._client._cluster.close))
+
+    def request(self, call: Callable[[float], T], timeout: Optional[Seconds]) -> Awaitable[T]:
+        """Runs a call that has a time limit, and passes it the seconds that are left. Canceling the task ends its retries."""
+        return _QueuedRequest(self.pool(), call, self._client._limit(timeout)).result()
+
+    def start(self, call: Callable[[], T], *, waits: bool = False) -> _Job[T]:
+        """Starts a call at once. This is for calls that wait, and for those that end waits."""
+        job = _Job(call, waits=waits)
+        self.pool().submit(job)
+        return job
+
+    async def finish(self, call: Callable[[], T]) -> T:
+        """Runs a call that releases something. It runs to its end even if the task is canceled."""
+        job = self.start(call)
+        try:
+            return await job.result()
+        except asyncio.CancelledError:
+            await job.wait_briefly()
+            raise
+
+    async def wait(self, call: Callable[[], T], undo: Callable[[_Job[T]], object]) -> T:
+        """Runs a call that acquires something. If the task is canceled, undo runs in a thread, to end the call and release its result."""
+        job = self.start(call, waits=True)
+        try:
+            return await job.result()
+        except asyncio.CancelledError:
+            await self.start(lambda: undo(job)).wait_briefly()
+            raise
+
+
+# --------------------------------------------------------------------------------------------------------------------------- _async_lock.py
+# Locks and ephemeral keys for asyncio.
+
+
+class _AsyncEvent:
+    """A threading.Event as tasks use it."""
+
+    def __init__(self, event: threading.Event, threads: _Threads) -> None:
+        self._event = event
+        self._threads = threads
+
+    def is_set(self) -> bool:
+        """Returns whether it has happened."""
+        return self._event.is_set()
+
+    async def wait(self) -> bool:
+        """Waits until it has happened, and returns True."""
+        abandoned = threading.Event()
+
+        def wait() -> None:
+            while not abandoned.is_set() and not self._event.wait(_GLANCE):
+                pass
+
+        try:
+            await self._threads.start(wait, waits=True).result()
+        finally:
+            abandoned.set()
+        return True
+
+
+async def _exit(threads: _Threads, held: ContextManager[object], kind: Optional[Type[BaseException]]) -> None:
+    """Leaves the with statement of a blocking lock or key. A task that was canceled does not wait for a slow cluster."""
+    leave = functools.partial(held.__exit__, kind, None, None)
+    if kind and issubclass(kind, asyncio.CancelledError):
+        await threads.start(leave).wait_briefly()
+    else:
+        await threads.finish(leave)
+
+
+class AsyncLock:
+    """Is Lock for asyncio. AsyncClient.lock makes one. Each task needs its own.
+
+    async with kv.lock("nightly", wait=60) as lock:
+        await kv.txn().if_lock(lock).put("report", "done").commit()
+
+    Canceling the task ends its wait, and async with then releases the lock. A thread renews the lock, even while the event loop is busy.
+    """
+
+    name: Data
+
+    def __init__(self, client: AsyncClient, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]) -> None:
+        self.name = name
+        self._threads = client._threads
+        self._waits = client._waits
+        # Each acquisition has its own Lock. Lock.close ends one in any state, and the cleanup after a canceled wait cannot affect the next.
+        self._new_lock = functools.partial(client._blocking.lock, name, ttl=ttl, wait=wait, owner=owner)
+        self._blocking = self._new_lock()
+        self._closed = False
+
+    @property
+    def token(self) -> int:
+        """The fencing token; 0 before acquire."""
+        return self._blocking.token
+
+    @property
+    def lost(self) -> _AsyncEvent:
+        """Set when the lock is lost: await lost.wait(), or ask lost.is_set()."""
+        return _AsyncEvent(self._blocking.lost, self._threads)
+
+    @property
+    def done(self) -> _AsyncEvent:
+        """Set with lost, and by release."""
+        return _AsyncEvent(self._blocking.done, self._threads)
+
+    async def __aenter__(self) -> AsyncLock:
+        await self._acquire(Lock.__enter__)
+        return self
+
+    async def __aexit__(self, kind: Optional[Type[BaseException]], *exc: object) -> None:
+        await _exit(self._threads, self._give_up(), kind)
+
+    async def acquire(self, wait: Optional[Seconds] = None) -> bool:
+        """Is Lock.acquire. After it has returned True, only release or close releases the lock, so prefer async with."""
+        return await self._acquire(lambda lock: lock.acquire(wait))
+
+    async def release(self) -> None:
+        """Is Lock.release."""
+        waiting = self._blocking in self._waits
+        lock = self._give_up()
+        await self._threads.finish(lock.close if waiting else lock.release)
+
+    async def close(self) -> None:
+        """Is Lock.close."""
+        self._closed = True
+        await self._threads.finish(self._give_up().close)
+
+    def check(self) -> None:
+        """Is Lock.check. It sends no request."""
+        self._blocking.check()
+
+    def _give_up(self) -> Lock:
+        """Returns the current acquisition, for a thread to release. A new one may begin meanwhile."""
+        self._blocking._closed = True
+        return self._blocking
+
+    async def _acquire(self, acquire: Callable[[Lock], T]) -> T:
+        last = self._blocking
+        if last in self._waits and not last._closed:
+            raise RuntimeError(f"{_quoted('lock', self.name)}: another task waits with this object; call AsyncClient.lock in each task")
+        if last.token and not last.done.is_set() and not last._closed:
+            raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
+        self._blocking = lock = self._new_lock()
+        lock._closed = self._closed
+
+        def undo(job: _Job[T]) -> None:
+            lock._parting = max(_PARTING, min(lock._ttl, lock._client._timeout))  # no task waits that long, so it may outlast a failover
+            lock.close()
+            job.future.exception()  # waits until it has released a lock that was granted meanwhile
+
+        self._waits.add(lock)
+        try:
+            return await self._threads.wait(lambda: acquire(lock), undo)
+        except asyncio.CancelledError:
+            lock._closed = True
+            raise
+        finally:
+            self._waits.discard(lock)
+
+
+class AsyncEphemeral:
+    """Is Ephemeral for asyncio. AsyncClient.put_ephemeral makes one.
+
+    async with kv.put_ephemeral("services/shop/10.0.0.7", "10.0.0.7:80", ttl=10) as key:
+        await key.done.wait()  # until it is lost
+    """
+
+    key: str
+
+    def __init__(self, blocking: Ephemeral, threads: _Threads) -> None:
+        self.key = blocking.key
+        self._blocking = blocking
+        self._threads = threads
+
+    @property
+    def done(self) -> _AsyncEvent:
+        """Set when the key is lost or closed: await done.wait(), or ask done.is_set()."""
+        return _AsyncEvent(self._blocking.done, self._threads)
+
+    async def __aenter__(self) -> AsyncEphemeral:
+        return self
+
+    async def __aexit__(self, kind: Optional[Type[BaseException]], *exc: object) -> None:
+        await _exit(self._threads, self._blocking, kind)
+
+    def check(self) -> None:
+        """Is Ephemeral.check. It sends no request."""
+        self._blocking.check()
+
+    async def close(self, *, timeout: Optional[Seconds] = None) -> None:
+        """Is Ephemeral.close."""
+        await self._threads.finish(lambda: self._blocking.close(timeout=timeout))
+
+
+# -------------------------------------------------------------------------------------------------------------------------- _async_watch.py
+# Watches and followers for asyncio.
+
+
+_AnyFeed = TypeVar("_AnyFeed", bound="_AsyncFeed[Any]")
+_Polled = TypeVar("_Polled", covariant=True)
+
+
+class _Feed(Protocol[_Polled]):
+    """A Watch or a Follower."""
+
+    def poll(self, timeout: Optional[Seconds] = None) -> Optional[_Polled]: ...
+
+    def close(self) -> None: ...
+
+    def _buffered(self) -> Optional[_Polled]: ...
+
+    def _disconnect(self) -> None: ...
+
+
+class _AsyncFeed(Generic[T]):
+    """What AsyncWatch and AsyncFollower share. A thread runs only while a task waits, so a slow task queues nothing."""
+
+    def __init__(self, feed: _Feed[T], threads: _Threads, op: str) -> None:
+        self._feed = feed
+        self._threads = threads
+        self._op = op
+        self._polling: Optional[_Job[Optional[T]]] = None
+        self._state: Literal["open", "closed", "canceled"] = "open"
+        self._note_progress()
+
+    async def __aenter__(self: _AnyFeed) -> _AnyFeed:
+        return self
+
+    async def __aexit__(self, *exc: object) -> None:
+        await self.close()
+
+    def __aiter__(self: _AnyFeed) -> _AnyFeed:
+        return self
+
+    async def __anext__(self) -> T:
+        result = await self.poll()
+        if result is None:
+            raise StopAsyncIteration
+        return result
+
+    async def close(self) -> None:
+        """Closes it. Any task may call this; an iteration ends then."""
+        self._close("closed")
+
+    async def poll(self, timeout: Optional[Seconds] = None) -> Optional[T]:
+        """Waits for the next result, at most for timeout. Returns None if there is none, or after close.
+
+        Canceling the wait closes the watch or follower. To wait for a limited time, pass timeout instead of using asyncio.wait_for.
+        """
+        if self._state == "canceled":  # returning None would end a loop as if nothing had happened
+            raise RuntimeError(f"{self._op}: it was closed because a wait for it was canceled. To wait for a limited time, call poll(timeout)")
+        if self._state == "closed":
+            return None
+        if self._polling:
+            raise RuntimeError(f"{self._op}: another task waits for it; give each task its own")
+        result = self._feed._buffered() or await self._poll_in_thread(timeout)
+        if self._state == "open":
+            self._note_progress()
+            return result
+        return None
+
+    async def _poll_in_thread(self, timeout: Optional[Seconds]) -> Optional[T]:
+        self._polling = self._threads.start(lambda: self._feed.poll(timeout), waits=True)
+        try:
+            return await self._polling.result()
+        except asyncio.CancelledError:
+            self._close("canceled")
+            raise
+        except Error:
+            if self._state == "open":
+                raise
+            return None
+        finally:
+            self._polling = None
+
+    def _close(self, state: Literal["closed", "canceled"]) -> None:
+        if self._state != "open":
+            return
+        self._state = state
+        self._feed.close()
+        if self._polling:  # its thread still uses the socket
+            self._polling.interruption.set("it was closed")
+            self._polling.future.add_done_callback(lambda _: self._feed._disconnect())
+        else:
+            self._feed._disconnect()
+
+    def _note_progress(self) -> None:
+        """Copies the cursor or position. That of the feed may be ahead, if its thread has taken a result that no task has received."""
+        raise NotImplementedError
+
+
+class AsyncWatch(_AsyncFeed[Event]):
+    """Is Watch for asyncio: use async for, or await poll. One task at a time may use it.
+
+    Canceling a task that waits for an event closes the watch. A new one can continue from its cursor.
+    """
+
+    cursor: str  # Watch.cursor describes it.
+
+    def __init__(self, blocking: Watch, threads: _Threads) -> None:
+        self._blocking = blocking
+        super().__init__(blocking, threads, blocking._op)
+
+    def _note_progress(self) -> None:
+        self.cursor = self._blocking.cursor
+
+
+class AsyncFollower(_AsyncFeed[Entry]):
+    """Is Follower for asyncio: use async for, or await poll. One task at a time may use it.
+
+    Canceling a task that waits for an entry closes the follower. A new one can continue after its position.
+    """
+
+    position: Optional[Position]  # Follower.position describes it.
+
+    def __init__(self, blocking: Follower, threads: _Threads) -> None:
+        self._blocking = blocking
+        super().__init__(blocking, threads, blocking._op)
+
+    def _note_progress(self) -> None:
+        self.position = self._blocking.position
+
+
+# ---------------------------------------------------------------------------------------------------------------------------- _async_txn.py
+# Transactions for asyncio. They collect their conditions and operations in a blocking transaction.
+
+
+_AsyncOps = TypeVar("_AsyncOps", bound="_AsyncOperations")
+
+
+class _AsyncOperations(_Operations):
+    """Passes conditions and operations on. They send no request, so they are not awaited."""
+
+    def __init__(self, blocking: _Operations, threads: _Threads) -> None:
+        super().__init__(blocking._client)
+        self._target = blocking
+        self._threads = threads
+
+    def if_lock(self: _AsyncOps, lock: Union[AsyncLock, Lock]) -> _AsyncOps:
+        """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
+        return super().if_lock(lock._blocking if isinstance(lock, AsyncLock) else lock)
+
+    def _add_condition(self: _AsyncOps, condition: Dict[str, Any]) -> _AsyncOps:
+        self._target._add_condition(condition)
+        return self
+
+    def _append(self: _AsyncOps, op: _Op) -> _AsyncOps:
+        self._target._append(op)
+        return self
+
+
+class AsyncTxn(_AsyncOperations):
+    """Is Txn for asyncio. Only commit is awaited.
+
+    await kv.txn().add("acct/1", -100, min=0).add("acct/2", 100).commit()
+    """
+
+    def __init__(self, blocking: Txn, threads: _Threads) -> None:
+        super().__init__(blocking, threads)
+        self._blocking = blocking
+
+    def get(self, key: Data) -> AsyncTxn:
+        """Is Txn.get."""
+        self._blocking.get(key)
+        return self
+
+    def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100, keys_only: bool = False) -> AsyncTxn:
+        """Is Txn.list."""
+        self._blocking.list(prefix, start=start, end=end, limit=limit, keys_only=keys_only)
+        return self
+
+    def otherwise(self) -> AsyncTxn:
+        """Is Txn.otherwise."""
+        self._blocking.otherwise()
+        return self
+
+    async def commit(self, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None) -> TxnResult:
+        """Is Txn.commit."""
+        return await self._threads.request(lambda left: self._blocking.commit(idempotency_key=idempotency_key, timeout=left), timeout)
+
+
+class AsyncTx(_AsyncOperations):
+    """Is Tx for asyncio. Reads are awaited, and several may run at a time. Writes and conditions are not awaited.
+
+    async def withdraw(tx):
+        balance = await tx.get("acct/1")
+        tx.put("acct/1", str(balance.number - 30))
+    """
+
+    def __init__(self, blocking: Tx, threads: _Threads) -> None:
+        super().__init__(blocking, threads)
+        self._blocking = blocking
+
+    async def get(self, key: Data) -> Optional[Item]:
+        """Is Tx.get."""
+        return await self._request(lambda: self._blocking.get(key))
+
+    async def get_many(self, keys: Iterable[Data]) -> List[Optional[Item]]:
+        """Is Tx.get_many."""
+        names = _key_list(keys)
+        return await self._request(lambda: self._blocking.get_many(names))
+
+    async def check(self) -> None:
+        """Is Tx.check."""
+        await self._request(self._blocking.check)
+
+    async def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> List[Item]:
+        """Is Tx.list."""
+        return await self._request(lambda: self._blocking.list(prefix, start=start, end=end, limit=limit))
+
+    def _request(self, call: Callable[[], T]) -> Awaitable[T]:
+        return self._threads.request(lambda _: call(), self._blocking._left())  # the call takes its time from the transaction's deadline
+
+    async def _attempt(self, fn: Callable[[AsyncTx], Awaitable[T]]) -> T:
+        """Is Tx._attempt. No thread waits while fn runs."""
+        tx = self._blocking
+        try:
+            try:
+                result = await fn(self)
+            finally:
+                tx._finished = True
+        except Exception as raised:
+            await self._request(functools.partial(tx._check_reads, raised))
+            raise
+        await self._request(tx._commit)
+        return result
+
+
+async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[[AsyncTx], Awaitable[T]], timeout: Optional[Seconds]) -> T:
+    """Is Client.run_transaction. It reports call to the hook, in the task."""
+    runs = _Runs(client._limit(timeout), client._commits)
+    hook = client._hook
+    with _reported(hook, call) if hook else contextlib.nullcontext(), _inside(call if hook else None):
+        while True:
+            try:
+                return await AsyncTx(runs.begin(client), threads)._attempt(fn)
+            except _Stale as e:
+                stale = str(e)
+            await asyncio.sleep(runs.pause_after(stale))
+
+
+# -------------------------------------------------------------------------------------------------------------------------- _async_group.py
+# Runs a worker of a consumer group for asyncio. The worker has its threads, and the program's functions run on the event loop.
+
+
+class _LoopCalls:
+    """Runs the functions of one call of AsyncClient.consume as tasks, while a thread of the worker waits for each."""
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._context = contextvars.copy_context()
+        self._tasks: Set[asyncio.Task[Any]] = set()  # Only the event loop uses this and _canceled.
+        self._canceled = False
+
+    def call(self, what: str, fn: Callable[..., object], *args: object) -> None:
+        """Runs fn on the event loop, and waits for it. A CancelledError arrives as the Exception of concurrent.futures."""
+        asyncio.run_coroutine_threadsafe(self._run(what, fn, *args), self._loop).result()
+
+    async def _run(self, what: str, fn: Callable[..., object], *args: object) -> None:
+        if self._canceled:
+            raise asyncio.CancelledError()
+        for variable, value in self._context.items():  # the task has the variables of the thread, such as the hook's span, and gets these
+            if variable not in contextvars.copy_context():
+                variable.set(value)
+        task = cast("asyncio.Task[Any]", asyncio.current_task())
+        self._tasks.add(task)
+        try:
+            await _call_and_await(what, fn, *args)
+        finally:
+            self._tasks.discard(task)
+
+    def cancel(self) -> None:
+        self._canceled = True
+        for task in self._tasks:
+            task.cancel()
+
+
+async def _work(worker: _Worker, threads: _Threads, calls: _LoopCalls, stop: Union[asyncio.Event, threading.Event, None]) -> None:
+    """Runs a worker until it ends. stop lets its running transactions finish, and canceling the task aborts them."""
+    stopping = asyncio.ensure_future(_end_when(stop, worker)) if stop and not isinstance(stop, threading.Event) else None
+    worker.client._workers.add(worker)  # so that close finds it before its thread runs
+    run = functools.partial(_background(worker.run), stop if isinstance(stop, threading.Event) else worker.ended)
+    job = threads.start(run, waits=True)
+    try:
+        await job.result()
+    except asyncio.CancelledError:
+        worker.ended.set()  # first, so that it does not report the canceled calls as failing
+        calls.cancel()
+        job.interruption.set(_CANCELED)
+        await job.wait_briefly()
+        raise
+    finally:
+        calls.cancel()  # the worker may have given up a call that hangs
+        if stopping:
+            stopping.cancel()
+
+
+async def _end_when(stop: asyncio.Event, worker: _Worker) -> None:
+    await stop.wait()
+    worker.ended.set()
+
+
+# ------------------------------------------------------------------------------------------------------------------------ _async_opening.py
+# Opens watches, followers and ephemeral keys for asyncio, and closes those that a canceled task has not received.
+
+
+_Blocking = TypeVar("_Blocking", Watch, Follower, Ephemeral)
+_Opened = TypeVar("_Opened", bound=AsyncContextManager[Any])
+
+
+async def _open(threads: _Threads, call: Callable[[], _Blocking], wrap: Callable[[_Blocking, _Threads], T], writes: bool = False) -> T:
+    """Opens a blocking object in a thread. A call that writes is not interrupted, because only its result can delete what it wrote."""
+
+    def undo(job: _Job[_Blocking]) -> None:
+        if not writes:
+            job.interruption.set(_CANCELED)
+        job.future.result().close()
+
+    return wrap(await threads.wait(call, undo), threads)
+
+
+class _Opening(Generic[_Opened]):
+    """Opens something: await it, or use it in async with, which also closes that."""
+
+    _opened: _Opened
+
+    def __init__(self, opening: Coroutine[Any, Any, _Opened]) -> None:
+        self._opening = opening  # Python warns if the program never awaits it.
+
+    def __await__(self) -> Generator[Any, None, _Opened]:
+        return self._opening.__await__()
+
+    async def __aenter__(self) -> _Opened:
+        self._opened = await self._opening
+        return self._opened
+
+    async def __aexit__(self, *exc: Any) -> None:
+        await self._opened.__aexit__(*exc)
+
+
+class _OpeningFeed(_Opening[_Opened], Generic[_Opened, T]):
+    """Opens a watch or a follower: await it, or use it in async with or async for, which also close that."""
+
+    async def __aiter__(self) -> AsyncIterator[T]:
+        async with self as feed:
+            async for result in cast(AsyncIterator[T], feed):
+                yield result
+
+
+# ------------------------------------------------------------------------------------------------------------------------- _async_client.py
+# The client for asyncio.
+
+
+class AsyncClient:
+    """Is Client for asyncio, with the same methods and arguments. Client documents them. Make one for the whole program.
+
+    kv = ringkv.AsyncClient()
+    await kv.put("acct/1", "150")
+    async for item in kv.list("acct/"):
+        print(item.key, item.number)
+
+    It runs a Client in threads of its own, and does not use asyncio's default executor. Up to 128 requests run at a time, each in a
+    thread, and further ones wait. A request that has taken 0.5 s no longer counts. The wait is a part of timeout: after half of that, the
+    call raises an UnavailableError. Each task that waits for a lock or for an event of a watch has a thread too.
+
+    Canceling a task ends its wait for a lock, and closes the watch that it waits for. It ends the retries of a write, but the write may
+    still happen. To settle that, pass an idempotency_key, and make the same call again.
+
+    Only the constructor blocks, while it reads the files of ca and token_file. It needs no event loop, and several loops may share the
+    client. hook is an ordinary context manager. It may run in a thread or on the event loop, with the context variables of the task.
+    """
+
+    def __init__(
+        self, *nodes: str, ca: Optional[str] = None, token: Optional[str] = None, token_file: Optional[str] = None,
+        timeout: Seconds = 30.0, exactly_once: bool = True, direct: bool = False, name: str = "",
+        hook: Optional[Callable[[Call], ContextManager[object]]] = None,
+    ) -> None:
+        self._blocking = Client(
+            *nodes, ca=ca, token=token, token_file=token_file, timeout=timeout, exactly_once=exactly_once, direct=direct, name=name,
+            hook=hook,
+        )
+        self._threads = _Threads(self._blocking)
+        self._waits: Set[Lock] = set()  # Tasks wait for these. Their threads may not have begun, so the Client may not know them.
+
+    async def __aenter__(self) -> AsyncClient:
+        self._threads.pool().set_closed(False)
+        return self
+
+    async def __aexit__(self, *exc: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Is Client.close. Its threads end too, as soon as their calls have ended."""
+        for lock in list(self._waits):
+            lock._closed = True
+        self._threads.pool().set_closed(True)
+        await self._threads.finish(self._blocking.close)
+
+    def with_prefix(self, prefix: Data) -> AsyncClient:
+        """Is Client.with_prefix. Both clients share their threads too."""
+        confined = copy.copy(self)
+        confined._blocking = self._blocking.with_prefix(prefix)
+        return confined
+
+    # Keys
+
+    async def get(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> Optional[Item]:
+        """Is Client.get."""
+        return await self._threads.request(lambda left: self._blocking.get(key, stale=stale, timeout=left), timeout)
+
+    async def exists(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> bool:
+        """Is Client.exists."""
+        return await self._threads.request(lambda left: self._blocking.exists(key, stale=stale, timeout=left), timeout)
+
+    async def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]:
+        """Is Client.get_many."""
+        names = _key_list(keys)  # a generator of the program must run on the event loop
+        return await self._threads.request(lambda left: self._blocking.get_many(names, timeout=left), timeout)
+
+    async def put_many(
+        self, values: Mapping[Any, Data], *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
+        content_type: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> List[Written]:
+        """Is Client.put_many."""
+        put = functools.partial(self._blocking.put_many, values, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
+        return await self._threads.request(lambda left: put(timeout=left), timeout)
+
+    async def put(
+        self, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
+        content_type: Optional[str] = None, if_version: Optional[int] = None, if_absent: bool = False,
+        if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> Written:
+        """Is Client.put."""
+        put = functools.partial(
+            self._blocking.put, key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, if_version=if_version,
+            if_absent=if_absent, if_exists=if_exists, idempotency_key=idempotency_key,
+        )
+        return await self._threads.request(lambda left: put(timeout=left), timeout)
+
+    async def delete(
+        self, key: Data, *, if_version: Optional[int] = None, if_exists: bool = False,
+        idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> Written:
+        """Is Client.delete."""
+        delete = functools.partial(self._blocking.delete, key, if_version=if_version, if_exists=if_exists, idempotency_key=idempotency_key)
+        return await self._threads.request(lambda left: delete(timeout=left), timeout)
+
+    async def delete_prefix(self, prefix: Data, *, timeout: Optional[Seconds] = None) -> int:
+        """Is Client.delete_prefix. Canceling the task stops it after the batch that is under way."""
+        return await self._threads.request(lambda left: self._blocking.delete_prefix(prefix, timeout=left), timeout)
+
+    async def touch(
+        self, key: Data, ttl: Optional[Seconds] = None, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> bool:
+        """Is Client.touch."""
+        touch = functools.partial(self._blocking.touch, key, ttl, idempotency_key=idempotency_key)
+        return await self._threads.request(lambda left: touch(timeout=left), timeout)
+
+    async def add(
+        self, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
+        ttl: Optional[Seconds] = None, field: Optional[str] = None, idempotency_key: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> int:
+        """Is Client.add."""
+        add = functools.partial(self._blocking.add, key, by, min=min, max=max, ttl=ttl, field=field, idempotency_key=idempotency_key)
+        return await self._threads.request(lambda left: add(timeout=left), timeout)
+
+    async def patch(
+        self, key: Data, patch: Document, *, if_version: Optional[int] = None, idempotency_key: Optional[str] = None,
+        version_only: bool = False, timeout: Optional[Seconds] = None,
+    ) -> Item:
+        """Is Client.patch."""
+        change = functools.partial(
+            self._blocking.patch, key, patch, if_version=if_version, idempotency_key=idempotency_key, version_only=version_only,
+        )
+        return await self._threads.request(lambda left: change(timeout=left), timeout)
+
+    async def append(
+        self, key: Data, value: Union[Data, Document], *, ttl: Optional[Seconds] = None, content_type: Optional[str] = None,
+        include: Optional[Mapping[str, Data]] = None, stamp: Optional[str] = None, idempotency_key: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Position:
+        """Is Client.append."""
+        append = functools.partial(
+            self._blocking.append, key, value, ttl=ttl, content_type=content_type, include=include, stamp=stamp,
+            idempotency_key=idempotency_key,
+        )
+        return await self._threads.request(lambda left: append(timeout=left), timeout)
+
+    def put_ephemeral(self, key: Data, value: Data, *, ttl: Seconds = 30.0, timeout: Optional[Seconds] = None) -> _Opening[AsyncEphemeral]:
+        """Is Client.put_ephemeral. Use the result in async with, or await it."""
+        create = functools.partial(self._blocking.put_ephemeral, key, value, ttl=ttl, timeout=timeout)
+        return _Opening(_open(self._threads, create, AsyncEphemeral, writes=True))
+
+    async def list(
+        self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
+        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
+    ) -> AsyncIterator[Item]:
+        """Is Client.list, for async for."""
+        listing = _Listing(self._blocking, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter)
+        while not listing.ended:
+            for item in await self._threads.request(listing.next_page, timeout):
+                yield item
+
+    async def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
+        """Is Client.count."""
+        return await self._threads.request(lambda left: self._blocking.count(prefix, timeout=left), timeout)
+
+    # Transactions
+
+    def txn(self) -> AsyncTxn:
+        """Is Client.txn. Await the commit of the result."""
+        return AsyncTxn(self._blocking.txn(), self._threads)
+
+    @overload
+    async def run_transaction(self, fn: Callable[[AsyncTx], Awaitable[T]], *, timeout: Optional[Seconds] = None) -> T: ...
+
+    @overload
+    async def run_transaction(self, fn: Callable[[AsyncTx], T], *, timeout: Optional[Seconds] = None) -> T: ...
+
+    async def run_transaction(self, fn: Callable[[AsyncTx], Any], *, timeout: Optional[Seconds] = None) -> Any:
+        """Is Client.run_transaction. fn is an async def function, or a plain one that does not read. It runs in the caller's task.
+
+        If the task is canceled while fn runs, nothing is written. If it is canceled during the commit, the outcome is unknown.
+        """
+        what = "the function of a transaction"
+        _require_function(fn, what)
+        return await _transact(self._blocking, self._threads, Call("txn", ""), functools.partial(_call_and_await, what, fn), timeout)
+
+    async def update(
+        self, key: Data, fn: Callable[[Optional[Item]], Union[Awaitable[Optional[Data]], Data, None]], *, timeout: Optional[Seconds] = None,
+    ) -> None:
+        """Is Client.update. fn is an async def function or a plain one."""
+        what = "the function of update"
+        _require_function(fn, what)
+
+        async def change(tx: AsyncTx) -> None:
+            old = await tx.get(key)
+            tx._blocking._replace(key, old, await _call_and_await(what, fn, old))
+
+        await _transact(self._blocking, self._threads, Call("update", _text(_bytes(key, "key"))), change, timeout)
+
+    # Locks and watches
+
+    def lock(self, name: Data, *, ttl: Seconds = 30.0, wait: Optional[Seconds] = None, owner: Optional[str] = None) -> AsyncLock:
+        """Is Client.lock. Use the result in async with, or await its acquire."""
+        return AsyncLock(self, name, ttl, wait, owner)
+
+    def watch(
+        self, prefix: Data = "", *, key: Optional[Data] = None, initial: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> _OpeningFeed[AsyncWatch, Event]:
+        """Is Client.watch. The watch begins when you use the result in async with or async for, or await it."""
+        watch = functools.partial(self._blocking.watch, prefix, key=key, initial=initial, cursor=cursor, timeout=timeout)
+        return _OpeningFeed(_open(self._threads, watch, AsyncWatch))
+
+    # Journals
+
+    def follow(
+        self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None,
+    ) -> _OpeningFeed[AsyncFollower, Entry]:
+        """Is Client.follow. The follower begins when you use the result in async with or async for, or await it."""
+        return _OpeningFeed(_open(self._threads, functools.partial(self._blocking.follow, key, after, timeout=timeout), AsyncFollower))
+
+    async def entries(
+        self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None,
+    ) -> AsyncIterator[Entry]:
+        """Is Client.entries, for async for."""
+        pages = _EntryPages(self._blocking, key, after)
+        while not pages.ended:
+            for entry in await self._threads.request(pages.next_page, timeout):
+                yield entry
+
+    async def seek(self, key: Data, stamp: str, since: Union[datetime, timedelta], *, timeout: Optional[Seconds] = None) -> Position:
+        """Is Client.seek."""
+        return await self._threads.request(lambda left: self._blocking.seek(key, stamp, since, timeout=left), timeout)
+
+    async def trim(
+        self, key: Data, *, before: Optional[int] = None, keep: Optional[int] = None, older_than: Union[datetime, timedelta, None] = None,
+        stamp: str = "", positions: Union[str, Iterable[str]] = (), no_consumers: bool = False, dry_run: bool = False,
+        timeout: Optional[Seconds] = None,
+    ) -> TrimResult:
+        """Is Client.trim. Canceling the task stops it after the step that is under way."""
+        trim = functools.partial(
+            self._blocking.trim, key, before=before, keep=keep, older_than=older_than, stamp=stamp, positions=positions,
+            no_consumers=no_consumers, dry_run=dry_run,
+        )
+        return await self._threads.request(lambda left: trim(timeout=left), timeout)
+
+    async def delete_journal(
+        self, key: Data, *, older_than: Union[datetime, timedelta, None] = None, stamp: str = "", positions: Union[str, Iterable[str]] = (),
+        no_consumers: bool = False, dry_run: bool = False, timeout: Optional[Seconds] = None,
+    ) -> DeleteJournalResult:
+        """Is Client.delete_journal. Canceling the task stops it after the step that is under way."""
+        delete = functools.partial(
+            self._blocking.delete_journal, key, older_than=older_than, stamp=stamp, positions=positions, no_consumers=no_consumers,
+            dry_run=dry_run,
+        )
+        return await self._threads.request(lambda left: delete(timeout=left), timeout)
+
+    async def consume(
+        self, *, journals: str, positions: str, handle: Callable[[AsyncTx, GroupEntry], object],
+        stop: Union[asyncio.Event, threading.Event, None] = None, on_problem: Optional[Callable[[JournalProblem], object]] = None,
+        from_first_left: bool = False, concurrency: Optional[int] = None, takeover: Seconds = 15.0, timeout: Optional[Seconds] = None,
+        max_lag: Optional[Seconds] = None,
+    ) -> None:
+        """Is Client.consume. handle and on_problem are async def functions or plain ones. Each call of them is a task on the event loop.
+
+        stop lets the calls of handle that run finish. Canceling the task cancels them too, so that they commit nothing. In both cases the
+        worker leaves its group.
+        """
+        _require_function(handle, "handle")
+        if on_problem is not None:
+            _require_function(on_problem, "on_problem")
+        calls = _LoopCalls()
+
+        def handle_on_loop(tx: Tx, entry: GroupEntry) -> None:
+            calls.call("handle", handle, AsyncTx(tx, self._threads), entry)
+
+        report = functools.partial(calls.call, "on_problem", on_problem) if on_problem else None
+        worker = _Worker(
+            self._blocking, journals, positions, handle_on_loop, report, from_first_left, concurrency, takeover, timeout, max_lag,
+        )
+        await _work(worker, self._threads, calls, stop)

@@ -102,6 +102,7 @@ class TestHook(HookTest):
             f"{kind}.{name}" for kind in ringkv.__all__ for name, member in vars(getattr(ringkv, kind)).items()
             if inspect.isfunction(member) and not name.startswith("_") and name not in WITHOUT_HOOK.get(kind, ())
             and not hasattr(getattr(ringkv, kind), "__dataclass_fields__")
+            and not kind.startswith("Async")  # test_async shows that they make the calls of the blocking classes
         }
         self.assertEqual(public, set(CALLS), "a method that sends requests needs @_hooked, and an entry in CALLS")
 

@@ -16,7 +16,7 @@ Every write takes effect exactly once, even if nodes die meanwhile: the client s
 key, and again to the next node until one answers. Durations are seconds or timedeltas.
 
 A client may be shared by threads, and inherited by a forked process. Locks and ephemeral keys stay with the process that has
-acquired them. An inherited watch connects anew. All calls block: in asyncio, run them with asyncio.to_thread.
+acquired them. An inherited watch connects anew. The calls of a Client block: under asyncio, use AsyncClient.
 """
 
 from ._errors import (
@@ -32,12 +32,17 @@ from ._txn import Txn
 from ._tx import Tx
 from ._follower import Follower
 from ._client import Client
+from ._async_lock import AsyncEphemeral, AsyncLock
+from ._async_watch import AsyncFollower, AsyncWatch
+from ._async_txn import AsyncTx, AsyncTxn
+from ._async_client import AsyncClient
 
 __version__ = "0.9.0"
 
 __all__ = [
-    "AccessDeniedError", "Call", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry",
-    "Ephemeral", "Error", "Event", "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem",
-    "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError", "OutcomeUnknownError", "Position",
-    "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch", "Call",
+    "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral", "Error", "Event",
+    "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem", "KeyLostError",
+    "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError", "OutcomeUnknownError", "Position", "TrimResult",
+    "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]

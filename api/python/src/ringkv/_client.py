@@ -17,14 +17,14 @@ from ._batches import _get_each, _many
 from ._cluster import _Cluster
 from ._credentials import _Credentials
 from ._deadlines import _PARTING
-from ._encoding import Data, Document, Seconds, T, _all, _bytes, _full, _integers, _path, _quoted, _seconds, _text
+from ._encoding import Data, Document, Seconds, T, _all, _bytes, _full, _integers, _key_list, _path, _quoted, _seconds, _text
 from ._ephemeral import Ephemeral
 from ._errors import ConditionFailedError, Error, InvalidRequestError
 from ._follower import Follower, _EntryPages
-from ._functions import _is_generator, _refuse_coroutine, _require_plain
+from ._functions import _refuse_coroutine, _require_plain
 from ._group import _FOLDER
 from ._group_worker import _Worker
-from ._hook import Call, _background, _batched, _hooked
+from ._hook import Call, _background, _batched, _hooked, _is_generator
 from ._journal import _Journal, _point_in_time
 from ._listing import _Listing
 from ._lock import Lock
@@ -146,9 +146,7 @@ class Client:
     @_hooked("get many")
     def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]:
         """Returns what get would for each key, in their order, with few requests. Each key is read separately, not atomically."""
-        if isinstance(keys, (str, bytes)):
-            raise TypeError("keys is a single key: pass a list")
-        names = [_bytes(key, "key") for key in keys]
+        names = _key_list(keys)
         _batched("get many", len(names))
         return _all(_get_each(self, names, timeout))
 

@@ -8,7 +8,7 @@ import math
 import re
 import urllib.parse
 from datetime import timedelta
-from typing import Any, Dict, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union
+from typing import Any, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union
 
 from ._errors import Error, InvalidRequestError, OutcomeUnknownError
 
@@ -31,6 +31,12 @@ def _bytes(data: Data, what: str) -> bytes:
     if isinstance(data, (bytes, bytearray, memoryview)):
         return bytes(data)
     raise TypeError(f"{what} is of type {type(data).__name__}: pass str or bytes")
+
+
+def _key_list(keys: Iterable[Data]) -> List[bytes]:
+    if isinstance(keys, (str, bytes)):
+        raise TypeError("keys is a single key: pass a list")
+    return [_bytes(key, "key") for key in keys]
 
 
 def _text(key: bytes) -> str:

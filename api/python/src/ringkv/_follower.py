@@ -80,7 +80,7 @@ class Follower:
     def close(self) -> None:
         """Stops following. Any thread may call it; an iteration ends then."""
         self._closed.set()
-        self._unwatch()
+        self._disconnect()
 
     def poll(self, timeout: Optional[Seconds] = None) -> Optional[Entry]:
         """Waits for the next entry, at most for timeout. Returns None if there is none, or if the follower is closed.
@@ -94,7 +94,7 @@ class Follower:
             if entry := self._buffered():
                 return entry
             if self._error:
-                self._unwatch()
+                self._disconnect()
                 raise self._error
             if not self._behind and not self._wait(until):
                 return None
@@ -141,7 +141,7 @@ class Follower:
         self._counter_version, self._read_at = counter.version if counter else 0, time.monotonic() + _POLL
         self._count = count
         if more:
-            self._unwatch()  # its events would only pile up
+            self._disconnect()  # its events would only pile up
         at = self._at()
         if at and count < at.number:
             how = f"the counter is at {count}, below the position {at}: a restore or a writer has reset it"
@@ -214,16 +214,16 @@ class Follower:
                 self._watch = Watch(self._client, self._key, None, end - time.monotonic(), exact=True)
                 if not self._closed.is_set():
                     return True  # an append may have preceded the watch
-                self._unwatch()
+                self._disconnect()
             while (watch := self._watch) and time.monotonic() < end and (event := watch.poll(end - time.monotonic())):
                 if event.version > self._counter_version:
                     return True
         except Error:  # polls find every entry too, only later
-            self._unwatch()
+            self._disconnect()
             self._watch_at = time.monotonic() + _POLL
         return not self._closed.wait(max(0.0, end - time.monotonic())) and self._read_at <= until
 
-    def _unwatch(self) -> None:
+    def _disconnect(self) -> None:
         watch, self._watch = self._watch, None
         if watch:
             watch.close()

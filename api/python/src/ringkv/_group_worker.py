@@ -17,7 +17,7 @@ import time
 import uuid
 from typing import TYPE_CHECKING, Any, Callable, Dict, Iterator, List, Optional, Set, Tuple
 
-from ._deadlines import _GLANCE, _PARTING, _SILENCE
+from ._deadlines import _GLANCE, _PARTING, _SILENCE, _interruption
 from ._encoding import Seconds, _HOLDER, _bytes, _entry_number, _full, _has_tag, _integers, _path, _quoted, _seconds, _text, _ttl
 from ._errors import Error, InvalidRequestError, UnavailableError
 from ._follower import _POLL
@@ -76,10 +76,8 @@ class _Worker:
                 f'{self.op}: it overlaps the positions {positions!r:.80}: keep them in separate folders, such as "ledger/" and "points/at/"'
             )
         self._on_problem = on_problem or self._log
-        if not callable(handle) or not callable(self._on_problem):
-            raise TypeError(f"{self.op}: handle and on_problem must be functions")
         _require_plain(handle, f"{self.op}: handle")
-        _require_plain(on_problem, f"{self.op}: on_problem")
+        _require_plain(self._on_problem, f"{self.op}: on_problem")
         if _integers(concurrency=concurrency).get("concurrency", 1) < 1 or not 1 <= _seconds(takeover) <= 86400:
             raise InvalidRequestError(f"{self.op}: concurrency must be at least 1, and takeover from 1 s to a day")
         if max_lag is not None and not _seconds(takeover) <= _seconds(max_lag) <= 87600 * 3600:
@@ -130,6 +128,7 @@ class _Worker:
                 self._stay_member(lambda: announce(max(ttl, _SILENCE)), _Pacer(interval), stop)
         finally:
             self._end()
+            _interruption.set(None)  # a worker whose task was canceled still leaves its group
             with contextlib.suppress(Error):  # then the key expires
                 if joined:
                     self.client._send(_Request(self.op, "DELETE", key, write=True), _PARTING)

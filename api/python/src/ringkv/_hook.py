@@ -11,7 +11,6 @@ from typing import Any, Callable, ContextManager, Iterator, Optional, TypeVar, c
 
 from ._encoding import T, _text
 from ._errors import Error, OutcomeUnknownError
-from ._functions import _is_generator
 
 Method = TypeVar("Method", bound=Callable[..., Any])
 
@@ -56,6 +55,10 @@ def _inside(call: Optional[Call]) -> Iterator[None]:
 def _background(target: Callable[..., None]) -> Callable[..., None]:
     """The target of a thread whose calls do not reach the hook."""
     return lambda *args: _within(Call("background", ""), target, *args)
+
+
+def _is_generator(fn: object) -> bool:
+    return inspect.isgeneratorfunction(fn) or inspect.isasyncgenfunction(fn)
 
 
 def _outside(argument: Any) -> Any:

@@ -51,6 +51,7 @@ class Lock:
         self._target = _path("/v1/locks/", client._prefix, name)
         self._expiry = 0.0  # when others may have it, on this process's clock
         self._closed = False
+        self._parting = _PARTING  # After a wait has ended, it tries for so many seconds to release a lock that was granted meanwhile.
         self._process, self._inherited = os.getpid(), False  # token is that of a parent
         self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
         self._waiting: Optional[threading.Event] = None  # while a thread is in acquire; set when it shall give up
@@ -181,7 +182,7 @@ class Lock:
             except (OutcomeUnknownError, _GivenUp) as e:
                 held, doubt = LockHeldError(str(e)), doubt or 1.0
             if doubt and not token:
-                token, doubt = self._granted(owner, _PARTING if stop.is_set() else None), min(2 * doubt, _MAX_WAIT)
+                token, doubt = self._granted(owner, self._parting if stop.is_set() else None), min(2 * doubt, _MAX_WAIT)
             if token and self._hold(token, sent, stop):
                 return None
             if time.monotonic() >= until and not stop.is_set():
@@ -229,7 +230,7 @@ class Lock:
                 threading.Thread(target=_background(self._keep), args=events, name="ringkv lock", daemon=True).start()
                 return True
         try:
-            self._send("unlock", "DELETE", _PARTING)
+            self._send("unlock", "DELETE", self._parting)
         except Error:
             pass  # the ttl ends it
         self.token = 0

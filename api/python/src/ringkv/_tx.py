@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Callable, Dict, Iterable, List, Optional, Sequence, Set
 
 from ._deadlines import _reserve
-from ._encoding import Data, T, _OCTETS, _bytes, _entry_key, _entry_number, _has_tag, _quoted, _text
+from ._encoding import Data, T, _OCTETS, _bytes, _entry_key, _entry_number, _has_tag, _key_list, _quoted, _text
 from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
 from ._functions import _refuse_coroutine
 from ._hook import _attempted, _batched, _hooked
@@ -57,9 +57,7 @@ class Tx(_Operations):
     @_hooked("txn get many")
     def get_many(self, keys: Iterable[Data]) -> List[Optional[Item]]:
         """Returns the keys as get would, in their order, but without TTLs and content types. One request reads all that are not known yet."""
-        if isinstance(keys, (str, bytes)):
-            raise TypeError("keys is a single key: pass a list")
-        names = [_bytes(key, "key") for key in keys]
+        names = _key_list(keys)
         _batched("txn get many", len(names))
         known = {*self._read, *(op.key for op in self._then if op.kind != "touch")}
         unknown = [name for name in dict.fromkeys(names) if name not in known]

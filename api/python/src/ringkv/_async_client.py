@@ -1,0 +1,300 @@
+"""The client for asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import functools
+import threading
+from datetime import datetime, timedelta
+from typing import Any, AsyncIterator, Awaitable, Callable, ContextManager, Iterable, List, Mapping, Optional, Set, Union, overload
+
+from ._async_group import _LoopCalls, _work
+from ._async_lock import AsyncEphemeral, AsyncLock
+from ._async_opening import _Opening, _OpeningFeed, _open
+from ._async_threads import _Threads
+from ._async_txn import AsyncTx, AsyncTxn, _transact
+from ._async_watch import AsyncFollower, AsyncWatch
+from ._client import Client
+from ._encoding import Data, Document, Seconds, T, _bytes, _key_list, _text
+from ._follower import _EntryPages
+from ._functions import _call_and_await, _require_function
+from ._group_worker import _Worker
+from ._hook import Call
+from ._listing import _Listing
+from ._lock import Lock
+from ._tx import Tx
+from ._values import DeleteJournalResult, Entry, Event, GroupEntry, Item, JournalProblem, Position, TrimResult, Written
+
+
+class AsyncClient:
+    """Is Client for asyncio, with the same methods and arguments. Client documents them. Make one for the whole program.
+
+    kv = ringkv.AsyncClient()
+    await kv.put("acct/1", "150")
+    async for item in kv.list("acct/"):
+        print(item.key, item.number)
+
+    It runs a Client in threads of its own, and does not use asyncio's default executor. Up to 128 requests run at a time, each in a
+    thread, and further ones wait. A request that has taken 0.5 s no longer counts. The wait is a part of timeout: after half of that, the
+    call raises an UnavailableError. Each task that waits for a lock or for an event of a watch has a thread too.
+
+    Canceling a task ends its wait for a lock, and closes the watch that it waits for. It ends the retries of a write, but the write may
+    still happen. To settle that, pass an idempotency_key, and make the same call again.
+
+    Only the constructor blocks, while it reads the files of ca and token_file. It needs no event loop, and several loops may share the
+    client. hook is an ordinary context manager. It may run in a thread or on the event loop, with the context variables of the task.
+    """
+
+    def __init__(
+        self, *nodes: str, ca: Optional[str] = None, token: Optional[str] = None, token_file: Optional[str] = None,
+        timeout: Seconds = 30.0, exactly_once: bool = True, direct: bool = False, name: str = "",
+        hook: Optional[Callable[[Call], ContextManager[object]]] = None,
+    ) -> None:
+        self._blocking = Client(
+            *nodes, ca=ca, token=token, token_file=token_file, timeout=timeout, exactly_once=exactly_once, direct=direct, name=name,
+            hook=hook,
+        )
+        self._threads = _Threads(self._blocking)
+        self._waits: Set[Lock] = set()  # Tasks wait for these. Their threads may not have begun, so the Client may not know them.
+
+    async def __aenter__(self) -> AsyncClient:
+        self._threads.pool().set_closed(False)
+        return self
+
+    async def __aexit__(self, *exc: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Is Client.close. Its threads end too, as soon as their calls have ended."""
+        for lock in list(self._waits):
+            lock._closed = True
+        self._threads.pool().set_closed(True)
+        await self._threads.finish(self._blocking.close)
+
+    def with_prefix(self, prefix: Data) -> AsyncClient:
+        """Is Client.with_prefix. Both clients share their threads too."""
+        confined = copy.copy(self)
+        confined._blocking = self._blocking.with_prefix(prefix)
+        return confined
+
+    # Keys
+
+    async def get(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> Optional[Item]:
+        """Is Client.get."""
+        return await self._threads.request(lambda left: self._blocking.get(key, stale=stale, timeout=left), timeout)
+
+    async def exists(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> bool:
+        """Is Client.exists."""
+        return await self._threads.request(lambda left: self._blocking.exists(key, stale=stale, timeout=left), timeout)
+
+    async def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]:
+        """Is Client.get_many."""
+        names = _key_list(keys)  # a generator of the program must run on the event loop
+        return await self._threads.request(lambda left: self._blocking.get_many(names, timeout=left), timeout)
+
+    async def put_many(
+        self, values: Mapping[Any, Data], *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
+        content_type: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> List[Written]:
+        """Is Client.put_many."""
+        put = functools.partial(self._blocking.put_many, values, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
+        return await self._threads.request(lambda left: put(timeout=left), timeout)
+
+    async def put(
+        self, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
+        content_type: Optional[str] = None, if_version: Optional[int] = None, if_absent: bool = False,
+        if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> Written:
+        """Is Client.put."""
+        put = functools.partial(
+            self._blocking.put, key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, if_version=if_version,
+            if_absent=if_absent, if_exists=if_exists, idempotency_key=idempotency_key,
+        )
+        return await self._threads.request(lambda left: put(timeout=left), timeout)
+
+    async def delete(
+        self, key: Data, *, if_version: Optional[int] = None, if_exists: bool = False,
+        idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> Written:
+        """Is Client.delete."""
+        delete = functools.partial(self._blocking.delete, key, if_version=if_version, if_exists=if_exists, idempotency_key=idempotency_key)
+        return await self._threads.request(lambda left: delete(timeout=left), timeout)
+
+    async def delete_prefix(self, prefix: Data, *, timeout: Optional[Seconds] = None) -> int:
+        """Is Client.delete_prefix. Canceling the task stops it after the batch that is under way."""
+        return await self._threads.request(lambda left: self._blocking.delete_prefix(prefix, timeout=left), timeout)
+
+    async def touch(
+        self, key: Data, ttl: Optional[Seconds] = None, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> bool:
+        """Is Client.touch."""
+        touch = functools.partial(self._blocking.touch, key, ttl, idempotency_key=idempotency_key)
+        return await self._threads.request(lambda left: touch(timeout=left), timeout)
+
+    async def add(
+        self, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
+        ttl: Optional[Seconds] = None, field: Optional[str] = None, idempotency_key: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> int:
+        """Is Client.add."""
+        add = functools.partial(self._blocking.add, key, by, min=min, max=max, ttl=ttl, field=field, idempotency_key=idempotency_key)
+        return await self._threads.request(lambda left: add(timeout=left), timeout)
+
+    async def patch(
+        self, key: Data, patch: Document, *, if_version: Optional[int] = None, idempotency_key: Optional[str] = None,
+        version_only: bool = False, timeout: Optional[Seconds] = None,
+    ) -> Item:
+        """Is Client.patch."""
+        change = functools.partial(
+            self._blocking.patch, key, patch, if_version=if_version, idempotency_key=idempotency_key, version_only=version_only,
+        )
+        return await self._threads.request(lambda left: change(timeout=left), timeout)
+
+    async def append(
+        self, key: Data, value: Union[Data, Document], *, ttl: Optional[Seconds] = None, content_type: Optional[str] = None,
+        include: Optional[Mapping[str, Data]] = None, stamp: Optional[str] = None, idempotency_key: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Position:
+        """Is Client.append."""
+        append = functools.partial(
+            self._blocking.append, key, value, ttl=ttl, content_type=content_type, include=include, stamp=stamp,
+            idempotency_key=idempotency_key,
+        )
+        return await self._threads.request(lambda left: append(timeout=left), timeout)
+
+    def put_ephemeral(self, key: Data, value: Data, *, ttl: Seconds = 30.0, timeout: Optional[Seconds] = None) -> _Opening[AsyncEphemeral]:
+        """Is Client.put_ephemeral. Use the result in async with, or await it."""
+        create = functools.partial(self._blocking.put_ephemeral, key, value, ttl=ttl, timeout=timeout)
+        return _Opening(_open(self._threads, create, AsyncEphemeral, writes=True))
+
+    async def list(
+        self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
+        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
+    ) -> AsyncIterator[Item]:
+        """Is Client.list, for async for."""
+        listing = _Listing(self._blocking, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter)
+        while not listing.ended:
+            for item in await self._threads.request(listing.next_page, timeout):
+                yield item
+
+    async def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
+        """Is Client.count."""
+        return await self._threads.request(lambda left: self._blocking.count(prefix, timeout=left), timeout)
+
+    # Transactions
+
+    def txn(self) -> AsyncTxn:
+        """Is Client.txn. Await the commit of the result."""
+        return AsyncTxn(self._blocking.txn(), self._threads)
+
+    @overload
+    async def run_transaction(self, fn: Callable[[AsyncTx], Awaitable[T]], *, timeout: Optional[Seconds] = None) -> T: ...
+
+    @overload
+    async def run_transaction(self, fn: Callable[[AsyncTx], T], *, timeout: Optional[Seconds] = None) -> T: ...
+
+    async def run_transaction(self, fn: Callable[[AsyncTx], Any], *, timeout: Optional[Seconds] = None) -> Any:
+        """Is Client.run_transaction. fn is an async def function, or a plain one that does not read. It runs in the caller's task.
+
+        If the task is canceled while fn runs, nothing is written. If it is canceled during the commit, the outcome is unknown.
+        """
+        what = "the function of a transaction"
+        _require_function(fn, what)
+        return await _transact(self._blocking, self._threads, Call("txn", ""), functools.partial(_call_and_await, what, fn), timeout)
+
+    async def update(
+        self, key: Data, fn: Callable[[Optional[Item]], Union[Awaitable[Optional[Data]], Data, None]], *, timeout: Optional[Seconds] = None,
+    ) -> None:
+        """Is Client.update. fn is an async def function or a plain one."""
+        what = "the function of update"
+        _require_function(fn, what)
+
+        async def change(tx: AsyncTx) -> None:
+            old = await tx.get(key)
+            tx._blocking._replace(key, old, await _call_and_await(what, fn, old))
+
+        await _transact(self._blocking, self._threads, Call("update", _text(_bytes(key, "key"))), change, timeout)
+
+    # Locks and watches
+
+    def lock(self, name: Data, *, ttl: Seconds = 30.0, wait: Optional[Seconds] = None, owner: Optional[str] = None) -> AsyncLock:
+        """Is Client.lock. Use the result in async with, or await its acquire."""
+        return AsyncLock(self, name, ttl, wait, owner)
+
+    def watch(
+        self, prefix: Data = "", *, key: Optional[Data] = None, initial: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> _OpeningFeed[AsyncWatch, Event]:
+        """Is Client.watch. The watch begins when you use the result in async with or async for, or await it."""
+        watch = functools.partial(self._blocking.watch, prefix, key=key, initial=initial, cursor=cursor, timeout=timeout)
+        return _OpeningFeed(_open(self._threads, watch, AsyncWatch))
+
+    # Journals
+
+    def follow(
+        self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None,
+    ) -> _OpeningFeed[AsyncFollower, Entry]:
+        """Is Client.follow. The follower begins when you use the result in async with or async for, or await it."""
+        return _OpeningFeed(_open(self._threads, functools.partial(self._blocking.follow, key, after, timeout=timeout), AsyncFollower))
+
+    async def entries(
+        self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None,
+    ) -> AsyncIterator[Entry]:
+        """Is Client.entries, for async for."""
+        pages = _EntryPages(self._blocking, key, after)
+        while not pages.ended:
+            for entry in await self._threads.request(pages.next_page, timeout):
+                yield entry
+
+    async def seek(self, key: Data, stamp: str, since: Union[datetime, timedelta], *, timeout: Optional[Seconds] = None) -> Position:
+        """Is Client.seek."""
+        return await self._threads.request(lambda left: self._blocking.seek(key, stamp, since, timeout=left), timeout)
+
+    async def trim(
+        self, key: Data, *, before: Optional[int] = None, keep: Optional[int] = None, older_than: Union[datetime, timedelta, None] = None,
+        stamp: str = "", positions: Union[str, Iterable[str]] = (), no_consumers: bool = False, dry_run: bool = False,
+        timeout: Optional[Seconds] = None,
+    ) -> TrimResult:
+        """Is Client.trim. Canceling the task stops it after the step that is under way."""
+        trim = functools.partial(
+            self._blocking.trim, key, before=before, keep=keep, older_than=older_than, stamp=stamp, positions=positions,
+            no_consumers=no_consumers, dry_run=dry_run,
+        )
+        return await self._threads.request(lambda left: trim(timeout=left), timeout)
+
+    async def delete_journal(
+        self, key: Data, *, older_than: Union[datetime, timedelta, None] = None, stamp: str = "", positions: Union[str, Iterable[str]] = (),
+        no_consumers: bool = False, dry_run: bool = False, timeout: Optional[Seconds] = None,
+    ) -> DeleteJournalResult:
+        """Is Client.delete_journal. Canceling the task stops it after the step that is under way."""
+        delete = functools.partial(
+            self._blocking.delete_journal, key, older_than=older_than, stamp=stamp, positions=positions, no_consumers=no_consumers,
+            dry_run=dry_run,
+        )
+        return await self._threads.request(lambda left: delete(timeout=left), timeout)
+
+    async def consume(
+        self, *, journals: str, positions: str, handle: Callable[[AsyncTx, GroupEntry], object],
+        stop: Union[asyncio.Event, threading.Event, None] = None, on_problem: Optional[Callable[[JournalProblem], object]] = None,
+        from_first_left: bool = False, concurrency: Optional[int] = None, takeover: Seconds = 15.0, timeout: Optional[Seconds] = None,
+        max_lag: Optional[Seconds] = None,
+    ) -> None:
+        """Is Client.consume. handle and on_problem are async def functions or plain ones. Each call of them is a task on the event loop.
+
+        stop lets the calls of handle that run finish. Canceling the task cancels them too, so that they commit nothing. In both cases the
+        worker leaves its group.
+        """
+        _require_function(handle, "handle")
+        if on_problem is not None:
+            _require_function(on_problem, "on_problem")
+        calls = _LoopCalls()
+
+        def handle_on_loop(tx: Tx, entry: GroupEntry) -> None:
+            calls.call("handle", handle, AsyncTx(tx, self._threads), entry)
+
+        report = functools.partial(calls.call, "on_problem", on_problem) if on_problem else None
+        worker = _Worker(
+            self._blocking, journals, positions, handle_on_loop, report, from_first_left, concurrency, takeover, timeout, max_lag,
+        )
+        await _work(worker, self._threads, calls, stop)

@@ -1,0 +1,223 @@
+"""Runs calls of the blocking client in threads, for tasks that await them.
+
+The number of threads has no fixed limit, so no call can starve one that would end its wait. Only ordinary requests first wait for one of
+the _Turns, without a thread. Turns expire, so requests that hang do not stop the others either.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import concurrent.futures
+import contextvars
+import functools
+import os
+import threading
+import time
+from typing import Any, Awaitable, Callable, Deque, Dict, Generic, Optional
+
+from ._client import Client
+from ._deadlines import _Interruption, _PARTING, _interruption
+from ._encoding import Seconds, T
+from ._errors import UnavailableError
+from ._turns import _Turns, _WRITERS
+
+_IDLE_SECONDS = 5.0  # A thread ends when it has had no job for so long.
+_CANCELED = "its task was canceled"
+_QUEUED_TOO_LONG = (
+    "it was not sent, because it has waited behind other calls for half of its timeout. Run fewer tasks at a time, or use get_many and "
+    "put_many"
+)
+
+
+class _Job(Generic[T]):
+    """One call of the blocking client. It sees the context variables of its task, such as the current span."""
+
+    def __init__(self, call: Callable[[], T], *, waits: bool = False, after: Optional[Callable[[], None]] = None) -> None:
+        self.waits = waits  # The call may last until another one ends its wait.
+        self._call = call
+        self._after = after
+        self._context = contextvars.copy_context()
+        self.interruption = _Interruption()
+        self.future: concurrent.futures.Future[T] = concurrent.futures.Future()
+        self.future.set_running_or_notify_cancel()  # so that it runs even if its task is canceled
+
+    def run(self) -> None:
+        try:
+            self._context.run(_interruption.set, self.interruption)
+            self.future.set_result(self._context.run(self._call))
+        except BaseException as e:
+            self.future.set_exception(e)
+        if self._after:
+            self._after()
+        del self._call, self._after  # they refer back to the job, and would keep its values until the garbage collector runs
+
+    def refuse(self) -> None:
+        reason = "the call was not sent, because the process cannot start another thread. Let fewer tasks wait, or raise its limit"
+        self.future.set_exception(UnavailableError(reason))
+
+    def result(self) -> Awaitable[T]:
+        return asyncio.wrap_future(self.future)
+
+    async def wait_briefly(self) -> None:
+        """Gives the cleanup of a canceled task _PARTING seconds, because the program may exit next. It then goes on in the background."""
+        done = asyncio.wrap_future(self.future)
+        try:
+            await asyncio.wait([done], timeout=_PARTING)
+        finally:
+            done.cancel()  # the task raises its CancelledError, not an error of the job
+
+
+class _Pool:
+    """The threads of a client in one process.
+
+    Thread.start blocks until the new thread runs, and the event loop must not wait for that hundreds of times. So the pool keeps a spare
+    thread: when the last spare one takes a job, it first starts its successor.
+    """
+
+    def __init__(self, close_connections: Callable[[], None]) -> None:
+        self.turns = _Turns()
+        self._close_connections = close_connections
+        self._changed = threading.Condition(threading.Lock())  # It guards the attributes below.
+        self._jobs: Deque[_Job[Any]] = collections.deque()
+        self._spare = 0  # This counts the threads that run no job, and those that are starting.
+        self._closed = False
+
+    def submit(self, job: _Job[Any]) -> None:
+        with self._changed:
+            self._jobs.append(job)
+            self._changed.notify()
+            if self._spare:
+                return
+            self._spare = 1
+        if not self._start_thread():
+            with self._changed:
+                self._spare -= 1
+                refused = [] if self._spare else [self._jobs.popleft() for _ in range(len(self._jobs))]
+            for job in refused:
+                job.refuse()
+
+    def set_closed(self, closed: bool) -> None:
+        """A closed pool still runs jobs. But it keeps no spare thread, and no connection that a job has left."""
+        with self._changed:
+            self._closed = closed
+            self._changed.notify_all()
+
+    def _start_thread(self) -> bool:
+        """Returns False if the process may have no further thread."""
+        try:
+            threading.Thread(target=self._serve, name="ringkv asyncio", daemon=True).start()
+            return True
+        except RuntimeError:
+            return False
+
+    def _serve(self) -> None:
+        while self._run_next():
+            pass
+        if self._closed:
+            self._close_connections()
+
+    def _run_next(self) -> bool:
+        """Waits for a job, and runs it. Returns whether this thread is a spare one again; otherwise it ends."""
+        with self._changed:
+            if not self._changed.wait_for(lambda: self._jobs or self._closed, _IDLE_SECONDS) or not self._jobs:
+                self._spare -= 1
+                return False
+            job = self._jobs.popleft()
+            is_last = self._spare == 1
+            if not is_last:  # otherwise its successor takes its place
+                self._spare -= 1
+        if is_last and not self._start_thread():
+            self._run_as_last(job)
+            return True
+        job.run()
+        with self._changed:
+            if self._spare >= _WRITERS:  # they are enough for all turns
+                return False
+            self._spare += 1
+            return True
+
+    @staticmethod
+    def _run_as_last(job: _Job[Any]) -> None:
+        """The last thread that the process may have stays free for the calls that end waits, such as the release of a lock."""
+        if job.waits:
+            job.refuse()
+        else:
+            job.run()
+
+
+class _QueuedRequest(Generic[T]):
+    """A job that first waits for a turn. Its call gets the time that is left of limit.
+
+    If it has no turn after half of that time, it runs interrupted. It then sends nothing, and fails through the hook like any call.
+    """
+
+    def __init__(self, pool: _Pool, call: Callable[[float], T], limit: float) -> None:
+        deadline = time.monotonic() + limit
+        self._job = _Job(lambda: call(deadline - time.monotonic()), after=functools.partial(pool.turns.leave, self))
+        self._pool = pool
+        self._patience = limit / 2
+        self._submitted = threading.Lock()  # Whoever acquires it submits the job: the thread that grants the turn, or the timer.
+
+    def set(self) -> None:
+        if self._submitted.acquire(blocking=False):
+            self._pool.submit(self._job)
+
+    def _expire(self) -> None:
+        if self._submitted.acquire(blocking=False):
+            self._job.interruption.set(_QUEUED_TOO_LONG)
+            self._pool.submit(self._job)
+
+    async def result(self) -> T:
+        timer = None
+        try:
+            self._pool.turns.enter(self, self._patience)
+            if not self._submitted.locked():
+                timer = asyncio.get_running_loop().call_later(self._patience, self._expire)
+            return await self._job.result()
+        except BaseException:
+            self._job.interruption.set(_CANCELED)
+            raise
+        finally:
+            if timer:
+                timer.cancel()
+
+
+class _Threads:
+    """Runs the calls of an AsyncClient, and of those that with_prefix has made of it. Any event loop may use it."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._pools: Dict[int, _Pool] = {}  # The key is the process id, because a child has none of its parent's threads.
+
+    def pool(self) -> _Pool:
+        pid = os.getpid()
+        return self._pools.get(pid) or self._pools.setdefault(pid, _Pool(self._client._cluster.close))
+
+    def request(self, call: Callable[[float], T], timeout: Optional[Seconds]) -> Awaitable[T]:
+        """Runs a call that has a time limit, and passes it the seconds that are left. Canceling the task ends its retries."""
+        return _QueuedRequest(self.pool(), call, self._client._limit(timeout)).result()
+
+    def start(self, call: Callable[[], T], *, waits: bool = False) -> _Job[T]:
+        """Starts a call at once. This is for calls that wait, and for those that end waits."""
+        job = _Job(call, waits=waits)
+        self.pool().submit(job)
+        return job
+
+    async def finish(self, call: Callable[[], T]) -> T:
+        """Runs a call that releases something. It runs to its end even if the task is canceled."""
+        job = self.start(call)
+        try:
+            return await job.result()
+        except asyncio.CancelledError:
+            await job.wait_briefly()
+            raise
+
+    async def wait(self, call: Callable[[], T], undo: Callable[[_Job[T]], object]) -> T:
+        """Runs a call that acquires something. If the task is canceled, undo runs in a thread, to end the call and release its result."""
+        job = self.start(call, waits=True)
+        try:
+            return await job.result()
+        except asyncio.CancelledError:
+            await self.start(lambda: undo(job)).wait_briefly()
+            raise

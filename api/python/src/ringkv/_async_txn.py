@@ -1,0 +1,131 @@
+"""Transactions for asyncio. They collect their conditions and operations in a blocking transaction."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+from typing import Any, Awaitable, Callable, Dict, Iterable, List, Optional, TypeVar, Union
+
+from ._async_lock import AsyncLock
+from ._async_threads import _Threads
+from ._client import Client
+from ._encoding import Data, Seconds, T, _key_list
+from ._hook import Call, _inside, _reported
+from ._lock import Lock
+from ._tx import Tx, _Runs, _Stale
+from ._txn import Txn, _Op, _Operations
+from ._values import Item, TxnResult
+
+_AsyncOps = TypeVar("_AsyncOps", bound="_AsyncOperations")
+
+
+class _AsyncOperations(_Operations):
+    """Passes conditions and operations on. They send no request, so they are not awaited."""
+
+    def __init__(self, blocking: _Operations, threads: _Threads) -> None:
+        super().__init__(blocking._client)
+        self._target = blocking
+        self._threads = threads
+
+    def if_lock(self: _AsyncOps, lock: Union[AsyncLock, Lock]) -> _AsyncOps:
+        """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
+        return super().if_lock(lock._blocking if isinstance(lock, AsyncLock) else lock)
+
+    def _add_condition(self: _AsyncOps, condition: Dict[str, Any]) -> _AsyncOps:
+        self._target._add_condition(condition)
+        return self
+
+    def _append(self: _AsyncOps, op: _Op) -> _AsyncOps:
+        self._target._append(op)
+        return self
+
+
+class AsyncTxn(_AsyncOperations):
+    """Is Txn for asyncio. Only commit is awaited.
+
+    await kv.txn().add("acct/1", -100, min=0).add("acct/2", 100).commit()
+    """
+
+    def __init__(self, blocking: Txn, threads: _Threads) -> None:
+        super().__init__(blocking, threads)
+        self._blocking = blocking
+
+    def get(self, key: Data) -> AsyncTxn:
+        """Is Txn.get."""
+        self._blocking.get(key)
+        return self
+
+    def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100, keys_only: bool = False) -> AsyncTxn:
+        """Is Txn.list."""
+        self._blocking.list(prefix, start=start, end=end, limit=limit, keys_only=keys_only)
+        return self
+
+    def otherwise(self) -> AsyncTxn:
+        """Is Txn.otherwise."""
+        self._blocking.otherwise()
+        return self
+
+    async def commit(self, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None) -> TxnResult:
+        """Is Txn.commit."""
+        return await self._threads.request(lambda left: self._blocking.commit(idempotency_key=idempotency_key, timeout=left), timeout)
+
+
+class AsyncTx(_AsyncOperations):
+    """Is Tx for asyncio. Reads are awaited, and several may run at a time. Writes and conditions are not awaited.
+
+    async def withdraw(tx):
+        balance = await tx.get("acct/1")
+        tx.put("acct/1", str(balance.number - 30))
+    """
+
+    def __init__(self, blocking: Tx, threads: _Threads) -> None:
+        super().__init__(blocking, threads)
+        self._blocking = blocking
+
+    async def get(self, key: Data) -> Optional[Item]:
+        """Is Tx.get."""
+        return await self._request(lambda: self._blocking.get(key))
+
+    async def get_many(self, keys: Iterable[Data]) -> List[Optional[Item]]:
+        """Is Tx.get_many."""
+        names = _key_list(keys)
+        return await self._request(lambda: self._blocking.get_many(names))
+
+    async def check(self) -> None:
+        """Is Tx.check."""
+        await self._request(self._blocking.check)
+
+    async def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> List[Item]:
+        """Is Tx.list."""
+        return await self._request(lambda: self._blocking.list(prefix, start=start, end=end, limit=limit))
+
+    def _request(self, call: Callable[[], T]) -> Awaitable[T]:
+        return self._threads.request(lambda _: call(), self._blocking._left())  # the call takes its time from the transaction's deadline
+
+    async def _attempt(self, fn: Callable[[AsyncTx], Awaitable[T]]) -> T:
+        """Is Tx._attempt. No thread waits while fn runs."""
+        tx = self._blocking
+        try:
+            try:
+                result = await fn(self)
+            finally:
+                tx._finished = True
+        except Exception as raised:
+            await self._request(functools.partial(tx._check_reads, raised))
+            raise
+        await self._request(tx._commit)
+        return result
+
+
+async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[[AsyncTx], Awaitable[T]], timeout: Optional[Seconds]) -> T:
+    """Is Client.run_transaction. It reports call to the hook, in the task."""
+    runs = _Runs(client._limit(timeout), client._commits)
+    hook = client._hook
+    with _reported(hook, call) if hook else contextlib.nullcontext(), _inside(call if hook else None):
+        while True:
+            try:
+                return await AsyncTx(runs.begin(client), threads)._attempt(fn)
+            except _Stale as e:
+                stale = str(e)
+            await asyncio.sleep(runs.pause_after(stale))
