@@ -11,18 +11,21 @@ from test_async import eventually
 
 LOCKERS, PAYERS, WATCHERS = 500, 200, 50
 ACCOUNTS, BALANCE = 1000, 1000
+TRANSFERS = 10  # Each payer makes so many. All make their first one at the same time, and their last one too.
+SPAN = LOCKERS * 8 // 10  # The lock is acquired at least so many times, whichever tasks are canceled.
 
 
 class Load:
     """Tasks take one lock in turn, transfer money, and watch the accounts. A tenth of each kind are canceled, and a node is killed.
 
-    The number of acquisitions of the lock is the clock for these faults, so they hit running tasks on a machine of any speed.
+    The number of acquisitions of the lock is the clock for transfers and faults, so these meet running tasks on a machine of any speed.
     """
 
     def __init__(self, kv, kill):
         self.kv, self._kill = kv, kill
         self._random = random.Random(int(os.environ.get("TEST_SEED") or 1))
         self._due = collections.defaultdict(list)  # These are the faults, by the number of acquisitions.
+        self._reached = collections.defaultdict(asyncio.Event)
         self._holder = None
         self.acquisitions = self.increments = self.transfers = 0
         self.mirrors = {}  # Each watcher has its copy of the accounts.
@@ -35,7 +38,7 @@ class Load:
         self._tasks = tasks
         for kind, (_, count) in kinds.items():
             for _ in range(count // 10):
-                self._due[self._random.randrange(1, LOCKERS * 7 // 10)].append(kind)
+                self._due[self._random.randrange(1, SPAN * 9 // 10)].append(kind)
         try:
             await asyncio.gather(*tasks["locker"], *tasks["payer"])
             await eventually("the watchers have all changes", self._are_mirrors_current)
@@ -74,6 +77,7 @@ class Load:
             assert self._holder is None, "two tasks hold the lock"
             self._holder = asyncio.current_task()
             try:
+                self._reached[self.acquisitions].set()
                 self.acquisitions += 1
                 self._cause_faults()
                 count = await self.kv.get("count")
@@ -88,7 +92,8 @@ class Load:
             amount = min(source.number, 7)
             tx.put(source.key, str(source.number - amount)).put(target.key, str(target.number + amount))
 
-        while not all(task.done() for task in reversed(self._tasks["locker"])):
+        for acquisition in [0, *sorted(self._random.sample(range(SPAN), TRANSFERS - 2)), SPAN]:
+            await self._reached[acquisition].wait()
             keys = [f"acct/{i}" for i in self._random.sample(range(ACCOUNTS), 2)]
             await self.kv.run_transaction(transfer)
             self.transfers += 1
