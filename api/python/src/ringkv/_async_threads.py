@@ -14,7 +14,7 @@ import functools
 import os
 import threading
 import time
-from typing import Any, Awaitable, Callable, Deque, Dict, Generic, Optional
+from typing import Any, Awaitable, Callable, Deque, Dict, Generic, List, Optional
 
 from ._client import Client
 from ._deadlines import _Interruption, _PARTING, _interruption
@@ -30,17 +30,47 @@ _QUEUED_TOO_LONG = (
 )
 
 
+class _Wakeups:
+    """Tells event loops that jobs have ended. Waking a loop costs several system calls, so all jobs that end until it runs share that."""
+
+    def __init__(self) -> None:
+        self._mutex = threading.Lock()  # It guards _due.
+        self._due: Dict[asyncio.AbstractEventLoop, List[asyncio.Future[None]]] = {}  # A loop is here while a call of _wake is scheduled.
+
+    def add(self, ended: asyncio.Future[None]) -> None:
+        """Completes a future. Any thread may call this."""
+        loop = ended.get_loop()
+        with self._mutex:
+            due = self._due.setdefault(loop, [])
+            due.append(ended)
+            if len(due) > 1:
+                return
+        try:
+            loop.call_soon_threadsafe(self._wake, loop)
+        except RuntimeError:  # the loop is closed
+            self._take(loop)
+
+    def _take(self, loop: asyncio.AbstractEventLoop) -> List[asyncio.Future[None]]:
+        with self._mutex:
+            return self._due.pop(loop)
+
+    def _wake(self, loop: asyncio.AbstractEventLoop) -> None:
+        for ended in self._take(loop):
+            if not ended.cancelled():
+                ended.set_result(None)
+
+
 class _Job(Generic[T]):
     """One call of the blocking client. It sees the context variables of its task, such as the current span."""
 
-    def __init__(self, call: Callable[[], T], *, waits: bool = False, after: Optional[Callable[[], None]] = None) -> None:
+    def __init__(self, wakeups: _Wakeups, call: Callable[[], T], *, waits: bool = False, after: Optional[Callable[[], None]] = None) -> None:
         self.waits = waits  # The call may last until another one ends its wait.
+        self._wakeups = wakeups
         self._call = call
         self._after = after
         self._context = contextvars.copy_context()
         self.interruption = _Interruption()
         self.future: concurrent.futures.Future[T] = concurrent.futures.Future()
-        self.future.set_running_or_notify_cancel()  # so that it runs even if its task is canceled
 
     def run(self) -> None:
         try:
@@ -56,16 +86,19 @@ class _Job(Generic[T]):
         reason = "the call was not sent, because the process cannot start another thread. Let fewer tasks wait, or raise its limit"
         self.future.set_exception(UnavailableError(reason))
 
-    def result(self) -> Awaitable[T]:
-        return asyncio.wrap_future(self.future)
+    async def result(self) -> T:
+        """Waits until the job has ended. Canceling the task does not affect the job."""
+        await self._ended()
+        return self.future.result()
 
     async def wait_briefly(self) -> None:
         """Gives the cleanup of a canceled task _PARTING seconds, because the program may exit next. It then goes on in the background."""
-        done = asyncio.wrap_future(self.future)
-        try:
-            await asyncio.wait([done], timeout=_PARTING)
-        finally:
-            done.cancel()  # the task raises its CancelledError, not an error of the job
+        await asyncio.wait([self._ended()], timeout=_PARTING)
+
+    def _ended(self) -> asyncio.Future[None]:
+        ended, wakeups = asyncio.get_running_loop().create_future(), self._wakeups
+        self.future.add_done_callback(lambda _: wakeups.add(ended))
+        return ended
 
 
 class _Pool:
@@ -77,6 +110,7 @@ class _Pool:
 
     def __init__(self, close_connections: Callable[[], None]) -> None:
         self.turns = _Turns()
+        self.wakeups = _Wakeups()
         self._close_connections = close_connections
         self._changed = threading.Condition(threading.Lock())  # It guards the attributes below.
         self._jobs: Deque[_Job[Any]] = collections.deque()
@@ -154,7 +188,7 @@ class _QueuedRequest(Generic[T]):
 
     def __init__(self, pool: _Pool, call: Callable[[float], T], limit: float) -> None:
         deadline = time.monotonic() + limit
-        self._job = _Job(lambda: call(deadline - time.monotonic()), after=functools.partial(pool.turns.leave, self))
+        self._job = _Job(pool.wakeups, lambda: call(deadline - time.monotonic()), after=functools.partial(pool.turns.leave, self))
         self._pool = pool
         self._patience = limit / 2
         self._submitted = threading.Lock()  # Whoever acquires it submits the job: the thread that grants the turn, or the timer.
@@ -200,8 +234,9 @@ class _Threads:
 
     def start(self, call: Callable[[], T], *, waits: bool = False) -> _Job[T]:
         """Starts a call at once. This is for calls that wait, and for those that end waits."""
-        job = _Job(call, waits=waits)
-        self.pool().submit(job)
+        pool = self.pool()
+        job = _Job(pool.wakeups, call, waits=waits)
+        pool.submit(job)
         return job
 
     async def finish(self, call: Callable[[], T]) -> T:
