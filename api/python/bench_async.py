@@ -9,10 +9,10 @@ import asyncio
 import functools
 import statistics
 import sys
+import threading
 import time
 
 import test_async_load
-from test_async_cancel import client_threads
 from testcluster import in_threads
 
 SECONDS, ROUNDS = 2, 5
@@ -63,7 +63,7 @@ class Benchmark(test_async_load.LoadTest):
                 began = time.monotonic()
                 await asyncio.sleep(TICK)
                 stalls.append(time.monotonic() - began - TICK)
-                threads.append(len(client_threads()))
+                threads.append(threading.active_count() - 1)
 
         stalls, threads, began = [], [], time.monotonic()
         ticking = asyncio.ensure_future(tick())

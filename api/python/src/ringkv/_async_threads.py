@@ -63,7 +63,9 @@ class _Wakeups:
 class _Job(Generic[T]):
     """One call of the blocking client. It sees the context variables of its task, such as the current span."""
 
-    def __init__(self, wakeups: _Wakeups, call: Callable[[], T], *, waits: bool = False, after: Optional[Callable[[], None]] = None) -> None:
+    def __init__(
+        self, wakeups: _Wakeups, call: Callable[[], T], *, waits: bool = False, after: Optional[Callable[[], None]] = None,
+    ) -> None:
         self.waits = waits  # The call may last until another one ends its wait.
         self._wakeups = wakeups
         self._call = call

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 from typing import Any, Generic, Literal, Optional, Protocol, TypeVar
 
 from ._async_threads import _Job, _Threads
@@ -12,6 +13,7 @@ from ._follower import Follower
 from ._values import Entry, Event, Position
 from ._watch import Watch
 
+_BURST = 16  # After so many results, a task lets the others run.
 _AnyFeed = TypeVar("_AnyFeed", bound="_AsyncFeed[Any]")
 _Polled = TypeVar("_Polled", covariant=True)
 
@@ -35,7 +37,9 @@ class _AsyncFeed(Generic[T]):
         self._feed = feed
         self._threads = threads
         self._op = op
-        self._polling: Optional[_Job[Optional[T]]] = None
+        self._in_use = False  # A task is in poll.
+        self._polls = itertools.count(1)
+        self._job: Optional[_Job[Optional[T]]] = None  # This is the last poll that has needed a thread.
         self._state: Literal["open", "closed", "canceled"] = "open"
         self._note_progress()
 
@@ -64,39 +68,46 @@ class _AsyncFeed(Generic[T]):
         Canceling the wait closes the watch or follower. To wait for a limited time, pass timeout instead of using asyncio.wait_for.
         """
         if self._state == "canceled":  # returning None would end a loop as if nothing had happened
-            raise RuntimeError(f"{self._op}: it was closed because a wait for it was canceled. To wait for a limited time, call poll(timeout)")
+            raise RuntimeError(f"{self._op}: it is closed, because a wait for it was canceled. To limit a wait, call poll(timeout)")
         if self._state == "closed":
             return None
-        if self._polling:
+        if self._in_use:
             raise RuntimeError(f"{self._op}: another task waits for it; give each task its own")
-        result = self._feed._buffered() or await self._poll_in_thread(timeout)
+        self._in_use = True
+        try:
+            result = await self._next(timeout)
+        except asyncio.CancelledError:
+            self._close("canceled")
+            raise
+        finally:
+            self._in_use = False
         if self._state == "open":
             self._note_progress()
             return result
         return None
 
-    async def _poll_in_thread(self, timeout: Optional[Seconds]) -> Optional[T]:
-        self._polling = self._threads.start(lambda: self._feed.poll(timeout), waits=True)
+    async def _next(self, timeout: Optional[Seconds]) -> Optional[T]:
+        """Takes a result that has arrived already without a thread. It lets other tasks run now and then, because many may have arrived."""
+        if next(self._polls) % _BURST == 0:
+            await asyncio.sleep(0)
+        if result := self._feed._buffered():
+            return result
+        self._job = self._threads.start(lambda: self._feed.poll(timeout), waits=True)
         try:
-            return await self._polling.result()
-        except asyncio.CancelledError:
-            self._close("canceled")
-            raise
+            return await self._job.result()
         except Error:
             if self._state == "open":
                 raise
             return None
-        finally:
-            self._polling = None
 
     def _close(self, state: Literal["closed", "canceled"]) -> None:
         if self._state != "open":
             return
         self._state = state
         self._feed.close()
-        if self._polling:  # its thread still uses the socket
-            self._polling.interruption.set("it was closed")
-            self._polling.future.add_done_callback(lambda _: self._feed._disconnect())
+        if self._job:  # its thread may still use the socket
+            self._job.interruption.set("it was closed")
+            self._job.future.add_done_callback(lambda _: self._feed._disconnect())
         else:
             self._feed._disconnect()
 
