@@ -31,6 +31,8 @@ if [ "${1-}" = search ]; then
 	has haproxy || missing+=(haproxy)   # balances the Redis ports
 	has nginx || missing+=(nginx)       # balances the HTTP ports
 	has gunicorn || missing+=(gunicorn) # forks workers that use the Python client
+	has uwsgi_python3 || missing+=(uwsgi-plugin-python3)
+	/usr/bin/python3 -c 'import fastapi, gevent, uvicorn' 2>/dev/null || missing+=(python3-fastapi python3-gevent python3-uvicorn)
 	# The standard HTTP clients of these languages read while a node stops.
 	has ruby || missing+=(ruby)
 	has javac || missing+=(default-jdk-headless)

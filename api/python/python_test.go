@@ -23,11 +23,24 @@ import (
 // Without -count=1, Go may repeat the result of the last run, because it does not know the Python files.
 func TestPython(t *testing.T) {
 	tier.Search(t)
+	runPython(t, flag.Args()...)
+}
+
+// TestQuickPython runs the part of those tests that the gate has time for. None of them depends on the speed of the machine.
+func TestQuickPython(t *testing.T) {
+	tier.Long(t)
+	runPython(t, "test_source", "test_ringkv.TestKeys", "test_prefix", "test_hook.TestHook", "test_functions", "test_retry_key",
+		"test_entries", "test_async", "test_async_cancel", "test_async_threads", "test_asyncio_example")
+}
+
+// runPython runs the named modules, classes or tests, or all if there are no names.
+func runPython(t *testing.T, names ...string) {
+	t.Helper()
 	t.Log("seed:", seed.Base(t)) // Python reads TEST_SEED itself; this read is for the cache of go test
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		if os.Getenv("CI") != "" {
-			t.Fatalf("%v: install python3 (scripts/search.sh does)", err)
+			t.Fatalf("%v: install python3 (scripts/install-tools.sh does)", err)
 		}
 		t.Skipf("%v: the Python client is not tested", err)
 	}
@@ -36,14 +49,14 @@ func TestPython(t *testing.T) {
 		t.Fatalf("build ringkv: %v\n%s", err, out)
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	args := []string{"-W", "error::ResourceWarning", "-m", "unittest", "-v"}
-	cmd := exec.CommandContext(ctx, python, append(args, flag.Args()...)...)
+	cmd := exec.CommandContext(ctx, python, append(args, names...)...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that it ends its nodes
 	cmd.WaitDelay = 20 * time.Second
 	cmd.Env = append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1", "TEST_BINARY="+binary,
-		"TEST_ADDRESSES="+strings.Join(freeport.ForTest(t, 30), ","))
+		"TEST_ADDRESSES="+strings.Join(freeport.ForTest(t, 40), ","))
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {

@@ -315,6 +315,17 @@ class TestKill(NodesTest):
         watch.close()
 
 
+def secured_node(test: unittest.TestCase, directory: str, secret: str, ca: str) -> testcluster.Node:
+    """Writes the files secret and ca, and starts a node with them."""
+    run("secret", secret)
+    write(ca, run("ca", "--secret-file", secret))
+    node = testcluster.Node("secured", directory, "--secret-file", secret)
+    node.start()
+    test.addCleanup(node.kill)
+    testcluster.eventually("the node listens", node.listens)  # a command soon gives up on an address that refuses it
+    return node
+
+
 class TestSecured(unittest.TestCase):
     def test_token_files_of_windows(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
@@ -331,7 +342,7 @@ class TestSecured(unittest.TestCase):
     def test_wider_token_is_read_after_403(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
             secret, ca, path = (os.path.join(directory, name) for name in ("secret", "ca.pem", "token"))
-            node = self.secured_node(directory, secret, ca)
+            node = secured_node(self, directory, secret, ca)
 
             def token(prefix: str) -> str:
                 access = ("--secret-file", secret, "--node", node.http, "--timeout", "100s")
@@ -347,20 +358,10 @@ class TestSecured(unittest.TestCase):
                 write(path, token(""))
                 self.assertEqual(len(kv.put_many({"shop/c": "1", "other": "1"})), 2)
 
-    def secured_node(self, directory: str, secret: str, ca: str) -> testcluster.Node:
-        """Writes the files secret and ca, and starts a node with them."""
-        run("secret", secret)
-        write(ca, run("ca", "--secret-file", secret))
-        node = testcluster.Node("secured", directory, "--secret-file", secret)
-        node.start()
-        self.addCleanup(node.kill)
-        testcluster.eventually("the node listens", node.listens)  # a command soon gives up on an address that refuses it
-        return node
-
     def test_token_and_certificates(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
             secret, ca, token = (os.path.join(directory, name) for name in ("secret", "ca.pem", "token"))
-            node = self.secured_node(directory, secret, ca)
+            node = secured_node(self, directory, secret, ca)
             rights = ("--read", "shop/", "--write", "shop/", "--secret-file", secret, "--node", node.http, "--timeout", "100s")
             valid = run("token", "create", "shop", *rights)
             write(token, valid)
