@@ -24,6 +24,7 @@ acquired them. An inherited watch connects anew. The calls of a Client block: un
 from __future__ import annotations
 
 import asyncio
+import atexit
 import base64
 import collections
 import concurrent.futures
@@ -54,8 +55,9 @@ import uuid
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import (
-    Any, AsyncContextManager, AsyncIterator, Awaitable, Callable, ClassVar, ContextManager, Coroutine, Counter, Deque, Dict, Generator,
-    Generic, Iterable, Iterator, List, Literal, Mapping, Optional, Protocol, Sequence, Set, Tuple, Type, TypeVar, Union, cast, overload
+    Any, AsyncContextManager, AsyncGenerator, AsyncIterator, Awaitable, Callable, ClassVar, ContextManager, Coroutine, Counter, Deque, Dict,
+    Generator, Generic, Iterable, Iterator, List, Literal, Mapping, Optional, Protocol, Sequence, Set, Tuple, Type, TypeVar, Union, cast,
+    overload
 )
 
 __version__ = "0.9.0"
@@ -599,7 +601,7 @@ def _within(call: Optional[Call], fn: Callable[..., T], /, *args: Any, **kwargs:
 
 @contextlib.contextmanager
 def _inside(call: Optional[Call]) -> Iterator[None]:
-    """Is _within for a block, which may await."""
+    """Runs a block as a part of a call, or of none. Unlike _within it suits coroutines, but it is slower."""
     token = _current.set(call)
     try:
         yield
@@ -690,7 +692,7 @@ _CONNECT = 2.0  # seconds for a connection, and for an answer to a health check
 _SILENCE = 3.0  # after this, a read asks the next node, and a write checks that its node is alive
 _WRITE = 15.0  # a node answers a write within 10 s
 _GLANCE = 0.2  # how often a wait for a lock, and consume, check whether they must stop
-_PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
+_PARTING = 2.0  # the time limit of cleanup: deleting an ephemeral key, releasing a lock, or leaving a group
 
 
 def _share(deadline: float, parts: int, most: float) -> float:
@@ -1049,19 +1051,26 @@ class Lock:
                 if isinstance(e, LockLostError):
                     return False
                 raise
-        with self._mutex:
-            if not stop.is_set():
-                self._client._waits.discard(self)
-                self._waiting = None
-                events = (self._lost, self._done, self._released)
-                threading.Thread(target=_background(self._keep), args=events, name="ringkv lock", daemon=True).start()
-                return True
+        kept = False
         try:
-            self._send("unlock", "DELETE", self._parting)
-        except Error:
-            pass  # the ttl ends it
-        self.token = 0
-        return False
+            with self._mutex:
+                if not stop.is_set():
+                    events = (self._lost, self._done, self._released)
+                    threading.Thread(target=_background(self._keep), args=events, name="ringkv lock", daemon=True).start()
+                    self._client._waits.discard(self)
+                    self._waiting = None
+                    kept = True
+        finally:
+            if not kept:  # it is not wanted any more, or the process may have no further thread
+                with contextlib.suppress(Error):  # then the ttl ends it
+                    self._send("unlock", "DELETE", self._parting)
+                self.token = 0
+        return kept
+
+    def _close_patiently(self) -> None:
+        """Is close for an acquire whose caller has gone. That may take long enough to release a late grant after a failover."""
+        self._parting = max(_PARTING, min(self._ttl, self._client._timeout))
+        self.close()
 
     def _until(self, sent: float) -> float:
         """When others may have a lock whose ttl was started by a request of that time. 5 % are for differences of clocks."""
@@ -2290,6 +2299,18 @@ def _refuse_coroutine(result: T, what: str, remedy: str = _USE_ASYNC) -> T:
     return result
 
 
+def _refuse_generator_over(tx: object, result: object) -> None:
+    """Raises a TypeError if the function of a transaction has returned a generator that holds tx, as a decorated one with yield does.
+
+    A generator expression may hold it too, to yield what tx has read. Writes to a finished Tx fail anyway.
+    """
+    if not inspect.isgenerator(result) and not inspect.isasyncgen(result):
+        return
+    frame = getattr(result, "gi_frame", None) or getattr(result, "ag_frame", None)
+    if frame and frame.f_code.co_name != "<genexpr>" and any(value is tx for value in frame.f_locals.values()):
+        raise TypeError("the function of a transaction has returned a generator, whose body would run after the commit: return a list")
+
+
 # ----------------------------------------------------------------------------------------------------------------------------------- _tx.py
 # Transactions that run a function, and run it again after a conflict.
 
@@ -2431,6 +2452,7 @@ class Tx(_Operations):
         finally:
             self._finished = True
         _refuse_coroutine(result, "the function of a transaction")
+        _refuse_generator_over(self, result)
         self._commit()
         return result
 
@@ -2515,7 +2537,7 @@ class _Runs:
         """Returns the pause after a run that has lost for this reason. Raises a ConflictError if there is no time for another run."""
         pause = self.next_pause()
         if pause is None:
-            raise ConflictError(f"transaction: {stale}, again and again until the time was over") from None
+            raise ConflictError(f"transaction: {stale.removeprefix('transaction: ')}, again and again until the time was over") from None
         return pause
 
     def next_pause(self) -> Optional[float]:
@@ -3318,7 +3340,8 @@ class _Cluster:
         """Is learn during a watch or a wait for a lock at node, which it does not delay. A program may make no other call for days."""
         if not self._direct and time.monotonic() >= self._learn_at:
             self._learn_at = time.monotonic() + _LEARN
-            threading.Thread(target=self._ask_for_members, args=(node,), name="ringkv members", daemon=True).start()
+            with contextlib.suppress(RuntimeError):  # the process may have no further thread, and a watch must not lose its event for that
+                threading.Thread(target=self._ask_for_members, args=(node,), name="ringkv members", daemon=True).start()
 
     def learn(self, node: _Node) -> None:
         """Asks node, which has just answered, for the others from time to time. They are used when none of the named ones answers."""
@@ -4185,6 +4208,7 @@ class _Worker:
         self.ended = threading.Event()
         self._id = uuid.uuid4().hex
         self._max_lag = _seconds(max_lag or 0)
+        self._interruption: Optional[_Interruption] = None  # All its threads obey that of the thread which calls run.
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
         self._folder_gone = threading.Event()
@@ -4204,6 +4228,7 @@ class _Worker:
 
     def run(self, stop: threading.Event) -> None:
         """Joins the group, starts the threads, and stays a member until it must stop."""
+        self._interruption = _interruption.get()
         ttl = self._ttl
         interval = min(ttl / 3, _REPORT) if self._max_lag else ttl / 3
         key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
@@ -4289,6 +4314,7 @@ class _Worker:
 
         def guarded() -> None:
             try:
+                _interruption.set(self._interruption)
                 task()
             except BaseException as e:
                 self._errors.append(e)
@@ -4622,6 +4648,9 @@ class _Worker:
 # Lists a range of keys page by page.
 
 
+_PAGE, _SNAPSHOT_PAGE = 500, 1000  # A request asks for so many keys.
+
+
 class _Listing:
     """One call of Client.list, which documents the arguments. It sends a request only for next_page."""
 
@@ -4629,32 +4658,32 @@ class _Listing:
         self, client: Client, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool, snapshot: bool,
         delimiter: Data,
     ) -> None:
-        bounds = {"start": _bytes(start, "start"), "end": _bytes(end, "end")}
-        own = client._prefix
-        query = {"prefix": own + _bytes(prefix, "prefix"), **{name: key and own + key for name, key in bounds.items()}}
-        switches = {"keys_only": b"true" if keys_only else b"", "reverse": b"true" if reverse else b""}
-        self._params = {name: value for name, value in {**query, **switches, "delimiter": _bytes(delimiter, "delimiter")}.items() if value}
+        params = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}
+        for name, bound in (("start", start), ("end", end)):
+            if key := _bytes(bound, name):
+                params[name] = client._prefix + key
+        for name, is_set in (("keys_only", keys_only), ("reverse", reverse)):
+            if is_set:
+                params[name] = b"true"
+        self._params = {name: value for name, value in params.items() if value}
         if snapshot:
             self._params["consistency"] = b"snapshot"
         self._client, self._prefix, self._reverse, self._snapshot = client, prefix, reverse, snapshot
         self._op = _quoted("list", prefix)
-        self._wanted = limit  # The caller wants so many further items, or all of them if this is None.
-        self.ended = limit is not None and limit <= 0
+        self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
+        self.ended = self._wanted <= 0
 
     def next_page(self, timeout: Optional[Seconds]) -> List[Item]:
         """Returns the next items. A page may be empty although the listing has not ended."""
-        size = 1000 if self._snapshot else 500
-        self._params["limit"] = b"%d" % (size if self._wanted is None else min(self._wanted, size))
+        self._params["limit"] = b"%d" % min(self._wanted, _SNAPSHOT_PAGE if self._snapshot else _PAGE)
         page = self._request_page(timeout)
-        items: List[Item] = []
-        for item in self._items(page):
-            if self._wanted is not None and len(items) >= self._wanted:  # a limit may be math.inf, which no slice takes
-                break
-            items.append(item)
-        if self._wanted is not None:
-            self._wanted -= len(items)
-        self._params = {"cursor": (page.get("next_cursor") or "").encode()}
-        self.ended = self._wanted == 0 or not self._params["cursor"]
+        items = list(self._items(page))
+        if len(items) > self._wanted:
+            del items[int(self._wanted) :]
+        self._wanted -= len(items)
+        cursor = page.get("next_cursor") or ""
+        self._params = {"cursor": cursor.encode()}
+        self.ended = self._wanted < 1 or not cursor
         return items
 
     def _items(self, page: Dict[str, Any]) -> Iterator[Item]:
@@ -4670,10 +4699,10 @@ class _Listing:
 
     @_hooked("list", "self._prefix")
     def _request_page(self, timeout: Optional[Seconds]) -> Any:
-        """Returns the JSON of a page. That of a snapshot has all items that are wanted, because a next page would have another time."""
+        """Returns the JSON of a page. A snapshot must come from one request, because a second page would have another point in time."""
         request = _Request(self._op, "GET", "/v1/kv?" + urllib.parse.urlencode(self._params), slow=self._snapshot)
         page = self._client._send(request, timeout).json()
-        if self._snapshot and page.get("next_cursor") and (self._wanted is None or len(page["items"]) < self._wanted):
+        if self._snapshot and page.get("next_cursor") and len(page["items"]) < self._wanted:
             return {"items": self._stream_items(timeout)}
         return page
 
@@ -4854,7 +4883,7 @@ class _Retention(_Journal):
 # Limits how many threads work at a time.
 
 
-_WRITERS = 128  # writes of one client under way at a time: more threads starve each other of the interpreter, and miss their answers
+_WRITERS = 128  # calls with a turn at a time: more threads starve each other of the interpreter, and miss their answers
 _TURN = 0.5  # after this a write does not count among those: it waits for its node, and needs no interpreter
 _TURN_CHECK = 0.05  # how often to look for such writes while others are queued
 
@@ -4869,7 +4898,8 @@ class _Waiter(Protocol):
 class _Turns:
     """Lets _WRITERS attempts of writes run at a time. A turn expires after _TURN, so that writes which hang do not stop the others.
 
-    The write with the least time left goes first. So it waits for at most about _TURN, however many with more time are queued.
+    The write with the least time left goes first. So it waits for at most about _TURN, however many with more time are queued. An
+    AsyncClient has further _Turns of its own, which its reads need too.
     """
 
     def __init__(self) -> None:
@@ -4889,13 +4919,14 @@ class _Turns:
             self.leave(granted)
 
     def enter(self, waiter: _Waiter, seconds: float) -> None:
-        """Queues a waiter. It gets its turn within so many seconds, or never."""
+        """Queues a waiter. After so many seconds, it is dropped without a turn."""
         with self._mutex:
             heapq.heappush(self._queue, (time.monotonic() + seconds, id(waiter), waiter))
             self._grant()
             if self._queue and not self._expiring:
-                threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
-                self._expiring = True
+                with contextlib.suppress(RuntimeError):  # the process may have no further thread; the next waiter tries again
+                    threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
+                    self._expiring = True
 
     def leave(self, waiter: _Waiter) -> None:
         """Ends the turn of a waiter, if it has one."""
@@ -5588,9 +5619,13 @@ _QUEUED_TOO_LONG = (
     "put_many"
 )
 
+# These jobs clean up after canceled tasks. Their threads are daemons, so the process waits briefly for them before it exits.
+_cleanups: Set[concurrent.futures.Future[Any]] = set()
+atexit.register(lambda: _cleanups and concurrent.futures.wait(_cleanups.copy(), _PARTING))
+
 
 class _Wakeups:
-    """Tells event loops that jobs have ended. Waking a loop costs several system calls, so all jobs that end until it runs share that."""
+    """Tells event loops that jobs have ended. A wakeup costs several system calls, so one reports all that end before the loop runs."""
 
     def __init__(self) -> None:
         self._mutex = threading.Lock()  # It guards _due.
@@ -5615,7 +5650,7 @@ class _Wakeups:
 
     def _wake(self, loop: asyncio.AbstractEventLoop) -> None:
         for ended in self._take(loop):
-            if not ended.cancelled():
+            if not ended.done():
                 ended.set_result(None)
 
 
@@ -5653,7 +5688,9 @@ class _Job(Generic[T]):
         return self.future.result()
 
     async def wait_briefly(self) -> None:
-        """Gives the cleanup of a canceled task _PARTING seconds, because the program may exit next. It then goes on in the background."""
+        """Gives the cleanup of a canceled task _PARTING seconds. It goes on after that, and after a further cancellation."""
+        _cleanups.add(self.future)
+        self.future.add_done_callback(_cleanups.discard)
         await asyncio.wait([self._ended()], timeout=_PARTING)
 
     def _ended(self) -> asyncio.Future[None]:
@@ -5688,7 +5725,8 @@ class _Pool:
         if not self._start_thread():
             with self._changed:
                 self._spare -= 1
-                refused = [] if self._spare else [self._jobs.popleft() for _ in range(len(self._jobs))]
+                refused = self._jobs
+                self._jobs = collections.deque()
             for job in refused:
                 job.refuse()
 
@@ -5715,7 +5753,8 @@ class _Pool:
     def _run_next(self) -> bool:
         """Waits for a job, and runs it. Returns whether this thread is a spare one again; otherwise it ends."""
         with self._changed:
-            if not self._changed.wait_for(lambda: self._jobs or self._closed, _IDLE_SECONDS) or not self._jobs:
+            self._changed.wait_for(lambda: self._jobs or self._closed, _IDLE_SECONDS)
+            if not self._jobs:
                 self._spare -= 1
                 return False
             job = self._jobs.popleft()
@@ -5734,7 +5773,7 @@ class _Pool:
 
     @staticmethod
     def _run_as_last(job: _Job[Any]) -> None:
-        """The last thread that the process may have stays free for the calls that end waits, such as the release of a lock."""
+        """The last thread that the process may have refuses waits, so that it can still run the calls that end them."""
         if job.waits:
             job.refuse()
         else:
@@ -5766,7 +5805,10 @@ class _QueuedRequest(Generic[T]):
     async def result(self) -> T:
         timer = None
         try:
-            self._pool.turns.enter(self, self._patience)
+            if self._patience > 0:
+                self._pool.turns.enter(self, self._patience)
+            else:  # the call reports in its own words that it has no time
+                self.set()
             if not self._submitted.locked():
                 timer = asyncio.get_running_loop().call_later(self._patience, self._expire)
             return await self._job.result()
@@ -5783,6 +5825,7 @@ class _Threads:
 
     def __init__(self, client: Client) -> None:
         self._client = client
+        self.closings = 0  # The client was closed so many times.
         self._pools: Dict[int, _Pool] = {}  # The key is the process id, because a child has none of its parent's threads.
 
     def pool(self) -> _Pool:
@@ -5792,6 +5835,11 @@ class _Threads:
     def request(self, call: Callable[[float], T], timeout: Optional[Seconds]) -> Awaitable[T]:
         """Runs a call that has a time limit, and passes it the seconds that are left. Canceling the task ends its retries."""
         return _QueuedRequest(self.pool(), call, self._client._limit(timeout)).result()
+
+    def close(self) -> None:
+        """Lets each thread end when it has no job."""
+        self.closings += 1
+        self.pool().set_closed(True)
 
     def start(self, call: Callable[[], T], *, waits: bool = False) -> _Job[T]:
         """Starts a call at once. This is for calls that wait, and for those that end waits."""
@@ -5858,13 +5906,62 @@ async def _exit(threads: _Threads, held: ContextManager[object], kind: Optional[
         await threads.finish(leave)
 
 
+class _LockWaits:
+    """The tasks of a client that wait for locks. Of those that want the same lock, only the first has a thread, and asks the cluster.
+
+    Thousands of threads would stall the event loop, and a lock takes only 1,024 waiters.
+    """
+
+    def __init__(self, threads: _Threads) -> None:
+        self._threads = threads
+        self._admitted: Dict[Lock, asyncio.Future[None]] = {}  # Each future is done when its task shall call the blocking Lock.
+        self._queues: Dict[Tuple[asyncio.AbstractEventLoop, str], Deque[Lock]] = {}  # Only its event loop uses a queue.
+
+    def __contains__(self, lock: Lock) -> bool:
+        return lock in self._admitted
+
+    @contextlib.contextmanager
+    def queued(self, lock: Lock) -> Iterator[asyncio.Future[None]]:
+        """Puts a lock into its queue for the block. Yields a future that is done when it is the first, or is abandoned."""
+        loop = asyncio.get_running_loop()
+        queue = self._queues.setdefault((loop, lock._target), collections.deque())
+        queue.append(lock)
+        self._admitted[lock] = loop.create_future()
+        try:
+            self._admit(lock if lock._closed else queue[0])
+            yield self._admitted[lock]
+        finally:
+            queue.remove(lock)
+            del self._admitted[lock]
+            if queue:
+                self._admit(queue[0])
+            else:
+                del self._queues[loop, lock._target]
+
+    def _admit(self, lock: Lock) -> None:
+        if not self._admitted[lock].done():
+            self._admitted[lock].set_result(None)
+
+    def abandon(self, lock: Lock) -> None:
+        """Makes the task that waits for a lock give up. Any thread may call this."""
+        lock._closed = True
+        if admitted := self._admitted.get(lock):
+            self._threads.pool().wakeups.add(admitted)
+
+    def abandon_all(self) -> None:
+        for lock in list(self._admitted):
+            self.abandon(lock)
+
+
 class AsyncLock:
-    """Is Lock for asyncio. AsyncClient.lock makes one. Each task needs its own.
+    """The asyncio version of Lock. AsyncClient.lock makes one. Each task needs its own.
 
     async with kv.lock("nightly", wait=60) as lock:
         await kv.txn().if_lock(lock).put("report", "done").commit()
 
     Canceling the task ends its wait, and async with then releases the lock. A thread renews the lock, even while the event loop is busy.
+
+    The tasks of a client get a lock in their order. Only the first of them waits at the cluster, so other clients get turns in between.
     """
 
     name: Data
@@ -5873,6 +5970,7 @@ class AsyncLock:
         self.name = name
         self._threads = client._threads
         self._waits = client._waits
+        self._wait = wait
         # Each acquisition has its own Lock. Lock.close ends one in any state, and the cleanup after a canceled wait cannot affect the next.
         self._new_lock = functools.partial(client._blocking.lock, name, ttl=ttl, wait=wait, owner=owner)
         self._blocking = self._new_lock()
@@ -5894,62 +5992,78 @@ class AsyncLock:
         return _AsyncEvent(self._blocking.done, self._threads)
 
     async def __aenter__(self) -> AsyncLock:
-        await self._acquire(Lock.__enter__)
+        if not await self._acquire(Lock.__enter__, None):
+            raise LockHeldError(f"{_quoted('lock', self.name)}: the wait was canceled")
         return self
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], *exc: object) -> None:
         await _exit(self._threads, self._give_up(), kind)
 
     async def acquire(self, wait: Optional[Seconds] = None) -> bool:
-        """Is Lock.acquire. After it has returned True, only release or close releases the lock, so prefer async with."""
-        return await self._acquire(lambda lock: lock.acquire(wait))
+        """See Lock.acquire. After it has returned True, only release or close releases the lock, so prefer async with."""
+        return await self._acquire(Lock.acquire, wait)
 
     async def release(self) -> None:
-        """Is Lock.release."""
+        """See Lock.release."""
         waiting = self._blocking in self._waits
         lock = self._give_up()
         await self._threads.finish(lock.close if waiting else lock.release)
 
     async def close(self) -> None:
-        """Is Lock.close."""
+        """See Lock.close."""
         self._closed = True
         await self._threads.finish(self._give_up().close)
 
     def check(self) -> None:
-        """Is Lock.check. It sends no request."""
+        """See Lock.check. It sends no request."""
         self._blocking.check()
 
     def _give_up(self) -> Lock:
         """Returns the current acquisition, for a thread to release. A new one may begin meanwhile."""
-        self._blocking._closed = True
+        self._waits.abandon(self._blocking)
         return self._blocking
 
-    async def _acquire(self, acquire: Callable[[Lock], T]) -> T:
+    def _begin_acquisition(self) -> Lock:
         last = self._blocking
-        if last in self._waits and not last._closed:
-            raise RuntimeError(f"{_quoted('lock', self.name)}: another task waits with this object; call AsyncClient.lock in each task")
-        if last.token and not last.done.is_set() and not last._closed:
-            raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
-        self._blocking = lock = self._new_lock()
-        lock._closed = self._closed
+        if not last._closed:
+            if last in self._waits:
+                raise RuntimeError(f"{_quoted('lock', self.name)}: another task waits with this object; call AsyncClient.lock in each task")
+            if last.token and not last.done.is_set():
+                raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
+        self._blocking = self._new_lock()
+        self._blocking._closed = self._closed
+        return self._blocking
 
-        def undo(job: _Job[T]) -> None:
-            lock._parting = max(_PARTING, min(lock._ttl, lock._client._timeout))  # no task waits that long, so it may outlast a failover
-            lock.close()
-            job.future.exception()  # waits until it has released a lock that was granted meanwhile
+    async def _acquire(self, acquire: Callable[[Lock], object], wait: Optional[Seconds]) -> bool:
+        """Calls acquire when the task is the first in its queue. If wait is over before that, acquire tries once, and says who holds it."""
+        wait = self._wait if wait is None else wait
+        until = time.monotonic() + (math.inf if wait is None else _seconds(wait))
+        lock = self._begin_acquisition()
+        with self._waits.queued(lock) as admitted:
+            if not admitted.done():
+                await asyncio.wait([admitted], timeout=until - time.monotonic())
+            if lock._closed:
+                return False
+            lock._wait = max(until - time.monotonic(), 0.0)
+            try:
+                acquired = await self._threads.wait(lambda: acquire(lock), functools.partial(_release_late, lock))
+            except asyncio.CancelledError:
+                lock._closed = True
+                raise
+        if acquired and lock._closed:  # another task has ended the wait before this one has seen the grant, and may have released it
+            await self._threads.finish(lock.close)
+            return False
+        return bool(acquired)
 
-        self._waits.add(lock)
-        try:
-            return await self._threads.wait(lambda: acquire(lock), undo)
-        except asyncio.CancelledError:
-            lock._closed = True
-            raise
-        finally:
-            self._waits.discard(lock)
+
+def _release_late(lock: Lock, acquiring: _Job[Any]) -> None:
+    """Ends the wait of a canceled task. Returns when a lock that was granted meanwhile is released."""
+    lock._close_patiently()
+    concurrent.futures.wait([acquiring.future])
 
 
 class AsyncEphemeral:
-    """Is Ephemeral for asyncio. AsyncClient.put_ephemeral makes one.
+    """The asyncio version of Ephemeral. AsyncClient.put_ephemeral makes one.
 
     async with kv.put_ephemeral("services/shop/10.0.0.7", "10.0.0.7:80", ttl=10) as key:
         await key.done.wait()  # until it is lost
@@ -5974,11 +6088,11 @@ class AsyncEphemeral:
         await _exit(self._threads, self._blocking, kind)
 
     def check(self) -> None:
-        """Is Ephemeral.check. It sends no request."""
+        """See Ephemeral.check. It sends no request."""
         self._blocking.check()
 
     async def close(self, *, timeout: Optional[Seconds] = None) -> None:
-        """Is Ephemeral.close."""
+        """See Ephemeral.close."""
         await self._threads.finish(lambda: self._blocking.close(timeout=timeout))
 
 
@@ -6090,7 +6204,7 @@ class _AsyncFeed(Generic[T]):
 
 
 class AsyncWatch(_AsyncFeed[Event]):
-    """Is Watch for asyncio: use async for, or await poll. One task at a time may use it.
+    """The asyncio version of Watch: use async for, or await poll. One task at a time may use it.
 
     Canceling a task that waits for an event closes the watch. A new one can continue from its cursor.
     """
@@ -6106,7 +6220,7 @@ class AsyncWatch(_AsyncFeed[Event]):
 
 
 class AsyncFollower(_AsyncFeed[Entry]):
-    """Is Follower for asyncio: use async for, or await poll. One task at a time may use it.
+    """The asyncio version of Follower: use async for, or await poll. One task at a time may use it.
 
     Canceling a task that waits for an entry closes the follower. A new one can continue after its position.
     """
@@ -6150,7 +6264,7 @@ class _AsyncOperations(_Operations):
 
 
 class AsyncTxn(_AsyncOperations):
-    """Is Txn for asyncio. Only commit is awaited.
+    """The asyncio version of Txn. Only commit is awaited.
 
     await kv.txn().add("acct/1", -100, min=0).add("acct/2", 100).commit()
     """
@@ -6160,27 +6274,27 @@ class AsyncTxn(_AsyncOperations):
         self._blocking = blocking
 
     def get(self, key: Data) -> AsyncTxn:
-        """Is Txn.get."""
+        """See Txn.get."""
         self._blocking.get(key)
         return self
 
     def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100, keys_only: bool = False) -> AsyncTxn:
-        """Is Txn.list."""
+        """See Txn.list."""
         self._blocking.list(prefix, start=start, end=end, limit=limit, keys_only=keys_only)
         return self
 
     def otherwise(self) -> AsyncTxn:
-        """Is Txn.otherwise."""
+        """See Txn.otherwise."""
         self._blocking.otherwise()
         return self
 
     async def commit(self, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None) -> TxnResult:
-        """Is Txn.commit."""
+        """See Txn.commit."""
         return await self._threads.request(lambda left: self._blocking.commit(idempotency_key=idempotency_key, timeout=left), timeout)
 
 
 class AsyncTx(_AsyncOperations):
-    """Is Tx for asyncio. Reads are awaited, and several may run at a time. Writes and conditions are not awaited.
+    """The asyncio version of Tx. Reads are awaited, and several may run at a time. Writes and conditions are not awaited.
 
     async def withdraw(tx):
         balance = await tx.get("acct/1")
@@ -6190,29 +6304,44 @@ class AsyncTx(_AsyncOperations):
     def __init__(self, blocking: Tx, threads: _Threads) -> None:
         super().__init__(blocking, threads)
         self._blocking = blocking
+        self._reads: List[Coroutine[Any, Any, Any]] = []
 
-    async def get(self, key: Data) -> Optional[Item]:
-        """Is Tx.get."""
-        return await self._request(lambda: self._blocking.get(key))
+    def get(self, key: Data) -> Coroutine[Any, Any, Optional[Item]]:
+        """See Tx.get."""
+        return self._read(lambda: self._blocking.get(key))
 
-    async def get_many(self, keys: Iterable[Data]) -> List[Optional[Item]]:
-        """Is Tx.get_many."""
+    def get_many(self, keys: Iterable[Data]) -> Coroutine[Any, Any, List[Optional[Item]]]:
+        """See Tx.get_many."""
         names = _key_list(keys)
-        return await self._request(lambda: self._blocking.get_many(names))
+        return self._read(lambda: self._blocking.get_many(names))
 
-    async def check(self) -> None:
-        """Is Tx.check."""
-        await self._request(self._blocking.check)
+    def check(self) -> Coroutine[Any, Any, None]:
+        """See Tx.check."""
+        return self._read(self._blocking.check)
 
-    async def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> List[Item]:
-        """Is Tx.list."""
-        return await self._request(lambda: self._blocking.list(prefix, start=start, end=end, limit=limit))
+    def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> Coroutine[Any, Any, List[Item]]:
+        """See Tx.list."""
+        return self._read(lambda: self._blocking.list(prefix, start=start, end=end, limit=limit))
 
-    def _request(self, call: Callable[[], T]) -> Awaitable[T]:
-        return self._threads.request(lambda _: call(), self._blocking._left())  # the call takes its time from the transaction's deadline
+    def _read(self, call: Callable[[], T]) -> Coroutine[Any, Any, T]:
+        read = self._request(call)
+        self._reads.append(read)
+        return read
+
+    def _check_result(self, result: object) -> None:
+        """Raises a TypeError if the function must not commit. A read that it has not awaited is true, so it may have decided wrongly."""
+        forgotten = [read for read in self._reads if inspect.getcoroutinestate(read) == inspect.CORO_CREATED]
+        for read in forgotten:
+            read.close()
+        if forgotten:
+            raise TypeError("a read of the transaction was never awaited, so nothing is committed: write await tx.get(key)")
+        _refuse_generator_over(self, result)
+
+    async def _request(self, call: Callable[[], T]) -> T:
+        return await self._threads.request(lambda _: call(), self._blocking._left())  # the call knows the deadline of the transaction
 
     async def _attempt(self, fn: Callable[[AsyncTx], Awaitable[T]]) -> T:
-        """Is Tx._attempt. No thread waits while fn runs."""
+        """See Tx._attempt. No thread waits while fn runs."""
         tx = self._blocking
         try:
             try:
@@ -6222,12 +6351,13 @@ class AsyncTx(_AsyncOperations):
         except Exception as raised:
             await self._request(functools.partial(tx._check_reads, raised))
             raise
+        self._check_result(result)
         await self._request(tx._commit)
         return result
 
 
 async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[[AsyncTx], Awaitable[T]], timeout: Optional[Seconds]) -> T:
-    """Is Client.run_transaction. It reports call to the hook, in the task."""
+    """See Client.run_transaction. It reports call to the hook, in the task."""
     runs = _Runs(client._limit(timeout), client._commits)
     hook = client._hook
     with _reported(hook, call) if hook else contextlib.nullcontext(), _inside(call if hook else None):
@@ -6252,22 +6382,44 @@ class _LoopCalls:
         self._tasks: Set[asyncio.Task[Any]] = set()  # Only the event loop uses this and _canceled.
         self._canceled = False
 
-    def call(self, what: str, fn: Callable[..., object], *args: object) -> None:
-        """Runs fn on the event loop, and waits for it. A CancelledError arrives as the Exception of concurrent.futures."""
-        asyncio.run_coroutine_threadsafe(self._run(what, fn, *args), self._loop).result()
+    def handle(
+        self, handle: Callable[[AsyncTx, GroupEntry], object], threads: _Threads, timeout: Optional[Seconds], tx: Tx, entry: GroupEntry,
+    ) -> object:
+        """Is the handle of the blocking worker."""
 
-    async def _run(self, what: str, fn: Callable[..., object], *args: object) -> None:
-        if self._canceled:
-            raise asyncio.CancelledError()
-        for variable, value in self._context.items():  # the task has the variables of the thread, such as the hook's span, and gets these
-            if variable not in contextvars.copy_context():
+        async def run() -> object:
+            async_tx = AsyncTx(tx, threads)
+            result = await _call_and_await("handle", handle, async_tx, entry)
+            async_tx._check_result(result)
+            return result
+
+        limit = math.inf if timeout is None else _seconds(timeout)
+        future = asyncio.run_coroutine_threadsafe(self._track(run), self._loop)
+        if not concurrent.futures.wait([future], min(limit, threading.TIMEOUT_MAX)).done:
+            future.cancel()
+            raise TimeoutError(f"handle was canceled, because consume has timeout={limit:g}")
+        return future.result()  # a CancelledError arrives as that of concurrent.futures, which is an ordinary Exception
+
+    def report(self, on_problem: Callable[[JournalProblem], object], problem: JournalProblem) -> None:
+        """Is the on_problem of the blocking worker."""
+        run = functools.partial(_call_and_await, "on_problem", on_problem, problem)
+        asyncio.run_coroutine_threadsafe(self._track(run), self._loop).result()
+
+    async def _track(self, run: Callable[[], Awaitable[object]]) -> object:
+        # The task inherits the context of the worker's thread, such as the hook's span. It gets the other variables from the caller.
+        inherited = contextvars.copy_context()
+        for variable, value in self._context.items():
+            if variable not in inherited:
                 variable.set(value)
         task = cast("asyncio.Task[Any]", asyncio.current_task())
         self._tasks.add(task)
         try:
-            await _call_and_await(what, fn, *args)
+            result = None if self._canceled else await run()
         finally:
             self._tasks.discard(task)
+        if self._canceled:  # even if the function has caught its cancellation
+            raise asyncio.CancelledError()
+        return result
 
     def cancel(self) -> None:
         self._canceled = True
@@ -6277,12 +6429,16 @@ class _LoopCalls:
 
 async def _work(worker: _Worker, threads: _Threads, calls: _LoopCalls, stop: Union[asyncio.Event, threading.Event, None]) -> None:
     """Runs a worker until it ends. stop lets its running transactions finish, and canceling the task aborts them."""
-    stopping = asyncio.ensure_future(_end_when(stop, worker)) if stop and not isinstance(stop, threading.Event) else None
+    stopping: Optional[asyncio.Future[None]] = None
+    if stop and inspect.iscoroutinefunction(stop.wait):
+        stopping = asyncio.ensure_future(_end_when(cast(asyncio.Event, stop), worker))
+        stop = None
     worker.client._workers.add(worker)  # so that close finds it before its thread runs
-    run = functools.partial(_background(worker.run), stop if isinstance(stop, threading.Event) else worker.ended)
-    job = threads.start(run, waits=True)
+    job = threads.start(functools.partial(_background(worker.run), stop or worker.ended), waits=True)
     try:
         await job.result()
+        if stopping and stopping.done():
+            stopping.result()
     except asyncio.CancelledError:
         worker.ended.set()  # first, so that it does not report the canceled calls as failing
         calls.cancel()
@@ -6290,14 +6446,17 @@ async def _work(worker: _Worker, threads: _Threads, calls: _LoopCalls, stop: Uni
         await job.wait_briefly()
         raise
     finally:
+        worker.client._workers.discard(worker)
         calls.cancel()  # the worker may have given up a call that hangs
         if stopping:
             stopping.cancel()
 
 
 async def _end_when(stop: asyncio.Event, worker: _Worker) -> None:
-    await stop.wait()
-    worker.ended.set()
+    try:
+        await stop.wait()
+    finally:  # an event of another loop raises
+        worker.ended.set()
 
 
 # ------------------------------------------------------------------------------------------------------------------------ _async_opening.py
@@ -6308,15 +6467,22 @@ _Blocking = TypeVar("_Blocking", Watch, Follower, Ephemeral)
 _Opened = TypeVar("_Opened", bound=AsyncContextManager[Any])
 
 
-async def _open(threads: _Threads, call: Callable[[], _Blocking], wrap: Callable[[_Blocking, _Threads], T], writes: bool = False) -> T:
-    """Opens a blocking object in a thread. A call that writes is not interrupted, because only its result can delete what it wrote."""
+async def _open(threads: _Threads, call: Callable[[], _Blocking], wrap: Callable[[_Blocking, _Threads], T]) -> T:
+    """Opens a blocking object in a thread."""
 
     def undo(job: _Job[_Blocking]) -> None:
-        if not writes:
-            job.interruption.set(_CANCELED)
+        job.interruption.set(_CANCELED)
         job.future.result().close()
 
     return wrap(await threads.wait(call, undo), threads)
+
+
+async def _create_ephemeral(threads: _Threads, create: Callable[[], Ephemeral]) -> AsyncEphemeral:
+    closings = threads.closings
+    key = await _open(threads, create, AsyncEphemeral)
+    if threads.closings != closings:  # the client was closed before it knew the key
+        await key.close()
+    return key
 
 
 class _Opening(Generic[_Opened]):
@@ -6352,7 +6518,7 @@ class _OpeningFeed(_Opening[_Opened], Generic[_Opened, T]):
 
 
 class AsyncClient:
-    """Is Client for asyncio, with the same methods and arguments. Client documents them. Make one for the whole program.
+    """The asyncio version of Client, with the same methods and arguments. Client documents them. Make one for the whole program.
 
     kv = ringkv.AsyncClient()
     await kv.put("acct/1", "150")
@@ -6360,8 +6526,8 @@ class AsyncClient:
         print(item.key, item.number)
 
     It runs a Client in threads of its own, and does not use asyncio's default executor. Up to 128 requests run at a time, each in a
-    thread, and further ones wait. A request that has taken 0.5 s no longer counts. The wait is a part of timeout: after half of that, the
-    call raises an UnavailableError. Each task that waits for a lock or for an event of a watch has a thread too.
+    thread, and further ones wait. A request stops counting towards that limit after 0.5 s. One that has been queued for half of its
+    timeout raises an UnavailableError. Each lock that tasks wait for has a thread too, and so has each task that waits for an event.
 
     Canceling a task ends its wait for a lock, and closes the watch that it waits for. It ends the retries of a write, but the write may
     still happen. To settle that, pass an idempotency_key, and make the same call again.
@@ -6380,7 +6546,7 @@ class AsyncClient:
             hook=hook,
         )
         self._threads = _Threads(self._blocking)
-        self._waits: Set[Lock] = set()  # Tasks wait for these. Their threads may not have begun, so the Client may not know them.
+        self._waits = _LockWaits(self._threads)
 
     async def __aenter__(self) -> AsyncClient:
         self._threads.pool().set_closed(False)
@@ -6390,14 +6556,13 @@ class AsyncClient:
         await self.close()
 
     async def close(self) -> None:
-        """Is Client.close. Its threads end too, as soon as their calls have ended."""
-        for lock in list(self._waits):
-            lock._closed = True
-        self._threads.pool().set_closed(True)
+        """See Client.close. Threads end too, as soon as their calls have ended. Watches and held locks remain."""
+        self._waits.abandon_all()
+        self._threads.close()
         await self._threads.finish(self._blocking.close)
 
     def with_prefix(self, prefix: Data) -> AsyncClient:
-        """Is Client.with_prefix. Both clients share their threads too."""
+        """See Client.with_prefix. Both clients share their threads and connections, so close of either closes both."""
         confined = copy.copy(self)
         confined._blocking = self._blocking.with_prefix(prefix)
         return confined
@@ -6405,15 +6570,15 @@ class AsyncClient:
     # Keys
 
     async def get(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> Optional[Item]:
-        """Is Client.get."""
+        """See Client.get."""
         return await self._threads.request(lambda left: self._blocking.get(key, stale=stale, timeout=left), timeout)
 
     async def exists(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> bool:
-        """Is Client.exists."""
+        """See Client.exists."""
         return await self._threads.request(lambda left: self._blocking.exists(key, stale=stale, timeout=left), timeout)
 
     async def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]:
-        """Is Client.get_many."""
+        """See Client.get_many."""
         names = _key_list(keys)  # a generator of the program must run on the event loop
         return await self._threads.request(lambda left: self._blocking.get_many(names, timeout=left), timeout)
 
@@ -6421,7 +6586,7 @@ class AsyncClient:
         self, values: Mapping[Any, Data], *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
         content_type: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> List[Written]:
-        """Is Client.put_many."""
+        """See Client.put_many."""
         put = functools.partial(self._blocking.put_many, values, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
         return await self._threads.request(lambda left: put(timeout=left), timeout)
 
@@ -6430,7 +6595,7 @@ class AsyncClient:
         content_type: Optional[str] = None, if_version: Optional[int] = None, if_absent: bool = False,
         if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
-        """Is Client.put."""
+        """See Client.put."""
         put = functools.partial(
             self._blocking.put, key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, if_version=if_version,
             if_absent=if_absent, if_exists=if_exists, idempotency_key=idempotency_key,
@@ -6441,18 +6606,18 @@ class AsyncClient:
         self, key: Data, *, if_version: Optional[int] = None, if_exists: bool = False,
         idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
-        """Is Client.delete."""
+        """See Client.delete."""
         delete = functools.partial(self._blocking.delete, key, if_version=if_version, if_exists=if_exists, idempotency_key=idempotency_key)
         return await self._threads.request(lambda left: delete(timeout=left), timeout)
 
     async def delete_prefix(self, prefix: Data, *, timeout: Optional[Seconds] = None) -> int:
-        """Is Client.delete_prefix. Canceling the task stops it after the batch that is under way."""
+        """See Client.delete_prefix. Canceling the task stops it after the batch that is under way."""
         return await self._threads.request(lambda left: self._blocking.delete_prefix(prefix, timeout=left), timeout)
 
     async def touch(
         self, key: Data, ttl: Optional[Seconds] = None, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> bool:
-        """Is Client.touch."""
+        """See Client.touch."""
         touch = functools.partial(self._blocking.touch, key, ttl, idempotency_key=idempotency_key)
         return await self._threads.request(lambda left: touch(timeout=left), timeout)
 
@@ -6461,7 +6626,7 @@ class AsyncClient:
         ttl: Optional[Seconds] = None, field: Optional[str] = None, idempotency_key: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> int:
-        """Is Client.add."""
+        """See Client.add."""
         add = functools.partial(self._blocking.add, key, by, min=min, max=max, ttl=ttl, field=field, idempotency_key=idempotency_key)
         return await self._threads.request(lambda left: add(timeout=left), timeout)
 
@@ -6469,7 +6634,7 @@ class AsyncClient:
         self, key: Data, patch: Document, *, if_version: Optional[int] = None, idempotency_key: Optional[str] = None,
         version_only: bool = False, timeout: Optional[Seconds] = None,
     ) -> Item:
-        """Is Client.patch."""
+        """See Client.patch."""
         change = functools.partial(
             self._blocking.patch, key, patch, if_version=if_version, idempotency_key=idempotency_key, version_only=version_only,
         )
@@ -6480,7 +6645,7 @@ class AsyncClient:
         include: Optional[Mapping[str, Data]] = None, stamp: Optional[str] = None, idempotency_key: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> Position:
-        """Is Client.append."""
+        """See Client.append."""
         append = functools.partial(
             self._blocking.append, key, value, ttl=ttl, content_type=content_type, include=include, stamp=stamp,
             idempotency_key=idempotency_key,
@@ -6488,28 +6653,28 @@ class AsyncClient:
         return await self._threads.request(lambda left: append(timeout=left), timeout)
 
     def put_ephemeral(self, key: Data, value: Data, *, ttl: Seconds = 30.0, timeout: Optional[Seconds] = None) -> _Opening[AsyncEphemeral]:
-        """Is Client.put_ephemeral. Use the result in async with, or await it."""
+        """See Client.put_ephemeral. Use the result in async with, or await it."""
         create = functools.partial(self._blocking.put_ephemeral, key, value, ttl=ttl, timeout=timeout)
-        return _Opening(_open(self._threads, create, AsyncEphemeral, writes=True))
+        return _Opening(_create_ephemeral(self._threads, create))
 
     async def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
         reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
-    ) -> AsyncIterator[Item]:
-        """Is Client.list, for async for."""
+    ) -> AsyncGenerator[Item, None]:
+        """See Client.list, for async for."""
         listing = _Listing(self._blocking, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter)
         while not listing.ended:
             for item in await self._threads.request(listing.next_page, timeout):
                 yield item
 
     async def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
-        """Is Client.count."""
+        """See Client.count."""
         return await self._threads.request(lambda left: self._blocking.count(prefix, timeout=left), timeout)
 
     # Transactions
 
     def txn(self) -> AsyncTxn:
-        """Is Client.txn. Await the commit of the result."""
+        """See Client.txn. Await the commit of the result."""
         return AsyncTxn(self._blocking.txn(), self._threads)
 
     @overload
@@ -6519,7 +6684,7 @@ class AsyncClient:
     async def run_transaction(self, fn: Callable[[AsyncTx], T], *, timeout: Optional[Seconds] = None) -> T: ...
 
     async def run_transaction(self, fn: Callable[[AsyncTx], Any], *, timeout: Optional[Seconds] = None) -> Any:
-        """Is Client.run_transaction. fn is an async def function, or a plain one that does not read. It runs in the caller's task.
+        """See Client.run_transaction. fn is an async def function, or a plain one that does not read. It runs in the caller's task.
 
         If the task is canceled while fn runs, nothing is written. If it is canceled during the commit, the outcome is unknown.
         """
@@ -6530,7 +6695,7 @@ class AsyncClient:
     async def update(
         self, key: Data, fn: Callable[[Optional[Item]], Union[Awaitable[Optional[Data]], Data, None]], *, timeout: Optional[Seconds] = None,
     ) -> None:
-        """Is Client.update. fn is an async def function or a plain one."""
+        """See Client.update. fn is an async def function or a plain one."""
         what = "the function of update"
         _require_function(fn, what)
 
@@ -6543,14 +6708,14 @@ class AsyncClient:
     # Locks and watches
 
     def lock(self, name: Data, *, ttl: Seconds = 30.0, wait: Optional[Seconds] = None, owner: Optional[str] = None) -> AsyncLock:
-        """Is Client.lock. Use the result in async with, or await its acquire."""
+        """See Client.lock. Use the result in async with, or await its acquire."""
         return AsyncLock(self, name, ttl, wait, owner)
 
     def watch(
         self, prefix: Data = "", *, key: Optional[Data] = None, initial: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> _OpeningFeed[AsyncWatch, Event]:
-        """Is Client.watch. The watch begins when you use the result in async with or async for, or await it."""
+        """See Client.watch. The watch begins when you use the result in async with or async for, or await it."""
         watch = functools.partial(self._blocking.watch, prefix, key=key, initial=initial, cursor=cursor, timeout=timeout)
         return _OpeningFeed(_open(self._threads, watch, AsyncWatch))
 
@@ -6559,20 +6724,20 @@ class AsyncClient:
     def follow(
         self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None,
     ) -> _OpeningFeed[AsyncFollower, Entry]:
-        """Is Client.follow. The follower begins when you use the result in async with or async for, or await it."""
+        """See Client.follow. The follower begins when you use the result in async with or async for, or await it."""
         return _OpeningFeed(_open(self._threads, functools.partial(self._blocking.follow, key, after, timeout=timeout), AsyncFollower))
 
     async def entries(
         self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None,
-    ) -> AsyncIterator[Entry]:
-        """Is Client.entries, for async for."""
+    ) -> AsyncGenerator[Entry, None]:
+        """See Client.entries, for async for."""
         pages = _EntryPages(self._blocking, key, after)
         while not pages.ended:
             for entry in await self._threads.request(pages.next_page, timeout):
                 yield entry
 
     async def seek(self, key: Data, stamp: str, since: Union[datetime, timedelta], *, timeout: Optional[Seconds] = None) -> Position:
-        """Is Client.seek."""
+        """See Client.seek."""
         return await self._threads.request(lambda left: self._blocking.seek(key, stamp, since, timeout=left), timeout)
 
     async def trim(
@@ -6580,7 +6745,7 @@ class AsyncClient:
         stamp: str = "", positions: Union[str, Iterable[str]] = (), no_consumers: bool = False, dry_run: bool = False,
         timeout: Optional[Seconds] = None,
     ) -> TrimResult:
-        """Is Client.trim. Canceling the task stops it after the step that is under way."""
+        """See Client.trim. Canceling the task stops it after the step that is under way."""
         trim = functools.partial(
             self._blocking.trim, key, before=before, keep=keep, older_than=older_than, stamp=stamp, positions=positions,
             no_consumers=no_consumers, dry_run=dry_run,
@@ -6591,7 +6756,7 @@ class AsyncClient:
         self, key: Data, *, older_than: Union[datetime, timedelta, None] = None, stamp: str = "", positions: Union[str, Iterable[str]] = (),
         no_consumers: bool = False, dry_run: bool = False, timeout: Optional[Seconds] = None,
     ) -> DeleteJournalResult:
-        """Is Client.delete_journal. Canceling the task stops it after the step that is under way."""
+        """See Client.delete_journal. Canceling the task stops it after the step that is under way."""
         delete = functools.partial(
             self._blocking.delete_journal, key, older_than=older_than, stamp=stamp, positions=positions, no_consumers=no_consumers,
             dry_run=dry_run,
@@ -6604,20 +6769,17 @@ class AsyncClient:
         from_first_left: bool = False, concurrency: Optional[int] = None, takeover: Seconds = 15.0, timeout: Optional[Seconds] = None,
         max_lag: Optional[Seconds] = None,
     ) -> None:
-        """Is Client.consume. handle and on_problem are async def functions or plain ones. Each call of them is a task on the event loop.
+        """See Client.consume. handle and on_problem are async def functions or plain ones. Each call of them is a task on the event loop.
 
-        stop lets the calls of handle that run finish. Canceling the task cancels them too, so that they commit nothing. In both cases the
-        worker leaves its group.
+        Setting stop lets running calls of handle finish. Canceling the task cancels those calls, and they commit nothing. In both cases the
+        worker leaves its group. If timeout is given, a call of handle that exceeds it is canceled too.
         """
         _require_function(handle, "handle")
         if on_problem is not None:
             _require_function(on_problem, "on_problem")
         calls = _LoopCalls()
-
-        def handle_on_loop(tx: Tx, entry: GroupEntry) -> None:
-            calls.call("handle", handle, AsyncTx(tx, self._threads), entry)
-
-        report = functools.partial(calls.call, "on_problem", on_problem) if on_problem else None
+        handle_on_loop = functools.partial(calls.handle, handle, self._threads, timeout)
+        report = functools.partial(calls.report, on_problem) if on_problem else None
         worker = _Worker(
             self._blocking, journals, positions, handle_on_loop, report, from_first_left, concurrency, takeover, timeout, max_lag,
         )

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import contextvars
 import inspect
+import multiprocessing
 import os
 import subprocess
 import sys
@@ -94,6 +95,12 @@ class TestSameInterface(LoopTest):
                 self.assertEqual(hasattr(asynchronous, f"__a{protocol}__"), hasattr(blocking, f"__{protocol}__"), f"{name}: {protocol}")
         self.assertEqual(parameters(ringkv.AsyncClient), parameters(ringkv.Client))
 
+    def test_every_setting_reaches_the_blocking_client(self):
+        given = {name: f"<{name}>" for name, _, _ in parameters(ringkv.Client)[1:]}
+        with mock.patch.object(ringkv, "Client") as blocking:
+            ringkv.AsyncClient("a", "b", **given)
+        blocking.assert_called_once_with("a", "b", **given)
+
     async def test_every_argument_reaches_the_blocking_client(self):
         """Each argument gets a value of its own, which must arrive under the same name."""
 
@@ -114,7 +121,7 @@ class TestSameInterface(LoopTest):
                     result = getattr(kv, name)(**given)
                     await (collect(result) if inspect.isasyncgen(result) else result)
                 arrived = signature.bind(None, *target.call_args.args, **target.call_args.kwargs).arguments
-                self.assertEqual({p: arrived.get(p) for p in given.keys() - translated}, {p: given[p] for p in given.keys() - translated})
+                self.assertEqual([p for p in given.keys() - translated if arrived.get(p) != given[p]], [])
                 if "timeout" in signature.parameters:
                     self.assertAlmostEqual(arrived["timeout"], 77, delta=38)
 
@@ -175,6 +182,23 @@ class TestCalls(AsyncTest):
                     await way(kv, lock)
                     self.assertFalse(await asyncio.wait_for(waiting, PATIENCE))
                     await eventually("it has left the queue", lambda: self.lock_state("l") == 0)
+
+    async def test_wait_that_ends_as_the_lock_is_granted(self):
+        lock = self.kv.lock("l", ttl=3600)
+        entering = asyncio.ensure_future(lock.__aenter__())
+        await asyncio.sleep(0)
+        testcluster.eventually("it is granted", lambda: lock.token and not lock._blocking._waiting)  # the task cannot run meanwhile
+        await lock.close()
+        with self.assertRaises(ringkv.LockHeldError):
+            await entering
+        self.assertIsNone(self.lock_state("l"))
+
+    async def test_close_deletes_a_key_that_is_being_created(self):
+        creating = asyncio.ensure_future(self.kv.put_ephemeral("e", "", ttl=3600))
+        await asyncio.sleep(0)
+        await self.kv.close()
+        self.assertRaises(ringkv.KeyLostError, (await creating).check)
+        await eventually("it is deleted", lambda: not self.other.exists("e"))
 
     async def test_ephemeral_key(self):
         async with self.kv.put_ephemeral("e", "v") as key:
@@ -290,6 +314,14 @@ class TestTransactions(AsyncTest):
         with mock.patch.object(ringkv.Client, "get", racing_get):
             self.assertEqual(await self.kv.run_transaction(read_twice), ["old", "old"])
 
+    async def test_function_that_outlasts_the_timeout(self):
+        async def slow(tx):
+            await asyncio.sleep(0.02)
+            tx.put("k", "v")
+
+        with self.assertRaisesRegex(ringkv.UnavailableError, "too little time was left$"):
+            await self.kv.run_transaction(slow, timeout=0.01)
+
     async def test_mistakes_commit_nothing(self):
         async def helper(tx):
             tx.put("k", "helper")
@@ -301,7 +333,15 @@ class TestTransactions(AsyncTest):
         async def yields(tx):
             yield tx.put("k", "v")
 
-        for fn, message in ((forgets_to_await, "await it inside"), (yields, "contains yield"), (None, "pass a function")):
+        async def forgets_to_await_a_read(tx):
+            if tx.get("guard"):
+                tx.put("k", "v")
+
+        mistakes = {
+            forgets_to_await: "await it inside", forgets_to_await_a_read: "never awaited", yields: "contains yield",
+            lambda tx: yields(tx): "returned a generator", None: "pass a function",
+        }
+        for fn, message in mistakes.items():
             with self.assertRaisesRegex(TypeError, message):
                 await self.kv.run_transaction(fn)
         finished = await self.kv.run_transaction(lambda tx: tx)
@@ -332,10 +372,40 @@ class TestConsume(AsyncTest):
         await worker
         self.assertEqual((problems, self.texts("at/live/workers/")), ([("{2}", OSError)], {}))
 
-    async def test_close_and_a_threading_event_stop_the_worker(self):
-        stop = threading.Event()
-        stop.set()
-        await self.kv.consume(journals="j/", positions="at/", handle=print, stop=stop)
+    async def first_problem(self, handle, **options):
+        """Returns the reason of the first problem. The group must not advance."""
+        problems, stop = [], asyncio.Event()
+        self.other.append("j/{1}", "a")
+        worker = self.kv.consume(
+            journals="j/", positions="at/", handle=handle, stop=stop, on_problem=lambda p: (problems.append(p), stop.set()), **options,
+        )
+        await asyncio.wait_for(worker, PATIENCE)
+        self.assertEqual(self.other.get("at/{1}").text, "start")
+        return problems[0].reason
+
+    async def test_forgotten_await_skips_no_entry(self):
+        self.assertIn("never awaited", await self.first_problem(lambda tx, entry: None if tx.get("guard") else tx.add("n")))
+
+    async def test_hidden_generator_skips_no_entry(self):
+        async def handle(tx, entry):
+            yield tx.add("n")
+
+        self.assertIn("generator", await self.first_problem(lambda tx, entry: handle(tx, entry)))
+
+    async def test_timeout_cancels_handle(self):
+        self.assertIn("timeout=0.05", await self.first_problem(lambda tx, entry: asyncio.sleep(3600), timeout=0.05))
+
+    async def test_stop_that_fails_ends_the_worker(self):
+        stop = mock.Mock(wait=mock.AsyncMock(side_effect=RuntimeError("bound to a different event loop")))
+        with self.assertRaisesRegex(RuntimeError, "different event loop"):
+            await self.kv.consume(journals="j/", positions="at/", handle=print, stop=stop)
+
+    async def test_close_and_a_blocking_event_stop_the_worker(self):
+        for stop in (threading.Event(), multiprocessing.Event()):
+            worker = asyncio.ensure_future(self.kv.consume(journals="j/", positions="at/", handle=print, stop=stop))
+            await eventually("it has joined", lambda: self.texts("at/live/workers/"))
+            stop.set()
+            await worker
         worker = asyncio.ensure_future(self.kv.consume(journals="j/", positions="at/", handle=print))
         await asyncio.sleep(0)
         await self.kv.close()

@@ -3,6 +3,8 @@
 # mypy: ignore-errors
 
 import asyncio
+import contextlib
+import functools
 import os
 import subprocess
 import sys
@@ -151,9 +153,14 @@ class TestCancel(AsyncTest):
             running.set()
             await asyncio.sleep(3600)
 
+        async def stubborn(tx, entry):
+            with contextlib.suppress(asyncio.CancelledError):
+                await slow(tx)
+
         self.other.append("j/{1}", "a")
         problems = []
-        for call in (self.kv.run_transaction(slow), self.kv.consume(journals="j/", positions="at/", handle=slow, on_problem=problems.append)):
+        consume = functools.partial(self.kv.consume, journals="j/", positions="at/", on_problem=problems.append)
+        for call in (self.kv.run_transaction(slow), consume(handle=slow), consume(handle=stubborn)):
             running.clear()
             task = asyncio.ensure_future(call)
             await running.wait()
@@ -161,6 +168,24 @@ class TestCancel(AsyncTest):
         await eventually("the worker has left", lambda: not self.texts("at/live/workers/"))
         self.assertEqual((self.other.exists("k"), problems, self.texts("at/problems/")), (False, [], {}))
         self.assertEqual(asyncio.all_tasks() - {asyncio.current_task()}, set())
+
+    async def test_worker_stops_retrying_its_commit(self):
+        exchange, attempts = ringkv._exchange, []
+
+        def refuse_commit(connection, node, request, headers, deadline):
+            if b"effect" not in (request.body or b""):
+                return exchange(connection, node, request, headers, deadline)
+            attempts.append(node)
+            raise ConnectionResetError()
+
+        self.other.append("j/{1}", "a")
+        with mock.patch.object(ringkv, "_exchange", refuse_commit):
+            kv = self.client(*self.cluster.addresses, timeout=3600).with_prefix(self.at)
+            worker = asyncio.ensure_future(kv.consume(journals="j/", positions="at/", handle=lambda tx, entry: tx.add("effect")))
+            await eventually("it retries", lambda: len(attempts) > 1)
+            await cancel(worker)
+            await kv.close()
+            await eventually("no thread is left", lambda: client_threads() <= self.before[0])
 
     async def test_idempotency_key_settles_a_write(self):
         await Held(self, ringkv.Client, "add").cancel(self.kv.add("n", 5, idempotency_key="sent"))
@@ -184,18 +209,23 @@ async def main():
     holding = asyncio.Event()
     main.task = asyncio.ensure_future(hold(holding))
     await holding.wait()
+    while %s and not main.task.done():  # as AnyIO does
+        main.task.cancel()
+        await asyncio.sleep(0)
 asyncio.run(main())
 """
-        command = [sys.executable, "-c", program, self.at, *self.cluster.addresses]
-        done = subprocess.run(command, cwd=HERE, capture_output=True, timeout=PATIENCE)
-        self.assertEqual((done.returncode, done.stderr, self.lock_state("l"), self.other.exists("e")), (0, b"", None, False))
+        for cancels_again in (False, True):
+            command = [sys.executable, "-c", program % cancels_again, self.at, *self.cluster.addresses]
+            done = subprocess.run(command, cwd=HERE, capture_output=True, timeout=PATIENCE)
+            self.assertEqual((done.returncode, done.stderr, self.lock_state("l"), self.other.exists("e")), (0, b"", None, False))
 
 
 class TestCancelDuringAnOutage(LoopTest):
     async def test_retries_end(self):
         calls = {
             "put": lambda kv: kv.put("k", "v"), "list": lambda kv: collect(kv.list()), "delete_prefix": lambda kv: kv.delete_prefix("k"),
-            "transaction": lambda kv: kv.update("k", lambda old: "v"), "watch": lambda kv: kv.watch("k"), "follow": lambda kv: kv.follow("{j}"),
+            "transaction": lambda kv: kv.update("k", lambda old: "v"), "watch": lambda kv: kv.watch("k"),
+            "follow": lambda kv: kv.follow("{j}"), "put_ephemeral": lambda kv: kv.put_ephemeral("e", ""),
             "lock": lambda kv: kv.lock("l", ttl=1).acquire(),
             "consume": lambda kv: kv.consume(journals="j/", positions="at/", handle=print),
         }

@@ -4,7 +4,7 @@
 
 import unittest
 
-from asyncload import ACCOUNTS, BALANCE, LOCKERS, WATCHERS, Load
+from asyncload import ACCOUNTS, BALANCE, LOCKERS, PAYERS, TRANSFERS, WATCHERS, Load
 from test_async import AsyncTest, eventually
 from test_async_cancel import client_threads, sockets
 
@@ -26,7 +26,7 @@ class TestLoad(LoadTest):
         threads, connections = client_threads(), sockets()
         load = await self.run_load()
         self.assertEqual((len(load.balances), sum(load.balances.values())), (ACCOUNTS, ACCOUNTS * BALANCE))
-        self.assertGreater(load.transfers, 0)
+        self.assertGreaterEqual(load.transfers, PAYERS * 9 // 10 * TRANSFERS)
         self.assertGreater(load.canceled["payer"], 0)
         self.assertTrue(LOCKERS * 9 // 10 <= load.increments < LOCKERS, load.increments)
         self.assertTrue(WATCHERS * 9 // 10 <= load.watchers_left < WATCHERS, load.watchers_left)

@@ -43,24 +43,26 @@ class TestWaits(AsyncTest):
         with mock.patch.multiple(ringkv, _WRITERS=4, _TURN=3600):
             await asyncio.gather(*(self.kv.run_transaction(wait_for_all) for _ in range(200)))
 
-    async def test_last_thread_is_kept_for_the_release(self):
-        start, started = threading.Thread.start, []
+    async def test_tasks_at_one_lock_share_a_thread_and_keep_their_order(self):
+        order, before = [], client_threads()
 
-        def limited(thread):
-            if thread.name == "ringkv asyncio":
-                if sum(other.is_alive() for other in started) >= 4:
-                    raise RuntimeError("can't start new thread")
-                started.append(thread)
-            start(thread)
-
-        with mock.patch.object(threading.Thread, "start", limited), mock.patch.object(ringkv, "_IDLE_SECONDS", PATIENCE):
+        async def take(i):
             async with self.kv.lock("l"):
-                tasks = [asyncio.ensure_future(self.add_under_lock()) for _ in range(10)]
-                await eventually("seven are refused", lambda: sum(task.done() for task in tasks) >= 7)
-            results = await asyncio.gather(*tasks, return_exceptions=True)
-        for error in filter(None, results):
-            self.assertRegex(repr(error), "UnavailableError.*cannot start another thread")
-        self.assertEqual((self.other.get("n").number, self.lock_state("l")), (results.count(None), None))
+                order.append(i)
+
+        async with self.kv.lock("l"):
+            tasks = [asyncio.ensure_future(take(i)) for i in range(2000)]
+            await eventually("the first waits", lambda: self.lock_state("l") == 1)
+            with self.assertRaisesRegex(ringkv.LockHeldError, "is held by"):
+                async with self.kv.lock("l", wait=0.05):
+                    pass
+            self.assertEqual(self.lock_state("l"), 1)
+            self.assertLess(len(client_threads() - before), 20)
+            for task in [*tasks[:10], *tasks[30:]]:
+                task.cancel()
+            await asyncio.wait(tasks[:10])
+        await asyncio.wait(tasks)
+        self.assertEqual(order, list(range(10, 30)))
 
     async def test_event_loop_uses_no_socket_and_starts_few_threads(self):
         loop_thread, on_loop = threading.current_thread(), []
@@ -88,6 +90,54 @@ class TestWaits(AsyncTest):
                 await collect(self.kv.list())
                 await collect(self.kv.entries("{j}"))
         self.assertEqual(on_loop, ["start"])
+
+
+class TestThreadLimit(AsyncTest):
+    """The process may start only so many threads of one kind."""
+
+    def limit(self, name, count):
+        start, started = threading.Thread.start, []
+
+        def limited(thread):
+            if thread.name == name:
+                if len(started) >= count:
+                    raise RuntimeError("can't start new thread")
+                started.append(thread)
+            start(thread)
+
+        for patch in (mock.patch.object(threading.Thread, "start", limited), mock.patch.object(ringkv, "_IDLE_SECONDS", PATIENCE)):
+            patch.start()
+            self.addCleanup(patch.stop)
+
+    async def test_last_thread_refuses_waits_and_ends_others(self):
+        watches = [await self.kv.watch(key="k") for _ in range(10)]
+        self.limit("ringkv asyncio", 0)
+        polls = [asyncio.ensure_future(watch.poll()) for watch in watches]
+        await asyncio.wait(polls, return_when=asyncio.FIRST_EXCEPTION)
+        await self.kv.put("k", "v")
+        for result in await asyncio.gather(*polls, return_exceptions=True):
+            self.assertRegex(repr(result), "^Event|^UnavailableError.*cannot start another thread")
+        for watch in watches:
+            await watch.close()
+
+    async def test_lock_that_cannot_be_renewed_is_released(self):
+        self.limit("ringkv lock", 0)
+        with self.assertRaisesRegex(RuntimeError, "start new thread"):
+            await self.kv.lock("l", ttl=3600).acquire()
+        self.assertIsNone(self.lock_state("l"))
+
+    async def test_watch_loses_no_event(self):
+        async with self.kv.watch(key="k") as changes:
+            self.limit("ringkv members", 0)
+            self.assertIsNone(await changes.poll(0))
+            self.other.put("k", "v")
+            self.kv._blocking._cluster._learn_at = 0
+            self.assertEqual((await changes.poll(PATIENCE)).value, b"v")
+
+    async def test_queued_requests_succeed(self):
+        self.limit("ringkv turns", 0)
+        with mock.patch.object(ringkv, "_WRITERS", 2):
+            self.assertEqual(await asyncio.gather(*(self.kv.get("k") for _ in range(10))), [None] * 10)
 
 
 class TestTurns(LoopTest):

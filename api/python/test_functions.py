@@ -64,6 +64,10 @@ class TestFunctions(GroupTest):
                 self.assertRaisesRegex(TypeError, "coroutine.*AsyncClient", kv.update, "balance", lambda old: withdraw(old))
         self.assertEqual([w for w in warned if w.category is RuntimeWarning], [])
 
+    def test_generator_as_a_result(self):
+        for hidden in (generator, async_generator):
+            self.assertRaisesRegex(TypeError, "returned a generator", self.kv.run_transaction, lambda tx: hidden(tx))
+
     def test_coroutine_from_on_problem_ends_the_worker(self):
         self.append("{7}", "a")
         worker = self.start(lambda tx, entry: 1 / 0, on_problem=lambda problem: withdraw(problem))
@@ -72,6 +76,11 @@ class TestFunctions(GroupTest):
     def test_results_that_are_no_coroutines_are_returned(self):
         keys = self.kv.run_transaction(lambda tx: (item.key for item in tx.get_many(["balance"])))
         self.assertEqual(list(keys), ["balance"])
+
+        def texts(items):
+            yield from (item.text for item in items)
+
+        self.assertEqual(list(self.kv.run_transaction(lambda tx: texts(tx.get_many(["balance"])))), ["100"])
 
     def test_finished_transaction_refuses_writes_and_conditions(self):
         def fail(tx):

@@ -23,7 +23,7 @@ class TestSource(unittest.TestCase):
         self.assertEqual([name for name in MODULES if f"- {name}\n" not in text], ["__init__.py"])
 
     def test_modules_work_as_a_package(self):
-        """Importing them finds cycles, and names that a module uses without importing them."""
+        """Importing them finds import cycles."""
         program = "import ringkv; assert ringkv.__file__.endswith('__init__.py'); ringkv.AsyncClient().txn().put('k', 'v')"
         subprocess.run([sys.executable, "-B", "-c", program], cwd=generate.HERE / "src", check=True)
 

@@ -7,11 +7,11 @@ import copy
 import functools
 import threading
 from datetime import datetime, timedelta
-from typing import Any, AsyncIterator, Awaitable, Callable, ContextManager, Iterable, List, Mapping, Optional, Set, Union, overload
+from typing import Any, AsyncGenerator, Awaitable, Callable, ContextManager, Iterable, List, Mapping, Optional, Union, overload
 
 from ._async_group import _LoopCalls, _work
-from ._async_lock import AsyncEphemeral, AsyncLock
-from ._async_opening import _Opening, _OpeningFeed, _open
+from ._async_lock import AsyncEphemeral, AsyncLock, _LockWaits
+from ._async_opening import _Opening, _OpeningFeed, _create_ephemeral, _open
 from ._async_threads import _Threads
 from ._async_txn import AsyncTx, AsyncTxn, _transact
 from ._async_watch import AsyncFollower, AsyncWatch
@@ -22,13 +22,11 @@ from ._functions import _call_and_await, _require_function
 from ._group_worker import _Worker
 from ._hook import Call
 from ._listing import _Listing
-from ._lock import Lock
-from ._tx import Tx
 from ._values import DeleteJournalResult, Entry, Event, GroupEntry, Item, JournalProblem, Position, TrimResult, Written
 
 
 class AsyncClient:
-    """Is Client for asyncio, with the same methods and arguments. Client documents them. Make one for the whole program.
+    """The asyncio version of Client, with the same methods and arguments. Client documents them. Make one for the whole program.
 
     kv = ringkv.AsyncClient()
     await kv.put("acct/1", "150")
@@ -36,8 +34,8 @@ class AsyncClient:
         print(item.key, item.number)
 
     It runs a Client in threads of its own, and does not use asyncio's default executor. Up to 128 requests run at a time, each in a
-    thread, and further ones wait. A request that has taken 0.5 s no longer counts. The wait is a part of timeout: after half of that, the
-    call raises an UnavailableError. Each task that waits for a lock or for an event of a watch has a thread too.
+    thread, and further ones wait. A request stops counting towards that limit after 0.5 s. One that has been queued for half of its
+    timeout raises an UnavailableError. Each lock that tasks wait for has a thread too, and so has each task that waits for an event.
 
     Canceling a task ends its wait for a lock, and closes the watch that it waits for. It ends the retries of a write, but the write may
     still happen. To settle that, pass an idempotency_key, and make the same call again.
@@ -56,7 +54,7 @@ class AsyncClient:
             hook=hook,
         )
         self._threads = _Threads(self._blocking)
-        self._waits: Set[Lock] = set()  # Tasks wait for these. Their threads may not have begun, so the Client may not know them.
+        self._waits = _LockWaits(self._threads)
 
     async def __aenter__(self) -> AsyncClient:
         self._threads.pool().set_closed(False)
@@ -66,14 +64,13 @@ class AsyncClient:
         await self.close()
 
     async def close(self) -> None:
-        """Is Client.close. Its threads end too, as soon as their calls have ended."""
-        for lock in list(self._waits):
-            lock._closed = True
-        self._threads.pool().set_closed(True)
+        """See Client.close. Threads end too, as soon as their calls have ended. Watches and held locks remain."""
+        self._waits.abandon_all()
+        self._threads.close()
         await self._threads.finish(self._blocking.close)
 
     def with_prefix(self, prefix: Data) -> AsyncClient:
-        """Is Client.with_prefix. Both clients share their threads too."""
+        """See Client.with_prefix. Both clients share their threads and connections, so close of either closes both."""
         confined = copy.copy(self)
         confined._blocking = self._blocking.with_prefix(prefix)
         return confined
@@ -81,15 +78,15 @@ class AsyncClient:
     # Keys
 
     async def get(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> Optional[Item]:
-        """Is Client.get."""
+        """See Client.get."""
         return await self._threads.request(lambda left: self._blocking.get(key, stale=stale, timeout=left), timeout)
 
     async def exists(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> bool:
-        """Is Client.exists."""
+        """See Client.exists."""
         return await self._threads.request(lambda left: self._blocking.exists(key, stale=stale, timeout=left), timeout)
 
     async def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]:
-        """Is Client.get_many."""
+        """See Client.get_many."""
         names = _key_list(keys)  # a generator of the program must run on the event loop
         return await self._threads.request(lambda left: self._blocking.get_many(names, timeout=left), timeout)
 
@@ -97,7 +94,7 @@ class AsyncClient:
         self, values: Mapping[Any, Data], *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
         content_type: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> List[Written]:
-        """Is Client.put_many."""
+        """See Client.put_many."""
         put = functools.partial(self._blocking.put_many, values, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
         return await self._threads.request(lambda left: put(timeout=left), timeout)
 
@@ -106,7 +103,7 @@ class AsyncClient:
         content_type: Optional[str] = None, if_version: Optional[int] = None, if_absent: bool = False,
         if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
-        """Is Client.put."""
+        """See Client.put."""
         put = functools.partial(
             self._blocking.put, key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, if_version=if_version,
             if_absent=if_absent, if_exists=if_exists, idempotency_key=idempotency_key,
@@ -117,18 +114,18 @@ class AsyncClient:
         self, key: Data, *, if_version: Optional[int] = None, if_exists: bool = False,
         idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
-        """Is Client.delete."""
+        """See Client.delete."""
         delete = functools.partial(self._blocking.delete, key, if_version=if_version, if_exists=if_exists, idempotency_key=idempotency_key)
         return await self._threads.request(lambda left: delete(timeout=left), timeout)
 
     async def delete_prefix(self, prefix: Data, *, timeout: Optional[Seconds] = None) -> int:
-        """Is Client.delete_prefix. Canceling the task stops it after the batch that is under way."""
+        """See Client.delete_prefix. Canceling the task stops it after the batch that is under way."""
         return await self._threads.request(lambda left: self._blocking.delete_prefix(prefix, timeout=left), timeout)
 
     async def touch(
         self, key: Data, ttl: Optional[Seconds] = None, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> bool:
-        """Is Client.touch."""
+        """See Client.touch."""
         touch = functools.partial(self._blocking.touch, key, ttl, idempotency_key=idempotency_key)
         return await self._threads.request(lambda left: touch(timeout=left), timeout)
 
@@ -137,7 +134,7 @@ class AsyncClient:
         ttl: Optional[Seconds] = None, field: Optional[str] = None, idempotency_key: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> int:
-        """Is Client.add."""
+        """See Client.add."""
         add = functools.partial(self._blocking.add, key, by, min=min, max=max, ttl=ttl, field=field, idempotency_key=idempotency_key)
         return await self._threads.request(lambda left: add(timeout=left), timeout)
 
@@ -145,7 +142,7 @@ class AsyncClient:
         self, key: Data, patch: Document, *, if_version: Optional[int] = None, idempotency_key: Optional[str] = None,
         version_only: bool = False, timeout: Optional[Seconds] = None,
     ) -> Item:
-        """Is Client.patch."""
+        """See Client.patch."""
         change = functools.partial(
             self._blocking.patch, key, patch, if_version=if_version, idempotency_key=idempotency_key, version_only=version_only,
         )
@@ -156,7 +153,7 @@ class AsyncClient:
         include: Optional[Mapping[str, Data]] = None, stamp: Optional[str] = None, idempotency_key: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> Position:
-        """Is Client.append."""
+        """See Client.append."""
         append = functools.partial(
             self._blocking.append, key, value, ttl=ttl, content_type=content_type, include=include, stamp=stamp,
             idempotency_key=idempotency_key,
@@ -164,28 +161,28 @@ class AsyncClient:
         return await self._threads.request(lambda left: append(timeout=left), timeout)
 
     def put_ephemeral(self, key: Data, value: Data, *, ttl: Seconds = 30.0, timeout: Optional[Seconds] = None) -> _Opening[AsyncEphemeral]:
-        """Is Client.put_ephemeral. Use the result in async with, or await it."""
+        """See Client.put_ephemeral. Use the result in async with, or await it."""
         create = functools.partial(self._blocking.put_ephemeral, key, value, ttl=ttl, timeout=timeout)
-        return _Opening(_open(self._threads, create, AsyncEphemeral, writes=True))
+        return _Opening(_create_ephemeral(self._threads, create))
 
     async def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
         reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
-    ) -> AsyncIterator[Item]:
-        """Is Client.list, for async for."""
+    ) -> AsyncGenerator[Item, None]:
+        """See Client.list, for async for."""
         listing = _Listing(self._blocking, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter)
         while not listing.ended:
             for item in await self._threads.request(listing.next_page, timeout):
                 yield item
 
     async def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
-        """Is Client.count."""
+        """See Client.count."""
         return await self._threads.request(lambda left: self._blocking.count(prefix, timeout=left), timeout)
 
     # Transactions
 
     def txn(self) -> AsyncTxn:
-        """Is Client.txn. Await the commit of the result."""
+        """See Client.txn. Await the commit of the result."""
         return AsyncTxn(self._blocking.txn(), self._threads)
 
     @overload
@@ -195,7 +192,7 @@ class AsyncClient:
     async def run_transaction(self, fn: Callable[[AsyncTx], T], *, timeout: Optional[Seconds] = None) -> T: ...
 
     async def run_transaction(self, fn: Callable[[AsyncTx], Any], *, timeout: Optional[Seconds] = None) -> Any:
-        """Is Client.run_transaction. fn is an async def function, or a plain one that does not read. It runs in the caller's task.
+        """See Client.run_transaction. fn is an async def function, or a plain one that does not read. It runs in the caller's task.
 
         If the task is canceled while fn runs, nothing is written. If it is canceled during the commit, the outcome is unknown.
         """
@@ -206,7 +203,7 @@ class AsyncClient:
     async def update(
         self, key: Data, fn: Callable[[Optional[Item]], Union[Awaitable[Optional[Data]], Data, None]], *, timeout: Optional[Seconds] = None,
     ) -> None:
-        """Is Client.update. fn is an async def function or a plain one."""
+        """See Client.update. fn is an async def function or a plain one."""
         what = "the function of update"
         _require_function(fn, what)
 
@@ -219,14 +216,14 @@ class AsyncClient:
     # Locks and watches
 
     def lock(self, name: Data, *, ttl: Seconds = 30.0, wait: Optional[Seconds] = None, owner: Optional[str] = None) -> AsyncLock:
-        """Is Client.lock. Use the result in async with, or await its acquire."""
+        """See Client.lock. Use the result in async with, or await its acquire."""
         return AsyncLock(self, name, ttl, wait, owner)
 
     def watch(
         self, prefix: Data = "", *, key: Optional[Data] = None, initial: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> _OpeningFeed[AsyncWatch, Event]:
-        """Is Client.watch. The watch begins when you use the result in async with or async for, or await it."""
+        """See Client.watch. The watch begins when you use the result in async with or async for, or await it."""
         watch = functools.partial(self._blocking.watch, prefix, key=key, initial=initial, cursor=cursor, timeout=timeout)
         return _OpeningFeed(_open(self._threads, watch, AsyncWatch))
 
@@ -235,20 +232,20 @@ class AsyncClient:
     def follow(
         self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None,
     ) -> _OpeningFeed[AsyncFollower, Entry]:
-        """Is Client.follow. The follower begins when you use the result in async with or async for, or await it."""
+        """See Client.follow. The follower begins when you use the result in async with or async for, or await it."""
         return _OpeningFeed(_open(self._threads, functools.partial(self._blocking.follow, key, after, timeout=timeout), AsyncFollower))
 
     async def entries(
         self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None,
-    ) -> AsyncIterator[Entry]:
-        """Is Client.entries, for async for."""
+    ) -> AsyncGenerator[Entry, None]:
+        """See Client.entries, for async for."""
         pages = _EntryPages(self._blocking, key, after)
         while not pages.ended:
             for entry in await self._threads.request(pages.next_page, timeout):
                 yield entry
 
     async def seek(self, key: Data, stamp: str, since: Union[datetime, timedelta], *, timeout: Optional[Seconds] = None) -> Position:
-        """Is Client.seek."""
+        """See Client.seek."""
         return await self._threads.request(lambda left: self._blocking.seek(key, stamp, since, timeout=left), timeout)
 
     async def trim(
@@ -256,7 +253,7 @@ class AsyncClient:
         stamp: str = "", positions: Union[str, Iterable[str]] = (), no_consumers: bool = False, dry_run: bool = False,
         timeout: Optional[Seconds] = None,
     ) -> TrimResult:
-        """Is Client.trim. Canceling the task stops it after the step that is under way."""
+        """See Client.trim. Canceling the task stops it after the step that is under way."""
         trim = functools.partial(
             self._blocking.trim, key, before=before, keep=keep, older_than=older_than, stamp=stamp, positions=positions,
             no_consumers=no_consumers, dry_run=dry_run,
@@ -267,7 +264,7 @@ class AsyncClient:
         self, key: Data, *, older_than: Union[datetime, timedelta, None] = None, stamp: str = "", positions: Union[str, Iterable[str]] = (),
         no_consumers: bool = False, dry_run: bool = False, timeout: Optional[Seconds] = None,
     ) -> DeleteJournalResult:
-        """Is Client.delete_journal. Canceling the task stops it after the step that is under way."""
+        """See Client.delete_journal. Canceling the task stops it after the step that is under way."""
         delete = functools.partial(
             self._blocking.delete_journal, key, older_than=older_than, stamp=stamp, positions=positions, no_consumers=no_consumers,
             dry_run=dry_run,
@@ -280,20 +277,17 @@ class AsyncClient:
         from_first_left: bool = False, concurrency: Optional[int] = None, takeover: Seconds = 15.0, timeout: Optional[Seconds] = None,
         max_lag: Optional[Seconds] = None,
     ) -> None:
-        """Is Client.consume. handle and on_problem are async def functions or plain ones. Each call of them is a task on the event loop.
+        """See Client.consume. handle and on_problem are async def functions or plain ones. Each call of them is a task on the event loop.
 
-        stop lets the calls of handle that run finish. Canceling the task cancels them too, so that they commit nothing. In both cases the
-        worker leaves its group.
+        Setting stop lets running calls of handle finish. Canceling the task cancels those calls, and they commit nothing. In both cases the
+        worker leaves its group. If timeout is given, a call of handle that exceeds it is canceled too.
         """
         _require_function(handle, "handle")
         if on_problem is not None:
             _require_function(on_problem, "on_problem")
         calls = _LoopCalls()
-
-        def handle_on_loop(tx: Tx, entry: GroupEntry) -> None:
-            calls.call("handle", handle, AsyncTx(tx, self._threads), entry)
-
-        report = functools.partial(calls.call, "on_problem", on_problem) if on_problem else None
+        handle_on_loop = functools.partial(calls.handle, handle, self._threads, timeout)
+        report = functools.partial(calls.report, on_problem) if on_problem else None
         worker = _Worker(
             self._blocking, journals, positions, handle_on_loop, report, from_first_left, concurrency, takeover, timeout, max_lag,
         )

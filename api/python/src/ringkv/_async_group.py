@@ -3,15 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import contextvars
 import functools
+import inspect
+import math
 import threading
-from typing import Any, Callable, Set, Union, cast
+from typing import Any, Awaitable, Callable, Optional, Set, Union, cast
 
 from ._async_threads import _CANCELED, _Threads
+from ._async_txn import AsyncTx
+from ._encoding import Seconds, _seconds
 from ._functions import _call_and_await
 from ._group_worker import _Worker
 from ._hook import _background
+from ._tx import Tx
+from ._values import GroupEntry, JournalProblem
 
 
 class _LoopCalls:
@@ -23,22 +30,44 @@ class _LoopCalls:
         self._tasks: Set[asyncio.Task[Any]] = set()  # Only the event loop uses this and _canceled.
         self._canceled = False
 
-    def call(self, what: str, fn: Callable[..., object], *args: object) -> None:
-        """Runs fn on the event loop, and waits for it. A CancelledError arrives as the Exception of concurrent.futures."""
-        asyncio.run_coroutine_threadsafe(self._run(what, fn, *args), self._loop).result()
+    def handle(
+        self, handle: Callable[[AsyncTx, GroupEntry], object], threads: _Threads, timeout: Optional[Seconds], tx: Tx, entry: GroupEntry,
+    ) -> object:
+        """Is the handle of the blocking worker."""
 
-    async def _run(self, what: str, fn: Callable[..., object], *args: object) -> None:
-        if self._canceled:
-            raise asyncio.CancelledError()
-        for variable, value in self._context.items():  # the task has the variables of the thread, such as the hook's span, and gets these
-            if variable not in contextvars.copy_context():
+        async def run() -> object:
+            async_tx = AsyncTx(tx, threads)
+            result = await _call_and_await("handle", handle, async_tx, entry)
+            async_tx._check_result(result)
+            return result
+
+        limit = math.inf if timeout is None else _seconds(timeout)
+        future = asyncio.run_coroutine_threadsafe(self._track(run), self._loop)
+        if not concurrent.futures.wait([future], min(limit, threading.TIMEOUT_MAX)).done:
+            future.cancel()
+            raise TimeoutError(f"handle was canceled, because consume has timeout={limit:g}")
+        return future.result()  # a CancelledError arrives as that of concurrent.futures, which is an ordinary Exception
+
+    def report(self, on_problem: Callable[[JournalProblem], object], problem: JournalProblem) -> None:
+        """Is the on_problem of the blocking worker."""
+        run = functools.partial(_call_and_await, "on_problem", on_problem, problem)
+        asyncio.run_coroutine_threadsafe(self._track(run), self._loop).result()
+
+    async def _track(self, run: Callable[[], Awaitable[object]]) -> object:
+        # The task inherits the context of the worker's thread, such as the hook's span. It gets the other variables from the caller.
+        inherited = contextvars.copy_context()
+        for variable, value in self._context.items():
+            if variable not in inherited:
                 variable.set(value)
         task = cast("asyncio.Task[Any]", asyncio.current_task())
         self._tasks.add(task)
         try:
-            await _call_and_await(what, fn, *args)
+            result = None if self._canceled else await run()
         finally:
             self._tasks.discard(task)
+        if self._canceled:  # even if the function has caught its cancellation
+            raise asyncio.CancelledError()
+        return result
 
     def cancel(self) -> None:
         self._canceled = True
@@ -48,12 +77,16 @@ class _LoopCalls:
 
 async def _work(worker: _Worker, threads: _Threads, calls: _LoopCalls, stop: Union[asyncio.Event, threading.Event, None]) -> None:
     """Runs a worker until it ends. stop lets its running transactions finish, and canceling the task aborts them."""
-    stopping = asyncio.ensure_future(_end_when(stop, worker)) if stop and not isinstance(stop, threading.Event) else None
+    stopping: Optional[asyncio.Future[None]] = None
+    if stop and inspect.iscoroutinefunction(stop.wait):
+        stopping = asyncio.ensure_future(_end_when(cast(asyncio.Event, stop), worker))
+        stop = None
     worker.client._workers.add(worker)  # so that close finds it before its thread runs
-    run = functools.partial(_background(worker.run), stop if isinstance(stop, threading.Event) else worker.ended)
-    job = threads.start(run, waits=True)
+    job = threads.start(functools.partial(_background(worker.run), stop or worker.ended), waits=True)
     try:
         await job.result()
+        if stopping and stopping.done():
+            stopping.result()
     except asyncio.CancelledError:
         worker.ended.set()  # first, so that it does not report the canceled calls as failing
         calls.cancel()
@@ -61,11 +94,14 @@ async def _work(worker: _Worker, threads: _Threads, calls: _LoopCalls, stop: Uni
         await job.wait_briefly()
         raise
     finally:
+        worker.client._workers.discard(worker)
         calls.cancel()  # the worker may have given up a call that hangs
         if stopping:
             stopping.cancel()
 
 
 async def _end_when(stop: asyncio.Event, worker: _Worker) -> None:
-    await stop.wait()
-    worker.ended.set()
+    try:
+        await stop.wait()
+    finally:  # an event of another loop raises
+        worker.ended.set()

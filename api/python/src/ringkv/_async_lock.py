@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import collections
+import concurrent.futures
+import contextlib
 import functools
+import math
 import threading
-from typing import TYPE_CHECKING, Callable, ContextManager, Optional, Type
+import time
+from typing import TYPE_CHECKING, Any, Callable, ContextManager, Deque, Dict, Iterator, Optional, Tuple, Type
 
 from ._async_threads import _Job, _Threads
-from ._deadlines import _GLANCE, _PARTING
-from ._encoding import Data, Seconds, T, _quoted
+from ._deadlines import _GLANCE
+from ._encoding import Data, Seconds, _quoted, _seconds
 from ._ephemeral import Ephemeral
+from ._errors import LockHeldError
 from ._lock import Lock
 
 if TYPE_CHECKING:
@@ -52,13 +58,62 @@ async def _exit(threads: _Threads, held: ContextManager[object], kind: Optional[
         await threads.finish(leave)
 
 
+class _LockWaits:
+    """The tasks of a client that wait for locks. Of those that want the same lock, only the first has a thread, and asks the cluster.
+
+    Thousands of threads would stall the event loop, and a lock takes only 1,024 waiters.
+    """
+
+    def __init__(self, threads: _Threads) -> None:
+        self._threads = threads
+        self._admitted: Dict[Lock, asyncio.Future[None]] = {}  # Each future is done when its task shall call the blocking Lock.
+        self._queues: Dict[Tuple[asyncio.AbstractEventLoop, str], Deque[Lock]] = {}  # Only its event loop uses a queue.
+
+    def __contains__(self, lock: Lock) -> bool:
+        return lock in self._admitted
+
+    @contextlib.contextmanager
+    def queued(self, lock: Lock) -> Iterator[asyncio.Future[None]]:
+        """Puts a lock into its queue for the block. Yields a future that is done when it is the first, or is abandoned."""
+        loop = asyncio.get_running_loop()
+        queue = self._queues.setdefault((loop, lock._target), collections.deque())
+        queue.append(lock)
+        self._admitted[lock] = loop.create_future()
+        try:
+            self._admit(lock if lock._closed else queue[0])
+            yield self._admitted[lock]
+        finally:
+            queue.remove(lock)
+            del self._admitted[lock]
+            if queue:
+                self._admit(queue[0])
+            else:
+                del self._queues[loop, lock._target]
+
+    def _admit(self, lock: Lock) -> None:
+        if not self._admitted[lock].done():
+            self._admitted[lock].set_result(None)
+
+    def abandon(self, lock: Lock) -> None:
+        """Makes the task that waits for a lock give up. Any thread may call this."""
+        lock._closed = True
+        if admitted := self._admitted.get(lock):
+            self._threads.pool().wakeups.add(admitted)
+
+    def abandon_all(self) -> None:
+        for lock in list(self._admitted):
+            self.abandon(lock)
+
+
 class AsyncLock:
-    """Is Lock for asyncio. AsyncClient.lock makes one. Each task needs its own.
+    """The asyncio version of Lock. AsyncClient.lock makes one. Each task needs its own.
 
     async with kv.lock("nightly", wait=60) as lock:
         await kv.txn().if_lock(lock).put("report", "done").commit()
 
     Canceling the task ends its wait, and async with then releases the lock. A thread renews the lock, even while the event loop is busy.
+
+    The tasks of a client get a lock in their order. Only the first of them waits at the cluster, so other clients get turns in between.
     """
 
     name: Data
@@ -67,6 +122,7 @@ class AsyncLock:
         self.name = name
         self._threads = client._threads
         self._waits = client._waits
+        self._wait = wait
         # Each acquisition has its own Lock. Lock.close ends one in any state, and the cleanup after a canceled wait cannot affect the next.
         self._new_lock = functools.partial(client._blocking.lock, name, ttl=ttl, wait=wait, owner=owner)
         self._blocking = self._new_lock()
@@ -88,62 +144,78 @@ class AsyncLock:
         return _AsyncEvent(self._blocking.done, self._threads)
 
     async def __aenter__(self) -> AsyncLock:
-        await self._acquire(Lock.__enter__)
+        if not await self._acquire(Lock.__enter__, None):
+            raise LockHeldError(f"{_quoted('lock', self.name)}: the wait was canceled")
         return self
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], *exc: object) -> None:
         await _exit(self._threads, self._give_up(), kind)
 
     async def acquire(self, wait: Optional[Seconds] = None) -> bool:
-        """Is Lock.acquire. After it has returned True, only release or close releases the lock, so prefer async with."""
-        return await self._acquire(lambda lock: lock.acquire(wait))
+        """See Lock.acquire. After it has returned True, only release or close releases the lock, so prefer async with."""
+        return await self._acquire(Lock.acquire, wait)
 
     async def release(self) -> None:
-        """Is Lock.release."""
+        """See Lock.release."""
         waiting = self._blocking in self._waits
         lock = self._give_up()
         await self._threads.finish(lock.close if waiting else lock.release)
 
     async def close(self) -> None:
-        """Is Lock.close."""
+        """See Lock.close."""
         self._closed = True
         await self._threads.finish(self._give_up().close)
 
     def check(self) -> None:
-        """Is Lock.check. It sends no request."""
+        """See Lock.check. It sends no request."""
         self._blocking.check()
 
     def _give_up(self) -> Lock:
         """Returns the current acquisition, for a thread to release. A new one may begin meanwhile."""
-        self._blocking._closed = True
+        self._waits.abandon(self._blocking)
         return self._blocking
 
-    async def _acquire(self, acquire: Callable[[Lock], T]) -> T:
+    def _begin_acquisition(self) -> Lock:
         last = self._blocking
-        if last in self._waits and not last._closed:
-            raise RuntimeError(f"{_quoted('lock', self.name)}: another task waits with this object; call AsyncClient.lock in each task")
-        if last.token and not last.done.is_set() and not last._closed:
-            raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
-        self._blocking = lock = self._new_lock()
-        lock._closed = self._closed
+        if not last._closed:
+            if last in self._waits:
+                raise RuntimeError(f"{_quoted('lock', self.name)}: another task waits with this object; call AsyncClient.lock in each task")
+            if last.token and not last.done.is_set():
+                raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
+        self._blocking = self._new_lock()
+        self._blocking._closed = self._closed
+        return self._blocking
 
-        def undo(job: _Job[T]) -> None:
-            lock._parting = max(_PARTING, min(lock._ttl, lock._client._timeout))  # no task waits that long, so it may outlast a failover
-            lock.close()
-            job.future.exception()  # waits until it has released a lock that was granted meanwhile
+    async def _acquire(self, acquire: Callable[[Lock], object], wait: Optional[Seconds]) -> bool:
+        """Calls acquire when the task is the first in its queue. If wait is over before that, acquire tries once, and says who holds it."""
+        wait = self._wait if wait is None else wait
+        until = time.monotonic() + (math.inf if wait is None else _seconds(wait))
+        lock = self._begin_acquisition()
+        with self._waits.queued(lock) as admitted:
+            if not admitted.done():
+                await asyncio.wait([admitted], timeout=until - time.monotonic())
+            if lock._closed:
+                return False
+            lock._wait = max(until - time.monotonic(), 0.0)
+            try:
+                acquired = await self._threads.wait(lambda: acquire(lock), functools.partial(_release_late, lock))
+            except asyncio.CancelledError:
+                lock._closed = True
+                raise
+        if acquired and lock._closed:  # another task has ended the wait before this one has seen the grant, and may have released it
+            await self._threads.finish(lock.close)
+            return False
+        return bool(acquired)
 
-        self._waits.add(lock)
-        try:
-            return await self._threads.wait(lambda: acquire(lock), undo)
-        except asyncio.CancelledError:
-            lock._closed = True
-            raise
-        finally:
-            self._waits.discard(lock)
+
+def _release_late(lock: Lock, acquiring: _Job[Any]) -> None:
+    """Ends the wait of a canceled task. Returns when a lock that was granted meanwhile is released."""
+    lock._close_patiently()
+    concurrent.futures.wait([acquiring.future])
 
 
 class AsyncEphemeral:
-    """Is Ephemeral for asyncio. AsyncClient.put_ephemeral makes one.
+    """The asyncio version of Ephemeral. AsyncClient.put_ephemeral makes one.
 
     async with kv.put_ephemeral("services/shop/10.0.0.7", "10.0.0.7:80", ttl=10) as key:
         await key.done.wait()  # until it is lost
@@ -168,9 +240,9 @@ class AsyncEphemeral:
         await _exit(self._threads, self._blocking, kind)
 
     def check(self) -> None:
-        """Is Ephemeral.check. It sends no request."""
+        """See Ephemeral.check. It sends no request."""
         self._blocking.check()
 
     async def close(self, *, timeout: Optional[Seconds] = None) -> None:
-        """Is Ephemeral.close."""
+        """See Ephemeral.close."""
         await self._threads.finish(lambda: self._blocking.close(timeout=timeout))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, AsyncContextManager, AsyncIterator, Callable, Coroutine, Generator, Generic, TypeVar, cast
 
+from ._async_lock import AsyncEphemeral
 from ._async_threads import _CANCELED, _Job, _Threads
 from ._encoding import T
 from ._ephemeral import Ephemeral
@@ -14,15 +15,22 @@ _Blocking = TypeVar("_Blocking", Watch, Follower, Ephemeral)
 _Opened = TypeVar("_Opened", bound=AsyncContextManager[Any])
 
 
-async def _open(threads: _Threads, call: Callable[[], _Blocking], wrap: Callable[[_Blocking, _Threads], T], writes: bool = False) -> T:
-    """Opens a blocking object in a thread. A call that writes is not interrupted, because only its result can delete what it wrote."""
+async def _open(threads: _Threads, call: Callable[[], _Blocking], wrap: Callable[[_Blocking, _Threads], T]) -> T:
+    """Opens a blocking object in a thread."""
 
     def undo(job: _Job[_Blocking]) -> None:
-        if not writes:
-            job.interruption.set(_CANCELED)
+        job.interruption.set(_CANCELED)
         job.future.result().close()
 
     return wrap(await threads.wait(call, undo), threads)
+
+
+async def _create_ephemeral(threads: _Threads, create: Callable[[], Ephemeral]) -> AsyncEphemeral:
+    closings = threads.closings
+    key = await _open(threads, create, AsyncEphemeral)
+    if threads.closings != closings:  # the client was closed before it knew the key
+        await key.close()
+    return key
 
 
 class _Opening(Generic[_Opened]):

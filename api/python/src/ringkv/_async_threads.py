@@ -7,6 +7,7 @@ the _Turns, without a thread. Turns expire, so requests that hang do not stop th
 from __future__ import annotations
 
 import asyncio
+import atexit
 import collections
 import concurrent.futures
 import contextvars
@@ -14,7 +15,7 @@ import functools
 import os
 import threading
 import time
-from typing import Any, Awaitable, Callable, Deque, Dict, Generic, List, Optional
+from typing import Any, Awaitable, Callable, Deque, Dict, Generic, List, Optional, Set
 
 from ._client import Client
 from ._deadlines import _Interruption, _PARTING, _interruption
@@ -29,9 +30,13 @@ _QUEUED_TOO_LONG = (
     "put_many"
 )
 
+# These jobs clean up after canceled tasks. Their threads are daemons, so the process waits briefly for them before it exits.
+_cleanups: Set[concurrent.futures.Future[Any]] = set()
+atexit.register(lambda: _cleanups and concurrent.futures.wait(_cleanups.copy(), _PARTING))
+
 
 class _Wakeups:
-    """Tells event loops that jobs have ended. Waking a loop costs several system calls, so all jobs that end until it runs share that."""
+    """Tells event loops that jobs have ended. A wakeup costs several system calls, so one reports all that end before the loop runs."""
 
     def __init__(self) -> None:
         self._mutex = threading.Lock()  # It guards _due.
@@ -56,7 +61,7 @@ class _Wakeups:
 
     def _wake(self, loop: asyncio.AbstractEventLoop) -> None:
         for ended in self._take(loop):
-            if not ended.cancelled():
+            if not ended.done():
                 ended.set_result(None)
 
 
@@ -94,7 +99,9 @@ class _Job(Generic[T]):
         return self.future.result()
 
     async def wait_briefly(self) -> None:
-        """Gives the cleanup of a canceled task _PARTING seconds, because the program may exit next. It then goes on in the background."""
+        """Gives the cleanup of a canceled task _PARTING seconds. It goes on after that, and after a further cancellation."""
+        _cleanups.add(self.future)
+        self.future.add_done_callback(_cleanups.discard)
         await asyncio.wait([self._ended()], timeout=_PARTING)
 
     def _ended(self) -> asyncio.Future[None]:
@@ -129,7 +136,8 @@ class _Pool:
         if not self._start_thread():
             with self._changed:
                 self._spare -= 1
-                refused = [] if self._spare else [self._jobs.popleft() for _ in range(len(self._jobs))]
+                refused = self._jobs
+                self._jobs = collections.deque()
             for job in refused:
                 job.refuse()
 
@@ -156,7 +164,8 @@ class _Pool:
     def _run_next(self) -> bool:
         """Waits for a job, and runs it. Returns whether this thread is a spare one again; otherwise it ends."""
         with self._changed:
-            if not self._changed.wait_for(lambda: self._jobs or self._closed, _IDLE_SECONDS) or not self._jobs:
+            self._changed.wait_for(lambda: self._jobs or self._closed, _IDLE_SECONDS)
+            if not self._jobs:
                 self._spare -= 1
                 return False
             job = self._jobs.popleft()
@@ -175,7 +184,7 @@ class _Pool:
 
     @staticmethod
     def _run_as_last(job: _Job[Any]) -> None:
-        """The last thread that the process may have stays free for the calls that end waits, such as the release of a lock."""
+        """The last thread that the process may have refuses waits, so that it can still run the calls that end them."""
         if job.waits:
             job.refuse()
         else:
@@ -207,7 +216,10 @@ class _QueuedRequest(Generic[T]):
     async def result(self) -> T:
         timer = None
         try:
-            self._pool.turns.enter(self, self._patience)
+            if self._patience > 0:
+                self._pool.turns.enter(self, self._patience)
+            else:  # the call reports in its own words that it has no time
+                self.set()
             if not self._submitted.locked():
                 timer = asyncio.get_running_loop().call_later(self._patience, self._expire)
             return await self._job.result()
@@ -224,6 +236,7 @@ class _Threads:
 
     def __init__(self, client: Client) -> None:
         self._client = client
+        self.closings = 0  # The client was closed so many times.
         self._pools: Dict[int, _Pool] = {}  # The key is the process id, because a child has none of its parent's threads.
 
     def pool(self) -> _Pool:
@@ -233,6 +246,11 @@ class _Threads:
     def request(self, call: Callable[[float], T], timeout: Optional[Seconds]) -> Awaitable[T]:
         """Runs a call that has a time limit, and passes it the seconds that are left. Canceling the task ends its retries."""
         return _QueuedRequest(self.pool(), call, self._client._limit(timeout)).result()
+
+    def close(self) -> None:
+        """Lets each thread end when it has no job."""
+        self.closings += 1
+        self.pool().set_closed(True)
 
     def start(self, call: Callable[[], T], *, waits: bool = False) -> _Job[T]:
         """Starts a call at once. This is for calls that wait, and for those that end waits."""

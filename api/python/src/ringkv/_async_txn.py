@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-from typing import Any, Awaitable, Callable, Dict, Iterable, List, Optional, TypeVar, Union
+import inspect
+from typing import Any, Awaitable, Callable, Coroutine, Dict, Iterable, List, Optional, TypeVar, Union
 
 from ._async_lock import AsyncLock
 from ._async_threads import _Threads
 from ._client import Client
 from ._encoding import Data, Seconds, T, _key_list
+from ._functions import _refuse_generator_over
 from ._hook import Call, _inside, _reported
 from ._lock import Lock
 from ._tx import Tx, _Runs, _Stale
@@ -42,7 +44,7 @@ class _AsyncOperations(_Operations):
 
 
 class AsyncTxn(_AsyncOperations):
-    """Is Txn for asyncio. Only commit is awaited.
+    """The asyncio version of Txn. Only commit is awaited.
 
     await kv.txn().add("acct/1", -100, min=0).add("acct/2", 100).commit()
     """
@@ -52,27 +54,27 @@ class AsyncTxn(_AsyncOperations):
         self._blocking = blocking
 
     def get(self, key: Data) -> AsyncTxn:
-        """Is Txn.get."""
+        """See Txn.get."""
         self._blocking.get(key)
         return self
 
     def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100, keys_only: bool = False) -> AsyncTxn:
-        """Is Txn.list."""
+        """See Txn.list."""
         self._blocking.list(prefix, start=start, end=end, limit=limit, keys_only=keys_only)
         return self
 
     def otherwise(self) -> AsyncTxn:
-        """Is Txn.otherwise."""
+        """See Txn.otherwise."""
         self._blocking.otherwise()
         return self
 
     async def commit(self, *, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None) -> TxnResult:
-        """Is Txn.commit."""
+        """See Txn.commit."""
         return await self._threads.request(lambda left: self._blocking.commit(idempotency_key=idempotency_key, timeout=left), timeout)
 
 
 class AsyncTx(_AsyncOperations):
-    """Is Tx for asyncio. Reads are awaited, and several may run at a time. Writes and conditions are not awaited.
+    """The asyncio version of Tx. Reads are awaited, and several may run at a time. Writes and conditions are not awaited.
 
     async def withdraw(tx):
         balance = await tx.get("acct/1")
@@ -82,29 +84,44 @@ class AsyncTx(_AsyncOperations):
     def __init__(self, blocking: Tx, threads: _Threads) -> None:
         super().__init__(blocking, threads)
         self._blocking = blocking
+        self._reads: List[Coroutine[Any, Any, Any]] = []
 
-    async def get(self, key: Data) -> Optional[Item]:
-        """Is Tx.get."""
-        return await self._request(lambda: self._blocking.get(key))
+    def get(self, key: Data) -> Coroutine[Any, Any, Optional[Item]]:
+        """See Tx.get."""
+        return self._read(lambda: self._blocking.get(key))
 
-    async def get_many(self, keys: Iterable[Data]) -> List[Optional[Item]]:
-        """Is Tx.get_many."""
+    def get_many(self, keys: Iterable[Data]) -> Coroutine[Any, Any, List[Optional[Item]]]:
+        """See Tx.get_many."""
         names = _key_list(keys)
-        return await self._request(lambda: self._blocking.get_many(names))
+        return self._read(lambda: self._blocking.get_many(names))
 
-    async def check(self) -> None:
-        """Is Tx.check."""
-        await self._request(self._blocking.check)
+    def check(self) -> Coroutine[Any, Any, None]:
+        """See Tx.check."""
+        return self._read(self._blocking.check)
 
-    async def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> List[Item]:
-        """Is Tx.list."""
-        return await self._request(lambda: self._blocking.list(prefix, start=start, end=end, limit=limit))
+    def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> Coroutine[Any, Any, List[Item]]:
+        """See Tx.list."""
+        return self._read(lambda: self._blocking.list(prefix, start=start, end=end, limit=limit))
 
-    def _request(self, call: Callable[[], T]) -> Awaitable[T]:
-        return self._threads.request(lambda _: call(), self._blocking._left())  # the call takes its time from the transaction's deadline
+    def _read(self, call: Callable[[], T]) -> Coroutine[Any, Any, T]:
+        read = self._request(call)
+        self._reads.append(read)
+        return read
+
+    def _check_result(self, result: object) -> None:
+        """Raises a TypeError if the function must not commit. A read that it has not awaited is true, so it may have decided wrongly."""
+        forgotten = [read for read in self._reads if inspect.getcoroutinestate(read) == inspect.CORO_CREATED]
+        for read in forgotten:
+            read.close()
+        if forgotten:
+            raise TypeError("a read of the transaction was never awaited, so nothing is committed: write await tx.get(key)")
+        _refuse_generator_over(self, result)
+
+    async def _request(self, call: Callable[[], T]) -> T:
+        return await self._threads.request(lambda _: call(), self._blocking._left())  # the call knows the deadline of the transaction
 
     async def _attempt(self, fn: Callable[[AsyncTx], Awaitable[T]]) -> T:
-        """Is Tx._attempt. No thread waits while fn runs."""
+        """See Tx._attempt. No thread waits while fn runs."""
         tx = self._blocking
         try:
             try:
@@ -114,12 +131,13 @@ class AsyncTx(_AsyncOperations):
         except Exception as raised:
             await self._request(functools.partial(tx._check_reads, raised))
             raise
+        self._check_result(result)
         await self._request(tx._commit)
         return result
 
 
 async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[[AsyncTx], Awaitable[T]], timeout: Optional[Seconds]) -> T:
-    """Is Client.run_transaction. It reports call to the hook, in the task."""
+    """See Client.run_transaction. It reports call to the hook, in the task."""
     runs = _Runs(client._limit(timeout), client._commits)
     hook = client._hook
     with _reported(hook, call) if hook else contextlib.nullcontext(), _inside(call if hook else None):

@@ -117,7 +117,7 @@ class _AsyncFeed(Generic[T]):
 
 
 class AsyncWatch(_AsyncFeed[Event]):
-    """Is Watch for asyncio: use async for, or await poll. One task at a time may use it.
+    """The asyncio version of Watch: use async for, or await poll. One task at a time may use it.
 
     Canceling a task that waits for an event closes the watch. A new one can continue from its cursor.
     """
@@ -133,7 +133,7 @@ class AsyncWatch(_AsyncFeed[Event]):
 
 
 class AsyncFollower(_AsyncFeed[Entry]):
-    """Is Follower for asyncio: use async for, or await poll. One task at a time may use it.
+    """The asyncio version of Follower: use async for, or await poll. One task at a time may use it.
 
     Canceling a task that waits for an entry closes the follower. A new one can continue after its position.
     """

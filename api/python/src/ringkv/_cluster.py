@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import http.client
 import os
 import random
@@ -133,7 +134,8 @@ class _Cluster:
         """Is learn during a watch or a wait for a lock at node, which it does not delay. A program may make no other call for days."""
         if not self._direct and time.monotonic() >= self._learn_at:
             self._learn_at = time.monotonic() + _LEARN
-            threading.Thread(target=self._ask_for_members, args=(node,), name="ringkv members", daemon=True).start()
+            with contextlib.suppress(RuntimeError):  # the process may have no further thread, and a watch must not lose its event for that
+                threading.Thread(target=self._ask_for_members, args=(node,), name="ringkv members", daemon=True).start()
 
     def learn(self, node: _Node) -> None:
         """Asks node, which has just answered, for the others from time to time. They are used when none of the named ones answers."""

@@ -11,7 +11,7 @@ _CONNECT = 2.0  # seconds for a connection, and for an answer to a health check
 _SILENCE = 3.0  # after this, a read asks the next node, and a write checks that its node is alive
 _WRITE = 15.0  # a node answers a write within 10 s
 _GLANCE = 0.2  # how often a wait for a lock, and consume, check whether they must stop
-_PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
+_PARTING = 2.0  # the time limit of cleanup: deleting an ephemeral key, releasing a lock, or leaving a group
 
 
 def _share(deadline: float, parts: int, most: float) -> float:

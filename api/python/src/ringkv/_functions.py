@@ -44,3 +44,15 @@ def _refuse_coroutine(result: T, what: str, remedy: str = _USE_ASYNC) -> T:
         result.close()  # Python would otherwise warn about it too
         raise TypeError(f"{what} has returned a coroutine, whose body has not run: {remedy}")
     return result
+
+
+def _refuse_generator_over(tx: object, result: object) -> None:
+    """Raises a TypeError if the function of a transaction has returned a generator that holds tx, as a decorated one with yield does.
+
+    A generator expression may hold it too, to yield what tx has read. Writes to a finished Tx fail anyway.
+    """
+    if not inspect.isgenerator(result) and not inspect.isasyncgen(result):
+        return
+    frame = getattr(result, "gi_frame", None) or getattr(result, "ag_frame", None)
+    if frame and frame.f_code.co_name != "<genexpr>" and any(value is tx for value in frame.f_locals.values()):
+        raise TypeError("the function of a transaction has returned a generator, whose body would run after the commit: return a list")

@@ -17,7 +17,7 @@ import time
 import uuid
 from typing import TYPE_CHECKING, Any, Callable, Dict, Iterator, List, Optional, Set, Tuple
 
-from ._deadlines import _GLANCE, _PARTING, _SILENCE, _interruption
+from ._deadlines import _GLANCE, _Interruption, _PARTING, _SILENCE, _interruption
 from ._encoding import Seconds, _HOLDER, _bytes, _entry_number, _full, _has_tag, _integers, _path, _quoted, _seconds, _text, _ttl
 from ._errors import Error, InvalidRequestError, UnavailableError
 from ._follower import _POLL
@@ -90,6 +90,7 @@ class _Worker:
         self.ended = threading.Event()
         self._id = uuid.uuid4().hex
         self._max_lag = _seconds(max_lag or 0)
+        self._interruption: Optional[_Interruption] = None  # All its threads obey that of the thread which calls run.
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
         self._folder_gone = threading.Event()
@@ -109,6 +110,7 @@ class _Worker:
 
     def run(self, stop: threading.Event) -> None:
         """Joins the group, starts the threads, and stays a member until it must stop."""
+        self._interruption = _interruption.get()
         ttl = self._ttl
         interval = min(ttl / 3, _REPORT) if self._max_lag else ttl / 3
         key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
@@ -194,6 +196,7 @@ class _Worker:
 
         def guarded() -> None:
             try:
+                _interruption.set(self._interruption)
                 task()
             except BaseException as e:
                 self._errors.append(e)

@@ -44,7 +44,7 @@ def _within(call: Optional[Call], fn: Callable[..., T], /, *args: Any, **kwargs:
 
 @contextlib.contextmanager
 def _inside(call: Optional[Call]) -> Iterator[None]:
-    """Is _within for a block, which may await."""
+    """Runs a block as a part of a call, or of none. Unlike _within it suits coroutines, but it is slower."""
     token = _current.set(call)
     try:
         yield

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import urllib.parse
 from typing import TYPE_CHECKING, Any, Dict, Iterator, List, Optional
 
@@ -14,6 +15,8 @@ from ._values import Item
 if TYPE_CHECKING:
     from ._client import Client
 
+_PAGE, _SNAPSHOT_PAGE = 500, 1000  # A request asks for so many keys.
+
 
 class _Listing:
     """One call of Client.list, which documents the arguments. It sends a request only for next_page."""
@@ -22,32 +25,32 @@ class _Listing:
         self, client: Client, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool, snapshot: bool,
         delimiter: Data,
     ) -> None:
-        bounds = {"start": _bytes(start, "start"), "end": _bytes(end, "end")}
-        own = client._prefix
-        query = {"prefix": own + _bytes(prefix, "prefix"), **{name: key and own + key for name, key in bounds.items()}}
-        switches = {"keys_only": b"true" if keys_only else b"", "reverse": b"true" if reverse else b""}
-        self._params = {name: value for name, value in {**query, **switches, "delimiter": _bytes(delimiter, "delimiter")}.items() if value}
+        params = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}
+        for name, bound in (("start", start), ("end", end)):
+            if key := _bytes(bound, name):
+                params[name] = client._prefix + key
+        for name, is_set in (("keys_only", keys_only), ("reverse", reverse)):
+            if is_set:
+                params[name] = b"true"
+        self._params = {name: value for name, value in params.items() if value}
         if snapshot:
             self._params["consistency"] = b"snapshot"
         self._client, self._prefix, self._reverse, self._snapshot = client, prefix, reverse, snapshot
         self._op = _quoted("list", prefix)
-        self._wanted = limit  # The caller wants so many further items, or all of them if this is None.
-        self.ended = limit is not None and limit <= 0
+        self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
+        self.ended = self._wanted <= 0
 
     def next_page(self, timeout: Optional[Seconds]) -> List[Item]:
         """Returns the next items. A page may be empty although the listing has not ended."""
-        size = 1000 if self._snapshot else 500
-        self._params["limit"] = b"%d" % (size if self._wanted is None else min(self._wanted, size))
+        self._params["limit"] = b"%d" % min(self._wanted, _SNAPSHOT_PAGE if self._snapshot else _PAGE)
         page = self._request_page(timeout)
-        items: List[Item] = []
-        for item in self._items(page):
-            if self._wanted is not None and len(items) >= self._wanted:  # a limit may be math.inf, which no slice takes
-                break
-            items.append(item)
-        if self._wanted is not None:
-            self._wanted -= len(items)
-        self._params = {"cursor": (page.get("next_cursor") or "").encode()}
-        self.ended = self._wanted == 0 or not self._params["cursor"]
+        items = list(self._items(page))
+        if len(items) > self._wanted:
+            del items[int(self._wanted) :]
+        self._wanted -= len(items)
+        cursor = page.get("next_cursor") or ""
+        self._params = {"cursor": cursor.encode()}
+        self.ended = self._wanted < 1 or not cursor
         return items
 
     def _items(self, page: Dict[str, Any]) -> Iterator[Item]:
@@ -63,10 +66,10 @@ class _Listing:
 
     @_hooked("list", "self._prefix")
     def _request_page(self, timeout: Optional[Seconds]) -> Any:
-        """Returns the JSON of a page. That of a snapshot has all items that are wanted, because a next page would have another time."""
+        """Returns the JSON of a page. A snapshot must come from one request, because a second page would have another point in time."""
         request = _Request(self._op, "GET", "/v1/kv?" + urllib.parse.urlencode(self._params), slow=self._snapshot)
         page = self._client._send(request, timeout).json()
-        if self._snapshot and page.get("next_cursor") and (self._wanted is None or len(page["items"]) < self._wanted):
+        if self._snapshot and page.get("next_cursor") and len(page["items"]) < self._wanted:
             return {"items": self._stream_items(timeout)}
         return page
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import socket
@@ -222,19 +223,26 @@ class Lock:
                 if isinstance(e, LockLostError):
                     return False
                 raise
-        with self._mutex:
-            if not stop.is_set():
-                self._client._waits.discard(self)
-                self._waiting = None
-                events = (self._lost, self._done, self._released)
-                threading.Thread(target=_background(self._keep), args=events, name="ringkv lock", daemon=True).start()
-                return True
+        kept = False
         try:
-            self._send("unlock", "DELETE", self._parting)
-        except Error:
-            pass  # the ttl ends it
-        self.token = 0
-        return False
+            with self._mutex:
+                if not stop.is_set():
+                    events = (self._lost, self._done, self._released)
+                    threading.Thread(target=_background(self._keep), args=events, name="ringkv lock", daemon=True).start()
+                    self._client._waits.discard(self)
+                    self._waiting = None
+                    kept = True
+        finally:
+            if not kept:  # it is not wanted any more, or the process may have no further thread
+                with contextlib.suppress(Error):  # then the ttl ends it
+                    self._send("unlock", "DELETE", self._parting)
+                self.token = 0
+        return kept
+
+    def _close_patiently(self) -> None:
+        """Is close for an acquire whose caller has gone. That may take long enough to release a late grant after a failover."""
+        self._parting = max(_PARTING, min(self._ttl, self._client._timeout))
+        self.close()
 
     def _until(self, sent: float) -> float:
         """When others may have a lock whose ttl was started by a request of that time. 5 % are for differences of clocks."""

@@ -8,7 +8,7 @@ import threading
 import time
 from typing import Dict, Iterator, List, Protocol, Tuple
 
-_WRITERS = 128  # writes of one client under way at a time: more threads starve each other of the interpreter, and miss their answers
+_WRITERS = 128  # calls with a turn at a time: more threads starve each other of the interpreter, and miss their answers
 _TURN = 0.5  # after this a write does not count among those: it waits for its node, and needs no interpreter
 _TURN_CHECK = 0.05  # how often to look for such writes while others are queued
 
@@ -23,7 +23,8 @@ class _Waiter(Protocol):
 class _Turns:
     """Lets _WRITERS attempts of writes run at a time. A turn expires after _TURN, so that writes which hang do not stop the others.
 
-    The write with the least time left goes first. So it waits for at most about _TURN, however many with more time are queued.
+    The write with the least time left goes first. So it waits for at most about _TURN, however many with more time are queued. An
+    AsyncClient has further _Turns of its own, which its reads need too.
     """
 
     def __init__(self) -> None:
@@ -43,13 +44,14 @@ class _Turns:
             self.leave(granted)
 
     def enter(self, waiter: _Waiter, seconds: float) -> None:
-        """Queues a waiter. It gets its turn within so many seconds, or never."""
+        """Queues a waiter. After so many seconds, it is dropped without a turn."""
         with self._mutex:
             heapq.heappush(self._queue, (time.monotonic() + seconds, id(waiter), waiter))
             self._grant()
             if self._queue and not self._expiring:
-                threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
-                self._expiring = True
+                with contextlib.suppress(RuntimeError):  # the process may have no further thread; the next waiter tries again
+                    threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
+                    self._expiring = True
 
     def leave(self, waiter: _Waiter) -> None:
         """Ends the turn of a waiter, if it has one."""

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Callable, Dict, Iterable, List, Optional,
 from ._deadlines import _reserve
 from ._encoding import Data, T, _OCTETS, _bytes, _entry_key, _entry_number, _has_tag, _key_list, _quoted, _text
 from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
-from ._functions import _refuse_coroutine
+from ._functions import _refuse_coroutine, _refuse_generator_over
 from ._hook import _attempted, _batched, _hooked
 from ._txn import Txn, _Op, _Operations, _Range
 from ._values import Item, TxnResult
@@ -156,6 +156,7 @@ class Tx(_Operations):
         finally:
             self._finished = True
         _refuse_coroutine(result, "the function of a transaction")
+        _refuse_generator_over(self, result)
         self._commit()
         return result
 
@@ -240,7 +241,7 @@ class _Runs:
         """Returns the pause after a run that has lost for this reason. Raises a ConflictError if there is no time for another run."""
         pause = self.next_pause()
         if pause is None:
-            raise ConflictError(f"transaction: {stale}, again and again until the time was over") from None
+            raise ConflictError(f"transaction: {stale.removeprefix('transaction: ')}, again and again until the time was over") from None
         return pause
 
     def next_pause(self) -> Optional[float]:
