@@ -76,17 +76,17 @@ class _LockWaits:
     def queued(self, lock: Lock) -> Iterator[asyncio.Future[None]]:
         """Puts a lock into its queue for the block. Yields a future that is done when it is the first, or is abandoned."""
         loop = asyncio.get_running_loop()
-        queue = self._queues.setdefault((loop, lock._target), collections.deque())
-        queue.append(lock)
+        waiting = self._queues.setdefault((loop, lock._target), collections.deque())
+        waiting.append(lock)
         self._admitted[lock] = loop.create_future()
         try:
-            self._admit(lock if lock._closed else queue[0])
+            self._admit(lock if lock._closed else waiting[0])
             yield self._admitted[lock]
         finally:
-            queue.remove(lock)
+            waiting.remove(lock)
             del self._admitted[lock]
-            if queue:
-                self._admit(queue[0])
+            if waiting:
+                self._admit(waiting[0])
             else:
                 del self._queues[loop, lock._target]
 
@@ -98,7 +98,7 @@ class _LockWaits:
         """Makes the task that waits for a lock give up. Any thread may call this."""
         lock._closed = True
         if admitted := self._admitted.get(lock):
-            self._threads.pool().wakeups.add(admitted)
+            self._threads.pool().wakeups(admitted.get_loop()).add(admitted)
 
     def abandon_all(self) -> None:
         for lock in list(self._admitted):

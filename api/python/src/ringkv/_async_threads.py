@@ -2,6 +2,9 @@
 
 The number of threads has no fixed limit, so no call can starve one that would end its wait. Only ordinary requests first wait for one of
 the _Turns, without a thread. Turns expire, so requests that hang do not stop the others either.
+
+The event loop avoids mutexes that these threads take for each call. Whenever it found one held, it would wait for the GIL behind all busy
+threads, and starting 2,000 calls would stall it for over a second.
 """
 
 from __future__ import annotations
@@ -10,12 +13,14 @@ import asyncio
 import atexit
 import collections
 import concurrent.futures
+import contextlib
 import contextvars
-import functools
 import os
+import queue
 import threading
 import time
-from typing import Any, Awaitable, Callable, Deque, Dict, Generic, List, Optional, Set
+import weakref
+from typing import Any, Awaitable, Callable, Deque, Dict, Generic, Optional, Set
 
 from ._client import Client
 from ._deadlines import _Interruption, _PARTING, _interruption
@@ -36,31 +41,26 @@ atexit.register(lambda: _cleanups and concurrent.futures.wait(_cleanups.copy(), 
 
 
 class _Wakeups:
-    """Tells event loops that jobs have ended. A wakeup costs several system calls, so one reports all that end before the loop runs."""
+    """Tells one event loop that jobs have ended. A wakeup costs several system calls, so one reports all that end before the loop runs."""
 
     def __init__(self) -> None:
-        self._mutex = threading.Lock()  # It guards _due.
-        self._due: Dict[asyncio.AbstractEventLoop, List[asyncio.Future[None]]] = {}  # A loop is here while a call of _wake is scheduled.
+        self._due: Deque[asyncio.Future[None]] = collections.deque()
+        self._scheduled = False  # A call of _wake will see all that is due now.
 
     def add(self, ended: asyncio.Future[None]) -> None:
-        """Completes a future. Any thread may call this."""
-        loop = ended.get_loop()
-        with self._mutex:
-            due = self._due.setdefault(loop, [])
-            due.append(ended)
-            if len(due) > 1:
-                return
-        try:
-            loop.call_soon_threadsafe(self._wake, loop)
-        except RuntimeError:  # the loop is closed
-            self._take(loop)
+        """Completes a future of the loop. Any thread may call this."""
+        if ended.get_loop().is_closed():
+            return
+        self._due.append(ended)
+        if not self._scheduled:
+            self._scheduled = True
+            with contextlib.suppress(RuntimeError):  # the loop has just been closed
+                ended.get_loop().call_soon_threadsafe(self._wake)
 
-    def _take(self, loop: asyncio.AbstractEventLoop) -> List[asyncio.Future[None]]:
-        with self._mutex:
-            return self._due.pop(loop)
-
-    def _wake(self, loop: asyncio.AbstractEventLoop) -> None:
-        for ended in self._take(loop):
+    def _wake(self) -> None:
+        self._scheduled = False
+        while self._due:
+            ended = self._due.popleft()
             if not ended.done():
                 ended.set_result(None)
 
@@ -68,13 +68,10 @@ class _Wakeups:
 class _Job(Generic[T]):
     """One call of the blocking client. It sees the context variables of its task, such as the current span."""
 
-    def __init__(
-        self, wakeups: _Wakeups, call: Callable[[], T], *, waits: bool = False, after: Optional[Callable[[], None]] = None,
-    ) -> None:
+    def __init__(self, wakeups: _Wakeups, call: Callable[[], T], *, waits: bool = False) -> None:
         self.waits = waits  # The call may last until another one ends its wait.
         self._wakeups = wakeups
         self._call = call
-        self._after = after
         self._context = contextvars.copy_context()
         self.interruption = _Interruption()
         self.future: concurrent.futures.Future[T] = concurrent.futures.Future()
@@ -85,9 +82,6 @@ class _Job(Generic[T]):
             self.future.set_result(self._context.run(self._call))
         except BaseException as e:
             self.future.set_exception(e)
-        if self._after:
-            self._after()
-        del self._call, self._after  # they refer back to the job, and would keep its values until the garbage collector runs
 
     def refuse(self) -> None:
         reason = "the call was not sent, because the process cannot start another thread. Let fewer tasks wait, or raise its limit"
@@ -119,33 +113,34 @@ class _Pool:
 
     def __init__(self, close_connections: Callable[[], None]) -> None:
         self.turns = _Turns()
-        self.wakeups = _Wakeups()
+        self._wakeups: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Wakeups] = weakref.WeakKeyDictionary()
         self._close_connections = close_connections
-        self._changed = threading.Condition(threading.Lock())  # It guards the attributes below.
-        self._jobs: Deque[_Job[Any]] = collections.deque()
-        self._spare = 0  # This counts the threads that run no job, and those that are starting.
+        self._jobs: queue.SimpleQueue[Optional[_Job[Any]]] = queue.SimpleQueue()  # None asks a spare thread to end.
+        self._mutex = threading.Lock()  # It guards changes of _spare.
+        self._spare = 0  # This counts the threads that will take a job, among them those that are starting.
         self._closed = False
 
+    def wakeups(self, loop: asyncio.AbstractEventLoop) -> _Wakeups:
+        return self._wakeups.get(loop) or self._wakeups.setdefault(loop, _Wakeups())
+
     def submit(self, job: _Job[Any]) -> None:
-        with self._changed:
-            self._jobs.append(job)
-            self._changed.notify()
+        self._jobs.put(job)
+        if self._spare:  # _leave looks at the jobs after it has lowered this, so one of the two sees the other
+            return
+        with self._mutex:
             if self._spare:
                 return
             self._spare = 1
         if not self._start_thread():
-            with self._changed:
-                self._spare -= 1
-                refused = self._jobs
-                self._jobs = collections.deque()
-            for job in refused:
-                job.refuse()
+            while not self._leave():
+                if refused := self._take(0):
+                    refused.refuse()
 
     def set_closed(self, closed: bool) -> None:
         """A closed pool still runs jobs. But it keeps no spare thread, and no connection that a job has left."""
-        with self._changed:
-            self._closed = closed
-            self._changed.notify_all()
+        self._closed = closed
+        if closed and self._spare:
+            self._jobs.put(None)
 
     def _start_thread(self) -> bool:
         """Returns False if the process may have no further thread."""
@@ -156,19 +151,25 @@ class _Pool:
             return False
 
     def _serve(self) -> None:
-        while self._run_next():
+        while self._run_next() or not self._leave():
             pass
         if self._closed:
             self._close_connections()
+            if self._spare:
+                self._jobs.put(None)
+
+    def _take(self, seconds: float) -> Optional[_Job[Any]]:
+        try:
+            return self._jobs.get(timeout=seconds)
+        except queue.Empty:
+            return None
 
     def _run_next(self) -> bool:
-        """Waits for a job, and runs it. Returns whether this thread is a spare one again; otherwise it ends."""
-        with self._changed:
-            self._changed.wait_for(lambda: self._jobs or self._closed, _IDLE_SECONDS)
-            if not self._jobs:
-                self._spare -= 1
-                return False
-            job = self._jobs.popleft()
+        """Waits for a job, and runs it. Returns False if this thread is not needed."""
+        job = self._take(0 if self._closed else _IDLE_SECONDS)
+        if not job:
+            return False
+        with self._mutex:
             is_last = self._spare == 1
             if not is_last:  # otherwise its successor takes its place
                 self._spare -= 1
@@ -176,11 +177,18 @@ class _Pool:
             self._run_as_last(job)
             return True
         job.run()
-        with self._changed:
-            if self._spare >= _WRITERS:  # they are enough for all turns
-                return False
+        with self._mutex:
             self._spare += 1
-            return True
+        return self._spare <= _WRITERS  # so many are enough for all turns
+
+    def _leave(self) -> bool:
+        """Stops counting a spare thread, and returns True. But the last one must stay while jobs are queued."""
+        with self._mutex:
+            self._spare -= 1
+            if self._spare or self._jobs.empty():
+                return True
+            self._spare = 1
+            return False
 
     @staticmethod
     def _run_as_last(job: _Job[Any]) -> None:
@@ -199,7 +207,7 @@ class _QueuedRequest(Generic[T]):
 
     def __init__(self, pool: _Pool, call: Callable[[float], T], limit: float) -> None:
         deadline = time.monotonic() + limit
-        self._job = _Job(pool.wakeups, lambda: call(deadline - time.monotonic()), after=functools.partial(pool.turns.leave, self))
+        self._job = _Job(pool.wakeups(asyncio.get_running_loop()), lambda: call(deadline - time.monotonic()))
         self._pool = pool
         self._patience = limit / 2
         self._submitted = threading.Lock()  # Whoever acquires it submits the job: the thread that grants the turn, or the timer.
@@ -229,6 +237,8 @@ class _QueuedRequest(Generic[T]):
         finally:
             if timer:
                 timer.cancel()
+            # Unless the task was canceled, the job has ended, and this runs at once. So the threads do not take the mutex of the turns.
+            self._job.future.add_done_callback(lambda _: self._pool.turns.leave(self))
 
 
 class _Threads:
@@ -255,7 +265,7 @@ class _Threads:
     def start(self, call: Callable[[], T], *, waits: bool = False) -> _Job[T]:
         """Starts a call at once. This is for calls that wait, and for those that end waits."""
         pool = self.pool()
-        job = _Job(pool.wakeups, call, waits=waits)
+        job = _Job(pool.wakeups(asyncio.get_running_loop()), call, waits=waits)
         pool.submit(job)
         return job
 
