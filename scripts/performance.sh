@@ -21,7 +21,6 @@ part_orders() { compare orders --seconds 2 --plot "$dir/orders.svg"; }
 part_hotkeys() { compare hotkeys --seconds 4 --rows hot,idempotent-hot,order,idempotent-order; }
 part_redis() { scripts/compare-redis.sh --rounds "$rounds" --requests 15000; }
 part_indexes() { go test ./recipes/parcels -v -timeout 0 -count 1 -run TestCostOfIndexes -parcels 1000000; } # it has five rounds
-part_python() { go test ./api/python -v -count 1 -run TestPython -args bench_async; } # it has five rounds
 part_standby() { measure -count "$rounds" -run 'TestStandby$' -standby-keys 1000000; }
 
 part_latency() {
@@ -34,6 +33,11 @@ part_latency() {
 
 part_consumers() {
 	measure -count "$rounds" -run 'DrainSpeed|KeepsUp|IdleGroup' -drain-entries 50000 -append-rate 1500 -idle-journals 100000
+}
+
+part_python() {
+	go test ./api/python -v -count 1 -run TestPython -args bench_async.Benchmark.test_rates # it has five rounds
+	go test ./api/python -v -count "$rounds" -run TestPython -args bench_async.Benchmark.test_stalls
 }
 
 part_partition() {

@@ -1,6 +1,6 @@
 """Measures AsyncClient. It prints figures for docs/performance.md, and needs a quiet machine:
 
-    go test -count=1 ./api/python -run 'TestPython$' -v -args bench_async
+    go test -count=1 ./api/python -run TestPython -v -args bench_async
 """
 
 # mypy: ignore-errors
@@ -15,7 +15,7 @@ import time
 import test_async_load
 from testcluster import in_threads
 
-SECONDS, ROUNDS = 2, 5
+SECONDS, ROUNDS = 1.5, 5
 TICK = 0.005
 
 
@@ -26,10 +26,12 @@ class Benchmark(test_async_load.LoadTest):
         print(f"\nPython {sys.version.split()[0]}\ncall  callers  threads/s  tasks/s  ratio (lowest to highest)")
         for name, arguments in (("get", ()), ("put", ("x" * 100,))):
             for callers in (1, 16, 64, 512):
-                pairs = [(self.with_threads(name, arguments, callers), await self.with_tasks(name, arguments, callers)) for _ in range(ROUNDS)]
+                load = name, arguments, callers
+                pairs = [(self.with_threads(*load), await self.with_tasks(*load)) for _ in range(ROUNDS)]
                 threads, tasks = map(statistics.median, zip(*pairs))
                 ratios = sorted(task_rate / thread_rate for thread_rate, task_rate in pairs)
-                print(f"{name} {callers:9} {threads:10.0f} {tasks:8.0f} {statistics.median(ratios):6.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})")
+                spread = f"({ratios[0]:.2f} to {ratios[-1]:.2f})"
+                print(f"{name} {callers:9} {threads:10.0f} {tasks:8.0f} {statistics.median(ratios):6.2f} {spread}")
 
     def with_threads(self, name, arguments, callers):
         def call(key):
@@ -71,4 +73,4 @@ class Benchmark(test_async_load.LoadTest):
         ticking.cancel()
         took, percentiles = time.monotonic() - began, statistics.quantiles(stalls, n=100)
         print(f"\n{took:.0f} s, {load.acquisitions} acquisitions, {load.transfers} transfers, up to {max(threads)} threads")
-        print(f"stalls: median {1000 * percentiles[49]:.0f} ms, 99th percentile {1000 * percentiles[98]:.0f} ms, longest {1000 * max(stalls):.0f} ms")
+        print(f"stalls: 99th percentile {1000 * percentiles[98]:.0f} ms, longest {1000 * max(stalls):.0f} ms")

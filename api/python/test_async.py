@@ -396,7 +396,10 @@ class TestConsume(AsyncTest):
         self.assertIn("timeout=0.05", await self.first_problem(lambda tx, entry: asyncio.sleep(3600), timeout=0.05))
 
     async def test_stop_that_fails_ends_the_worker(self):
-        stop = mock.Mock(wait=mock.AsyncMock(side_effect=RuntimeError("bound to a different event loop")))
+        async def wait():
+            raise RuntimeError("bound to a different event loop")
+
+        stop = mock.Mock(wait=wait)
         with self.assertRaisesRegex(RuntimeError, "different event loop"):
             await self.kv.consume(journals="j/", positions="at/", handle=print, stop=stop)
 

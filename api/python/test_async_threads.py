@@ -79,7 +79,8 @@ class TestWaits(AsyncTest):
 
         with contextlib.ExitStack() as stack:
             stack.enter_context(mock.patch.object(ringkv, "_IDLE_SECONDS", PATIENCE))
-            for owner, name in ((ringkv._Sender, "send"), (ringkv._Stream, "_receive"), (socket, "getaddrinfo"), (threading.Thread, "start")):
+            blocking = (ringkv._Sender, "send"), (ringkv._Stream, "_receive"), (socket, "getaddrinfo"), (threading.Thread, "start")
+            for owner, name in blocking:
                 stack.enter_context(noting(owner, name))
             async with self.kv.watch("w/") as changes, self.kv.follow("{j}") as entries, self.kv.put_ephemeral("e", ""):
                 await asyncio.gather(*(self.add_under_lock() for _ in range(20)))

@@ -37,8 +37,8 @@ def app(request, respond):
 class TestWebServers(test_ringkv.NodesTest):
     def setUp(self):
         super().setUp()
-        has_modules = shutil.which(DEBIAN_PYTHON) and subprocess.run([DEBIAN_PYTHON, "-c", "import fastapi, gevent, uvicorn"]).returncode == 0
-        if not (has_modules and shutil.which("uwsgi_python3") and shutil.which("gunicorn")):
+        has_programs = all(map(shutil.which, (DEBIAN_PYTHON, "uwsgi_python3", "gunicorn")))
+        if not has_programs or subprocess.run([DEBIAN_PYTHON, "-c", "import fastapi, gevent, uvicorn"]).returncode:
             self.assertFalse(os.environ.get("CI"), "install FastAPI, gevent, gunicorn, uvicorn and uWSGI (scripts/search.sh does)")
             self.skipTest("the web servers are not installed")
         directory = tempfile.TemporaryDirectory()
@@ -71,6 +71,7 @@ class TestWebServers(test_ringkv.NodesTest):
         self.kv.put("stock/lamp", "2")
         answers = [self.post(url + "/buy/lamp", Idempotency_Key=self.at + key) for key in "aabc"]
         self.assertEqual(answers, [{"left": 1}, {"left": 1}, {"left": 0}, 409])
+        self.assertEqual(self.post(url + "/buy/chair", Idempotency_Key=self.at + "a"), 422)
 
     def test_uwsgi_renews_between_requests(self):
         [flag] = re.findall(r"uWSGI\*\* needs `(.*?)`", PAGE)
