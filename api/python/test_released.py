@@ -78,6 +78,11 @@ class TestProgram(test_ringkv.NodesTest):
         shutil.copy(HERE / "ringkv.py", self.top)
         self.run_program()
 
+    def test_beside_a_module_named_queue(self):
+        (self.top / "queue.py").write_text("raise SystemExit('the client has imported queue.py')", encoding="utf-8")
+        program = "import ringkv, sys; ringkv.Client(*sys.argv[1:], timeout=120).get('k')"
+        subprocess.run([sys.executable, "-c", program, *self.cluster.addresses], cwd=self.top, env={"PYTHONPATH": str(HERE)}, check=True)
+
     def test_from_a_wheel(self):
         commit_client(self.top / "repository")
         self.pip("wheel", "--wheel-dir", str(self.top), str(self.top / "repository/api/python"))

@@ -16,7 +16,6 @@ import concurrent.futures
 import contextlib
 import contextvars
 import os
-import queue
 import threading
 import time
 import weakref
@@ -112,6 +111,8 @@ class _Pool:
     """
 
     def __init__(self, close_connections: Callable[[], None]) -> None:
+        import queue  # not at the top, because a program that uses only Client may have a queue.py of its own
+
         self.turns = _Turns()
         self._wakeups: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Wakeups] = weakref.WeakKeyDictionary()
         self._close_connections = close_connections
@@ -159,6 +160,8 @@ class _Pool:
                 self._jobs.put(None)
 
     def _take(self, seconds: float) -> Optional[_Job[Any]]:
+        import queue
+
         try:
             return self._jobs.get(timeout=seconds)
         except queue.Empty:
