@@ -2283,15 +2283,6 @@ def _require_plain(fn: object, what: str) -> None:
         raise TypeError(f"{what} is an async def function, so its body would not run: {_USE_ASYNC}")
 
 
-async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], *args: object) -> T:
-    """Runs a function of the program for an AsyncClient, be it plain or async def. Its calls reach the hook as calls of their own."""
-    with _inside(None):
-        result = fn(*args)
-        if inspect.isawaitable(result):
-            result = await result
-    return _refuse_coroutine(cast(T, result), what, "await it inside the function")
-
-
 def _refuse_coroutine(result: T, what: str, remedy: str = _USE_ASYNC) -> T:
     """Returns the result of a function, unless it is a coroutine. A lambda or a decorator can hide an async def function."""
     if isinstance(result, Coroutine):
@@ -6367,6 +6358,15 @@ class AsyncTx(_AsyncOperations):
         self._check_result(result)
         await self._request(tx._commit)
         return result
+
+
+async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], *args: object) -> T:
+    """Runs a function of the program for an AsyncClient, be it plain or async def. Its calls reach the hook as calls of their own."""
+    with _inside(None):
+        result = fn(*args)
+        if inspect.isawaitable(result):
+            result = await result
+    return _refuse_coroutine(cast(T, result), what, "await it inside the function")
 
 
 async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[[AsyncTx], Awaitable[T]], timeout: Optional[Seconds]) -> T:

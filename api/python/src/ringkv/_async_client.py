@@ -13,12 +13,12 @@ from ._async_group import _LoopCalls, _work
 from ._async_lock import AsyncEphemeral, AsyncLock, _LockWaits
 from ._async_opening import _Opening, _OpeningFeed, _create_ephemeral, _open
 from ._async_threads import _Threads
-from ._async_txn import AsyncTx, AsyncTxn, _transact
+from ._async_txn import AsyncTx, AsyncTxn, _call_and_await, _transact
 from ._async_watch import AsyncFollower, AsyncWatch
 from ._client import Client
 from ._encoding import Data, Document, Seconds, T, _bytes, _key_list, _text
 from ._follower import _EntryPages
-from ._functions import _call_and_await, _require_function
+from ._functions import _require_function
 from ._group_worker import _Worker
 from ._hook import Call
 from ._listing import _Listing

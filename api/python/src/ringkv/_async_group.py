@@ -12,9 +12,8 @@ import threading
 from typing import Any, Awaitable, Callable, Optional, Set, Union, cast
 
 from ._async_threads import _CANCELED, _Threads
-from ._async_txn import AsyncTx
+from ._async_txn import AsyncTx, _call_and_await
 from ._encoding import Seconds, _seconds
-from ._functions import _call_and_await
 from ._group_worker import _Worker
 from ._hook import _background
 from ._tx import Tx

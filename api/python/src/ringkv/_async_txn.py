@@ -6,13 +6,13 @@ import asyncio
 import contextlib
 import functools
 import inspect
-from typing import Any, Awaitable, Callable, Coroutine, Dict, Iterable, List, Optional, TypeVar, Union
+from typing import Any, Awaitable, Callable, Coroutine, Dict, Iterable, List, Optional, TypeVar, Union, cast
 
 from ._async_lock import AsyncLock
 from ._async_threads import _Threads
 from ._client import Client
 from ._encoding import Data, Seconds, T, _key_list
-from ._functions import _refuse_generator_over
+from ._functions import _refuse_coroutine, _refuse_generator_over
 from ._hook import Call, _inside, _reported
 from ._lock import Lock
 from ._tx import Tx, _Runs, _Stale
@@ -134,6 +134,15 @@ class AsyncTx(_AsyncOperations):
         self._check_result(result)
         await self._request(tx._commit)
         return result
+
+
+async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], *args: object) -> T:
+    """Runs a function of the program for an AsyncClient, be it plain or async def. Its calls reach the hook as calls of their own."""
+    with _inside(None):
+        result = fn(*args)
+        if inspect.isawaitable(result):
+            result = await result
+    return _refuse_coroutine(cast(T, result), what, "await it inside the function")
 
 
 async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[[AsyncTx], Awaitable[T]], timeout: Optional[Seconds]) -> T:

@@ -6,10 +6,10 @@ Calling an async def function or a generator function does not run its body. A t
 from __future__ import annotations
 
 import inspect
-from typing import Awaitable, Callable, Coroutine, Union, cast
+from typing import Coroutine
 
 from ._encoding import T
-from ._hook import _inside, _is_generator
+from ._hook import _is_generator
 
 _USE_ASYNC = "pass a plain function, or use AsyncClient"
 
@@ -27,15 +27,6 @@ def _require_plain(fn: object, what: str) -> None:
     _require_function(fn, what)
     if inspect.iscoroutinefunction(fn):
         raise TypeError(f"{what} is an async def function, so its body would not run: {_USE_ASYNC}")
-
-
-async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], *args: object) -> T:
-    """Runs a function of the program for an AsyncClient, be it plain or async def. Its calls reach the hook as calls of their own."""
-    with _inside(None):
-        result = fn(*args)
-        if inspect.isawaitable(result):
-            result = await result
-    return _refuse_coroutine(cast(T, result), what, "await it inside the function")
 
 
 def _refuse_coroutine(result: T, what: str, remedy: str = _USE_ASYNC) -> T:
