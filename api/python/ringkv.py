@@ -1069,7 +1069,7 @@ class Lock:
         return kept
 
     def _close_patiently(self) -> None:
-        """Is close for an acquire whose caller has gone. That may take long enough to release a late grant after a failover."""
+        """Closes a lock whose waiting task was canceled. The release of a late grant gets enough time to outlast a failover."""
         self._parting = max(_PARTING, min(self._ttl, self._client._timeout))
         self.close()
 
@@ -1545,7 +1545,7 @@ class _Stream:
         return {name: value[1:] if value.startswith(" ") else value for name, _, value in fields}
 
     def buffered_block(self) -> Optional[Dict[str, str]]:
-        """Is block, but does not read the socket."""
+        """Returns the fields of the next event if it is complete in the buffer. It does not read the socket."""
         return self.block(0.0) if self._buffer.find(b"\n\n", self._seen) >= 0 else None
 
     def until(self, separator: bytes, until: float) -> Optional[bytes]:
@@ -1571,7 +1571,7 @@ class _Stream:
         return bytes(self._buffer)
 
     def _receive(self, timeout: float) -> bool:
-        """Returns whether bytes have arrived. It looks also if there is no time."""
+        """Returns whether bytes have arrived. It checks the socket even if timeout is 0."""
         if self._chunks and self._chunks.ended:
             raise ConnectionError("the node has ended the stream")
         self._sock.settimeout(max(0.0, min(timeout, self._heard + _HEARTBEATS - time.monotonic())))
@@ -5487,7 +5487,7 @@ class Client:
         return Follower(self, key, after, timeout)
 
     def entries(self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None) -> Iterator[Entry]:
-        """Is follow without waiting: it yields the entries that the journal has when the loop begins, and perhaps some later ones.
+        """Yields the entries that a journal has when the loop begins, and perhaps some later ones. after works as in follow.
 
         It ends however fast others append. It raises the errors of a Follower, and fails as other reads do if nodes are unavailable.
         timeout is for each request.
@@ -6398,7 +6398,7 @@ class _LoopCalls:
     def handle(
         self, handle: Callable[[AsyncTx, GroupEntry], object], threads: _Threads, timeout: Optional[Seconds], tx: Tx, entry: GroupEntry,
     ) -> object:
-        """Is the handle of the blocking worker."""
+        """Runs handle on the event loop, and waits for it. A thread of the worker calls this for each entry."""
 
         async def run() -> object:
             async_tx = AsyncTx(tx, threads)
@@ -6414,7 +6414,7 @@ class _LoopCalls:
         return future.result()  # a CancelledError arrives as that of concurrent.futures, which is an ordinary Exception
 
     def report(self, on_problem: Callable[[JournalProblem], object], problem: JournalProblem) -> None:
-        """Is the on_problem of the blocking worker."""
+        """Runs on_problem on the event loop, and waits for it."""
         run = functools.partial(_call_and_await, "on_problem", on_problem, problem)
         asyncio.run_coroutine_threadsafe(self._track(run), self._loop).result()
 

@@ -32,7 +32,7 @@ class _LoopCalls:
     def handle(
         self, handle: Callable[[AsyncTx, GroupEntry], object], threads: _Threads, timeout: Optional[Seconds], tx: Tx, entry: GroupEntry,
     ) -> object:
-        """Is the handle of the blocking worker."""
+        """Runs handle on the event loop, and waits for it. A thread of the worker calls this for each entry."""
 
         async def run() -> object:
             async_tx = AsyncTx(tx, threads)
@@ -48,7 +48,7 @@ class _LoopCalls:
         return future.result()  # a CancelledError arrives as that of concurrent.futures, which is an ordinary Exception
 
     def report(self, on_problem: Callable[[JournalProblem], object], problem: JournalProblem) -> None:
-        """Is the on_problem of the blocking worker."""
+        """Runs on_problem on the event loop, and waits for it."""
         run = functools.partial(_call_and_await, "on_problem", on_problem, problem)
         asyncio.run_coroutine_threadsafe(self._track(run), self._loop).result()
 

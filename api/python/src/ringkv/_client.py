@@ -431,7 +431,7 @@ class Client:
         return Follower(self, key, after, timeout)
 
     def entries(self, key: Data, after: Union[Position, Data, None] = None, *, timeout: Optional[Seconds] = None) -> Iterator[Entry]:
-        """Is follow without waiting: it yields the entries that the journal has when the loop begins, and perhaps some later ones.
+        """Yields the entries that a journal has when the loop begins, and perhaps some later ones. after works as in follow.
 
         It ends however fast others append. It raises the errors of a Follower, and fails as other reads do if nodes are unavailable.
         timeout is for each request.

@@ -240,7 +240,7 @@ class Lock:
         return kept
 
     def _close_patiently(self) -> None:
-        """Is close for an acquire whose caller has gone. That may take long enough to release a late grant after a failover."""
+        """Closes a lock whose waiting task was canceled. The release of a late grant gets enough time to outlast a failover."""
         self._parting = max(_PARTING, min(self._ttl, self._client._timeout))
         self.close()
 

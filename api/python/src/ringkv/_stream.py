@@ -80,7 +80,7 @@ class _Stream:
         return {name: value[1:] if value.startswith(" ") else value for name, _, value in fields}
 
     def buffered_block(self) -> Optional[Dict[str, str]]:
-        """Is block, but does not read the socket."""
+        """Returns the fields of the next event if it is complete in the buffer. It does not read the socket."""
         return self.block(0.0) if self._buffer.find(b"\n\n", self._seen) >= 0 else None
 
     def until(self, separator: bytes, until: float) -> Optional[bytes]:
@@ -106,7 +106,7 @@ class _Stream:
         return bytes(self._buffer)
 
     def _receive(self, timeout: float) -> bool:
-        """Returns whether bytes have arrived. It looks also if there is no time."""
+        """Returns whether bytes have arrived. It checks the socket even if timeout is 0."""
         if self._chunks and self._chunks.ended:
             raise ConnectionError("the node has ended the stream")
         self._sock.settimeout(max(0.0, min(timeout, self._heard + _HEARTBEATS - time.monotonic())))
