@@ -76,7 +76,7 @@ func copyFile(from, to string) error {
 	for at := int64(0); ; {
 		start, err := in.Seek(at, seekData)
 		if errors.Is(err, syscall.ENXIO) {
-			return nil // no data from here on
+			break // no data from here on
 		}
 		if err != nil {
 			return err
@@ -88,4 +88,11 @@ func copyFile(from, to string) error {
 			return err
 		}
 	}
+	// Badger empties a log file before it removes it. If it did so during the copy, the copy has the old size but zeros for its data,
+	// which no crash leaves.
+	now, err := in.Stat()
+	if err == nil && now.Size() < info.Size() {
+		return copyFile(from, to)
+	}
+	return err
 }
