@@ -75,13 +75,13 @@ func copyFile(from, to string) error {
 	}
 	for at := int64(0); ; {
 		start, err := in.Seek(at, seekData)
+		if err == nil {
+			at, err = in.Seek(start, seekHole)
+		}
 		if errors.Is(err, syscall.ENXIO) {
-			break // no data from here on
+			break // The file has no more data, or Badger has emptied it between the two seeks.
 		}
 		if err != nil {
-			return err
-		}
-		if at, err = in.Seek(start, seekHole); err != nil {
 			return err
 		}
 		if _, err := io.Copy(io.NewOffsetWriter(out, start), io.NewSectionReader(in, start, at-start)); err != nil {
