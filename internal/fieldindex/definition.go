@@ -1,0 +1,151 @@
+// Package fieldindex defines what an index is: its definition, the order of its fields, and the bounds of a query. The code says field
+// index where the key index could be meant too. The package is pure. storage/internal/indexing stores the entries, cluster/internal/indexes
+// stores the definitions, and cluster/internal/query reads the entries.
+//
+// A record is a key below the prefix of an index. Its position in the index is its encoded fields, followed by its key. Positions compare
+// as bytes. They are stored, sent between nodes and handed out in cursors, so no release may change an encoding. encoding.go has the
+// format.
+package fieldindex
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ringkv/ringkv/internal/jsondoc"
+)
+
+// The limits of definitions.
+const (
+	MaxIndexes     = 64 // in a cluster
+	MaxCovering    = 8  // indexes whose prefixes begin one key
+	MaxFields      = 4
+	MaxNameBytes   = 64
+	MaxPrefixBytes = 1024
+)
+
+// ID tells an index from earlier and later ones with the same name. It is random, and never 0.
+type ID uint64
+
+// Type says which values fit a field, and how they are ordered. The names are stored.
+type Type string
+
+// The types.
+const (
+	Text    Type = "text"
+	Number  Type = "number"
+	Time    Type = "time"
+	Boolean Type = "boolean"
+)
+
+func (t Type) valid() bool { return t == Text || t == Number || t == Time || t == Boolean }
+
+// Field is a JSON Pointer with a type.
+type Field struct {
+	Pointer string `json:"field"`
+	Type    Type   `json:"type"`
+}
+
+// ParseField parses the short form of a field, such as /created:time. The text after the last colon is the type only if it names one.
+func ParseField(short string) Field {
+	if at := strings.LastIndexByte(short, ':'); at >= 0 && Type(short[at+1:]).valid() {
+		return Field{short[:at], Type(short[at+1:])}
+	}
+	return Field{short, Text}
+}
+
+// String returns the short form.
+func (f Field) String() string {
+	if ParseField(f.Pointer) == f {
+		return f.Pointer
+	}
+	return f.Pointer + ":" + string(f.Type)
+}
+
+// Definition is what a user has asked for. It never changes.
+type Definition struct {
+	Name   string  `json:"name"`
+	Prefix []byte  `json:"prefix_b64"`
+	Fields []Field `json:"fields"`
+}
+
+// Equal reports whether both have the same name, prefix and fields.
+func (d *Definition) Equal(other *Definition) bool {
+	return d.Name == other.Name && bytes.Equal(d.Prefix, other.Prefix) && slices.Equal(d.Fields, other.Fields)
+}
+
+// Covers reports whether a key is a record of the index.
+func (d *Definition) Covers(key []byte) bool { return bytes.HasPrefix(key, d.Prefix) }
+
+// Index is a valid Definition with its ID. It is immutable, and only New makes one.
+type Index struct {
+	Definition
+	ID    ID
+	paths []jsondoc.Path // of Fields
+}
+
+// New checks a definition. Error: *InputError.
+func New(id ID, d Definition) (*Index, error) {
+	if err := CheckName(d.Name); err != nil {
+		return nil, err
+	}
+	if len(d.Prefix) > MaxPrefixBytes {
+		return nil, &InputError{"/prefix", fmt.Sprintf("is %d bytes long, and no key is longer than %d", len(d.Prefix), MaxPrefixBytes)}
+	}
+	if len(d.Fields) == 0 || len(d.Fields) > MaxFields {
+		return nil, &InputError{"/fields", fmt.Sprintf("has %d elements, and an index needs 1 to %d", len(d.Fields), MaxFields)}
+	}
+	x := &Index{Definition: d, ID: id}
+	for i, f := range d.Fields {
+		path, err := jsondoc.ParsePath(f.Pointer)
+		if err != nil {
+			return nil, &InputError{fmt.Sprintf("/fields/%d/field", i), "is not valid: " + err.Error()}
+		}
+		if !f.Type.valid() {
+			return nil, &InputError{fmt.Sprintf("/fields/%d/type", i), fmt.Sprintf("is %.40q; use text, number, time or boolean", f.Type)}
+		}
+		x.paths = append(x.paths, path)
+	}
+	return x, nil
+}
+
+// CheckName returns an *InputError unless an index may have this name.
+func CheckName(name string) error {
+	isLetter := func(c rune) bool { return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' }
+	forbidden := func(c rune) bool { return !isLetter(c) && !strings.ContainsRune("0123456789-_.", c) }
+	if name == "" || len(name) > MaxNameBytes || !isLetter(rune(name[0])) || strings.ContainsFunc(name, forbidden) {
+		const rule = `must have 1 to %d letters, digits, "-", "_" or ".", and begin with a letter`
+		return &InputError{fmt.Sprintf("the index name %.80q", name), fmt.Sprintf(rule, MaxNameBytes)}
+	}
+	return nil
+}
+
+var (
+	// ErrNotFound is returned when no index has a name.
+	ErrNotFound = errors.New("no such index")
+	// ErrExists is returned when a name belongs to an index with another definition.
+	ErrExists = errors.New("an index with this name has another definition")
+	// ErrBuilding is returned when the leader of a partition lacks the index.
+	ErrBuilding = errors.New("the leader of a partition lacks the index")
+	// ErrDamaged is returned when the entries of a node cannot be read, or contradict its records. No replica is damaged by that.
+	ErrDamaged = errors.New("the entries of the field indexes are damaged")
+)
+
+// InputError is a mistake in a definition or a query. Its text is for users, and contains no value of a field.
+type InputError struct {
+	Where  string // a JSON Pointer into the request's body, or a noun
+	Detail string // completes the sentence that Where begins
+}
+
+func (e *InputError) Error() string { return e.Where + " " + e.Detail }
+
+// BlockedError is returned when a query has waited for a prepared transaction for as long as it could.
+type BlockedError struct {
+	Txn string // the transaction's ID, as clients know it
+}
+
+func (e *BlockedError) Error() string {
+	return "the query has waited in vain for the transaction " + e.Txn + ", which is prepared below the prefix of the index"
+}
