@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/internal/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -29,6 +30,7 @@ type Batch struct {
 	parts   []*Partition
 	entries []batchEntry
 	known   knownTotal // of all partitions that it has had
+	fields  *indexing.Keeper
 }
 
 // batchEntry is what it takes to repeat an entry, or only its writes.
@@ -46,10 +48,13 @@ type checkpoint struct {
 	meta                layout.Meta
 	recorder            change.Recorder
 	expirations, alarms uint64
+	fields              *indexing.Keeper // of the Batch
 }
 
 // NewBatch returns an empty Batch.
-func NewBatch(e engine.Engine) *Batch { return &Batch{engine: e, fits: (*Partition).Fits} }
+func NewBatch(e engine.Engine) *Batch {
+	return &Batch{engine: e, fits: (*Partition).Fits, fields: indexing.NewKeeper(e)}
+}
 
 // Empty reports whether the batch has no entries.
 func (b *Batch) Empty() bool { return len(b.entries) == 0 }
@@ -114,7 +119,7 @@ func (b *Batch) add(e batchEntry) (res command.Result, err error) {
 	}
 	p := e.p
 	if !p.checkpoint.set {
-		p.checkpoint = checkpoint{set: true, meta: p.meta, recorder: p.recorder, expirations: p.expirations, alarms: p.alarms}
+		p.checkpoint = checkpoint{set: true, meta: p.meta, recorder: p.recorder, expirations: p.expirations, alarms: p.alarms, fields: b.fields}
 		b.parts = append(b.parts, p)
 	}
 	from := len(b.journal.writes)
@@ -161,6 +166,7 @@ func (b *Batch) remove(p *Partition) (own []batchEntry, err error) {
 		return nil, nil
 	}
 	p.meta, p.checkpoint = p.checkpoint.meta, checkpoint{}
+	b.fields.Forget(p.id)
 	b.parts = slices.DeleteFunc(b.parts, func(q *Partition) bool { return q == p })
 	b.entries = slices.DeleteFunc(b.entries, func(e batchEntry) bool {
 		if e.p == p {
@@ -195,17 +201,18 @@ func (b *Batch) Commit() error {
 			return err
 		}
 	}
-	for _, p := range b.parts { // the key index takes the room that the engine has beyond maxBatchBytes
-		if err := p.flushIndex(b.journal.Batch, b.engine.MaxBatchBytes()); err != nil {
+	for _, p := range b.parts { // the indexes take the room that the engine has beyond maxBatchBytes
+		if err := p.flushIndex(b.journal.Batch, b.engine.MaxBatchBytes()-b.fields.Reserved()); err != nil {
 			return err
 		}
 	}
-	return b.journal.Commit()
+	return b.fields.Commit(b.journal.Batch)
 }
 
 // Discard drops the entries that are not committed. Their partitions must be opened again.
 func (b *Batch) Discard() {
 	b.journal.close()
+	b.fields.Reset()
 	for _, p := range b.parts {
 		p.checkpoint = checkpoint{}
 	}

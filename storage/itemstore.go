@@ -37,6 +37,7 @@ func (p *Partition) replace(b engine.Batch, key []byte, old, rec *layout.Item) e
 	p.meta.Longest = max(p.meta.Longest, rec.Length)
 	p.recorder.Put(p.meta.Applied, key, rec.Version, rec.Inline, rec.TTL(p.meta.Clock))
 	p.known.update(key, rec)
+	p.noteChanged(key)
 
 	p.buf.key = layout.AppendItemKey(p.buf.key[:0], p.id, key)
 	p.buf.value = layout.AppendItem(p.buf.value[:0], rec)
@@ -132,6 +133,7 @@ func (p *Partition) deleteItem(b engine.Batch, key []byte, rec *layout.Item) err
 	}
 	p.buf.key = layout.AppendItemKey(p.buf.key[:0], p.id, key)
 	p.known.update(key, nil)
+	p.noteChanged(key)
 	p.indexChanges.Removed(p.buf.key)
 	return b.Delete(p.buf.key)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/internal/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/lease"
 	"github.com/ringkv/ringkv/storage/locktable"
@@ -53,6 +54,9 @@ type Partition struct {
 
 	indexChanges layout.IndexChanges // since the last Flush
 	checkpoint   checkpoint          // set while a Batch has entries of the partition
+
+	// bypassedFields says that items have changed outside of a Batch since the last Flush, so the field indexes have not heard of them.
+	bypassedFields bool
 
 	// Reused memory.
 	buf         scratch
@@ -217,9 +221,16 @@ func (p *Partition) SetConf(index, term uint64, conf []byte) error {
 }
 
 // Flush writes changed bookkeeping and the changes of the node's key index to b. Call it once for each partition and batch, before Commit.
+// Only a Batch maintains field indexes. If items have changed without one, the node builds the entries of this partition again.
 func (p *Partition) Flush(b engine.Batch) error {
 	if err := p.flushState(b); err != nil {
 		return err
+	}
+	if p.bypassedFields {
+		if err := indexing.Invalidate(b, p.id, p.buf.key); err != nil {
+			return fmt.Errorf("invalidate the field indexes of partition %d: %w", p.id, err)
+		}
+		p.bypassedFields = false
 	}
 	return p.flushIndex(b, math.MaxInt)
 }

@@ -50,18 +50,11 @@ func ScanIndex(v engine.View, o IndexScanOptions) (items []IndexedItem, next []b
 	if !IndexComplete(v) {
 		return nil, nil, ErrNoIndex
 	}
-	s := indexScan{scan: scan{liveReader: liveReader{r: v}, o: &o.ScanOptions}, selected: o.Partitions}
-	s.left = cmp.Or(o.MaxEntries, defaultMaxEntries)
+	s := newIndexScan(v, &o)
 	if err = s.run(v, layout.IndexPartition, s.step); errors.Is(err, engine.ErrCorrupt) {
 		err = fmt.Errorf("%w: %s", ErrNoIndex, err.Error())
 	}
-	if err != nil {
-		return nil, nil, err
-	}
-	if o.Reverse {
-		slices.Reverse(s.found)
-	}
-	return slices.Clip(s.found), s.next, nil
+	return s.result(err)
 }
 
 // indexScan is a running ScanIndex. It passes the items of the entries to a scan, and sets the scan's partition for each.
@@ -76,6 +69,32 @@ type indexScan struct {
 	passing []byte // the folder whose remaining entries are skipped; empty if there is none
 	steps   int    // over those entries
 	large   int    // folders in a row that were large, or were taken for large
+}
+
+func newIndexScan(v engine.View, o *IndexScanOptions) indexScan {
+	s := scan{liveReader: liveReader{r: v}, o: &o.ScanOptions}
+	return indexScan{scan: s, selected: o.Partitions, left: cmp.Or(o.MaxEntries, defaultMaxEntries)}
+}
+
+// result returns the items in ascending order and where to continue, or else err.
+func (s *indexScan) result(err error) (items []IndexedItem, next []byte, _ error) {
+	if err != nil {
+		return nil, nil, err
+	}
+	if s.o.Reverse {
+		slices.Reverse(s.found)
+	}
+	return slices.Clip(s.found), s.next, nil
+}
+
+// admitEntry counts an entry, or ends the scan before it.
+func (s *indexScan) admitEntry(at []byte) bool {
+	if s.left <= 0 || s.full() {
+		s.stopAt(at)
+		return false
+	}
+	s.left--
+	return true
 }
 
 // step is visitEntry, but does not seek behind a small folder.
@@ -107,11 +126,9 @@ func (s *indexScan) step(k, value []byte) (bool, error) {
 
 func (s *indexScan) visitEntry(k, value []byte) (bool, error) {
 	key := k[layout.PrefixBytes:]
-	if s.left <= 0 || s.full() {
-		s.stopAt(key)
+	if !s.admitEntry(key) {
 		return false, nil
 	}
-	s.left--
 	id, err := layout.DecodeIndexEntry(value)
 	if err != nil {
 		return false, err
@@ -124,6 +141,11 @@ func (s *indexScan) visitEntry(k, value []byte) (bool, error) {
 	if err != nil {
 		return false, layout.Missing(err, id, key)
 	}
+	return s.visitItem(id, record)
+}
+
+// visitItem adds the item whose engine key is s.itemKey, unless it has expired.
+func (s *indexScan) visitItem(id ring.PartitionID, record []byte) (bool, error) {
 	known := s.thresholds[id]
 	s.id, s.threshold = id, known
 	more, err := s.visit(s.itemKey, record)

@@ -97,6 +97,7 @@ const (
 	ArchiveTargets  Level = 17 // the report of an archiver says which archive it is about, and archives may share a name
 	CatchUpReports  Level = 17 // a node tells its peers if it has not caught up since its start
 	PendingZones    Level = 17 // the cluster state notes that the placement ignores zones until every node has one
+	FieldIndexes    Level = 17 // the cluster orders records by fields of their values; an older build would leave the entries stale
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

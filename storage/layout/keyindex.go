@@ -21,6 +21,11 @@ func IndexEntries() engine.KeyRange {
 	return engine.KeyRange{Start: start, End: end}
 }
 
+// AllEntries returns the range of the entries of the key index and of the field indexes. Readers only scan them.
+func AllEntries() engine.KeyRange {
+	return engine.KeyRange{Start: IndexEntries().Start, End: AppendPrefix(nil, IndexPartition, BucketFieldEntry+1)}
+}
+
 // DecodeIndexEntry returns the partition in the value of an entry.
 func DecodeIndexEntry(value []byte) (ring.PartitionID, error) {
 	if len(value) != indexValueBytes || partitionOf(value) >= IndexPartition {

@@ -34,6 +34,14 @@ const (
 	BucketRebuilt           Bucket = 0x50 // [0] → index of the last KindGiveUp that the state was rebuilt for; since level 8
 )
 
+// The buckets of the field indexes, which only IndexPartition has; since level 17. Package storage/internal/indexing has their formats.
+const (
+	BucketFieldEntry   Bucket = 0x11 // [index ID u64 BE][fields][key] → [partition u16 BE]
+	BucketFieldReverse Bucket = 0x12 // [partition u16 BE][key] → the index ID and the fields of each of its entries
+	BucketFieldTally   Bucket = 0x13 // [partition u16 BE] → the size and the checksum of its entries in each index
+	BucketFieldCatalog Bucket = 0x14 // [index ID u64 BE][kind u8] → the definition, or the pending partitions
+)
+
 // The keys in BucketMeta.
 const (
 	MetaRecord     = 'm' // → Meta

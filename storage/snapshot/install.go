@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/internal/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -202,8 +203,12 @@ func step(e engine.Engine, s installState, advance func(engine.Batch) (installSt
 	return next, nil
 }
 
-// mark makes a partition unreadable: it writes the marker and deletes the Meta in one batch.
+// mark makes a partition unreadable: it writes the marker and deletes the Meta in one batch. The steps that follow do not maintain the
+// field indexes, because an item comes before the chunks of its value. So the node reconciles the partition once the marker is gone.
 func mark(b engine.Batch, id ring.PartitionID, m layout.Marker) error {
+	if err := indexing.Invalidate(b, id, nil); err != nil {
+		return err
+	}
 	if err := b.Set(layout.MetaKey(id, layout.MetaMarker), m.Encode()); err != nil {
 		return err
 	}

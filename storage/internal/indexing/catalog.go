@@ -1,0 +1,249 @@
+package indexing
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// root is the record from which the catalog is read. An engine without it has the zero value, so deleting it discards all indexes.
+type root struct {
+	// maintained is false while the records of this package mean nothing. Writes then ignore them, and Clear deletes them.
+	maintained bool
+	// next is where the work in progress continues: an engine key for Clear, or the key of a record for the pass. It is empty at a start.
+	next []byte
+	pass pass
+	// overflowed has the partitions whose last batch had no room for all changes of entries. The batches that follow it write the rest,
+	// and then empty the set. If a crash comes first, the partitions become pending.
+	overflowed partitionSet
+	ids        []fieldindex.ID
+}
+
+// pass is the reconciliation of the keys below one prefix in one partition. At most one is in progress.
+type pass struct {
+	partition ring.PartitionID
+	prefix    []byte
+	visited   uint64 // items so far
+}
+
+func readRoot(r engine.Reader) (root, error) {
+	value, err := get(r, rootKey(), "the catalog")
+	if value == nil {
+		return root{}, err
+	}
+	d := codec.NewDecoder(slices.Clone(value))
+	out := root{maintained: d.Bool(), next: d.Bytes()}
+	out.pass = pass{partition: ring.PartitionID(d.UpTo(ring.MaxPartitions)), prefix: d.Bytes(), visited: d.Uvarint()}
+	out.overflowed = d.Bytes()
+	for len(d.Rest) > 0 {
+		out.ids = append(out.ids, fieldindex.ID(d.Uint64()))
+	}
+	if d.Finish() != nil {
+		return root{}, damaged("the catalog does not decode")
+	}
+	return out, nil
+}
+
+func (r *root) encode() []byte {
+	value := codec.AppendBytes([]byte{codec.BoolByte(r.maintained)}, r.next)
+	value = codec.AppendBytes(codec.AppendUvarints(value, uint64(r.pass.partition)), r.pass.prefix)
+	value = codec.AppendBytes(codec.AppendUvarints(value, r.pass.visited), r.overflowed)
+	for _, id := range r.ids {
+		value = appendID(value, id)
+	}
+	return value
+}
+
+// endPass forgets the pass in progress. If that was unfinished, it begins again later.
+func (r *root) endPass() { r.pass, r.next = pass{}, nil }
+
+// state is what changes of an index.
+type state struct {
+	// dropped says that the cluster no longer has the index. It stays in the catalog until no partition is pending.
+	dropped bool
+	// pending has the partitions in which a record may lack its entry, or an entry may be outdated.
+	pending partitionSet
+}
+
+func readState(r engine.Reader, id fieldindex.ID) (state, error) {
+	value, err := get(r, catalogKey(id, kindState), "the state of an index")
+	if err != nil {
+		return state{}, err
+	}
+	if len(value) == 0 || value[0] > 1 {
+		return state{}, damaged("the state of an index does not decode")
+	}
+	return state{dropped: value[0] == 1, pending: slices.Clone(value[1:])}, nil
+}
+
+func (s *state) encode() []byte { return append([]byte{codec.BoolByte(s.dropped)}, s.pending...) }
+
+// catalog is the indexes that an engine has, and how complete they are.
+type catalog struct {
+	root
+	indexes    []catalogIndex
+	storedRoot []byte // the encoding in the engine
+}
+
+type catalogIndex struct {
+	*fieldindex.Index
+	state
+	storedState []byte // the encoding in the engine; nil if the index is new
+}
+
+// readCatalog reads a catalog. It takes the definitions that known has from there, since they never change. known may be nil.
+func readCatalog(r engine.Reader, known *catalog) (*catalog, error) {
+	root, err := readRoot(r)
+	if err != nil {
+		return nil, err
+	}
+	c := &catalog{root: root, storedRoot: root.encode()}
+	for _, id := range root.ids {
+		var x catalogIndex
+		if x.state, err = readState(r, id); err != nil {
+			return nil, err
+		}
+		if old := known.find(id); old != nil {
+			x.Index = old.Index
+		} else if x.Index, err = readDefinition(r, id); err != nil {
+			return nil, err
+		}
+		x.storedState = x.encode()
+		c.indexes = append(c.indexes, x)
+	}
+	return c, nil
+}
+
+func readDefinition(r engine.Reader, id fieldindex.ID) (*fieldindex.Index, error) {
+	value, err := get(r, catalogKey(id, kindDefinition), "the definition of an index")
+	if err != nil {
+		return nil, err
+	}
+	var d fieldindex.Definition
+	if json.Unmarshal(value, &d) == nil {
+		if x, err := fieldindex.New(id, d); err == nil {
+			return x, nil
+		}
+	}
+	return nil, damaged("the definition of an index does not decode")
+}
+
+// find returns the index with an ID, or nil. c may be nil.
+func (c *catalog) find(id fieldindex.ID) *catalogIndex {
+	for i := 0; c != nil && i < len(c.indexes); i++ {
+		if c.indexes[i].ID == id {
+			return &c.indexes[i]
+		}
+	}
+	return nil
+}
+
+// save writes what has changed. It removes the dropped indexes that have no entry left.
+func (c *catalog) save(b engine.Batch) error {
+	c.ids = nil
+	var kept []catalogIndex
+	for _, x := range c.indexes {
+		if x.dropped && len(x.pending) == 0 {
+			if err := errors.Join(b.Delete(catalogKey(x.ID, kindState)), b.Delete(catalogKey(x.ID, kindDefinition))); err != nil {
+				return err
+			}
+			continue
+		}
+		if err := x.save(b); err != nil {
+			return err
+		}
+		c.ids, kept = append(c.ids, x.ID), append(kept, x)
+	}
+	c.indexes = kept
+	return setIfChanged(b, rootKey(), &c.storedRoot, c.encode())
+}
+
+func (x *catalogIndex) save(b engine.Batch) error {
+	if x.storedState == nil {
+		definition, err := json.Marshal(x.Definition)
+		if err != nil {
+			return err
+		}
+		if err := b.Set(catalogKey(x.ID, kindDefinition), definition); err != nil {
+			return err
+		}
+	}
+	return setIfChanged(b, catalogKey(x.ID, kindState), &x.storedState, x.encode())
+}
+
+func setIfChanged(b engine.Batch, key []byte, stored *[]byte, value []byte) error {
+	if bytes.Equal(*stored, value) {
+		return nil
+	}
+	*stored = value
+	return b.Set(key, value)
+}
+
+// live returns the indexes that are not dropped.
+func (c *catalog) live() (indexes []*fieldindex.Index) {
+	for i := range c.indexes {
+		if !c.indexes[i].dropped {
+			indexes = append(indexes, c.indexes[i].Index)
+		}
+	}
+	return indexes
+}
+
+// maxCatalogIndexes bounds the catalog if indexes are created and dropped faster than their entries are deleted. Further ones wait.
+const maxCatalogIndexes = 4 * fieldindex.MaxIndexes
+
+// adopt makes the wanted indexes the live ones. Each index that comes or goes becomes pending in the partitions that stored returns.
+func (c *catalog) adopt(wanted []*fieldindex.Index, stored func() []ring.PartitionID) {
+	for _, x := range wanted {
+		if c.find(x.ID) == nil && len(c.indexes) < maxCatalogIndexes {
+			c.indexes = append(c.indexes, catalogIndex{Index: x, state: state{dropped: true}}) // the next loop makes it live
+		}
+	}
+	for i := range c.indexes {
+		x := &c.indexes[i]
+		if dropped := !slices.ContainsFunc(wanted, func(w *fieldindex.Index) bool { return w.ID == x.ID }); dropped != x.dropped {
+			x.state = state{dropped: dropped, pending: x.pending.with(stored()...)}
+			c.endPass() // it has treated the keys before its position by other definitions
+		}
+	}
+}
+
+// invalidate makes a partition pending in all indexes.
+func (c *catalog) invalidate(p ring.PartitionID) {
+	for i := range c.indexes {
+		c.indexes[i].pending = c.indexes[i].pending.with(p)
+	}
+	if c.maintained && c.pass.partition == p {
+		c.endPass()
+	}
+}
+
+// Invalidate makes a partition pending in all indexes. A batch calls it if it, or later batches, change items without a Keeper. It
+// may overwrite the capacity of room, which saves an allocation in an engine without indexes.
+func Invalidate(b engine.Batch, p ring.PartitionID, room []byte) error {
+	_, err := b.Get(layout.AppendMetaKey(room[:0], layout.IndexPartition, metaRoot))
+	if p == ring.MetaPartition || errors.Is(err, engine.ErrNotFound) {
+		return nil
+	}
+	c, err := readCatalog(b, nil)
+	if err == nil {
+		c.invalidate(p)
+		err = c.save(b)
+	}
+	if mustDiscard(err) {
+		return b.Delete(rootKey())
+	}
+	return err
+}
+
+// mustDiscard reports whether an error leaves the indexes wrong, although the engine works.
+func mustDiscard(err error) bool {
+	return errors.Is(err, fieldindex.ErrDamaged) || errors.Is(err, engine.ErrTooLarge)
+}

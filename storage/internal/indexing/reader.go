@@ -1,0 +1,83 @@
+package indexing
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// Reader reads the field indexes in one state of an engine. Its methods return fieldindex.ErrDamaged if they cannot.
+type Reader struct{ r engine.Reader }
+
+// NewReader returns the Reader of a state.
+func NewReader(r engine.Reader) Reader { return Reader{r} }
+
+// Check returns fieldindex.ErrBuilding unless an index is complete in all of the partitions. overflowed are those of them whose newest
+// entries are still being written. Nobody may read these, but a view that is opened a little later has them.
+func (r Reader) Check(id fieldindex.ID, partitions []ring.PartitionID) (overflowed []ring.PartitionID, err error) {
+	root, err := readRoot(r.r)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Contains(root.ids, id) {
+		return nil, fieldindex.ErrBuilding
+	}
+	s, err := readState(r.r, id)
+	if err != nil {
+		return nil, err
+	}
+	if s.dropped || len(s.pending) > 0 && slices.ContainsFunc(partitions, s.pending.has) {
+		return nil, fieldindex.ErrBuilding
+	}
+	for _, p := range root.overflowed.list() {
+		if slices.Contains(partitions, p) {
+			overflowed = append(overflowed, p)
+		}
+	}
+	return overflowed, nil
+}
+
+// Usage returns the size of a partition's entries in each index that has some.
+func (r Reader) Usage(p ring.PartitionID) ([]fieldindex.Usage, error) {
+	var t tally
+	err := t.read(r.r, p)
+	usage := make([]fieldindex.Usage, len(t))
+	for i, x := range t {
+		usage[i] = fieldindex.Usage{ID: x.id, Bytes: x.bytes()}
+	}
+	return usage, err
+}
+
+// Prefetch brings the record that a write of a key reads into the engine's caches.
+func (r Reader) Prefetch(p ring.PartitionID, key []byte) {
+	_, _ = r.r.Get(appendReverseKey(nil, p, key)) // the write meets the same error
+}
+
+// Scan calls visit for the entries of an index at the positions [low, high), until it returns false or an error. The position is valid
+// until visit returns. The errors of visit are returned unchanged.
+func Scan(v engine.View, id fieldindex.ID, low, high []byte, reverse bool, visit func(position []byte, p ring.PartitionID) (bool, error)) error {
+	index := appendID(nil, id)
+	start, end := appendEntryKey(nil, index, low), appendEntryKey(nil, index, high)
+	var visitErr error
+	each := func(k, value []byte) (more bool, _ error) {
+		if len(value) != 2 {
+			return false, damaged("an entry does not decode")
+		}
+		more, visitErr = visit(k[layout.PrefixBytes+idBytes:], ring.PartitionID(binary.BigEndian.Uint16(value)))
+		return more && visitErr == nil, nil
+	}
+	var err error
+	if reverse {
+		err = v.ScanReverse(start, end, each)
+	} else {
+		err = v.Scan(start, end, false, each)
+	}
+	if visitErr != nil {
+		return visitErr
+	}
+	return asDamaged(err, "an entry")
+}
