@@ -166,7 +166,7 @@ func (n *Node) serve(admitted *membership.Admission) error {
 		OpenSnapshot: n.openSnapshot,
 		States:       n.executor.StateListener(),
 		OnState:      n.onState, OnLevel: n.onLevel, OnLead: n.onLead, OnDeposed: n.balancer.Deposed, OnApply: n.timings.apply.observe,
-		OnInDoubt: n.cfg.OnStuck, OnCheck: n.checker.Applied, Changes: n.changes,
+		OnInDoubt: n.cfg.OnStuck, OnCheck: n.checker.Applied, OnIndexes: n.indexes.Learn, Changes: n.changes,
 		Losses: upkeep.Losses{Engine: n.tables, Above: n.engine}, OnDamage: n.scrubber.Report,
 		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes, InflightBytes: n.memory.InflightBytes,
 		CopyEntries: n.memory.CopyEntries, DiskRoom: n.space.Room,
@@ -183,7 +183,7 @@ func (n *Node) serve(admitted *membership.Admission) error {
 	if admitted != nil { // requests are refused until there is a state, so it comes after the worker has reported the feature level
 		n.onState(admitted.State)
 	}
-	prefetcher := upkeep.NewPrefetcher(n.engine.View, n.tables.Cold)
+	prefetcher := upkeep.NewPrefetcher(n.engine.View, n.tables.Cold, n.indexes.Known)
 	n.executor.PrefetchWith(prefetcher)
 	n.tasks.Go(func() { prefetcher.Run(n.ctx) })
 	n.executor.Start(w, n.cfg.readEngine(n.engine))
@@ -200,6 +200,7 @@ func (n *Node) serve(admitted *membership.Admission) error {
 		n.tables.Started()
 	})
 	n.tasks.Go(func() { n.tokens.KeepCurrent(n.ctx) })
+	n.tasks.Go(func() { n.indexes.Run(n.ctx) })
 	n.tasks.Go(func() { n.tokens.KeepDated(n.ctx, n.logger) })
 	n.tasks.Go(func() { n.controller.WarnOfIgnoredSettings(n.cfg.given.partitions, n.cfg.given.replicas) })
 	return nil

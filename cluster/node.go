@@ -23,11 +23,13 @@ import (
 	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/balancer"
+	"github.com/ringkv/ringkv/cluster/internal/indexes"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/internal/query"
 	"github.com/ringkv/ringkv/cluster/internal/reports"
 	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
@@ -108,6 +110,8 @@ type Node struct {
 	locks       *keys.Locks
 	watches     *keys.WatchSource
 	tokens      *tokens.Tokens
+	indexes     *indexes.Registry
+	queries     *query.Reader
 	backupViews *backups.Views
 	backups     *backups.Taker
 	archives    *backups.Archives

@@ -62,7 +62,7 @@ func (n *Node) openDisk() (err error) {
 		return inUse(err, dir)
 	}
 	n.engine = writeback.New(n.tables)
-	n.engine.ScanOnly(layout.IndexEntries())
+	n.engine.ScanOnly(layout.AllEntries())
 	n.engine.GrowCache(n.memory.CacheBytes)
 	if err := n.openLog(id); err != nil {
 		return inUse(err, dir)

@@ -13,11 +13,13 @@ import (
 	"github.com/ringkv/ringkv/cluster/formation"
 	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/balancer"
+	"github.com/ringkv/ringkv/cluster/internal/indexes"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/internal/query"
 	"github.com/ringkv/ringkv/cluster/internal/reports"
 	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
@@ -60,6 +62,8 @@ func (n *Node) buildParts() (err error) {
 	n.reserved = keys.NewReservations(data)
 	n.tokens = tokens.New(data, n.store, n.lister, n.txns)
 	n.consumers = reports.NewGroups(data, n.store, n.lister, n.proc.IsMember, n.disk.Full)
+	n.liveness = membership.NewLiveness(n.proc, n.router, n.peers, n.gossip)
+	n.buildIndexes()
 	n.buildMonitor()
 	n.buildMembership()
 	n.batches = keys.NewBatches(n.store)
@@ -88,6 +92,7 @@ func (n *Node) buildUpkeep() {
 		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
 		Replicas: upkeep.DamageMarks{Executor: n.executor}, Logger: n.logger, Unverified: n.tables.DiskBytes() > checkedAtStart,
 		RebuildIndex: func() { n.executor.Do((*worker.Worker).RebuildIndex) }, Jobs: n.proc.Jobs, Room: n.space.Room,
+		RebuildFieldIndexes: func() { n.executor.Do((*worker.Worker).RebuildFieldIndexes) },
 	})
 	n.snapshots = n.newSnapshots()
 	n.snapshots.Handle(n.peers.Handle)
@@ -104,8 +109,17 @@ func (n *Node) buildUpkeep() {
 	})
 }
 
+func (n *Node) buildIndexes() {
+	n.indexes = indexes.New(indexes.Config{
+		Router: n.router, Executor: n.executor, Store: n.store, View: n.engine.View, Level: n.peers.ClusterLevel, Alive: n.liveness.Alive,
+		Behind: n.tokens.Behind,
+	})
+	n.queries = query.New(query.Config{
+		Router: n.router, Executor: n.executor, Lister: n.lister, Known: n.indexes.Known, Corrupt: n.scrubber.Report, Logger: n.logger,
+	})
+}
+
 func (n *Node) buildMonitor() {
-	n.liveness = membership.NewLiveness(n.proc, n.router, n.peers, n.gossip)
 	n.addressCheck = membership.NewAddressCheck(n.proc, n.router, n.peers, n.gossip, n.duplicates, n.cfg.lookupHost)
 	n.balancer = balancer.New(balancer.Config{
 		Self: n.proc.ID, Now: n.executor.Now, Router: n.router, Peers: n.peers, Alive: n.liveness.Alive, LowDisk: n.disk.LowDiskNodes,

@@ -257,16 +257,7 @@ func (c *confirmation) awaitAll(ctx context.Context, take func(*request)) (failu
 // Locks returns what transactions hold exclusively in [start, end) of the partitions of l, without waiting for them. A nil end means no
 // bound. It needs one turn of the worker if a partition has exclusive locks at all, otherwise none. It may add to l.Refused.
 func (e *Executor) Locks(ctx context.Context, l *Leaderships, start, end []byte) (locked []LockedPartition, err error) {
-	c := confirmation{e: e, Leaderships: *l}
-	for i := range l.replicas {
-		r := &l.replicas[i]
-		if r.locks.Empty() || !slices.Contains(l.asked, r.partition) || l.Refuses(r.partition) {
-			continue
-		}
-		q := e.newRequest(r.partition, worker.Read)
-		q.Op.Span, q.Op.Term = &worker.Span{Start: start, End: end}, r.term
-		c.add(q, e.begin(ctx, q))
-	}
+	c := e.readSpan(ctx, l, &worker.Span{Start: start, End: end}, false)
 	err = c.awaitAll(ctx, func(q *request) {
 		if len(q.Op.Locked)+len(q.Op.LockedRanges) > 0 {
 			locked = append(locked, LockedPartition{q.Op.Group, q.Op.Locked, q.Op.LockedRanges})

@@ -30,24 +30,35 @@ func answersLeader(m *raftpb.Message) bool {
 }
 
 func (r *Replica) reportCondition(msgs []*raftpb.Message) {
-	if r.condition == Healthy {
+	report := uint64(r.condition)
+	if r.unindexed {
+		report |= unindexedFlag
+	}
+	if report == uint64(Healthy) {
 		return
 	}
 	for _, m := range msgs {
 		if answersLeader(m) {
-			m.Vote = new(uint64(r.condition))
+			m.Vote = new(report)
 		}
 	}
 }
 
 // noteCondition keeps the condition that another member reports.
 func (r *Replica) noteCondition(m *raftpb.Message) {
-	switch from := ID(m.GetFrom()); {
-	case !answersLeader(m):
-	case m.GetVote() != uint64(Healthy):
-		r.conditions[from] = Condition(min(m.GetVote(), uint64(Halted)))
-	case len(r.conditions) > 0:
+	if !answersLeader(m) {
+		return
+	}
+	from := ID(m.GetFrom())
+	if condition := m.GetVote() &^ unindexedFlag; condition != uint64(Healthy) {
+		r.conditions[from] = Condition(min(condition, uint64(Halted)))
+	} else if len(r.conditions) > 0 {
 		delete(r.conditions, from)
+	}
+	if m.GetVote()&unindexedFlag != 0 {
+		r.unindexedMembers[from] = true
+	} else if len(r.unindexedMembers) > 0 {
+		delete(r.unindexedMembers, from)
 	}
 }
 

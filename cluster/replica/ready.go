@@ -150,7 +150,12 @@ func (r *Replica) updateRole(s *raft.SoftState) {
 }
 
 // Stable reports that the entries of rd are in the log.
-func (r *Replica) Stable(rd *Ready) { r.view.appended(rd.Entries) }
+func (r *Replica) Stable(rd *Ready) {
+	r.view.appended(rd.Entries)
+	if rd.Snapshot != nil && r.unindexed { // the installation has made it so after Ready
+		r.reportCondition(rd.AfterSync)
+	}
+}
 
 // Installed reports that a snapshot is in the state machine and the log. It returns the tags of proposals with indexes up to
 // the snapshot's, whose outcome is unknown.

@@ -64,7 +64,10 @@ func sameMembers(have []uint64, want []ID) bool {
 // Members calls fn for every member that this leader replicates to, itself included, in no particular order.
 func (r *Replica) Members(fn func(id ID, m Member)) {
 	r.raw.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
-		fn(ID(id), Member{Match: p.Match, Active: p.RecentActive, Replicating: p.State == tracker.StateReplicate, Condition: r.conditions[ID(id)]})
+		fn(ID(id), Member{
+			Match: p.Match, Active: p.RecentActive, Replicating: p.State == tracker.StateReplicate, Condition: r.conditions[ID(id)],
+			Unindexed: r.unindexedMembers[ID(id)] || ID(id) == r.id && r.unindexed,
+		})
 	})
 }
 

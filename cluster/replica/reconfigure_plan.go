@@ -67,6 +67,7 @@ type Member struct {
 	Active      bool   // it has answered within the last election timeout
 	Replicating bool   // raft's StateReplicate: it gets entries at once, not probes or a snapshot
 	Condition   Condition
+	Unindexed   bool // it lacks a field index that has been ready
 }
 
 // fit reports whether a member is healthy and at most maxLag entries behind last.
@@ -169,6 +170,9 @@ func (r *reconfigurer) demoteOrDrop(id ID) *raftpb.ConfChangeSingle {
 
 // transferee returns the voter that should become leader, 0 if none.
 func (r *reconfigurer) transferee() ID {
+	if id := r.indexedSubstitute(); id != 0 {
+		return id
+	}
 	stay := slices.Contains(r.target.Voters, r.self) && !r.lowDisk(r.self)
 	if stay && r.avoided(r.self) {
 		return r.substitute()
@@ -180,7 +184,7 @@ func (r *reconfigurer) transferee() ID {
 		if r.lowDisk(id) {
 			continue
 		}
-		if id != r.self && r.voter(id) && r.caughtUp(id) {
+		if id != r.self && r.voter(id) && r.mayLead(id) {
 			return id
 		}
 		if stay {
@@ -200,7 +204,7 @@ func (r *reconfigurer) interimLeader() ID {
 	}
 	var lastChoice ID
 	for _, id := range r.voters {
-		if !r.caughtUp(id) || slices.Contains(r.nextVoters(id), r.self) {
+		if !r.mayLead(id) || slices.Contains(r.nextVoters(id), r.self) {
 			continue
 		}
 		if !r.lowDisk(id) && !r.avoided(id) {
@@ -216,7 +220,7 @@ func (r *reconfigurer) avoided(id ID) bool { return slices.Contains(r.target.Avo
 // substitute returns the voter that should lead instead of an avoided one, 0 if none can.
 func (r *reconfigurer) substitute() ID {
 	for _, id := range r.target.Voters {
-		if !r.avoided(id) && !r.lowDisk(id) && r.voter(id) && r.caughtUp(id) {
+		if !r.avoided(id) && !r.lowDisk(id) && r.voter(id) && r.mayLead(id) {
 			return id
 		}
 	}

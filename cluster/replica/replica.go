@@ -148,6 +148,10 @@ type Replica struct {
 	condition  Condition
 	conditions map[ID]Condition // of other members, as they last reported; healthy ones are absent
 
+	unindexed        bool        // see SetUnindexed
+	unindexedTerm    uint64      // the term in which this replica has last been found unindexed as a leader
+	unindexedMembers map[ID]bool // as they last reported; indexed ones are absent
+
 	electionTicks  int
 	heartbeatTicks int
 	ledTicks       int // that raft has got since this replica last became the leader
@@ -166,6 +170,7 @@ func New(c Config) (*Replica, error) {
 		group: c.Group, id: c.ID, electionTicks: cmp.Or(c.ElectionTicks, 15), heartbeatTicks: cmp.Or(c.HeartbeatTicks, 5),
 		applied: c.Applied, appliedTerm: c.AppliedTerm,
 		unapplied: make(map[uint64]proposal), proofs: make(map[ID]position), conditions: make(map[ID]Condition),
+		unindexedMembers: make(map[ID]bool),
 	}
 	conf, err := DecodeConf(c.Conf)
 	if err != nil {

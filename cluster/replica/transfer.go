@@ -41,6 +41,10 @@ func compareTransferees(a, b Member) int {
 		return -1
 	case b.Replicating && !a.Replicating:
 		return 1
+	case !a.Unindexed && b.Unindexed:
+		return -1
+	case !b.Unindexed && a.Unindexed:
+		return 1
 	}
 	return cmp.Compare(b.Match, a.Match)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -54,6 +55,8 @@ const (
 	statusRestoring  uint8 = 12
 	statusCorrupt    uint8 = 13 // body: the reason; released builds take it for statusFailed
 	statusSuspended  uint8 = 14
+	statusBuilding   uint8 = 15 // only for NumberQuery, like the next one
+	statusBlocked    uint8 = 16 // body: the ID of a transaction
 )
 
 // wireError is an error that travels as a status without a body.
@@ -74,6 +77,7 @@ func wireErrors() []wireError {
 		{statusSuperseded, worker.ErrSuperseded},
 		{statusRestoring, worker.ErrRestoring},
 		{statusSuspended, worker.ErrSuspended},
+		{statusBuilding, fieldindex.ErrBuilding},
 		{statusMalformed, ErrMalformed},
 		{statusUnknown, replica.ErrOutcomeUnknown}, {statusUnknown, context.DeadlineExceeded}, {statusUnknown, context.Canceled},
 	}
@@ -83,6 +87,9 @@ func wireErrors() []wireError {
 func EncodeError(err error) (status uint8, body []byte) {
 	if notLeader, ok := errors.AsType[*replica.NotLeaderError](err); ok {
 		return statusNotLeader, binary.BigEndian.AppendUint32(nil, uint32(notLeader.Leader.Node()))
+	}
+	if blocked, ok := errors.AsType[*fieldindex.BlockedError](err); ok {
+		return statusBlocked, []byte(blocked.Txn)
 	}
 	for _, w := range wireErrors() {
 		if errors.Is(err, w.err) {
@@ -109,6 +116,8 @@ func DecodeError(p ring.PartitionID, err error) error {
 			e.Leader = replica.MakeID(ring.NodeID(binary.BigEndian.Uint32(s.Body)), 0)
 		}
 		return e
+	case statusBlocked:
+		return &fieldindex.BlockedError{Txn: string(s.Body)}
 	case statusCorrupt:
 		return engine.Corruptf("on another node: %s", s.Body)
 	}
@@ -156,7 +165,7 @@ func UnknownOutcome(err error) error { return fmt.Errorf("%w: %v", ErrUnknownOut
 func ReadError(err error) error {
 	switch {
 	case err == nil, isAny(err, engine.ErrNotFound, ErrOverloaded, worker.ErrLocked, engine.ErrCorrupt, engine.ErrTooLarge,
-		worker.ErrRestoring, worker.ErrSuspended, budget.ErrExhausted, budget.ErrTooLarge):
+		worker.ErrRestoring, worker.ErrSuspended, budget.ErrExhausted, budget.ErrTooLarge, fieldindex.ErrBuilding):
 		return err
 	case errors.Is(err, transport.ErrOverloaded):
 		return fmt.Errorf("%w: %w", ErrOverloaded, err)

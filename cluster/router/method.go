@@ -72,7 +72,10 @@ const (
 
 	NumberCopyProgress Number = 49 // progress of a raft snapshot that the caller receives, as JSON → nothing; since level 16
 
-	maxNumber = NumberCopyProgress
+	NumberQuery   Number = 50 // unused partition, ID of a field index, page of several partitions → items; since level 17
+	NumberIndexes Number = 51 // unused partition, question of package indexes → report, both JSON; since level 17
+
+	maxNumber = NumberIndexes
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

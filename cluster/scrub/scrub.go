@@ -1,7 +1,7 @@
 // Package scrub finds damaged replicas on the disk of a node, and has them restored from other nodes.
 //
 // Every read verifies what it uses, and reports damage here. Besides, a pass reads all tables from the disk and verifies all
-// partitions and the key index, about once in an interval. The engine replaces a damaged table by its intact blocks, and records the keys
+// partitions and the indexes, about once in an interval. The engine replaces a damaged table by its intact blocks, and records the keys
 // that it has lost. Every replica with such keys is marked, and restored from the leader of its group. If there is no healthy copy, the
 // replica is kept, the log says what to do, and Stats.Damaged stays above 0. A damaged index is built again from the node's own items.
 // A pass keeps its rate when it finds damage, and so does the one that follows damage that a read or a merge has found.
@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
@@ -25,7 +26,8 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// Config is what a Scrubber needs of its node. All fields but Interval, Unverified, Compact, RebuildIndex, Replicas, Room and Jobs are required.
+// Config is what a Scrubber needs of its node. All fields but Interval, Unverified, Compact, RebuildIndex, RebuildFieldIndexes, Replicas,
+// Room and Jobs are required.
 type Config struct {
 	Interval time.Duration // between two passes, about; 0 or less: none
 	// Unverified says that the start has not verified all tables. The first pass then begins within minutes.
@@ -45,6 +47,8 @@ type Config struct {
 	Compact func()
 	// RebuildIndex has the key index discarded and built again. It must not block. Without it the index is not checked.
 	RebuildIndex func()
+	// RebuildFieldIndexes is the same for the field indexes.
+	RebuildFieldIndexes func()
 
 	Jobs   *jobs.Board // gets the outcome of each pass
 	Logger *slog.Logger
@@ -230,7 +234,7 @@ func (s *Scrubber) Pass(ctx context.Context) { _ = s.pass(ctx) } // Config.Jobs 
 // pass returns an error if it could not check everything. Damage is no such error: a pass is there to find it.
 func (s *Scrubber) pass(ctx context.Context) error {
 	limit := s.newRateLimiter(ctx)
-	err := cmp.Or(s.checkTables(ctx, limit), s.findDamaged(ctx, limit, s.Report), s.checkIndex(ctx, limit))
+	err := cmp.Or(s.checkTables(ctx, limit), s.findDamaged(ctx, limit, s.Report), s.checkIndex(ctx, limit), s.checkFieldIndexes(ctx, limit))
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -343,4 +347,34 @@ func (s *Scrubber) checkIndex(ctx context.Context, limit *rateLimiter) (err erro
 		return err
 	}
 	return nil
+}
+
+// checkFieldIndexes compares the entries of the field indexes with the values of their records. It skips partitions whose items cannot be
+// read: their replicas are repaired first.
+func (s *Scrubber) checkFieldIndexes(ctx context.Context, limit *rateLimiter) error {
+	if s.cfg.RebuildFieldIndexes == nil {
+		return nil
+	}
+	run := func(check func(engine.Reader) error) error {
+		v := s.cfg.Engine.UncachedView()
+		defer v.Close()
+		if err := check(limit.reader(v)); !errors.Is(err, engine.ErrCorrupt) {
+			return err
+		}
+		return nil
+	}
+	var checks []func(engine.Reader) error
+	err := run(func(r engine.Reader) (err error) {
+		checks, err = storage.ReadFieldIndexes(r).Checks()
+		return err
+	})
+	for i := 0; i < len(checks) && err == nil && ctx.Err() == nil; i++ {
+		err = run(checks[i])
+	}
+	if errors.Is(err, fieldindex.ErrDamaged) {
+		s.cfg.Logger.Error("the field indexes are damaged; building them again", "err", err)
+		s.cfg.RebuildFieldIndexes()
+		return nil
+	}
+	return err
 }

@@ -34,7 +34,7 @@ func (n *node) openEngine() error {
 	}
 	if !n.w.cfg.NoMemtables {
 		n.memtables.engine = writeback.NewStepped(n.engine, n.w.memtableBytes, n.flushStarted)
-		n.memtables.engine.ScanOnly(layout.IndexEntries())
+		n.memtables.engine.ScanOnly(layout.AllEntries())
 		n.engine = n.memtables.engine
 	}
 	if bugs.Engine != nil {

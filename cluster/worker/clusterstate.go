@@ -67,7 +67,10 @@ func (w *Worker) loadState() error {
 	if err != nil {
 		return err
 	}
-	return w.Raise(u.Level)
+	if err := w.Raise(u.Level); err != nil {
+		return err
+	}
+	return w.loadIndexes(v)
 }
 
 // adoptState decodes members and placement, and reports them.

@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
@@ -65,6 +66,8 @@ type Config struct {
 	// OnLevel reports the cluster's feature level at the start, and a higher one before anything of that level is proposed or
 	// sent. It must not block. Optional.
 	OnLevel func(feature.Level)
+	// OnIndexes reports the definitions of the field indexes after each change. It must not block. Optional.
+	OnIndexes func(fieldindex.Set)
 	// OnLead reports a new leader or term of a group, as known here. Optional.
 	OnLead func(p ring.PartitionID, leader replica.ID, term uint64)
 	// OnDeposed reports that this node has lost a leadership that it did not hand over. Optional.

@@ -160,7 +160,7 @@ func (l *leader) applyDecision(d lockqueue.Decision) {
 		command.SetRejectReason(op.Data, command.ReasonConflict)
 		l.propose(op)
 	default:
-		l.g.finish(op, ErrLocked)
+		l.g.finish(op, op.lockedError())
 	}
 }
 

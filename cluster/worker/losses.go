@@ -24,8 +24,8 @@ type Losses interface {
 
 var errLost = fmt.Errorf("%w: a damaged table has lost keys of the partition", engine.ErrCorrupt)
 
-// MarkLosses marks every replica of which the engine has lost keys, and forgets the losses of other partitions. If the key index
-// has lost entries, it is built again.
+// MarkLosses marks every replica of which the engine has lost keys, and forgets the losses of other partitions. If an index
+// has lost entries, all are built again.
 func (w *Worker) MarkLosses() {
 	if w.cfg.Losses == nil || len(w.cfg.Losses.Lost()) == 0 {
 		return
@@ -42,8 +42,9 @@ func (w *Worker) MarkLosses() {
 		switch g := w.replicas.groups[p]; {
 		case !w.replicas.hasLoss(p), w.replicas.deleting(p):
 		case p == layout.IndexPartition:
-			w.cfg.Logger.Warn("a damaged table may have had a part of the key index; building it again")
-			if w.RebuildIndex(); w.err == nil { // first, or the index would count as complete without its lost entries
+			w.cfg.Logger.Warn("a damaged table may have had a part of the key index or of the field indexes; building them again")
+			w.RebuildIndex()
+			if w.RebuildFieldIndexes(); w.err == nil { // first, or an index would count as complete without its lost entries
 				w.replicas.forgetUnused(keys)
 			}
 		case g == nil:

@@ -40,9 +40,15 @@ func (w *Worker) stepMaintenance() error {
 	if err := w.indexer.step(); err != nil {
 		return err
 	}
+	if err := w.fields.step(); err != nil {
+		return err
+	}
 	g, done, err := w.replicas.stepInstalls()
 	if done {
 		err = w.resume(g)
+	}
+	if err == nil && done {
+		err = w.fields.refresh() // a repaired replica is a new one, which must know that it lacks the indexes before it answers its leader
 	}
 	if err == nil && done && g.id == ring.MetaPartition {
 		err = w.readState()
@@ -67,6 +73,9 @@ func (w *Worker) resume(g *group) error {
 	}
 	if g.followClocks(r.rd.Entries) {
 		w.janitor.noteRequest()
+	}
+	if err := w.fields.refresh(); err != nil {
+		return err
 	}
 	g.rep.Stable(&r.rd)
 	r.sendAll(r.rd.BeforeSync)

@@ -42,6 +42,8 @@ type Op struct {
 	Exact       bool   // Read: set View
 	LeaseName   []byte // Read: set Lease. Err is engine.ErrNotFound if nobody holds the lock.
 
+	// AwaitSpan has a Read wait for the transactions that hold a part of Span exclusively, instead of listing their keys.
+	AwaitSpan bool
 	// Reserve is set in a Read that reserves its Keys. It needs no Term.
 	Reserve *Reservation
 
@@ -80,6 +82,9 @@ type Op struct {
 
 	queuedAt    time.Duration // when it met a conflict
 	conflictKey []byte        // the key for which it waits; nil if it waits for none
+
+	// awaited has the transactions for which a Read with AwaitSpan still waits. Keys has the key of the first one.
+	awaited []heldKey
 }
 
 // Span is a range of keys. A nil End means no upper bound.

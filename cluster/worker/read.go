@@ -10,6 +10,9 @@ import (
 // admitRead answers a read after readindex has confirmed it. If a transaction holds a key exclusively, the read waits for the
 // outcome: the transaction's client may already know of the new value, so the old one must not be returned (invariant I7).
 func (l *leader) admitRead(op *Op) {
+	if op.AwaitSpan && len(op.awaited) == 0 {
+		op.awaited = heldKeys(l.g.part.Locks(), op.Span)
+	}
 	if !l.g.locked(op) {
 		l.grantRead(op)
 		return
@@ -55,12 +58,16 @@ func (g *group) locked(op *Op) bool {
 // grantRead answers a read. The engine shows exactly the state to which the lock table belongs, since no batch is applied
 // meanwhile.
 func (l *leader) grantRead(op *Op) {
+	if op.awaitNext(l.g.part.Locks()) {
+		l.admitRead(op)
+		return
+	}
 	if err := Refusal(l.g.part.Progress().Mode()); err != nil && len(op.Keys)+len(op.Names)+len(op.LeaseName) > 0 {
 		op.finish(err)
 		return
 	}
 	op.Clock = l.g.clockNow()
-	if op.Span != nil {
+	if op.Span != nil && !op.AwaitSpan {
 		op.Locked = l.g.part.Locks().ExclusiveKeys(op.Span.Start, op.Span.End)
 		op.LockedRanges = l.g.part.Locks().ExclusiveRanges(op.Span.Start, op.Span.End)
 	}

@@ -1,6 +1,9 @@
 package worker
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Tick advances raft's clock by one tick in all groups, and does their periodic work.
 func (w *Worker) Tick(now time.Duration) {
@@ -16,6 +19,7 @@ func (w *Worker) Tick(now time.Duration) {
 	w.leaders.copyingGroups = countCopying(w.replicas.sorted)
 	w.disk.tick(w.ticks, w.replicas.sorted, w.diskUsage)
 	w.indexer.tick(w.janitor.idle(), w.diskUsage)
+	w.err = cmp.Or(w.err, w.fields.tick(w.janitor.idle(), w.diskUsage))
 	for _, g := range w.replicas.sorted {
 		if g.install == nil && w.err == nil { // a log that has failed looks empty to raft
 			w.elections.tickReplica(g)
@@ -98,5 +102,5 @@ func (w *Worker) Busy() bool {
 	if w.diskUsage == Full {
 		return false
 	}
-	return w.janitor.busy(w.diskUsage) || len(w.replicas.deletions) > 0 || w.Installing() > 0 || w.indexer.steps > 0
+	return w.janitor.busy(w.diskUsage) || len(w.replicas.deletions) > 0 || w.Installing() > 0 || w.indexer.steps > 0 || w.fields.busy()
 }

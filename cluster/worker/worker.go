@@ -34,6 +34,7 @@ type Worker struct {
 	elections elections
 	janitor   janitor
 	indexer   indexer
+	fields    fieldIndexer
 	mode      atomic.Uint32 // see Mode
 
 	// A pass takes the Readys of several groups through one write of the log and one engine batch.
@@ -56,6 +57,7 @@ func Open(cfg Config, now time.Duration) (_ *Worker, err error) {
 	w.janitor.workerTime = &w.workerTime
 	w.indexer = indexer{workerTime: &w.workerTime, disk: &w.disk}
 	w.applier = applier{batch: storage.NewBatch(cfg.Engine), changeLog: cfg.Changes, now: cfg.Now, logger: cfg.Logger}
+	w.fields = fieldIndexer{replicas: &w.replicas, batch: w.applier.batch, postponed: make(map[ring.PartitionID]time.Duration)}
 	if err := cfg.Engine.Sync(); err != nil { // the next steps rely on what they read, which may only be in the page cache
 		return nil, fmt.Errorf("sync state machines: %w", err)
 	}

@@ -17,6 +17,9 @@ import (
 
 // sendScan sends a scan to another node. Builds from level 1 on may or may not know sizes, so it asks again without them if need be.
 func (r *Lister) sendScan(ctx context.Context, to ring.NodeID, req *scanRequest) ([]byte, error) {
+	if req.order != nil {
+		return r.sendOrdered(ctx, to, req)
+	}
 	req.sizes = req.KeysOnly && fanout.Understands(r.cfg.Router, to, feature.SmallListings)
 	b, err := r.cfg.Router.Send(ctx, to, router.NumberScan, req.append(nil))
 	if req.sizes && errors.Is(router.DecodeError(req.partitions[0], err), router.ErrMalformed) {

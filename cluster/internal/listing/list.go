@@ -44,6 +44,8 @@ type List struct {
 	// last item.
 	Delimiter   string
 	PrefixBytes int
+
+	order Order // see ListBy; nil for the order of the keys
 }
 
 // Page is the result of a List. Next is the Start of the next page, or its End with Reverse; nil after the last page.
@@ -107,7 +109,7 @@ func (r *Lister) ListIn(ctx context.Context, partitions []ring.PartitionID, l Li
 		err = r.fill(ctx, &page, l)
 	}
 	if err == nil {
-		err = r.getOmitted(ctx, &page)
+		err = r.getOmitted(ctx, &page, &l)
 	}
 	if err != nil {
 		return Page{}, router.ReadError(err)
@@ -186,7 +188,7 @@ func (r *Lister) scanLeaders(
 		var t testimony
 		scan := func(l List) (Page, []ring.PartitionID, error) {
 			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1 && fanout.Understands(r.cfg.Router, to, feature.SmallListings)}
-			if len(ps) > 1 && fanout.Understands(r.cfg.Router, to, feature.KeyIndex) {
+			if l.order != nil || len(ps) > 1 && fanout.Understands(r.cfg.Router, to, feature.KeyIndex) {
 				req.entries = entries
 			}
 			req.witnessed = witnessed
@@ -244,6 +246,9 @@ func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest, 
 func (r *Lister) scanAt(ctx context.Context, to ring.NodeID, req scanRequest) (scanResponse, error) {
 	if to == r.cfg.Router.Self() {
 		req.local = true
+		if req.order != nil {
+			return r.scanOrdered(ctx, req)
+		}
 		return r.scanLocal(ctx, req)
 	}
 	b, err := r.sendScan(ctx, to, &req)

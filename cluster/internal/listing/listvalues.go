@@ -29,7 +29,7 @@ func itemBytes(items []Item) (size int) {
 }
 
 // readOmitted reads up to limit bytes of the values that a scan of v has omitted, from the first item on.
-func (r *Lister) readOmitted(v engine.View, items []Item, limit int) error {
+func (r *Lister) readOmitted(v engine.View, l *List, items []Item, limit int) error {
 	for i := range items {
 		it := &items[i]
 		if it.Omitted == 0 {
@@ -38,7 +38,7 @@ func (r *Lister) readOmitted(v engine.View, items []Item, limit int) error {
 		if limit -= it.Omitted; limit < 0 {
 			return nil
 		}
-		full, err := storage.Get(v, it.Partition, it.Key)
+		full, err := storage.Get(v, it.Partition, l.keyOf(it))
 		if err != nil {
 			r.cfg.Corrupt(it.Partition, err)
 			return err
@@ -49,7 +49,7 @@ func (r *Lister) readOmitted(v engine.View, items []Item, limit int) error {
 }
 
 // getOmitted replaces the items whose values other nodes have omitted by what a GET finds now.
-func (r *Lister) getOmitted(ctx context.Context, page *Page) error {
+func (r *Lister) getOmitted(ctx context.Context, page *Page, l *List) error {
 	omitted := int64(omittedBytes(page.Items))
 	if omitted == 0 {
 		return nil
@@ -61,7 +61,11 @@ func (r *Lister) getOmitted(ctx context.Context, page *Page) error {
 	}
 	claim.Reuse(claim.Bytes() - omitted)
 	return page.getAgain(ctx, maxValueReads, func(it *Item) bool { return it.Omitted > 0 }, func(ctx context.Context, it *Item) (Item, error) {
-		return r.store.GetFrom(ctx, it.Partition, it.Key, false)
+		now, err := r.store.GetFrom(ctx, it.Partition, l.keyOf(it), false)
+		if err != nil {
+			return Item{}, err
+		}
+		return l.replacement(it, now)
 	})
 }
 

@@ -90,9 +90,7 @@ func (r *Lister) awaitRanges(ctx context.Context, locked []executor.LockedPartit
 // scanView sets the page of resp, from the requested partitions that resp does not name as not led. If req has entries, the caller has
 // made sure that v has their replicas.
 func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.LockedPartition, req scanRequest, resp *scanResponse) error {
-	if len(resp.notLed) > 0 {
-		req.partitions = slices.DeleteFunc(slices.Clone(req.partitions), func(p ring.PartitionID) bool { return slices.Contains(resp.notLed, p) })
-	}
+	req.partitions = resp.led(req.partitions)
 	parts, err := make([]Page, 1), storage.ErrNoIndex
 	if req.entries > 0 && len(req.partitions) > 1 {
 		parts[0], err = r.scanIndex(ctx, v, locked, &req)
@@ -114,6 +112,11 @@ func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.
 	if err := r.getLockedValues(ctx, locked, &resp.Page); err != nil {
 		return err
 	}
+	return r.readValues(ctx, v, &req, resp)
+}
+
+// readValues reads the large values of a node's page that it must send, and takes the memory for its answer.
+func (r *Lister) readValues(ctx context.Context, v engine.View, req *scanRequest, resp *scanResponse) error {
 	limit := math.MaxInt
 	if req.omit {
 		limit = scanValueBytes
@@ -125,7 +128,7 @@ func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.
 	if err := takeForPage(ctx, req.partitions, more); err != nil {
 		return err
 	}
-	return r.readOmitted(v, resp.Items, limit)
+	return r.readOmitted(v, &req.List, resp.Items, limit)
 }
 
 // run is what was read so far of a partition.
@@ -363,6 +366,14 @@ func (r *scanResponse) skip(p ring.PartitionID, err error) bool {
 		r.notLed, r.leaders = append(r.notLed, p), append(r.leaders, leader)
 	}
 	return lost
+}
+
+// led returns those of the requested partitions that the response does not name as not led.
+func (r *scanResponse) led(requested []ring.PartitionID) []ring.PartitionID {
+	if len(r.notLed) == 0 {
+		return requested
+	}
+	return slices.DeleteFunc(slices.Clone(requested), func(p ring.PartitionID) bool { return slices.Contains(r.notLed, p) })
 }
 
 // skipAll calls skip for each partition, and returns the first error that this leaves.

@@ -59,11 +59,16 @@ func (r *Lister) scanIndex(ctx context.Context, v engine.View, locked []executor
 		found, next, err := storage.ScanIndex(v, storage.IndexScanOptions{
 			ScanOptions: r.scanOptions(&l, unsure, admitItems(ctx, req.partitions...)), Partitions: selected.Has, MaxEntries: req.entries,
 		})
-		page := Page{Items: make([]Item, len(found)), Next: next}
-		for i := range found {
-			page.Items[i] = r.cfg.LeaderItem(v, &found[i].Item, found[i].Partition)
-		}
-		return page, err
+		return r.pageOf(v, found, next), err
 	}
 	return r.scanAndReread(ctx, req.List, scan, unsure, func(key []byte) ring.PartitionID { return owners[string(key)] })
+}
+
+// pageOf returns the page with what the scan of an index has found in v.
+func (r *Lister) pageOf(v engine.View, found []storage.IndexedItem, next []byte) Page {
+	page := Page{Items: make([]Item, len(found)), Next: next}
+	for i := range found {
+		page.Items[i] = r.cfg.LeaderItem(v, &found[i].Item, found[i].Partition)
+	}
+	return page
 }

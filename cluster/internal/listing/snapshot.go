@@ -247,7 +247,7 @@ func (s *snapshotRead) Complete(ctx context.Context, items []Item) ([]Item, erro
 	page := Page{Items: items}
 	fetch, cancel := context.WithTimeout(ctx, maxFetchWait)
 	defer cancel()
-	err := s.lister.getOmitted(fetch, &page)
+	err := s.lister.getOmitted(fetch, &page, &List{})
 	if errors.Is(err, worker.ErrLocked) || err != nil && fetch.Err() != nil && ctx.Err() == nil {
 		err = rangeread.ErrChanged
 	}

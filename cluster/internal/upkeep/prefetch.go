@@ -2,9 +2,12 @@ package upkeep
 
 import (
 	"context"
+	"encoding/binary"
 	"sync"
 
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -23,11 +26,13 @@ type Prefetcher struct {
 	view func() engine.View
 	cold func() bool
 	keys chan []byte
+
+	indexes func() fieldindex.Set
 }
 
 // NewPrefetcher returns a Prefetcher that reads while cold returns true, once Run is called.
-func NewPrefetcher(view func() engine.View, cold func() bool) *Prefetcher {
-	return &Prefetcher{view: view, cold: cold, keys: make(chan []byte, maxPrefetches)}
+func NewPrefetcher(view func() engine.View, cold func() bool, indexes func() fieldindex.Set) *Prefetcher {
+	return &Prefetcher{view: view, cold: cold, keys: make(chan []byte, maxPrefetches), indexes: indexes}
 }
 
 // Wanted implements executor.Prefetcher.
@@ -77,6 +82,9 @@ func (f *Prefetcher) readNext(ctx context.Context) bool {
 		v := f.view()
 		defer v.Close()
 		_, _ = v.Get(key) // the worker meets the same error
+		if name := key[layout.PrefixBytes:]; layout.Bucket(key[layout.PrefixBytes-1]) == layout.BucketItem && f.indexes().Covers(name) {
+			storage.ReadFieldIndexes(v).Prefetch(ring.PartitionID(binary.BigEndian.Uint16(key)), name)
+		}
 		return true
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -31,7 +32,7 @@ func (slowDisk) Close() {}
 func TestPrefetchReadsInParallel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := slowDisk{read: new(sync.Map)}
-		f := NewPrefetcher(func() engine.View { return disk }, func() bool { return true })
+		f := NewPrefetcher(func() engine.View { return disk }, func() bool { return true }, noIndexes)
 		for n := range maxPrefetches + 1 {
 			f.Prefetch(7, command.Append(nil, &command.Command{Kind: command.KindPut, Key: fmt.Append(nil, n)}))
 		}
@@ -46,3 +47,5 @@ func TestPrefetchReadsInParallel(t *testing.T) {
 		}
 	})
 }
+
+func noIndexes() fieldindex.Set { return fieldindex.Set{} }

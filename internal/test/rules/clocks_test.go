@@ -15,6 +15,7 @@ import (
 // cluster/worker handle the deadlines of keys and locks.
 var timeless = []string{"ring", "txn",
 	"storage", "storage/change", "storage/command", "storage/layout", "storage/lease", "storage/locktable", "storage/memdb", "storage/snapshot",
+	"storage/internal/indexing", "internal/fieldindex",
 	"cluster/bootstrap", "cluster/hotkeys", "cluster/internal/leaders", "cluster/meta", "cluster/readindex", "cluster/replica", "cluster/worker", "cluster/worker/lockqueue"}
 
 // wallClocks are the files that may convert wall-clock time to a number, and what for. Correctness must not depend on it, with
@@ -31,6 +32,7 @@ var wallClocks = map[string]string{
 	"txn/service/coordinate.go":           "the age of a transaction: who waits for whom",
 	"txn/internal/arbiter/message.go":     "the same for one that has waited for its turn",
 	"api/internal/redis/command/clock.go": "TIME, and absolute times of expiry from Redis clients, which become TTLs",
+	"internal/fieldindex/time.go":         "the time in a value, for its order",
 	"api/server/collector.go":             "a metric",
 	"cluster/stats.go":                    "a metric",
 	"api/server/http1/client.go":          "a deadline that is over",

@@ -1,0 +1,23 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ringkv/ringkv/cluster/internal/indexes"
+	"github.com/ringkv/ringkv/internal/fieldindex"
+)
+
+// Indexes has the definitions of the field indexes, for the server of this module.
+func (n *Node) Indexes() *indexes.Registry { return n.indexes }
+
+// Query is List in the order of a field index, for the server of this module. Start, End and Next are positions in x. Further errors:
+// fieldindex.ErrBuilding, *fieldindex.BlockedError, and fieldindex.ErrNotFound if x was dropped.
+func (n *Node) Query(ctx context.Context, x *fieldindex.Index, l List) (Page, error) {
+	page, err := n.queries.Page(ctx, x, l)
+	countPage(ctx, &page)
+	if errors.Is(err, fieldindex.ErrBuilding) && n.indexes.WasDropped(ctx, x) { // the leaders may have heard of a drop before this node
+		err = fieldindex.ErrNotFound
+	}
+	return page, err
+}

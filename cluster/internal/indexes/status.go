@@ -1,0 +1,179 @@
+package indexes
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
+	"github.com/ringkv/ringkv/cluster/internal/query"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+)
+
+// askTimeout is how long another node may take to report, beside four of the longest round trips.
+const askTimeout = time.Second
+
+// question asks a node for its report. Both travel as JSON, so that builds may add fields.
+type question struct {
+	// Version is that of the set in question. A node that knows only an older one first reads the set at the leader.
+	Version uint64 `json:"version"`
+	// Counts asks for Bytes and Misfits.
+	Counts bool `json:"counts,omitempty"`
+}
+
+type report struct {
+	Version uint64                `json:"version"` // of the set that the node knows
+	Indexes []fieldindex.Progress `json:"indexes"`
+}
+
+// answer answers a question about this node.
+func (r *Registry) answer(ctx context.Context, _ ring.PartitionID, q question) (report, error) {
+	set := r.Known()
+	if set.Version < q.Version {
+		set = r.refresh(ctx)
+	}
+	progress, err := r.Local(ctx, q.Counts)
+	return report{set.Version, progress}, err
+}
+
+// Local returns how far this node is with each index that it knows. It asks no other node. Bytes and Misfits are set only with counts.
+func (r *Registry) Local(ctx context.Context, counts bool) ([]fieldindex.Progress, error) {
+	set := r.Known()
+	if len(set.Indexes) == 0 {
+		return nil, nil
+	}
+	var led []ring.PartitionID
+	progress, err := executor.Ask(ctx, r.cfg.Executor, func(w *worker.Worker) (progress []fieldindex.Progress) {
+		progress, led = w.IndexProgress() // after an error of Ask, nobody reads led
+		return progress
+	})
+	if err != nil || !counts {
+		return progress, err
+	}
+	r.count(progress, set, led)
+	return progress, nil
+}
+
+// count sets Bytes and Misfits. It leaves out what it cannot read: queries and the scrub report damage.
+func (r *Registry) count(progress []fieldindex.Progress, set fieldindex.Set, led []ring.PartitionID) {
+	v := r.cfg.View()
+	defer v.Close()
+	entries := storage.ReadFieldIndexes(v)
+	bytes := make(map[fieldindex.ID]int64)
+	for _, p := range led {
+		usage, _ := entries.Usage(p)
+		for _, u := range usage {
+			bytes[u.ID] += u.Bytes
+		}
+	}
+	for i := range progress {
+		p := &progress[i]
+		if x := set.WithID(p.ID); x != nil {
+			p.Bytes = bytes[p.ID]
+			p.Misfits, _ = query.CountMisfits(v, x, led)
+		}
+	}
+}
+
+// nodeAnswer is what a running node has answered. report is nil if it has not.
+type nodeAnswer struct {
+	node   string
+	report *report
+}
+
+// askAll asks all running nodes at once. They come in the order of their names.
+func (r *Registry) askAll(ctx context.Context, q question) []nodeAnswer {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout+4*r.cfg.Router.LongestRoundTrip())
+	defer cancel()
+	var ids []ring.NodeID
+	var answers []nodeAnswer
+	for _, n := range r.cfg.Router.State().Present() {
+		if r.cfg.Alive(n.ID) {
+			ids, answers = append(ids, n.ID), append(answers, nodeAnswer{node: n.Name})
+		}
+	}
+	fanout.All(len(ids), func(i int) {
+		if rep, err := router.CallNode(ctx, r.cfg.Router, ids[i], &r.method, 0, q); err == nil {
+			answers[i].report = &rep
+		}
+	})
+	slices.SortFunc(answers, func(a, b nodeAnswer) int { return strings.Compare(a.node, b.node) })
+	return answers
+}
+
+// List returns all indexes with their state, ordered by name. It knows every create that was acknowledged before the call, unless the
+// metadata group has no leader. Errors: ErrNotMember, ErrUpgradePending.
+func (r *Registry) List(ctx context.Context) ([]fieldindex.Status, error) {
+	if err := r.checkLevel(); err != nil {
+		return nil, err
+	}
+	return r.statuses(ctx, r.refresh(ctx), true), nil
+}
+
+// Statuses is List for the indexes that this node knows, without Bytes and Misfits. It asks no node if there are none.
+func (r *Registry) Statuses(ctx context.Context) []fieldindex.Status {
+	return r.statuses(ctx, r.Known(), false)
+}
+
+func (r *Registry) statuses(ctx context.Context, set fieldindex.Set, counts bool) (all []fieldindex.Status) {
+	if len(set.Indexes) == 0 {
+		return nil
+	}
+	answers := r.askAll(ctx, question{Version: set.Version, Counts: counts})
+	for _, x := range set.Indexes {
+		s := fieldindex.Status{Definition: x.Definition, HasBeenReady: set.HasBeenReady(x.ID), Building: map[string]fieldindex.Progress{}}
+		for _, a := range answers {
+			a.addTo(&s, x.ID)
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// addTo adds a node's part to the status of an index. A node that does not report the index lacks it. If it does not answer at all, it
+// may just have stopped, so that counts only against a first build.
+func (a *nodeAnswer) addTo(s *fieldindex.Status, id fieldindex.ID) {
+	if a.report == nil {
+		if !s.HasBeenReady {
+			s.Building[a.node] = fieldindex.Progress{ID: id}
+		}
+		return
+	}
+	at := slices.IndexFunc(a.report.Indexes, func(p fieldindex.Progress) bool { return p.ID == id })
+	if at < 0 {
+		s.Building[a.node] = fieldindex.Progress{ID: id}
+		return
+	}
+	p := a.report.Indexes[at]
+	s.Bytes += p.Bytes
+	s.Misfits = min(s.Misfits+p.Misfits, fieldindex.MaxMisfits)
+	if p.Lacking > 0 {
+		s.Building[a.node] = p
+	}
+}
+
+// markReady notes in the metadata group which first builds have ended. The next check repeats it after an error.
+func (r *Registry) markReady(ctx context.Context) {
+	known := r.Known()
+	if !slices.ContainsFunc(known.Indexes, func(x *fieldindex.Index) bool { return !known.HasBeenReady(x.ID) }) {
+		return
+	}
+	statuses := r.statuses(ctx, known, false)
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+	defer cancel()
+	next, changed := known, false
+	for i, x := range known.Indexes {
+		if len(statuses[i].Building) == 0 && !known.HasBeenReady(x.ID) {
+			next, changed = next.MarkReady(x.ID)
+		}
+	}
+	if changed {
+		_, _ = r.store(ctx, next)
+	}
+}

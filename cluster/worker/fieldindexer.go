@@ -1,0 +1,282 @@
+package worker
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+const (
+	// The field indexes take one step in a turn, until they have used the work of the tick, in bytes read and written. That is about
+	// 25,000 records of 250 bytes a second beside requests, and five times that without.
+	fieldWorkBusy = 2 << 20
+	fieldWorkIdle = 10 << 20
+	// postponeFor is how long a partition waits after a step has found it unreadable or marked. The other partitions go on.
+	postponeFor = time.Second
+)
+
+// fieldIndexer decides when the node works on its field indexes, and on which partition. It also tells each replica whether it lacks an
+// index. The engine has all of the progress, and package storage/internal/indexing does the work.
+type fieldIndexer struct {
+	replicas *replicaSet
+	batch    *storage.Batch // has the keeper of the indexes; it is empty whenever a method is called
+
+	// set is the newest one that the node has heard of. While its version is 0, nothing here touches the engine.
+	set fieldindex.Set
+
+	mayBuild  bool        // the disk has room for more entries
+	work      int         // left in this tick
+	tasks     []fieldTask // of this tick, the most urgent first
+	postponed map[ring.PartitionID]time.Duration
+
+	// advancedAt is when a build has last taken a step, or when none was needed.
+	advancedAt time.Duration
+	// refusingSince has the indexes that a partition led by this node lacks, and since when.
+	refusingSince map[fieldindex.ID]time.Duration
+	building      bool // at the last refresh, an index was incomplete
+}
+
+// fieldTask is a pending partition. With dropped, the task is to delete the entries of dropped indexes.
+type fieldTask struct {
+	partition ring.PartitionID
+	dropped   bool
+}
+
+// AdoptIndexes makes this node maintain a set of indexes, unless it knows a newer one. The next Turn returns its error.
+func (w *Worker) AdoptIndexes(set fieldindex.Set) {
+	x := &w.fields
+	if set.Version <= x.set.Version || w.Level() < feature.FieldIndexes {
+		return
+	}
+	x.set = set
+	w.err = cmp.Or(w.err, x.refresh())
+	if w.cfg.OnIndexes != nil {
+		w.cfg.OnIndexes(set)
+	}
+}
+
+// loadIndexes adopts the indexes that this node's replica of the metadata group has.
+func (w *Worker) loadIndexes(r engine.Reader) error {
+	item, err := storage.Get(r, ring.MetaPartition, []byte(fieldindex.MetaKey))
+	if errors.Is(err, engine.ErrNotFound) || err == nil && uint64(item.Version) <= w.fields.set.Version {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read the definitions of the indexes: %w", err)
+	}
+	set, err := fieldindex.DecodeSet(item.Value, uint64(item.Version))
+	if err == nil {
+		w.AdoptIndexes(set)
+	}
+	return err
+}
+
+// RebuildFieldIndexes discards the entries of all field indexes, durably. The next ticks build them again. The next Turn returns its error.
+func (w *Worker) RebuildFieldIndexes() { w.err = cmp.Or(w.err, w.fields.discard()) }
+
+func (x *fieldIndexer) discard() error {
+	if x.replicas.cfg.Log.Level() < feature.FieldIndexes {
+		return nil
+	}
+	if err := x.batch.FieldIndexes().Discard(); err != nil {
+		return err
+	}
+	x.replicas.disk.sync.dirty = true
+	return cmp.Or(x.replicas.syncEngine(), x.refresh())
+}
+
+// tick allows the next steps. Entries take space, so only deletions go on while the disk is nearly full.
+func (x *fieldIndexer) tick(idle bool, usage DiskUsage) error {
+	x.mayBuild, x.work = usage == Normal, fieldWorkBusy
+	if idle {
+		x.work = fieldWorkIdle
+	}
+	return x.refresh()
+}
+
+// refresh gives the engine the present definitions, and acts on which partitions are pending.
+func (x *fieldIndexer) refresh() error {
+	if x.set.Version == 0 {
+		return nil
+	}
+	keeper, logger := x.batch.FieldIndexes(), x.replicas.cfg.Logger
+	if err := keeper.Adopt(x.set.Indexes, x.storedPartitions); err != nil {
+		return err
+	}
+	if damage := keeper.TakeDamage(); damage != nil {
+		logger.Error("the field indexes are damaged; building them again", "err", damage)
+	}
+	x.plan()
+	incomplete := slices.DeleteFunc(slices.Clone(x.set.Indexes), func(i *fieldindex.Index) bool { return keeper.Complete(i.ID) })
+	if !x.building {
+		x.advancedAt = x.replicas.now
+	}
+	if x.building || len(incomplete) > 0 {
+		x.markReplicas(incomplete)
+	}
+	x.building = len(incomplete) > 0
+	return nil
+}
+
+// storedPartitions returns the partitions with a replica. One that is being deleted gets no new entries, and its marker has made it
+// pending in each index in which it has old ones.
+func (x *fieldIndexer) storedPartitions() []ring.PartitionID {
+	var stored []ring.PartitionID
+	for _, g := range x.replicas.sorted {
+		stored = append(stored, g.id)
+	}
+	return stored
+}
+
+// markReplicas tells each replica whether it lacks an index that has been ready, and notes which indexes this node refuses as a leader.
+func (x *fieldIndexer) markReplicas(incomplete []*fieldindex.Index) {
+	refusing := make(map[fieldindex.ID]time.Duration)
+	for _, g := range x.replicas.sorted {
+		unindexed := false
+		for _, index := range incomplete {
+			if g.id == ring.MetaPartition || !x.batch.FieldIndexes().Lacks(index.ID, g.id) {
+				continue
+			}
+			unindexed = unindexed || x.set.HasBeenReady(index.ID)
+			if g.rep.Leading() {
+				refusing[index.ID] = cmp.Or(x.refusingSince[index.ID], x.replicas.now)
+			}
+		}
+		g.rep.SetUnindexed(unindexed)
+	}
+	x.refusingSince = refusing
+}
+
+// plan sets the tasks. A pass that has begun goes on, because another one would make it begin again. Then come the partitions that this
+// node leads, since queries wait for them, and last the deletions.
+func (x *fieldIndexer) plan() {
+	keeper := x.batch.FieldIndexes()
+	x.tasks = x.tasks[:0]
+	for _, dropped := range []bool{false, true} {
+		for _, p := range keeper.Pending(dropped) {
+			g := x.replicas.groups[p]
+			marked := g != nil && g.installing() || x.replicas.deleting(p)
+			if !marked && x.postponed[p] <= x.replicas.now && (x.mayBuild || dropped || g == nil) {
+				x.tasks = append(x.tasks, fieldTask{p, dropped})
+			}
+		}
+	}
+	begun, _, passing := keeper.Pass()
+	rank := func(t fieldTask) int {
+		switch g := x.replicas.groups[t.partition]; {
+		case (t.dropped || g == nil) && passing && t.partition == begun:
+			return 3
+		case t.dropped || g == nil:
+			return 4
+		case passing && t.partition == begun:
+			return 0
+		case g.rep.Leading():
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(x.tasks, func(a, b fieldTask) int { return rank(a) - rank(b) })
+}
+
+// busy reports whether step has something to do.
+func (x *fieldIndexer) busy() bool {
+	return x.work > 0 && (len(x.tasks) > 0 || x.set.Version != 0 && x.batch.FieldIndexes().Clearing())
+}
+
+// step takes one step if the tick has work left.
+func (x *fieldIndexer) step() error {
+	if !x.busy() {
+		return nil
+	}
+	x.replicas.disk.sync.dirty = true
+	if x.batch.FieldIndexes().Clearing() {
+		return x.clear()
+	}
+	return x.reconcile(x.tasks[0])
+}
+
+// clear takes a step of deleting discarded entries. After damage it tries again in the next tick: MarkLosses lets the engine forget that.
+func (x *fieldIndexer) clear() error {
+	work, err := x.batch.FieldIndexes().Clear()
+	if errors.Is(err, engine.ErrCorrupt) {
+		x.work = 0
+		return nil
+	}
+	x.work -= work
+	x.advancedAt = x.replicas.now
+	if err != nil || x.batch.FieldIndexes().Clearing() {
+		return err
+	}
+	return x.refresh()
+}
+
+func (x *fieldIndexer) reconcile(t fieldTask) error {
+	keeper, g := x.batch.FieldIndexes(), x.replicas.groups[t.partition]
+	work, err := keeper.Reconcile(t.partition, t.dropped)
+	if errors.Is(err, engine.ErrCorrupt) {
+		if g != nil && g.healthy() {
+			g.foundDamage(err)
+		}
+	} else if err != nil {
+		return err
+	}
+	x.work -= work
+	if work == 0 {
+		x.postponed[t.partition] = x.replicas.now + postponeFor
+	} else if !t.dropped && g != nil {
+		x.advancedAt = x.replicas.now
+	}
+	if _, _, passing := keeper.Pass(); work == 0 || !passing {
+		x.tasks = x.tasks[1:]
+	}
+	return nil
+}
+
+// IndexProgress returns how far this node is with each index that it knows, without Bytes and Misfits. led are the partitions to count
+// those in.
+func (w *Worker) IndexProgress() (progress []fieldindex.Progress, led []ring.PartitionID) {
+	groups := slices.DeleteFunc(slices.Clone(w.replicas.sorted), func(g *group) bool { return g.id == ring.MetaPartition })
+	for _, index := range w.fields.set.Indexes {
+		progress = append(progress, w.fields.progress(index.ID, groups))
+	}
+	for _, g := range groups {
+		if g.rep.Leading() {
+			led = append(led, g.id)
+		}
+	}
+	return progress, led
+}
+
+func (x *fieldIndexer) progress(id fieldindex.ID, groups []*group) fieldindex.Progress {
+	keeper, now := x.batch.FieldIndexes(), x.replicas.now
+	begun, visited, passing := keeper.Pass()
+	out := fieldindex.Progress{ID: id, Percent: 100}
+	var all, passed uint64
+	for _, g := range groups {
+		keys := g.part.Meta().Keys + 1 // an empty partition takes a step too
+		all += keys
+		if !keeper.Lacks(id, g.id) {
+			passed += keys
+			continue
+		}
+		out.Lacking++
+		if passing && g.id == begun {
+			passed += min(visited, keys-1)
+		}
+	}
+	if out.Lacking > 0 {
+		out.Percent, out.StalledFor = int(100*passed/all), now-x.advancedAt
+	}
+	if since, refusing := x.refusingSince[id]; refusing && out.Lacking > 0 {
+		out.RefusingFor = max(now-since, 1)
+	}
+	return out
+}
