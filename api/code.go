@@ -59,6 +59,10 @@ const (
 	CodeOtherHistory Code = "other_history"
 	CodeWouldRepeat  Code = "would_repeat"
 
+	CodeIndexNotFound Code = "index_not_found"
+	CodeIndexExists   Code = "index_exists"
+	CodeIndexBuilding Code = "index_building"
+
 	CodeCursorTooOld    Code = "cursor_too_old"
 	CodeTooManyRequests Code = "too_many_requests"
 )
@@ -109,6 +113,9 @@ var codeTable = [...]codeInfo{
 	{CodeNotEmpty, http.StatusConflict, "Cluster not empty", false, Aborted, ErrNotEmpty},
 	{CodeWouldRepeat, http.StatusConflict, "Effects would be repeated", false, Aborted, ErrWouldRepeat},
 	{CodeOtherHistory, http.StatusConflict, "Another history", false, Aborted, ErrOtherHistory},
+	{CodeIndexNotFound, http.StatusNotFound, "Index not found", false, Aborted, ErrIndexNotFound},
+	{CodeIndexExists, http.StatusConflict, "Index exists", false, Aborted, ErrIndexExists},
+	{CodeIndexBuilding, http.StatusServiceUnavailable, "Index being built", true, Aborted, ErrIndexBuilding},
 	{CodeCursorTooOld, http.StatusGone, "Cursor too old", false, Aborted, ErrCursorTooOld},
 	{CodeTooManyRequests, http.StatusTooManyRequests, "Too many requests", true, Aborted, ErrTooManyRequests},
 	{CodeNotFound, http.StatusNotFound, "Key not found", false, Aborted, ErrNotFound},

@@ -78,6 +78,12 @@ var (
 	// ErrOtherHistory is returned for the changes since a position that is not in the cluster's past: it is of another cluster, or the
 	// cluster was restored or put back to old copies of its disks.
 	ErrOtherHistory = errors.New("the position belongs to another history")
+	// ErrIndexNotFound is returned for a query if no index has the name.
+	ErrIndexNotFound = errors.New("no such index")
+	// ErrIndexExists is returned for the creation of an index if its name belongs to one with another definition.
+	ErrIndexExists = errors.New("an index with this name has another definition")
+	// ErrIndexBuilding is returned for a query while the leader of a partition lacks the index. It is safe to retry.
+	ErrIndexBuilding = errors.New("the index is being built")
 	// ErrTooLarge is returned if a part of the request exceeds its limit, such as a key, a value or a header.
 	ErrTooLarge = errors.New("too large")
 	// ErrCursorTooOld is returned for a watch if the changes since its cursor are no longer available. Read the keys

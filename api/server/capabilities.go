@@ -32,6 +32,7 @@ type capabilities struct {
 	regrouper    regrouper
 	peers        portPeers
 	groups       groupStore
+	indexes      indexStore
 	storeMetrics metricSource
 
 	// Of the Transactor.
@@ -64,6 +65,7 @@ func (s *Server) findCapabilities() capabilities {
 	c.regrouper, _ = s.store.(regrouper)
 	c.peers, _ = s.store.(portPeers)
 	c.groups, _ = s.store.(groupStore)
+	c.indexes, _ = s.store.(indexStore)
 	c.storeMetrics, _ = s.store.(metricSource)
 	c.reader, _ = s.txns.(itemReader)
 	c.reserver, _ = s.txns.(itemReserver)
@@ -89,6 +91,7 @@ var (
 	_ regrouper           = node{}
 	_ portPeers           = node{}
 	_ groupStore          = node{}
+	_ indexStore          = node{}
 	_ metricSource        = node{}
 	_ itemReader          = (*service.Service)(nil)
 	_ itemReserver        = (*service.Service)(nil)

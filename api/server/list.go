@@ -133,42 +133,53 @@ func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, 
 	defer cancel()
 	l.memory.Context = ctx //nolint:fatcontext // it replaces that of the last page, and derives from the request's
 	l.memory.Claim.Release()
-	res, err := listPage(&l.memory, h.store, ListQuery{
+	res, err := listPage(&l.memory, h.store.List, ListQuery{
 		Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
 		Delimiter: l.delimiter, PrefixBytes: len(l.prefix), Prefix: []byte(l.prefix), Continued: l.continued, Snapshot: l.snapshot, Stream: l.views,
 	}, &l.needed)
 	if err != nil {
 		return ListResult{}, err
 	}
-	if res.Next != nil && !advances(res.Next, low, high, l.reverse) {
-		return ListResult{}, errNoProgress // otherwise a client would loop for ever
-	}
-	if l.reverse && bytes.Compare(res.Next, low) <= 0 || !l.reverse && high != nil && bytes.Compare(res.Next, high) >= 0 {
-		res.Next = nil
+	if res.Next, err = nextPosition(res.Next, low, high, l.reverse); err != nil {
+		return ListResult{}, err
 	}
 	l.position = res.Next
 	return res, nil
 }
 
+// nextPosition checks where a page of [low, high) says that the next one begins. It returns nil if nothing of the range is left.
+func nextPosition(next, low, high []byte, reverse bool) ([]byte, error) {
+	if next != nil && !advances(next, low, high, reverse) {
+		return nil, errNoProgress // otherwise a client would loop for ever
+	}
+	if reverse && bytes.Compare(next, low) <= 0 || !reverse && high != nil && bytes.Compare(next, high) >= 0 {
+		return nil, nil
+	}
+	return next, nil
+}
+
+// pageReader reads one page of a listing or of a query.
+type pageReader func(ctx context.Context, q ListQuery) (ListResult, error)
+
 // listPage waits for admission and reads a page, which takes the memory that it needs from the claim of ctx. After an error the claim has none.
 //
 // needed is what the previous page of a stream took, and becomes what this one takes. The page waits for a little more than that first:
 // a run that ends for lack of memory has cost every node a scan.
-func listPage(ctx *budget.Context, store Store, q ListQuery, needed *int64) (res ListResult, err error) {
+func listPage(ctx *budget.Context, read pageReader, q ListQuery, needed *int64) (res ListResult, err error) {
 	err = admitted(ctx, admission.Page, traffic.Keys{Pages: 1}, func() (err error) {
-		res, err = listWithMemory(ctx, store, q, needed)
+		res, err = listWithMemory(ctx, read, q, needed)
 		return err
 	})
 	return res, err
 }
 
-func listWithMemory(ctx *budget.Context, store Store, q ListQuery, needed *int64) (res ListResult, err error) {
+func listWithMemory(ctx *budget.Context, read pageReader, q ListQuery, needed *int64) (res ListResult, err error) {
 	if ctx.Claim.Wait(ctx, *needed+*needed/8) != nil {
 		return ListResult{}, errNoMemory
 	}
 	ctx.Claim.Reuse(0)
 	err = readWithMemory(ctx, func() (err error) {
-		res, err = store.List(ctx, q)
+		res, err = read(ctx, q)
 		return err
 	})
 	if err != nil {
@@ -191,21 +202,26 @@ var errNoProgress = errors.New("list: the next page does not start after the cur
 
 // appendPage appends a page in the JSON format of api.ListPage.
 func appendPage(dst []byte, items []Item, l *listing) []byte {
-	dst = append(dst, `{"items":[`...)
-	for i := range items {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		wire := wireItem(&items[i], l.keysOnly)
-		dst = wire.AppendJSON(dst)
-	}
-	dst = append(dst, ']')
+	dst = appendPageItems(dst, items, l.keysOnly)
 	if l.position != nil {
 		dst = append(dst, `,"next_cursor":"`...)
 		dst = append(dst, l.encode()...)
 		dst = append(dst, '"')
 	}
 	return append(dst, "}\n"...)
+}
+
+// appendPageItems appends the beginning of a page, up to the end of its items.
+func appendPageItems(dst []byte, items []Item, keysOnly bool) []byte {
+	dst = append(dst, `{"items":[`...)
+	for i := range items {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		wire := wireItem(&items[i], keysOnly)
+		dst = wire.AppendJSON(dst)
+	}
+	return append(dst, ']')
 }
 
 // wireItem returns an item for the response, without its media type. A nil value means that values were not requested.

@@ -103,8 +103,8 @@ func (m *routeMetrics) observe(status int, took time.Duration) {
 // loadOf returns the metrics of a route. Requests for keys, transactions and locks also count in the history of monitor, unless that is nil.
 func (m *metrics) loadOf(method string, r *route, monitor Monitor) *routeMetrics {
 	load := m.route(method, r.path)
-	writes := isWrite(method) || r.path == api.PathStandby // even a GET of the standby appends to the raft logs
-	load.admin, load.traced = writes && (r.right == rightAdmin || r.right == rightBackup), r.right == rightKeys
+	changes := isWrite(method) || r.path == api.PathStandby // even a GET of the standby appends to the raft logs
+	load.admin, load.traced = changes && (r.right == rightAdmin || r.right == rightBackup), r.right == rightKeys
 	if monitor != nil && r.right == rightKeys && r.path != api.PathWatch && !strings.HasPrefix(r.path, api.PathBatch) { // a batch counts its operations
 		load.recorder, load.timed = monitor.Recorder(), r.path == keyPath || r.path == api.PathTxn
 	}
@@ -118,7 +118,7 @@ func (m *routeMetrics) record(status int, took time.Duration) {
 		r.Took = max(took, 1)
 		m.all.background.requests.Add(1)
 	}
-	r.Refused = isWrite(m.method) && (status == http.StatusServiceUnavailable || status == http.StatusInsufficientStorage)
+	r.Refused = writes(m.method, m.route) && (status == http.StatusServiceUnavailable || status == http.StatusInsufficientStorage)
 	if r.Refused {
 		m.all.refused.Inc()
 	}

@@ -54,6 +54,8 @@ tags:
       with the condition `{"lock","token"}` fails once the lock is lost.
   - name: watch
     description: A stream of changes.
+  - name: indexes
+    description: An index orders the keys below a prefix, its records, by fields of their JSON values. The cluster maintains it.
   - name: cluster
   - name: access
     description: Access tokens, for nodes that run with `--secret-file`.
@@ -1231,6 +1233,195 @@ paths:
         "500": {description: Internal error.}
         "503": {description: No quorum.}
 
+  /v1/indexes:
+    get:
+      operationId: listIndexes
+      tags: [indexes]
+      summary: List the indexes with their progress
+      description: |
+        A token gets the indexes that it may query. One with the permission `admin` or `monitor` gets all. The node asks each running
+        node for its progress.
+      responses:
+        "200":
+          description: The indexes, ordered by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [indexes]
+                properties:
+                  indexes:
+                    type: array
+                    items: {$ref: "#/components/schemas/IndexStatus"}
+              example:
+                indexes:
+                  - {name: due, prefix: orders/, fields: [{field: /due, type: time}], bytes: 8400000, building: {n3: 40}, misfits: 0}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "409":
+          description: "`upgrade_pending`: the cluster is below feature level 17."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: "an index is not possible until the upgrade of the cluster is finished"
+                code: upgrade_pending
+                retryable: false
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/indexes/{name}:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: The name of the index.
+        schema: {type: string, pattern: "^[A-Za-z][A-Za-z0-9._-]{0,63}$"}
+    put:
+      operationId: createIndex
+      tags: [indexes]
+      summary: Create an index
+      description: |
+        It needs the permission `admin`, and is safe to retry. It returns once the definition is stored, and each node then builds its
+        entries. The index is ready when `building` in `GET /v1/indexes` is empty.
+
+        A cluster has at most 64 indexes, and at most 8 may cover one key. A create beyond that gets 400. After a drop, a create of the
+        same name gets 503 until all running nodes have noticed the drop. A suspended cluster and a standby answer 503.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Index"}
+            example: {prefix: orders/, fields: [{field: /seller}, {field: /created, type: time}]}
+      responses:
+        "200":
+          description: An index with this definition exists already.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Index"}
+              example: {name: orders-by-seller, prefix: orders/, fields: [{field: /seller, type: text}, {field: /created, type: time}]}
+        "201":
+          description: The index is created.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Index"}
+              example: {name: orders-by-seller, prefix: orders/, fields: [{field: /seller, type: text}, {field: /created, type: time}]}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: "`index_exists`: the name belongs to another definition. `upgrade_pending`: the cluster is below feature level 17."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#index_exists
+                title: Index exists
+                status: 409
+                detail: 'an index with this name has another definition: due has the prefix "orders/" and the fields [/due:time]; choose another name, or drop that index first'
+                code: index_exists
+                retryable: false
+                outcome: aborted
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+    delete:
+      operationId: dropIndex
+      tags: [indexes]
+      summary: Drop an index
+      description: It needs the permission `admin`, takes effect within 5 s, and deletes no record. A suspended cluster and a standby answer 503.
+      responses:
+        "204": {description: "The index is dropped, or there was none."}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: "`upgrade_pending`: the cluster is below feature level 17."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: "an index is not possible until the upgrade of the cluster is finished"
+                code: upgrade_pending
+                retryable: false
+                outcome: aborted
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+  /v1/indexes/{name}/query:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: The name of the index.
+        schema: {type: string, pattern: "^[A-Za-z][A-Za-z0-9._-]{0,63}$"}
+    post:
+      operationId: queryIndex
+      tags: [indexes]
+      summary: Read a page of records in the order of an index
+      description: |
+        The token needs `read` for the whole prefix of the index. The query changes nothing. It is a POST so that the values of fields
+        stay out of URLs and logs. Cursors contain such values too.
+
+        A page reflects every write that was acknowledged before its request. Like a listing, it may show half of a concurrent
+        transaction. A matching record whose indexed fields stay unchanged appears exactly once over all pages. A page may be short or
+        empty: only a missing `next_cursor` marks the end.
+
+        The query first waits for the transactions that are prepared below the prefix. If it waits in vain, it gets 503 `overloaded`,
+        and `detail` names the transaction. While the leader of a partition lacks the index, it gets 503 `index_building`.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/IndexQuery"}
+            example: {equal: [s7], start: "2027-01-01T00:00:00Z", limit: 50}
+      responses:
+        "200":
+          description: A page.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/QueryPage"}
+              example:
+                items: [{key: orders/17, value: '{"seller":"s7","created":"2027-01-02T09:30:00Z"}', version: 4}]
+                prefix: orders/
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404":
+          description: "`index_not_found`: no index has this name."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#index_not_found
+                title: Index not found
+                status: 404
+                detail: 'there is no index due; "ringkv index list" shows the indexes'
+                code: index_not_found
+                retryable: false
+        "409":
+          description: "`upgrade_pending`: the cluster is below feature level 17."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: "an index is not possible until the upgrade of the cluster is finished"
+                code: upgrade_pending
+                retryable: false
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "429": {$ref: "#/components/responses/OverLimit"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /v1/consumer-groups:
     parameters:
       - name: positions
@@ -3290,6 +3481,75 @@ components:
         prefixes: {type: array, items: {type: string}, description: With a delimiter.}
         prefixes_b64: {type: array, items: {type: string}, description: Those that are not valid UTF-8.}
         next_cursor: {type: string, description: Absent on the last page.}
+    Index:
+      description: A definition has `prefix`, or `prefix_b64` if that is not valid UTF-8. It never changes.
+      type: object
+      required: [fields]
+      oneOf:
+        - required: [prefix]
+        - required: [prefix_b64]
+      properties:
+        name: {type: string, description: A request may leave it out.}
+        prefix: {type: string, description: The beginning of the keys of all records. An empty one covers all keys.}
+        prefix_b64: {type: string, contentEncoding: base64}
+        fields:
+          description: Records sort by the first field, then by the next, and last by key. A field that is absent or null sorts first.
+          type: array
+          minItems: 1
+          maxItems: 4
+          items:
+            type: object
+            required: [field]
+            properties:
+              field: {type: string, description: "A JSON Pointer, such as `/created`."}
+              type:
+                type: string
+                enum: [text, number, time, boolean]
+                default: text
+                description: >-
+                  Texts compare by their UTF-8 bytes, numbers by their exact value, and times (RFC 3339, with `Z` or an offset) by their
+                  instant. A value of another type makes its record a misfit, and counts as null.
+    IndexStatus:
+      allOf:
+        - $ref: "#/components/schemas/Index"
+        - type: object
+          required: [name, bytes, building, misfits]
+          properties:
+            bytes: {type: integer, minimum: 0, description: "The size of one replica of its entries, before compression."}
+            building:
+              type: object
+              additionalProperties: {type: integer, minimum: 0, maximum: 99}
+              description: Each running node that lacks the index, with its progress in percent. The index is ready if there is none.
+            misfits: {type: integer, minimum: 0, maximum: 1000, description: "The records whose fields do not fit their types, up to 1,000."}
+    IndexQuery:
+      description: A value that does not fit the type of its field gets 400.
+      type: object
+      additionalProperties: false
+      properties:
+        equal: {type: array, maxItems: 4, items: {}, description: The values of the leading fields. Null finds the records that lack a field.}
+        start: {description: "The inclusive lower bound of the next field, also in reverse. No range includes null. A text has at most 256 bytes."}
+        end: {description: The exclusive upper bound of that field.}
+        misfits: {type: boolean, description: "Selects only the misfits, in the order of their keys. It excludes `equal`, `start` and `end`."}
+        reverse: {type: boolean}
+        keys_only: {type: boolean}
+        limit: {type: integer, minimum: 1, maximum: 1000, default: 100}
+        cursor:
+          type: string
+          description: >-
+            The `next_cursor` of the previous page, from any node. It keeps all members except `limit` and `timeout`, so they may be left
+            out. The cursor of a dropped index gets 400.
+        timeout: {type: string, description: "A duration from 1ms to 60s, such as `2s`."}
+    QueryPage:
+      description: It has the `prefix` of the index, or `prefix_b64` if that is not valid UTF-8.
+      type: object
+      required: [items]
+      properties:
+        items:
+          type: array
+          items: {$ref: "#/components/schemas/Item"}
+        next_cursor: {type: string, description: Absent on the last page.}
+        prefix: {type: string}
+        prefix_b64: {type: string, contentEncoding: base64}
     WatchPosition:
       type: object
       required: [cursor]
@@ -4034,6 +4294,9 @@ components:
             - not_empty
             - would_repeat
             - other_history
+            - index_not_found
+            - index_exists
+            - index_building
             - cursor_too_old
             - too_many_requests
             - not_json

@@ -75,13 +75,16 @@ func isWrite(method string) bool {
 	return method == http.MethodPut || method == http.MethodPatch || method == http.MethodDelete || method == http.MethodPost
 }
 
+// writes is isWrite for a request whose path may be that of a query.
+func writes(method, path string) bool { return isWrite(method) && !isIndexQuery(path) }
+
 // fail responds with err. If the response has begun, it can only close the connection.
 func (s *Server) fail(c echo.Context, err error) {
 	r := c.Request()
 	if c.Response().Committed {
 		panic(http.ErrAbortHandler)
 	}
-	write := isWrite(r.Method) && !errors.Is(err, api.ErrMethod)
+	write := writes(r.Method, r.URL.Path) && !errors.Is(err, api.ErrMethod)
 	p := s.problem(r, err, write)
 	if p.Code == api.CodeConditionFailed && p.Failed == nil { // a transaction ignores If-Match
 		p.Detail += explainAlteredTag(r.Header)
@@ -126,7 +129,7 @@ func (s *Server) panicProblem(r *http.Request, reason any) *api.Problem {
 	s.cfg.Logger.Error("handler panicked", slog.String("method", r.Method), slog.String("path", secret.Redact(r.URL.EscapedPath())),
 		slog.String("reason", secret.Redact(fmt.Sprint(reason))), slog.String("stack", string(debug.Stack())))
 	s.metrics.panics.Inc()
-	return api.NewProblem(api.ErrInternal, isWrite(r.Method))
+	return api.NewProblem(api.ErrInternal, writes(r.Method, r.URL.Path))
 }
 
 func writeProblem(c echo.Context, p *api.Problem) {

@@ -24,7 +24,7 @@ type route struct {
 // Routes returns all routes as "METHOD /path", with paths as in openapi.yaml.
 func (s *Server) Routes() []string { return slices.Clone(s.routes) }
 
-// dataRoutes are the routes for keys, transactions, watches, locks and consumer groups.
+// dataRoutes are the routes for keys, transactions, watches, locks, indexes and consumer groups.
 func (s *Server) dataRoutes(f promauto.Factory) []route {
 	keys := &keyHandler{cfg: s.cfg, store: s.store, txns: s.txns, bodies: s.bodies, ctx: s.ctx}
 	lists := &listHandler{cfg: s.cfg, store: s.store, bodies: s.bodies, access: s.access}
@@ -37,6 +37,7 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 	}
 	locks := &lockHandler{cfg: s.cfg, store: s.store, txns: s.txns, access: s.access, seconds: newLockSeconds(f), ctx: s.ctx, waitCtx: s.waitCtx}
 	groups := &groupHandler{s.cfg, s.optional.groups}
+	indexes := &indexHandler{s.cfg, s.optional.indexes, s.bodies}
 	return []route{
 		{"POST", api.PathBatch, rightKeys, s.newBatchHandler(f).batch},
 		{"POST", api.PathTxnBatch, rightKeys, s.newTxnBatchHandler(f, txns).batch},
@@ -52,6 +53,10 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 		{"POST", lockPath, rightKeys, locks.acquireLock},
 		{"PUT", lockPath, rightKeys, locks.renewLock},
 		{"DELETE", lockPath, rightKeys, locks.releaseLock},
+		{"GET HEAD", api.PathIndexes, rightAny, s.cfg.timed(indexes.list)},
+		{"PUT", indexPath, rightAdmin, s.unlessRefused(indexes.create)},
+		{"DELETE", indexPath, rightAdmin, s.unlessRefused(indexes.drop)},
+		{"POST", indexQueryPath, rightKeys, indexes.query},
 		// These check the permission themselves. With rightKeys they would count as load, and their failures as refused writes.
 		{"PUT", api.PathGroups, rightAny, s.unlessRefused(groups.report)},
 		{"DELETE", api.PathGroups, rightAny, groups.forget},

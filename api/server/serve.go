@@ -43,6 +43,8 @@ func isSimple(method, target string) bool {
 		return true
 	case path == api.PathKV: // pages; http1 leaves a request for a stream to net/http
 		return true
+	case isIndexQuery(path):
+		return true
 	case strings.HasPrefix(path, api.PathLocks+"/"):
 		return method != http.MethodPost
 	case path == api.PathHealth: // the Go client asks while it waits for a slow node, and then uses the connection for keys

@@ -122,7 +122,7 @@ func (s *initialState) readPage(ctx context.Context, memory *budget.Context) (Li
 	if s.next != nil {
 		q.Start, q.Continued = s.next, true
 	}
-	page, err := listPage(memory, h.store, q, &s.needed)
+	page, err := listPage(memory, h.store.List, q, &s.needed)
 	switch {
 	case err != nil || page.Next == nil:
 	case !advances(page.Next, q.Start, q.End, false):

@@ -1,0 +1,256 @@
+package api
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/ringkv/ringkv/api/internal/strictjson"
+)
+
+const (
+	// PathIndexes lists the indexes. PUT and DELETE of PathIndexes + "/" + name create and drop one.
+	PathIndexes = "/v1/indexes"
+	// IndexQueryPath follows the name of an index and a slash. A POST of an IndexQuery to it returns a QueryPage.
+	IndexQueryPath = "query"
+)
+
+// Index is the definition of an index. It orders the keys below a prefix, its records, by fields of their JSON values. In JSON it has
+// name, prefix or prefix_b64, and fields.
+type Index struct {
+	// Name has 1 to 64 letters, digits, "-", "_" or ".", and begins with a letter.
+	Name string
+	// Prefix may contain any bytes. An empty one covers all keys.
+	Prefix string
+	// Fields has 1 to 4 elements. Records sort by the first field, then by the next, and last by key.
+	Fields []IndexField
+}
+
+// IndexField is a field by which an index orders its records.
+type IndexField struct {
+	Field string `json:"field"`          // a JSON Pointer, such as "/created"
+	Type  string `json:"type,omitempty"` // "text", "number", "time" or "boolean"; "" means "text"
+}
+
+// IndexStatus is an index with its state.
+type IndexStatus struct {
+	Index
+	// Bytes is the size of one replica of its entries, before compression.
+	Bytes int64
+	// Building maps the name of each running node that lacks the index to its progress in percent. The index is ready if there is none.
+	Building map[string]int
+	// Misfits is the number of records whose fields do not fit their types, counted up to 1,000.
+	Misfits int
+}
+
+// IndexList is the body of GET /v1/indexes.
+type IndexList struct {
+	Indexes []IndexStatus `json:"indexes"` // ordered by name
+}
+
+// wireIndex is the JSON form of Index.
+type wireIndex struct {
+	Name      string       `json:"name,omitempty"`
+	Prefix    *string      `json:"prefix,omitempty"`
+	PrefixB64 *string      `json:"prefix_b64,omitempty"`
+	Fields    []IndexField `json:"fields"`
+}
+
+// wireIndexStatus is the JSON form of IndexStatus.
+type wireIndexStatus struct {
+	wireIndex
+	Bytes    int64          `json:"bytes"`
+	Building map[string]int `json:"building"`
+	Misfits  int            `json:"misfits"`
+}
+
+func (x *Index) wire() wireIndex {
+	w := wireIndex{Name: x.Name, Fields: append([]IndexField{}, x.Fields...)}
+	w.Prefix, w.PrefixB64 = forms([]byte(x.Prefix))
+	return w
+}
+
+// MarshalJSON implements json.Marshaler.
+func (x Index) MarshalJSON() ([]byte, error) { return json.Marshal(x.wire()) }
+
+// UnmarshalJSON implements json.Unmarshaler. It ignores unknown members.
+func (x *Index) UnmarshalJSON(b []byte) error {
+	var s IndexStatus
+	err := s.UnmarshalJSON(b)
+	*x = s.Index
+	return err
+}
+
+// MarshalJSON implements json.Marshaler.
+func (s IndexStatus) MarshalJSON() ([]byte, error) {
+	w := wireIndexStatus{s.wire(), s.Bytes, s.Building, s.Misfits}
+	if w.Building == nil {
+		w.Building = map[string]int{}
+	}
+	return json.Marshal(w)
+}
+
+// UnmarshalJSON implements json.Unmarshaler. It ignores unknown members.
+func (s *IndexStatus) UnmarshalJSON(b []byte) error {
+	var w wireIndexStatus
+	if err := json.Unmarshal(b, &w); err != nil {
+		return err
+	}
+	var t texts
+	prefix := t.decode("prefix", w.Prefix, w.PrefixB64)
+	*s = IndexStatus{Index{w.Name, string(prefix), w.Fields}, w.Bytes, w.Building, w.Misfits}
+	return t.err
+}
+
+var (
+	indexMembers      = [...]string{"name", "prefix", "prefix_b64", "fields"}
+	indexFieldMembers = [...]string{"field", "type"}
+	indexQueryMembers = [...]string{"equal", "start", "end", "misfits", "reverse", "limit", "keys_only", "cursor", "timeout"}
+)
+
+// DecodeIndex decodes the body of PUT /v1/indexes/NAME as strictly as DecodeTxn. The body may leave the name out. It does not check the
+// name and the fields. Errors: *InvalidError, *LimitError.
+func DecodeIndex(body []byte) (Index, error) {
+	var x Index
+	d := newDecoder(body)
+	err := d.request(indexMembers[:], func(name string) error { return d.indexMember(name, &x) }, func(seen strictjson.Members) error {
+		return cmp.Or(d.exactlyOne(seen, "prefix", "prefix_b64"), d.require(seen, "fields"))
+	})
+	return x, err
+}
+
+func (d *decoder) indexMember(name string, x *Index) (err error) {
+	switch name {
+	case "name":
+		x.Name, err = d.wholeText()
+	case "prefix", "prefix_b64":
+		var prefix []byte
+		prefix, err = d.binary(MaxKeyBytes)
+		x.Prefix = string(prefix)
+	case "fields":
+		err = d.Array(func(int) error {
+			f, err := d.indexField()
+			x.Fields = append(x.Fields, f)
+			return err
+		})
+	}
+	return err
+}
+
+func (d *decoder) indexField() (f IndexField, err error) {
+	seen, err := d.Object(indexFieldMembers[:], func(name string) (err error) {
+		if name == "field" {
+			f.Field, err = d.wholeText()
+		} else {
+			f.Type, err = d.wholeText()
+		}
+		return err
+	})
+	if err != nil {
+		return f, err
+	}
+	return f, d.require(seen, "field")
+}
+
+func (d *decoder) wholeText() (string, error) {
+	text, err := d.Text()
+	if err != nil {
+		return "", err
+	}
+	return string(text.Bytes()), nil
+}
+
+// IndexQuery is the body of POST /v1/indexes/NAME/query. Its values are JSON text.
+type IndexQuery struct {
+	// Equal has the values of the leading fields. null finds the records that lack a field.
+	Equal []json.RawMessage `json:"equal,omitempty"`
+	// Start and End bound the next field. Start is inclusive and End is exclusive, also with Reverse. No range includes null.
+	Start json.RawMessage `json:"start,omitempty"`
+	End   json.RawMessage `json:"end,omitempty"`
+	// Misfits selects only the misfits, in the order of their keys. It excludes Equal, Start and End.
+	Misfits bool `json:"misfits,omitempty"`
+
+	Reverse  bool `json:"reverse,omitempty"`
+	KeysOnly bool `json:"keys_only,omitempty"`
+	// Limit is the maximum number of items, up to MaxListLimit. 0 means DefaultListLimit.
+	Limit int `json:"limit,omitempty"`
+	// Cursor is the NextCursor of the previous page. It keeps the other members except Limit and Timeout. They need not be repeated.
+	Cursor string `json:"cursor,omitempty"`
+	// Timeout is from MinTimeout to MaxTimeout. 0 means the node's default. In JSON it is a duration such as "2s".
+	Timeout time.Duration `json:"-"`
+}
+
+// MarshalJSON implements json.Marshaler.
+func (q IndexQuery) MarshalJSON() ([]byte, error) {
+	type plain IndexQuery
+	w := struct {
+		plain
+		Timeout string `json:"timeout,omitempty"`
+	}{plain: plain(q)}
+	if q.Timeout != 0 {
+		w.Timeout = q.Timeout.String()
+	}
+	return json.Marshal(w)
+}
+
+// DecodeIndexQuery decodes a query as strictly as DecodeTxn. The result shares memory with body. Errors: *InvalidError, *LimitError.
+func DecodeIndexQuery(body []byte) (IndexQuery, error) {
+	var q IndexQuery
+	d := newDecoder(body)
+	err := d.request(indexQueryMembers[:], func(name string) error { return d.queryMember(name, &q) }, func(strictjson.Members) error { return nil })
+	return q, err
+}
+
+// maxEqual is far above the number of fields of an index. It bounds the memory for a query that is refused anyway.
+const maxEqual = 64
+
+func (d *decoder) queryMember(name string, q *IndexQuery) (err error) {
+	switch name {
+	case "equal":
+		err = d.Array(func(i int) error {
+			if i >= maxEqual {
+				return d.ErrorAt("is one of far more values than an index has fields")
+			}
+			value, err := d.operand()
+			q.Equal = append(q.Equal, value)
+			return err
+		})
+	case "start":
+		q.Start, err = d.operand()
+	case "end":
+		q.End, err = d.operand()
+	case "misfits":
+		q.Misfits, err = d.Bool()
+	case "reverse":
+		q.Reverse, err = d.Bool()
+	case "keys_only":
+		q.KeysOnly, err = d.Bool()
+	case "limit":
+		q.Limit, err = integer[int](d, 1, MaxListLimit)
+	case "cursor":
+		q.Cursor, err = d.wholeText()
+	case "timeout":
+		q.Timeout, err = d.duration(MinTimeout, MaxTimeout, "must be a duration from 1ms to 60s, such as 500ms or 2s")
+	}
+	return err
+}
+
+// operand parses a value of any type, with which a field is compared.
+func (d *decoder) operand() (json.RawMessage, error) {
+	value, err := d.Any(d.maxValue)
+	if errors.Is(err, strictjson.ErrTooDeep) {
+		return nil, &LimitError{What: d.Pointer(), Limit: d.maxValue}
+	}
+	return value.Raw(), err
+}
+
+// QueryPage is a page of the result of an IndexQuery. It may be short or empty: only an empty NextCursor marks the end.
+type QueryPage struct {
+	Items      []Item `json:"items"` // in the order of the index
+	NextCursor string `json:"next_cursor,omitempty"`
+
+	// Prefix is that of the index. PrefixB64 stands in its place if that is not valid UTF-8.
+	Prefix    string `json:"prefix,omitempty"`
+	PrefixB64 string `json:"prefix_b64,omitempty"`
+}
