@@ -79,6 +79,7 @@ func buildIndex(t tb, e engine.Engine) (steps int) {
 // long keys, so that each phase takes several steps.
 type indexNode struct {
 	disk     *memdb.Disk
+	options  memdb.Options
 	failing  *failingEngine
 	e        *writeback.Engine
 	batch    *storage.Batch
@@ -92,10 +93,10 @@ type indexNode struct {
 var indexNodePartitions = []ring.PartitionID{0, 1, 300, ring.MetaPartition}
 
 func (n *indexNode) open(t *rapid.T) {
-	inner, err := n.disk.Open(memdb.Options{})
+	inner, err := n.disk.Open(n.options)
 	check(t, err)
 	n.e = writeback.NewStepped(inner, 256<<10, func() {})
-	n.e.ScanOnly(layout.IndexEntries())
+	n.e.ScanOnly(layout.AllEntries())
 	n.failing = &failingEngine{Engine: n.e, err: engine.ErrTooLarge}
 	n.batch = storage.NewBatch(n.failing)
 	n.parts, n.replaced = map[ring.PartitionID]*storage.Partition{}, map[ring.PartitionID]stepper{}

@@ -12,6 +12,8 @@ import (
 )
 
 const (
+	// rootBytes is enough for the root, and so to mark an overflow.
+	rootBytes = 16 << 10
 	// reservedBytes stays free in a batch before each key. It is enough for the longest entries of one key, a tally and the root.
 	reservedBytes = 128 << 10
 	// maxEntryBytes limits what entries add to one batch, because the engine holds a batch in memory.
@@ -66,7 +68,7 @@ func (k *Keeper) Reserved() int {
 	if len(k.changes.list) == 0 || len(k.writer.indexes) == 0 {
 		return 0
 	}
-	return reservedBytes
+	return rootBytes
 }
 
 // Commit writes the entries of the noted keys to b, and commits it. If they do not fit, it marks their partitions as overflowed in b, and
