@@ -139,6 +139,7 @@ func (n *Node) buildMonitor() {
 		MetadataBehind: n.tokens.Behind,
 		Archives:       n.archiveLags,
 		ConsumerGroups: n.consumers.List,
+		Indexes:        n.indexes.Statuses,
 		Standby:        n.standbyHealth,
 		StandbyStatus:  func(ctx context.Context) (standby.Status, error) { return n.standby.Progress(ctx) }, // it is built later
 		WrongAddresses: n.addressCheck.Wrong,

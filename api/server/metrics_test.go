@@ -118,6 +118,8 @@ func TestMetricsOfNode(t *testing.T) {
 		n := startNode(t, cluster.Config{Partitions: 1})
 		eventually(t, "an archive", func() bool { return n.ReportArchive(t.Context(), "default", 0, time.Minute) == nil })
 		do(t, newServer(t, server.Config{}, server.ForNode(n)), call{method: "PUT", target: groupTarget("a/"), body: groupReport})
+		index := call{method: "PUT", target: api.PathIndexes + "/a", body: `{"prefix":"a","fields":[{"field":"/a"}]}`}
+		do(t, newServer(t, server.Config{}, server.ForNode(n)), index)
 		txns := service.ForNode(n, hooks, slog.New(slog.DiscardHandler))
 		defer txns.Close()
 		none := func() uint64 { return 0 }

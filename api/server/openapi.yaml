@@ -3689,7 +3689,7 @@ components:
                   cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address, redis_hangups,
                   busy_client, suspended, standby_behind and standby_failing; from 0.8.0 on also group_behind, group_stopped,
                   standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone and no_connection; from 0.9.0 on
-                  also slowed_writes and refused_connections. Later versions may have more.
+                  also slowed_writes, refused_connections, index_unavailable and index_stalled. Later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}
@@ -3712,8 +3712,8 @@ components:
               code:
                 type: string
                 description: >-
-                  leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes, archives
-                  and consumer_groups while there are any. One that can't be made is missing. partitions is a note, present while
+                  leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes, archives,
+                  indexes and consumer_groups while there are any. One that can't be made is missing. partitions is a note, present while
                   there are too few partitions for the nodes. denied_requests is a note too, present for an hour after a request got
                   401 or 403.
               state: {type: string, enum: [ok, warning, outage]}

@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/internal/admission"
 	"github.com/ringkv/ringkv/internal/consumers"
 	"github.com/ringkv/ringkv/internal/copying"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/traffic"
 )
@@ -28,6 +29,8 @@ type Facts struct {
 	ZonesPending bool
 	// ConsumerGroups are the monitored ones, by their positions.
 	ConsumerGroups []consumers.Group
+	// Indexes are the field indexes, ordered by name. Their Bytes and Misfits are not set.
+	Indexes []fieldindex.Status
 	// UnequalReplicas are the partitions whose replicas differ; nil if they were not compared.
 	UnequalReplicas *int
 	// SecondsLeft is the time until all moves have ended, 0 if it is not known.

@@ -10,7 +10,7 @@ import (
 var rules = []func(f *Facts) (Check, []Problem){
 	checkLeaders, checkRestore, checkSuspension, checkMetadata, checkAddresses, checkNodes, checkLossy, checkConnections,
 	checkPaced, checkReplicas, checkDisks, checkCopySpace, checkFsync, checkSick, checkShortage, checkSaturation, checkThrottling,
-	checkBehind, checkStandby, checkWrites, checkDenials, checkHangUps, checkEquality, checkVitalZones, checkMissingZones,
+	checkBehind, checkStandby, checkWrites, checkIndexes, checkDenials, checkHangUps, checkEquality, checkVitalZones, checkMissingZones,
 	checkJobs, checkArchives, checkConsumers, checkCertificates, checkVersions, checkPartitions,
 }
 

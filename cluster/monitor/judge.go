@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -55,8 +57,13 @@ func (m *Monitor) refresh(ctx context.Context) error {
 func (m *Monitor) judge() {
 	s := m.cfg.Router.State()
 	now := time.Now()
+	var indexes []fieldindex.Status
+	var asking sync.WaitGroup
+	asking.Go(func() { indexes = m.indexes() })
 	answers := m.ask(m.cfg.Context, s, query{Health: true})
 	f := m.facts(s, answers, now)
+	asking.Wait()
+	f.Indexes = indexes
 	r := health.Judge(f)
 	if isSettled(s, answers) {
 		m.settled.Store(s.Epoch)
@@ -128,6 +135,16 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 		f.ConsumerGroups = m.cfg.ConsumerGroups()
 	}
 	return f
+}
+
+// indexes asks the nodes how far they are with the field indexes. It waits no longer than ask.
+func (m *Monitor) indexes() []fieldindex.Status {
+	if m.cfg.Indexes == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(m.cfg.Context, askTimeout)
+	defer cancel()
+	return m.cfg.Indexes(ctx)
 }
 
 func (m *Monitor) archives() []health.Archive {

@@ -29,6 +29,7 @@ import (
 	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/consumers"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/traffic"
@@ -75,6 +76,8 @@ type Config struct {
 	CPUThrottled      func() time.Duration  // see cluster.Config
 
 	StandbyStatus func(context.Context) (standby.Status, error) // at partition 0; it costs a log entry
+
+	Indexes func(context.Context) []fieldindex.Status // it asks all nodes, unless there is no index
 
 	WrongAddresses func() []health.WrongAddress // see health.Figures
 

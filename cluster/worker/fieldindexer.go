@@ -41,7 +41,9 @@ type fieldIndexer struct {
 	advancedAt time.Duration
 	// refusingSince has the indexes that a partition led by this node lacks, and since when.
 	refusingSince map[fieldindex.ID]time.Duration
-	building      bool // at the last refresh, an index was incomplete
+	// refusals has the last seconds in which such a partition lacked an index that has been ready.
+	refusals map[fieldindex.ID]fieldindex.SecondsLog
+	building bool // at the last refresh, an index was incomplete
 }
 
 // fieldTask is a pending partition. With dropped, the task is to delete the entries of dropped indexes.
@@ -153,6 +155,19 @@ func (x *fieldIndexer) markReplicas(incomplete []*fieldindex.Index) {
 		g.rep.SetUnindexed(unindexed)
 	}
 	x.refusingSince = refusing
+	x.logRefusals()
+}
+
+// logRefusals adds the present second to the refusals, and forgets the indexes that are dropped.
+func (x *fieldIndexer) logRefusals() {
+	logs := make(map[fieldindex.ID]fieldindex.SecondsLog)
+	for _, index := range x.set.Indexes {
+		logs[index.ID] = x.refusals[index.ID]
+		if _, refusing := x.refusingSince[index.ID]; refusing && x.set.HasBeenReady(index.ID) {
+			logs[index.ID] = logs[index.ID].With(x.replicas.now)
+		}
+	}
+	x.refusals = logs
 }
 
 // plan sets the tasks. A pass that has begun goes on, because another one would make it begin again. Then come the partitions that this
@@ -258,7 +273,7 @@ func (w *Worker) IndexProgress() (progress []fieldindex.Progress, led []ring.Par
 func (x *fieldIndexer) progress(id fieldindex.ID, groups []*group) fieldindex.Progress {
 	keeper, now := x.batch.FieldIndexes(), x.replicas.now
 	begun, visited, passing := keeper.Pass()
-	out := fieldindex.Progress{ID: id, Percent: 100}
+	out := fieldindex.Progress{ID: id, Percent: 100, Refusals: x.refusals[id].At(now)}
 	var all, passed uint64
 	for _, g := range groups {
 		keys := g.part.Meta().Keys + 1 // an empty partition takes a step too

@@ -358,6 +358,34 @@ groups:
             positions, or the group repeats its effects.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-has-stopped-journals
 
+      # Any leader may refuse, since the leadership can move. A leader without the series has not heard of the index. Most nodes must know
+      # that the first build has ended, since one whose metadata are behind may still have a dropped index.
+      - alert: RingkvIndexUnavailable
+        expr: |
+          (
+            max by (job, index) (ringkv_index_refusing) > 0
+            or count by (job, index) (ringkv_index_refusing and on (job, instance) ringkv_leaders > 0)
+              < on (job) group_left count by (job) (ringkv_leaders > 0)
+          ) and count by (job, index) (ringkv_index_first_build == 0) >= on (job) group_left count by (job) (ringkv_leaders) / 2
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: The index {{ $labels.index }} refuses queries.
+          description: >-
+            Run "ringkv status", which names the nodes that lack the index, and the cause. Do not drop the index, because a new one must be
+            built on all nodes.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-index-refuses-queries
+
+      - alert: RingkvIndexStalled
+        expr: max by (job, index) (ringkv_index_stalled_seconds and ringkv_index_first_build == 1) >= 5 * 60
+        labels:
+          severity: warning
+        annotations:
+          summary: The first build of the index {{ $labels.index }} has stalled.
+          description: Run "ringkv status", which names the nodes and the cause. If their disks are nearly full, enlarge them.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-build-of-an-index-has-stalled
+
       # The lag is infinite until the first restore point is loaded.
       - alert: RingkvStandbyBehind
         expr: min by (job) (ringkv_standby_lag_seconds and ringkv_standby == 1) > max by (job) (ringkv_standby_max_lag_seconds)

@@ -242,6 +242,77 @@ tests:
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-has-stopped-journals
       - {alertname: RingkvConsumerGroupStopped, eval_time: 12m, exp_alerts: []}
 
+  - name: a leader hands over, and later the refusing leadership moves between two nodes, all beside a first build
+    interval: 15s
+    input_series:
+      - {series: 'ringkv_leaders{job="ringkv", instance="a"}', values: 2x20}
+      - {series: 'ringkv_leaders{job="ringkv", instance="b"}', values: 2x20}
+      - {series: 'ringkv_index_refusing{job="ringkv", instance="a", index="due"}', values: 0 1 0x5 1 0 1 0 0x8}
+      - {series: 'ringkv_index_refusing{job="ringkv", instance="b", index="due"}', values: 0 0 0x5 0 1 0 1 0x8}
+      - {series: 'ringkv_index_first_build{job="ringkv", instance="a", index="due"}', values: 0x20}
+      - {series: 'ringkv_index_first_build{job="ringkv", instance="b", index="due"}', values: 0x20}
+      - {series: 'ringkv_index_refusing{job="ringkv", instance="a", index="new"}', values: 1x20}
+      - {series: 'ringkv_index_first_build{job="ringkv", instance="a", index="new"}', values: 1x20}
+      - {series: 'ringkv_index_refusing{job="ringkv", instance="b", index="new"}', values: 1x20}
+      - {series: 'ringkv_index_first_build{job="ringkv", instance="b", index="new"}', values: 1x20}
+    alert_rule_test:
+      - {alertname: RingkvIndexUnavailable, eval_time: 1m, exp_alerts: []}
+      - alertname: RingkvIndexUnavailable
+        eval_time: 2m45s
+        exp_alerts:
+          - exp_labels: {job: ringkv, index: due, severity: warning}
+            exp_annotations:
+              summary: The index due refuses queries.
+              description: >-
+                Run "ringkv status", which names the nodes that lack the index, and the cause. Do not drop the index, because a new one must
+                be built on all nodes.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-index-refuses-queries
+      - {alertname: RingkvIndexUnavailable, eval_time: 4m, exp_alerts: []}
+
+  - name: a node has missed a create and a drop, and leads after three minutes
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_leaders{job="ringkv", instance="a"}', values: 2x5}
+      - {series: 'ringkv_leaders{job="ringkv", instance="b"}', values: 2x5}
+      - {series: 'ringkv_leaders{job="ringkv", instance="c"}', values: 0x2 1x2}
+      - {series: 'ringkv_index_refusing{job="ringkv", instance="a", index="due"}', values: 0x5}
+      - {series: 'ringkv_index_first_build{job="ringkv", instance="a", index="due"}', values: 0x5}
+      - {series: 'ringkv_index_refusing{job="ringkv", instance="b", index="due"}', values: 0x5}
+      - {series: 'ringkv_index_first_build{job="ringkv", instance="b", index="due"}', values: 0x5}
+      - {series: 'ringkv_index_refusing{job="ringkv", instance="c", index="dropped"}', values: 0x5}
+      - {series: 'ringkv_index_first_build{job="ringkv", instance="c", index="dropped"}', values: 0x5}
+    alert_rule_test:
+      - {alertname: RingkvIndexUnavailable, eval_time: 2m, exp_alerts: []}
+      - alertname: RingkvIndexUnavailable
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: ringkv, index: due, severity: warning}
+            exp_annotations:
+              summary: The index due refuses queries.
+              description: >-
+                Run "ringkv status", which names the nodes that lack the index, and the cause. Do not drop the index, because a new one must
+                be built on all nodes.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-index-refuses-queries
+
+  - name: a node with a full disk lacks a new index and a ready one for seven minutes
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_index_stalled_seconds{job="ringkv", instance="a", index="new"}', values: 0+60x7 0x2}
+      - {series: 'ringkv_index_first_build{job="ringkv", instance="a", index="new"}', values: 1x10}
+      - {series: 'ringkv_index_stalled_seconds{job="ringkv", instance="a", index="due"}', values: 0+60x7 0x2}
+      - {series: 'ringkv_index_first_build{job="ringkv", instance="a", index="due"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: RingkvIndexStalled, eval_time: 4m, exp_alerts: []}
+      - alertname: RingkvIndexStalled
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: ringkv, index: new, severity: warning}
+            exp_annotations:
+              summary: The first build of the index new has stalled.
+              description: Run "ringkv status", which names the nodes and the cause. If their disks are nearly full, enlarge them.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-build-of-an-index-has-stalled
+      - {alertname: RingkvIndexStalled, eval_time: 9m, exp_alerts: []}
+
   - name: a standby loads, follows, and falls behind
     interval: 1m
     input_series:

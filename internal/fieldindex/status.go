@@ -1,6 +1,9 @@
 package fieldindex
 
-import "time"
+import (
+	"math/bits"
+	"time"
+)
 
 // MaxMisfits is the number up to which misfits are counted.
 const MaxMisfits = 1000
@@ -16,11 +19,42 @@ type Progress struct {
 	StalledFor time.Duration `json:"stalled_for,omitempty"`
 	// RefusingFor is for how long the node has led a partition whose entries are incomplete. It is 0 if it leads none.
 	RefusingFor time.Duration `json:"refusing_for,omitempty"`
+	// Refusals are the last seconds in which the node has led such a partition. Those before the end of the first build do not count.
+	Refusals Seconds `json:"refusals,omitempty"`
+	// Unknown says that the node has not heard of the index, although it has just asked the leader of the metadata group. The node that
+	// collects the reports sets it.
+	Unknown bool `json:"-"`
 
 	// Bytes and Misfits count only the partitions that the node leads, so that the sum over all nodes has each partition once.
 	Bytes   int64 `json:"bytes,omitempty"`
 	Misfits int   `json:"misfits,omitempty"`
 }
+
+// Seconds is a set of the last 32 seconds. Bit 0 is the present second. Since it is relative, the sets of several nodes can be united
+// without a common clock.
+type Seconds uint32
+
+// Total returns the time that the set covers.
+func (s Seconds) Total() time.Duration {
+	return time.Duration(bits.OnesCount32(uint32(s))) * time.Second
+}
+
+// JustNow reports whether the set has the present second or the one before it.
+func (s Seconds) JustNow() bool { return s&0b11 != 0 }
+
+// SecondsLog collects Seconds. Its times are those of one monotonic clock, and never fall. The zero value is empty.
+type SecondsLog struct {
+	seconds Seconds
+	last    time.Duration // the time of bit 0
+}
+
+// At returns the set as of a time.
+func (l SecondsLog) At(now time.Duration) Seconds {
+	return l.seconds << uint64(now/time.Second-l.last/time.Second)
+}
+
+// With returns the log with the second of a time.
+func (l SecondsLog) With(now time.Duration) SecondsLog { return SecondsLog{l.At(now) | 1, now} }
 
 // Status is an index in the whole cluster.
 type Status struct {
@@ -33,6 +67,8 @@ type Status struct {
 	Misfits int
 	// Building has the running nodes that lack the index, by name. The index is ready if there is none.
 	Building map[string]Progress
+	// Refusals unites those of all nodes, even of the ones that have the index by now.
+	Refusals Seconds
 }
 
 // Usage is the size of the entries of one index in one replica, before compression.

@@ -56,6 +56,7 @@ type Registry struct {
 	known  atomic.Pointer[fieldindex.Set]
 	// trusted says that queries may use known. A node that starts may know indexes that were dropped long ago.
 	trusted atomic.Bool
+	scraped atomic.Pointer[[]fieldindex.Progress] // what Metrics has last got from the worker
 }
 
 // New returns the Registry of a node. It must be called before the transport starts. Run must run once the node is a member.

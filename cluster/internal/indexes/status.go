@@ -16,8 +16,12 @@ import (
 	"github.com/ringkv/ringkv/storage"
 )
 
-// askTimeout is how long another node may take to report, beside four of the longest round trips.
-const askTimeout = time.Second
+const (
+	// askTimeout is how long another node may take to report, beside four of the longest round trips.
+	askTimeout = time.Second
+	// catchUpTimeout is the part of that time in which a node tries to read a newer set. Its report must arrive even if it cannot.
+	catchUpTimeout = askTimeout / 2
+)
 
 // question asks a node for its report. Both travel as JSON, so that builds may add fields.
 type question struct {
@@ -30,16 +34,20 @@ type question struct {
 type report struct {
 	Version uint64                `json:"version"` // of the set that the node knows
 	Indexes []fieldindex.Progress `json:"indexes"`
+	// Starting says that the node has started in the last seconds, and has not reached the leader of the metadata group yet.
+	Starting bool `json:"starting,omitempty"`
 }
 
 // answer answers a question about this node.
 func (r *Registry) answer(ctx context.Context, _ ring.PartitionID, q question) (report, error) {
 	set := r.Known()
 	if set.Version < q.Version {
-		set = r.refresh(ctx)
+		soon, cancel := context.WithTimeout(ctx, catchUpTimeout)
+		defer cancel()
+		set = r.refresh(soon)
 	}
 	progress, err := r.Local(ctx, q.Counts)
-	return report{set.Version, progress}, err
+	return report{Version: set.Version, Indexes: progress, Starting: !r.trusted.Load()}, err
 }
 
 // Local returns how far this node is with each index that it knows. It asks no other node. Bytes and Misfits are set only with counts.
@@ -129,7 +137,7 @@ func (r *Registry) statuses(ctx context.Context, set fieldindex.Set, counts bool
 	for _, x := range set.Indexes {
 		s := fieldindex.Status{Definition: x.Definition, HasBeenReady: set.HasBeenReady(x.ID), Building: map[string]fieldindex.Progress{}}
 		for _, a := range answers {
-			a.addTo(&s, x.ID)
+			a.addTo(&s, x.ID, set.Version)
 		}
 		all = append(all, s)
 	}
@@ -137,8 +145,8 @@ func (r *Registry) statuses(ctx context.Context, set fieldindex.Set, counts bool
 }
 
 // addTo adds a node's part to the status of an index. A node that does not report the index lacks it. If it does not answer at all, it
-// may just have stopped, so that counts only against a first build.
-func (a *nodeAnswer) addTo(s *fieldindex.Status, id fieldindex.ID) {
+// may just have stopped, so that counts only against a first build. version is that of the set with the index.
+func (a *nodeAnswer) addTo(s *fieldindex.Status, id fieldindex.ID, version uint64) {
 	if a.report == nil {
 		if !s.HasBeenReady {
 			s.Building[a.node] = fieldindex.Progress{ID: id}
@@ -146,11 +154,12 @@ func (a *nodeAnswer) addTo(s *fieldindex.Status, id fieldindex.ID) {
 		return
 	}
 	at := slices.IndexFunc(a.report.Indexes, func(p fieldindex.Progress) bool { return p.ID == id })
-	if at < 0 {
-		s.Building[a.node] = fieldindex.Progress{ID: id}
+	if at < 0 { // a node with a newer set has heard of a drop
+		s.Building[a.node] = fieldindex.Progress{ID: id, Unknown: a.report.Version <= version && !a.report.Starting}
 		return
 	}
 	p := a.report.Indexes[at]
+	s.Refusals |= p.Refusals
 	s.Bytes += p.Bytes
 	s.Misfits = min(s.Misfits+p.Misfits, fieldindex.MaxMisfits)
 	if p.Lacking > 0 {

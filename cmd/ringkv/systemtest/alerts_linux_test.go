@@ -31,6 +31,8 @@ import (
 	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/badgerdb"
 )
 
 // TestAlerts has Prometheus scrape three real nodes. It brings about every problem that the rules in deploy/prometheus know, and wants the
@@ -59,6 +61,7 @@ func TestAlerts(t *testing.T) {
 	w.interruptRestore(c)
 	w.neglectStandby(c)
 	w.suspend(c)
+	w.starveIndex()
 	w.storeTables(c)
 	endFailure := w.failJob()
 	endThrottling := w.throttle(f.Nodes[0])
@@ -197,6 +200,49 @@ func (w *alertWatch) suspend(c *client.Client) {
 	if err := c.EndSuspension(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// starveIndex creates an index while the only node has no space. Once that is built, the node loses its entries and its space.
+func (w *alertWatch) starveIndex() {
+	f, n1 := w.f, w.f.Nodes[0]
+	f.T.Helper()
+	request := func(method, body string) {
+		r, err := http.NewRequestWithContext(f.T.Context(), method, n1.URL(api.PathIndexes+"/due"), strings.NewReader(body))
+		if err != nil {
+			f.T.Fatal(err)
+		}
+		resp, err := n1.HTTPClient(time.Minute).Do(r)
+		if err != nil || resp.Body.Close() != nil || resp.StatusCode/100 != 2 {
+			f.T.Fatalf("%s of an index: %v, %v", method, resp, err)
+		}
+	}
+	fillDisk(f, n1, diskReserve-16*mib)
+	w.wants("RingkvDiskNearlyFull")
+	request(http.MethodPut, `{"prefix":"orders/","fields":[{"field":"/due"}]}`)
+	w.wants("RingkvIndexStalled")
+	fillDisk(f, n1, diskBytes)
+	f.Eventually("the end of the first build", func() bool {
+		n, _ := w.prometheus.series("ringkv_index_first_build == 0", time.Now())
+		return n > 0
+	})
+	if err := errors.Join(n1.Stop(), discardEntries(n1.Dir)); err != nil {
+		f.T.Fatal(err)
+	}
+	fillDisk(f, n1, diskReserve-16*mib)
+	f.Start(0)
+	w.wantsSame("RingkvIndexUnavailable")
+	request(http.MethodDelete, "")
+	fillDisk(f, n1, diskBytes)
+	f.Ready(0)
+}
+
+// discardEntries does to the indexes in the directory of a stopped node what the node does after damage.
+func discardEntries(dir string) error {
+	e, err := badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(dir)})
+	if err != nil {
+		return err
+	}
+	return errors.Join(storage.NewBatch(e).FieldIndexes().Discard(), e.Sync(), e.Close())
 }
 
 // delayArchive reports an archive that is behind and keeps failing until the alerts fire, and then one that has caught up.

@@ -49,7 +49,7 @@ var notFollowed = map[string]string{
 }
 
 func adviceCases() []adviceCase {
-	return slices.Concat(adviceAboutNodes(), adviceAboutZones(), adviceAboutArchives(), adviceAboutStandbys(), adviceAboutGroups())
+	return slices.Concat(adviceAboutNodes(), adviceAboutZones(), adviceAboutArchives(), adviceAboutStandbys(), adviceAboutGroups(), adviceAboutIndexes())
 }
 
 // An operator does what health says. That must lose no acknowledged write and no protection, and must end the problem.

@@ -1,0 +1,26 @@
+package indexes
+
+import (
+	"testing"
+
+	"github.com/ringkv/ringkv/internal/fieldindex"
+)
+
+func TestANodeThatDoesNotReportAnIndex(t *testing.T) {
+	const id, version = 7, 5
+	for name, c := range map[string]struct {
+		report            *report
+		building, unknown bool
+	}{
+		"it does not answer":     {nil, false, false},
+		"it has missed a create": {&report{Version: version - 1}, true, true},
+		"it has just started":    {&report{Version: version - 1, Starting: true}, true, false},
+		"it has heard of a drop": {&report{Version: version + 1}, true, false},
+	} {
+		s := fieldindex.Status{HasBeenReady: true, Building: map[string]fieldindex.Progress{}}
+		(&nodeAnswer{"n1", c.report}).addTo(&s, id, version)
+		if p, building := s.Building["n1"]; building != c.building || p.Unknown != c.unknown {
+			t.Errorf("%s: %+v", name, s.Building)
+		}
+	}
+}
