@@ -1258,6 +1258,7 @@ paths:
                   - {name: due, prefix: orders/, fields: [{field: /due, type: time}], bytes: 8400000, building: {n3: 40}, misfits: 0}
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "409":
           description: "`upgrade_pending`: the cluster is below feature level 17."
           content:

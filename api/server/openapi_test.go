@@ -129,6 +129,9 @@ func TestExamples(t *testing.T) {
 		"POST /v1/batch":                    func() any { return new(struct{ Results []object }) }, // scripts/openapi checks the members
 		"GET /v1/kv":                        func() any { return new(api.ListPage) },
 		"PATCH /v1/kv/{key}":                func() any { return new(object) },
+		"GET /v1/indexes":                   func() any { return new(api.IndexList) },
+		"PUT /v1/indexes/{name}":            func() any { return new(api.Index) },
+		"POST /v1/indexes/{name}/query":     func() any { return new(api.QueryPage) },
 		"GET /v1/cluster":                   func() any { return new(api.Cluster) },
 		"GET /v1/cluster/moves":             func() any { return new(api.Moves) },
 		"GET /v1/cluster/hot":               func() any { return new(api.Hot) },
@@ -219,7 +222,8 @@ func checkProblemExample(t *testing.T, where, status string, example any) {
 	var p api.Problem
 	decodeExample(t, where, example, &p)
 	method, _, _ := strings.Cut(where, " ")
-	want := api.NewProblem(p.Code.Sentinel(), method == "PUT" || method == "PATCH" || method == "DELETE" || method == "POST")
+	isQuery := strings.HasPrefix(where, "POST /v1/indexes/{name}/query ")
+	want := api.NewProblem(p.Code.Sentinel(), method == "PUT" || method == "PATCH" || method == "DELETE" || method == "POST" && !isQuery)
 	if strconv.Itoa(p.Status) != status || p.Status != want.Status || p.Type != want.Type || p.Title != want.Title ||
 		p.Retryable != want.Retryable || p.Outcome != want.Outcome || p.Detail == "" {
 		t.Errorf("%s: example %+v, the server would say %+v", where, p, *want)

@@ -53,7 +53,8 @@ type rightsRow struct{ may, operation, query, header, body string }
 func (r *rightsRow) call(method, token string) call {
 	_, path, _ := strings.Cut(r.operation, " ")
 	c := call{method: method, body: r.body, header: []string{"Authorization: Bearer " + token}}
-	c.target = strings.NewReplacer("{key}", "a/1", "{name}", "a/1", "{id}", "1", "{file}", "file").Replace(path) + r.query
+	c.target = strings.NewReplacer("indexes/{name}", "indexes/x", "{key}", "a/1", "{name}", "a/1", "{id}", "1", "{file}", "file").Replace(path)
+	c.target += r.query
 	if r.header != "" {
 		c.header = append(c.header, r.header)
 	}
@@ -81,6 +82,7 @@ func rightsOfKeys() []rightsRow {
 		{may: readers, operation: "GET /v1/kv", query: "?prefix=a/"},
 		{may: readers, operation: "GET /v1/kv", query: "?prefix=a/", header: "Accept: " + api.TypeNDJSON},
 		{may: admins, operation: "GET /v1/kv", query: "?start=a/"},
+		{may: readers, operation: "POST /v1/indexes/{name}/query"},
 		{may: readers, operation: "GET /v1/watch", query: "?prefix=a/"},
 		{may: readers, operation: "GET /v1/watch", query: "?key=a/1"},
 		{may: admins, operation: "GET /v1/watch", query: "?prefix=a"},
@@ -126,7 +128,7 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 	for may, operations := range map[string][]string{
 		anyToken: {
 			"GET /healthz", "GET /readyz", "GET /openapi.yaml", "GET /v1/cluster", "GET /v1/ring", "GET /v1/ring/locate", "GET /v1/auth/self",
-			"GET /v1/txn/{id}", "GET /ui/{file}", "GET /ui", "GET /",
+			"GET /v1/txn/{id}", "GET /v1/indexes", "GET /ui/{file}", "GET /ui", "GET /",
 		},
 		monitors: {
 			"GET " + api.PathMoves, "GET " + api.PathProblems, "GET " + api.PathStats, "GET " + api.PathHot, "POST " + api.PathPlan, "GET /metrics",
@@ -134,7 +136,7 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 		archivers: {"POST /v1/admin/backup", "POST /v1/admin/changes", "PUT /v1/admin/archives/{name}"},
 		admins: {
 			"POST /v1/admin/nodes/{id}/drain", "DELETE /v1/admin/nodes/{id}/drain", "POST /v1/admin/nodes/{id}/remove", "PUT " + api.PathReplicas,
-			"POST " + api.PathRegroup,
+			"POST " + api.PathRegroup, "PUT /v1/indexes/{name}", "DELETE /v1/indexes/{name}",
 			"POST /v1/admin/upgrade/hold", "DELETE /v1/admin/upgrade/hold", "POST /v1/admin/upgrade/finish",
 			"GET /v1/admin/lost", "DELETE /v1/admin/lost/{id}", "GET /v1/auth/tokens", "POST /v1/auth/tokens", "DELETE /v1/auth/tokens/{id}",
 			"PUT /v1/auth/tokens/{id}/limit",

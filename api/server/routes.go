@@ -53,7 +53,7 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 		{"POST", lockPath, rightKeys, locks.acquireLock},
 		{"PUT", lockPath, rightKeys, locks.renewLock},
 		{"DELETE", lockPath, rightKeys, locks.releaseLock},
-		{"GET HEAD", api.PathIndexes, rightAny, s.cfg.timed(indexes.list)},
+		{"GET", api.PathIndexes, rightAny, s.cfg.timed(indexes.list)},
 		{"PUT", indexPath, rightAdmin, s.unlessRefused(indexes.create)},
 		{"DELETE", indexPath, rightAdmin, s.unlessRefused(indexes.drop)},
 		{"POST", indexQueryPath, rightKeys, indexes.query},

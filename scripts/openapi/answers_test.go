@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
@@ -64,6 +65,18 @@ var exchanges = []exchange{
 	{operation: "POST /v1/batch", body: `{"ops":[{"op":"get","key":"` + strings.Repeat("k", 2000) + `"}]}`, status: 413},
 	{operation: "POST /v1/batch/txn", body: `{"txns":[{"txn":{"then":[{"op":"get","key":"d"}]},"idempotency_key":"2"}]}`, status: 200},
 	{operation: "POST /v1/batch/txn", body: `{"txns":[{}]}`, status: 400},
+
+	{operation: "PUT /v1/indexes/{name}", target: "/v1/indexes/x", body: `{"prefix":"","fields":[{"field":"/n","type":"number"}]}`, status: 201},
+	{operation: "PUT /v1/indexes/{name}", target: "/v1/indexes/x", body: `{"prefix":"","fields":[{"field":"/n","type":"number"}]}`, status: 200},
+	{operation: "PUT /v1/indexes/{name}", target: "/v1/indexes/x", body: `{"prefix":"","fields":[{"field":"/n"}]}`, status: 409},
+	{operation: "PUT /v1/indexes/{name}", target: "/v1/indexes/y", body: `{"prefix_b64":"/w==","fields":[{"field":"/n"}]}`, status: 201},
+	{operation: "PUT /v1/indexes/{name}", target: "/v1/indexes/z", body: `{"prefix":"","fields":[]}`, status: 400},
+	{operation: "GET /v1/indexes", status: 200},
+	{operation: "POST /v1/indexes/{name}/query", target: "/v1/indexes/x/query", body: `{"limit":1}`, status: 200},
+	{operation: "POST /v1/indexes/{name}/query", target: "/v1/indexes/y/query", body: `{"keys_only":true}`, status: 200},
+	{operation: "POST /v1/indexes/{name}/query", target: "/v1/indexes/x/query", body: `{"equal":["7"]}`, status: 400},
+	{operation: "POST /v1/indexes/{name}/query", target: "/v1/indexes/z/query", status: 404},
+	{operation: "DELETE /v1/indexes/{name}", target: "/v1/indexes/y", status: 204},
 
 	{operation: "POST /v1/locks/{name}", target: "/v1/locks/l", body: `{"owner":"me","ttl":"1h"}`, status: 201},
 	{operation: "POST /v1/locks/{name}", target: "/v1/locks/l", body: `{"owner":"you"}`, status: 423},
@@ -153,7 +166,7 @@ func TestAnswersOfASecuredNode(t *testing.T) {
 			if v.ask(e, weak) == http.StatusForbidden {
 				forbidden++
 			}
-			if got := v.ask(e, admin); got != e.status {
+			if got := v.askOnceBuilt(e, admin); got != e.status {
 				t.Errorf("%s %.40s: %d, want %d", e.operation, e.target, got, e.status)
 			}
 			v.asked[op] = true
@@ -195,6 +208,16 @@ func (v *validator) route(e exchange) (*routers.Route, *openapi3.Operation) {
 	}
 	op := item.GetOperation(method)
 	return &routers.Route{Spec: v.doc, Path: path, PathItem: item, Method: method, Operation: op}, op
+}
+
+// askOnceBuilt is ask, but repeats a query while it gets 503, as it does during the build of its index.
+func (v *validator) askOnceBuilt(e exchange, token string) int {
+	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		status := v.ask(e, token)
+		if status != http.StatusServiceUnavailable || !strings.HasSuffix(e.operation, "/query") || time.Now().After(deadline) {
+			return status
+		}
+	}
 }
 
 // ask sends a request, validates its answer, and returns the status.

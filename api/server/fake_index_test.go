@@ -1,0 +1,28 @@
+package server_test
+
+import (
+	"context"
+
+	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/fieldindex"
+)
+
+// A fakeStore has an empty index of any name, for the prefix a/. Creates and drops change nothing.
+
+func (f *fakeStore) CreateIndex(ctx context.Context, _ fieldindex.Definition) (bool, error) {
+	return true, f.enter(ctx, "create index")
+}
+
+func (f *fakeStore) DropIndex(ctx context.Context, _ string) error { return f.enter(ctx, "drop index") }
+
+func (f *fakeStore) ListIndexes(ctx context.Context) ([]fieldindex.Status, error) {
+	return nil, f.enter(ctx, "list indexes")
+}
+
+func (f *fakeStore) FindIndex(_ context.Context, name string, _ fieldindex.ID) (*fieldindex.Index, error) {
+	return fieldindex.New(1, fieldindex.Definition{Name: name, Prefix: []byte("a/"), Fields: []fieldindex.Field{fieldindex.ParseField("/n")}})
+}
+
+func (f *fakeStore) QueryIndex(ctx context.Context, _ *fieldindex.Index, _ server.ListQuery) (server.ListResult, error) {
+	return server.ListResult{}, f.enter(ctx, "query")
+}
