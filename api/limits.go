@@ -59,8 +59,8 @@ const (
 	// CodeWrongCluster.
 	HeaderCluster = "Ringkv-Cluster"
 
-	// HeaderTimeoutMs shortens the timeout of a write, transaction or batch: milliseconds, decimal. It is no part of the request that an
-	// idempotency key names, so each attempt may have another value. Nodes up to 0.5.0 ignore it.
+	// HeaderTimeoutMs shortens the timeout of a write, transaction, batch or query: milliseconds, decimal. It is no part of the request
+	// that an idempotency key names, so each attempt may have another value. Nodes up to 0.5.0 ignore it.
 	// With a GET it shortens only the wait for admission.
 	HeaderTimeoutMs = "Ringkv-Timeout-Ms"
 

@@ -45,8 +45,12 @@ func (h *indexHandler) query(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	h.cfg.allowTimeout(c, q.Timeout)
-	ctx, cancel := context.WithTimeout(c.Request().Context(), cmp.Or(q.Timeout, h.cfg.RequestTimeout))
+	timeout, err := shortenTimeout(c.Request().Header, cmp.Or(q.Timeout, h.cfg.RequestTimeout))
+	if err != nil {
+		return err
+	}
+	h.cfg.allowTimeout(c, timeout)
+	ctx, cancel := context.WithTimeout(c.Request().Context(), timeout)
 	defer cancel()
 	memory.Context = ctx
 	err = h.answerQuery(c, memory, name, &q)
