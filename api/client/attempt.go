@@ -66,6 +66,7 @@ type attempts struct {
 	route   route
 	key     string // the idempotency key, "" for none
 	count   int
+	waited  int    // the attempts among them that were refused with cl.waitsOut
 	lastErr *Error // the last error from a node that was reached, else the first error
 	pending pendingOutcome
 	reached bool // any node
@@ -105,6 +106,9 @@ func (a *attempts) note(ctx context.Context, e *endpoint, v *attemptResult) {
 	if v.ringStale {
 		a.c.refreshSoon()
 	}
+	if p, ok := errors.AsType[*api.Problem](v.err); ok && cl.waitsOut != "" && p.Code == cl.waitsOut {
+		a.waited++
+	}
 	if cl.replayable {
 		a.pending.record(v, time.Now())
 		cl.keepsToken = a.pending.open() && a.key != "" && a.c.auth.secretFile == "" // all secrets share their idempotency keys
@@ -135,7 +139,7 @@ func (a *attempts) pause(ctx context.Context, v attemptResult) bool {
 
 // exhausted reports whether the call must end after so many attempts.
 func (a *attempts) exhausted(n int) bool {
-	return a.pending.exhausted(n, a.c.cfg.MaxAttempts, time.Now())
+	return a.pending.exhausted(n-a.waited, a.c.cfg.MaxAttempts, time.Now())
 }
 
 // giveUp returns the error of the call. stopped says that only the end of ctx or of the client prevents another attempt.

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/api"
 )
 
 // Client sends requests to one cluster. Create it with New and close it with Close. It is safe for concurrent use.
@@ -153,6 +155,7 @@ type call struct {
 	unconfirmed bool          // an attempt went in such a batch
 	onlyBatched bool          // a get of GetMany that fails instead of going alone if its batch has no room for the value
 	timed       bool          // its attempts tell the node how much time is left
+	waitsOut    api.Code      // attempts that a node refuses with this code do not count towards MaxAttempts
 	reserve     time.Duration // the end of its time, kept for the answer; 0 without a deadline
 	minTimeout  time.Duration // an attempt may last at least this long
 	req         request

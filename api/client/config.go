@@ -33,7 +33,7 @@ type Config struct {
 	// Set it if a proxy or an HTTPClient must see each key, or each caller's context.
 	NoMerge bool
 
-	// MaxAttempts is how many times one request is sent at most. Default 10.
+	// MaxAttempts is how many times one request is sent at most. Attempts that wait for an index do not count. Default 10.
 	MaxAttempts int
 
 	// Backoff is the pause before the second attempt. It doubles for each further attempt, up to 1s, and a random
@@ -93,8 +93,8 @@ type Config struct {
 	// follow. It returns the context for the call, which is ctx or derived from it, and a function that the client calls when the call
 	// has ended. That function may be nil. Hook must be safe for concurrent use. Package otelringkv has a hook for OpenTelemetry.
 	//
-	// Each page of List is a call, and so is each read of Entries and Follow. The loop over them, and the wait for new entries, are not.
-	// Watch, Backup, Changes and a List with Snapshot end when their stream is open. Watcher.Next and background work, such as the
+	// Each page of List and Query is a call, and so is each read of Entries and Follow. The loop over them, and the wait for new entries,
+	// are not. Watch, Backup, Changes and a List with Snapshot end when their stream is open. Watcher.Next and background work, such as the
 	// renewal of locks, do not reach the hook.
 	Hook func(ctx context.Context, call *Call) (_ context.Context, ended func())
 

@@ -74,6 +74,10 @@
 //
 // PutEphemeral writes a key that lives as long as the client. WithPrefix confines a client to a part of the keys.
 //
+// # Indexes
+//
+// CreateIndex makes the cluster order the keys below a prefix by fields of their JSON values. Query and QueryPage read them in that order.
+//
 // # Errors
 //
 // Every failed call returns an *Error. It wraps the sentinels of package api, the most common of which are also declared

@@ -108,6 +108,17 @@ var steps = map[string]step{
 		}
 		return errors.New("nothing listed")
 	}},
+	"CreateIndex": {call: func(ctx context.Context, c *client.Client) error { return c.CreateIndex(ctx, bySeller) }},
+	"DropIndex":   {call: func(ctx context.Context, c *client.Client) error { return c.DropIndex(ctx, bySeller.Name) }},
+	"Indexes":     {call: func(ctx context.Context, c *client.Client) error { _, err := c.Indexes(ctx); return err }},
+	"Query": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := keysOfQuery(c.Query(ctx, "none", client.QueryOptions{}))
+		return expect(err, api.ErrIndexNotFound)
+	}},
+	"QueryPage": {call: func(ctx context.Context, c *client.Client) error {
+		_, _, err := c.QueryPage(ctx, "none", client.QueryOptions{Timeout: time.Minute})
+		return expect(err, api.ErrIndexNotFound)
+	}},
 	"Count":        {call: func(ctx context.Context, c *client.Client) error { _, err := c.Count(ctx, "k"); return err }},
 	"DeletePrefix": {call: func(ctx context.Context, c *client.Client) error { _, err := c.DeletePrefix(ctx, "k"); return err }},
 	"DeleteItems": {call: func(ctx context.Context, c *client.Client) error {

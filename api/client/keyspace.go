@@ -14,8 +14,9 @@ import (
 // WithPrefix returns a client that is confined to the keys and locks that begin with prefix, and names them without it: in calls, listings,
 // watches, transactions, exports and errors. Its idempotency keys are its own too. If c has a prefix, the new one follows it.
 //
-// It refuses, with ErrInvalid, all that concerns other keys or manages the cluster: backups, tokens, health, changes of nodes. It guards
-// against mistakes; only an access token for the prefix guards against the program itself.
+// It refuses, with ErrInvalid, all that concerns other keys or manages the cluster: backups, tokens, health, changes of nodes and of
+// indexes. It can query the indexes within its prefix. It guards against mistakes; only an access token for the prefix guards against the
+// program itself.
 //
 // The call is cheap. Both clients share their connections, and Close of either closes both.
 func (c *Client) WithPrefix(prefix string) *Client {
@@ -67,7 +68,7 @@ func (s keySpace) permits(target string) error {
 			return nil
 		}
 	}
-	if path == api.PathCluster || path == api.PathGroups {
+	if path == api.PathCluster || path == api.PathGroups || isQueryPath(path) {
 		return nil
 	}
 	return fmt.Errorf("%w: the call reaches beyond the client's prefix: use the client that WithPrefix was called on", api.ErrInvalid)

@@ -173,6 +173,9 @@ func TestNoMethodEscapesThePrefix(t *testing.T) {
 					!slices.ContainsFunc(b.Ops, func(op api.BatchOp) bool { return !bytes.HasPrefix(op.Key, []byte("app/")) }) {
 					return false
 				}
+				if r.Method == http.MethodPost && target == "/v1/indexes/none/query" { // the client checks the prefix in the page
+					return false
+				}
 				if !strings.Contains(target, "app/") && !slices.Contains([]string{api.PathCluster, api.PathRing, api.PathTxn + "/none"}, target) {
 					t.Errorf("%s sends %s %s %s", name, r.Method, target, body)
 				}

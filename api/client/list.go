@@ -36,6 +36,9 @@ type ListOptions struct {
 	Snapshot bool
 }
 
+// defaultPageSize is the number of items for each request of a listing or a query.
+const defaultPageSize = 500
+
 // errFolded is returned for an item that stands for several keys where a key is needed.
 var errFolded = &api.InvalidError{Where: "item", Detail: "stands for all keys that begin so: list them without Delimiter"}
 
@@ -144,7 +147,7 @@ func (o *ListOptions) target(left int, cursor string) string {
 	case o.Snapshot:
 		size = api.MaxListLimit
 	case size == 0:
-		size = 500
+		size = defaultPageSize
 	}
 	if left > 0 {
 		size = min(size, left)

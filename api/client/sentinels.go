@@ -56,6 +56,13 @@ var (
 	// keys again, and start a new watch.
 	ErrCursorTooOld = api.ErrCursorTooOld
 
+	// ErrIndexNotFound is returned by a query when no index has the name, and by CreateIndex when the index is dropped during its wait.
+	ErrIndexNotFound = api.ErrIndexNotFound
+	// ErrIndexExists is returned by CreateIndex when the name belongs to an index with another definition.
+	ErrIndexExists = api.ErrIndexExists
+	// ErrIndexBuilding is returned by a query when the index was still being built at its timeout.
+	ErrIndexBuilding = api.ErrIndexBuilding
+
 	// ErrInvalid is returned for a malformed request, mostly as an *InvalidError. Do not retry it.
 	ErrInvalid = api.ErrInvalid
 	// ErrTooLarge is returned when a part of the request exceeds its limit, mostly as a *LimitError.

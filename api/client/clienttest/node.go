@@ -1,8 +1,8 @@
 // Package clienttest runs a cluster in memory for tests of programs that use package client. Its nodes listen on loopback. They share
 // the HTTP server and the state machine of a real node, without replication and without a disk.
 //
-// It answers like a real cluster: keys, listings, transactions, locks, watches, and the routes that describe the cluster. It has no
-// backups, and its nodes never change. Its clock stands still. Advance moves it, so that tests need not wait until keys and locks
+// It answers like a real cluster: keys, listings, indexes, transactions, locks, watches, and the routes that describe the cluster. It has
+// no backups, and its nodes never change. Its clock stands still. Advance moves it, so that tests need not wait until keys and locks
 // expire. Tests can also freeze nodes, change answers, break locks and invalidate cursors.
 package clienttest
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"strings"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
@@ -72,7 +73,8 @@ func (n *Node) relay(w http.ResponseWriter, r *http.Request, stream net.Conn) {
 
 // WriteProblem responds to r with err as a problem document.
 func WriteProblem(w http.ResponseWriter, r *http.Request, err error) {
-	read := r.Method == http.MethodGet || r.Method == http.MethodHead || errors.Is(err, api.ErrMethod)
+	isQuery := r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, api.PathIndexes+"/")
+	read := r.Method == http.MethodGet || r.Method == http.MethodHead || isQuery || errors.Is(err, api.ErrMethod)
 	p := api.NewProblem(err, !read)
 	if p.Version != nil && *p.Version != 0 {
 		w.Header().Set(api.HeaderETag, p.Version.ETag())

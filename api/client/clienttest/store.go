@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -38,6 +39,9 @@ type store struct {
 	statuses map[string]txn.Status // by id; without read-only transactions
 
 	groups map[string]bool // the positions of monitored consumer groups
+
+	lastIndex fieldindex.ID
+	indexes   fieldindex.Set
 
 	lastWaiter uint64
 	waiters    []*waiter // in order of arrival

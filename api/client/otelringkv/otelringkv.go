@@ -2,8 +2,8 @@
 //
 //	cfg.Hook = otelringkv.Hook()
 //
-// Each call gets a span of kind client, named as client.Call.Op, and the nodes get its traceparent. Each page of a listing is a call, and
-// so is each read of a journal. The span has these attributes:
+// Each call gets a span of kind client, named as client.Call.Op, and the nodes get its traceparent. Each page of a listing or a query is a
+// call, and so is each read of a journal. The span has these attributes:
 //
 //	db.system.name               "ringkv"
 //	db.operation.name            the name of the span

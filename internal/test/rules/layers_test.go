@@ -112,7 +112,7 @@ var exactImports = map[string][]string{
 	"api/client/otelringkv":    {"api", "api/client"},
 	"api/client": {
 		"internal/routine", "api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency",
-		"internal/mediatype", "internal/jsondoc", "internal/timetext", "internal/groupkeys", "api",
+		"internal/mediatype", "internal/jsondoc", "internal/timetext", "internal/groupkeys", "internal/fieldindex", "api",
 	},
 }
 

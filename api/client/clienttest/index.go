@@ -1,0 +1,109 @@
+package clienttest
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+)
+
+// CreateIndex builds an index at once, so no query meets a build.
+func (s *store) CreateIndex(_ context.Context, d fieldindex.Definition) (created bool, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastIndex++
+	x, err := fieldindex.New(s.lastIndex, d)
+	if err != nil {
+		return false, err
+	}
+	set, created, err := s.indexes.Add(x)
+	if err != nil {
+		return false, err
+	}
+	s.adopt(set)
+	return created, nil
+}
+
+// DropIndex undoes CreateIndex.
+func (s *store) DropIndex(_ context.Context, name string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	set, _ := s.indexes.Drop(name)
+	s.adopt(set)
+	return nil
+}
+
+// adopt gives the engine exactly the entries of a set. From then on each batch maintains them.
+func (s *store) adopt(set fieldindex.Set) {
+	s.indexes = set
+	keeper := storage.NewBatch(s.engine).FieldIndexes()
+	stored := func() []ring.PartitionID { return []ring.PartitionID{only} }
+	for must(keeper, keeper.Adopt(set.Indexes, stored)).Clearing() { // a new engine maintains no index yet
+		must(keeper.Clear())
+	}
+	for _, dropped := range []bool{false, true} {
+		for len(keeper.Pending(dropped)) > 0 {
+			must(keeper.Reconcile(only, dropped))
+		}
+	}
+}
+
+// ListIndexes returns all indexes with their sizes and misfits.
+func (s *store) ListIndexes(context.Context) (all []fieldindex.Status, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v := s.engine.View()
+	defer v.Close()
+	bytes := make(map[fieldindex.ID]int64)
+	for _, usage := range must(storage.ReadFieldIndexes(v).Usage(only)) {
+		bytes[usage.ID] = usage.Bytes
+	}
+	for _, x := range s.indexes.Indexes {
+		low, high, _ := x.Bounds(fieldindex.Query{Misfits: true}) // valid for every index
+		misfits := must(s.query(x, server.ListQuery{Start: low, End: high, Limit: fieldindex.MaxMisfits, KeysOnly: true}))
+		all = append(all, fieldindex.Status{Definition: x.Definition, HasBeenReady: true, Bytes: bytes[x.ID], Misfits: len(misfits.Items)})
+	}
+	return all, nil
+}
+
+// FindIndex returns the index with a name.
+func (s *store) FindIndex(_ context.Context, name string, _ fieldindex.ID) (*fieldindex.Index, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if x := s.indexes.Named(name); x != nil {
+		return x, nil
+	}
+	return nil, fieldindex.ErrNotFound
+}
+
+// QueryIndex is List in the order of an index.
+func (s *store) QueryIndex(_ context.Context, x *fieldindex.Index, q server.ListQuery) (server.ListResult, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.indexes.WithID(x.ID) == nil {
+		return server.ListResult{}, fieldindex.ErrNotFound
+	}
+	return s.query(x, q)
+}
+
+func (s *store) query(x *fieldindex.Index, q server.ListQuery) (server.ListResult, error) {
+	v := s.engine.View()
+	defer v.Close()
+	found, next, err := storage.ScanFieldIndex(v, x, storage.IndexScanOptions{
+		ScanOptions: storage.ScanOptions{Start: q.Start, End: q.End, Limit: q.Limit, MaxBytes: q.MaxBytes, KeysOnly: q.KeysOnly, Reverse: q.Reverse},
+		Partitions:  func(ring.PartitionID) bool { return true },
+	})
+	page := server.ListResult{Next: next}
+	for i := range found {
+		it := &found[i].Item
+		it.Key = x.KeyAt(it.Key)
+		page.Items = append(page.Items, s.item(it))
+	}
+	if q.Reverse {
+		slices.Reverse(page.Items)
+	}
+	return page, err
+}
