@@ -35,12 +35,13 @@ const (
 	demoFlagNames = "node clients duration count size keep json" + credentialFlags
 )
 
-// emptyFlags has every flag of every command. With an empty value, a flag is refused, or counts as absent, or stands for all keys.
-// Each empty argument is refused, unless the command has emptyArgs.
+// emptyFlags has every flag of every command. With an empty value, a flag is refused, or counts as absent, or stands for all keys, or
+// is a value. Each empty argument is refused, unless the command has emptyArgs.
 var emptyFlags = map[string]struct {
 	args            string // a valid command line, after the command. ARCHIVE and CSV stand for files
 	refused, absent string
 	all             string // the empty prefix stands for all keys
+	value           string // the empty text is a value like any other
 	emptyArgs       []int  // the positions at which an empty argument is not wrong usage
 }{
 	"": {},
@@ -62,7 +63,10 @@ var emptyFlags = map[string]struct {
 		args:    "ARCHIVE --at=latest --prefix=shop/ --into=check/ --overwrite",
 		refused: "prefix into database overwrite all-keys allow-repeats keep-ttl undo yes at key-file node" + credentialFlags,
 	},
-	"journal": {},
+	"index":        {},
+	"index create": {args: "x --prefix=a/ --field=/n", refused: "prefix all-keys field json" + clientFlags + credentialFlags},
+	"index drop":   {args: "x", refused: clientFlags + credentialFlags},
+	"journal":      {},
 	"journal trim": {
 		args:    "j/{1} --keep=1 --positions=p/",
 		refused: "prefix before keep older-than stamp positions no-consumers dry-run json node" + credentialFlags,
@@ -139,6 +143,11 @@ var emptyFlags = map[string]struct {
 	"archive changes": {args: "ARCHIVE", refused: "prefix since after until initial follow key-file"},
 	"archive verify":  {args: "ARCHIVE", refused: "key-file"},
 	"version":         {refused: "json"},
+	"index list":      {refused: "json" + clientFlags, absent: credentialFlags},
+	"query": {
+		args: "x", value: "equal",
+		refused: "equal-null start end misfits limit reverse values json" + clientFlags, absent: credentialFlags,
+	},
 
 	"serve": {
 		refused: "name data-dir http peer gossip expect partitions replicas weight max-value-bytes dead-after memory-bytes min-free-bytes " +
@@ -218,7 +227,7 @@ func TestEveryFlagIsTriedEmpty(t *testing.T) {
 		var flags []string
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { flags = append(flags, f.Name) })
 		slices.Sort(flags)
-		if listed := slices.Sorted(strings.FieldsSeq(c.refused + " " + c.absent + " " + c.all)); !known || !slices.Equal(flags, listed) {
+		if listed := slices.Sorted(strings.FieldsSeq(c.refused + " " + c.absent + " " + c.all + " " + c.value)); !known || !slices.Equal(flags, listed) {
 			t.Errorf("%q has the flags\n%v, but emptyFlags has\n%v\nDecide what an empty value does: see empty.go", name, flags, listed)
 		}
 		for _, sub := range cmd.Commands() {
@@ -258,6 +267,11 @@ func TestEmptyFlagsAndArguments(t *testing.T) {
 		for flag := range strings.FieldsSeq(c.all) {
 			if got := with(flag); !strings.Contains(got.requests, `"`+flag+`":[""]`) || !strings.Contains(got.stderr, "every key") {
 				t.Errorf("%s --%s= does not stand for all keys, with a note: %+v", name, flag, got)
+			}
+		}
+		for flag := range strings.FieldsSeq(c.value) {
+			if got := with(flag); got.code == cli.ExitUsage || got.requests == without.requests {
+				t.Errorf("%s --%s= is refused, or counts as absent: %+v", name, flag, got)
 			}
 		}
 		for i, arg := range args {

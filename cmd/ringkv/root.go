@@ -36,8 +36,8 @@ Exit codes:
   0    success
   1    error; a write was not applied, unless the message says otherwise
   2    invalid command line or request
-  3    key, journal, lock, transaction or node not found; archive history: no
-       row
+  3    key, journal, index, lock, transaction or node not found; archive
+       history: no row
   4    condition failed (--if-match, --if-absent, conditions and bounds of txn);
        archive changes: a gap in the archive; tail: a trimmed or changed
        journal; journal: one that has stopped or was skipped; restore: a

@@ -24,6 +24,10 @@ var mayBeEmpty = map[string]string{
 	"get": anything, "list": anything, "count": anything, "du": anything, "export": anything, "watch": anything, "txn status": anything,
 	"status": anything, "top": anything, "plan": anything, "ring": anything, "healthcheck": anything, "upgrade": anything,
 	"token list": anything, "secret status": anything, "ca": anything, "check": anything, "backup verify": anything,
+	"index list": anything,
+
+	// An empty text is a value like any other. An empty bound would select more records, for a script that then acts on them.
+	"query": "--equal --secret-file --token-file --ca",
 
 	// These read the cluster, and write a file.
 	"backup": "--prefix --secret-file --token-file --ca",
@@ -58,6 +62,11 @@ var emptyAdvice = map[string]string{
 	"delete --prefix":   "it would delete every key. Give the prefix of the keys to delete",
 	"import --prefix":   "the keys would be written without a prefix. Give one, or leave the flag out",
 	"restore --prefix":  "it would restore every key. Give a prefix, or use --all-keys",
+
+	"index create --prefix": "it would index every key. Give a prefix, or use --all-keys",
+	"index create --field":  "give a JSON Pointer, such as /created:time",
+	"query --start":         "the range would have no lower bound. Give one, or leave the flag out",
+	"query --end":           "the range would have no upper bound. Give one, or leave the flag out",
 }
 
 // refuseEmpty applies the rule to cmd and its subcommands.

@@ -66,7 +66,7 @@ func ExitCode(err error) int {
 	case errors.Is(err, client.ErrUnknownOutcome): // must come first: the error may also match a later case
 		return ExitUnknown
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, api.ErrTxnNotFound), errors.Is(err, api.ErrLockNotFound),
-		errors.Is(err, api.ErrNodeNotFound):
+		errors.Is(err, api.ErrNodeNotFound), errors.Is(err, api.ErrIndexNotFound):
 		return ExitNotFound
 	case errors.Is(err, client.ErrConditionFailed):
 		return ExitCondition

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"strings"
 	"unicode/utf8"
 
@@ -93,8 +94,14 @@ func (a *app) noteBound(flag, bound, prefix string, excludesAll bool) {
 	a.Note("%s %q excludes %s key with the prefix: a bound is a whole key, as in %[1]s %[4]q", flag, bound, excluded, prefix+bound)
 }
 
-// list prints a listing. Pages can wait for the reader; a snapshot and a time limit cannot.
 func (a *app) list(cmd *cobra.Command, opts client.ListOptions) error {
+	return a.printListing(cmd, opts.Snapshot, func(ctx context.Context, c *client.Client, out io.Writer) error {
+		return a.printItems(c.List(ctx, opts), opts.KeysOnly, out)
+	})
+}
+
+// printListing prints what fill writes. Pages can wait for the reader; a snapshot and a time limit cannot.
+func (a *app) printListing(cmd *cobra.Command, snapshot bool, fill func(context.Context, *client.Client, io.Writer) error) error {
 	timeout, err := cli.GivenTimeout(cmd)
 	if err != nil {
 		return err
@@ -102,28 +109,28 @@ func (a *app) list(cmd *cobra.Command, opts client.ListOptions) error {
 	write := func(w io.Writer) error {
 		return a.WithTimeout(cmd, timeout, func(ctx context.Context, c *client.Client) error {
 			out := bufio.NewWriter(w)
-			return cmp.Or(printItems(ctx, c, opts, a.AsJSON, out), out.Flush())
+			return cmp.Or(fill(ctx, c, out), out.Flush())
 		})
 	}
-	if opts.Snapshot || timeout > 0 {
+	if snapshot || timeout > 0 {
 		return cli.WithBacklog(cmd.Context(), a.Stdout, timeout, write)
 	}
 	return write(a.Stdout)
 }
 
-func printItems(ctx context.Context, c *client.Client, opts client.ListOptions, asJSON bool, out io.Writer) error {
-	for item, err := range c.List(ctx, opts) {
+func (a *app) printItems(items iter.Seq2[client.Item, error], keysOnly bool, out io.Writer) error {
+	for item, err := range items {
 		if err != nil {
 			return err
 		}
 		var line []byte
 		switch {
-		case asJSON && item.Folded:
+		case a.AsJSON && item.Folded:
 			line = foldedJSON(item.Key)
-		case asJSON:
+		case a.AsJSON:
 			it := api.Item{Key: []byte(item.Key), Value: item.Value, Version: item.Version, TTL: item.TTL}
 			line = it.AppendJSON(nil)
-		case opts.KeysOnly, item.Folded:
+		case keysOnly, item.Folded:
 			line = cli.AppendPlain(nil, item.Key)
 		default:
 			line = cli.AppendPlain(append(cli.AppendPlain(nil, item.Key), '\t'), string(item.Value))
