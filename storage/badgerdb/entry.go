@@ -2,7 +2,6 @@ package badgerdb
 
 import (
 	"encoding/binary"
-	"fmt"
 	"hash/crc32"
 
 	"github.com/ringkv/ringkv/internal/codec"
@@ -38,11 +37,14 @@ func appendWithChecksum(dst, key, value []byte) []byte {
 	return binary.BigEndian.AppendUint32(append(dst, value...), valueChecksum(key, value))
 }
 
+// namedKeyBytes is how much of a key an error shows: its partition and its bucket. The rest may contain the values of indexed fields.
+const namedKeyBytes = 3
+
 // verifyChecksum returns the value without its checksum. The result aliases stored.
 func verifyChecksum(key, stored []byte) ([]byte, error) {
 	n := len(stored) - codec.ChecksumBytes
 	if n < 0 || valueChecksum(key, stored[:n]) != binary.BigEndian.Uint32(stored[n:]) {
-		return nil, fmt.Errorf("%w: checksum of the value of key %x", engine.ErrCorrupt, key)
+		return nil, engine.Corruptf("checksum of the value of a key that begins with %x", key[:min(len(key), namedKeyBytes)])
 	}
 	return stored[:n:n], nil
 }
