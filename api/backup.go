@@ -9,6 +9,9 @@ type Restored struct {
 	Bytes uint64 `json:"bytes"` // of keys and values
 	// Skipped is how many keys an import left as they were, because they existed.
 	Skipped uint64 `json:"skipped,omitempty"`
+	// Indexes is how many indexes a restore into an empty cluster has brought. An import brings none, and neither do nodes of release
+	// 0.8.0 and older.
+	Indexes int `json:"indexes,omitempty"`
 	// Journals is nil unless an import has something to report about journals. Nodes of release 0.6.0 and older never set it: they
 	// restore journals as ordinary keys.
 	Journals *RestoredJournals `json:"journals,omitempty"`

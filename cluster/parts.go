@@ -172,7 +172,7 @@ func (n *Node) buildMembership() {
 func (n *Node) backupConfig() backups.Config {
 	return backups.Config{
 		Name: n.cfg.Name, DataDir: n.cfg.DataDir, Router: n.router, Executor: n.executor, Store: n.store, Txns: n.txns, Tokens: n.tokens,
-		Lister: n.lister, Changes: n.changes, View: n.engine.View, AppliedIndexes: n.watches.AppliedIndexes,
+		Indexes: n.indexes, Lister: n.lister, Changes: n.changes, View: n.engine.View, AppliedIndexes: n.watches.AppliedIndexes,
 		Member: n.proc.IsMember, Level: n.peers.ClusterLevel, Memory: n.memory, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
 		Context: n.ctx, Go: n.tasks.Go, Logger: n.logger, Suspended: n.Suspended,
 	}

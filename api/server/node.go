@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/backup/backuplevel"
 	"github.com/ringkv/ringkv/internal/backup/liverestore"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -274,6 +275,9 @@ func (n node) Backup(ctx context.Context, prefix []byte, start func() io.Writer)
 
 func (n node) Restore(ctx context.Context, backup io.Reader) (api.Restored, error) {
 	done, err := n.Node.Restore(ctx, backup)
+	if errors.Is(err, backuplevel.ErrHasIndexes) {
+		return api.Restored{}, upgradePending("restoring a backup with indexes")
+	}
 	return restored(done), nodeErrorOf(needsRedisForms, err)
 }
 
@@ -286,7 +290,7 @@ func (n node) Import(ctx context.Context, backup io.Reader, prefix, into []byte)
 }
 
 func restored(done cluster.Restored) api.Restored {
-	out := api.Restored{Keys: done.Keys, Bytes: done.Bytes, Skipped: done.Skipped}
+	out := api.Restored{Keys: done.Keys, Bytes: done.Bytes, Skipped: done.Skipped, Indexes: done.Indexes}
 	j := done.Journals
 	if j == nil {
 		return out

@@ -3432,6 +3432,7 @@ components:
         keys: {type: integer}
         bytes: {type: integer, description: Of keys and values.}
         skipped: {type: integer, description: "With `prefix` or `into`: keys that existed and were left as they are."}
+        indexes: {type: integer, description: "Without `prefix` and `into`: the indexes that the backup has brought, if any."}
         journals:
           type: object
           description: With `prefix` or `into`, if there is something to report about journals.

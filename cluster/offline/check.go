@@ -1,10 +1,13 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -18,14 +21,14 @@ type Findings struct {
 	Keys       uint64
 	Entries    int     // in the raft log
 	Node       []error // damage with which the node does not start, or must not vote: it has to be replaced
-	Replicas   []error // damage that a running node finds, and repairs from the other nodes or, in the key index, by itself
+	Replicas   []error // damage that a running node finds, and repairs from the other nodes or, in an index, by itself
 }
 
 // Damaged reports whether anything is damaged.
 func (f *Findings) Damaged() bool { return len(f.Node)+len(f.Replicas) > 0 }
 
 // Check verifies what Open has not verified yet: that all records decode, that the contents of each partition agree with its
-// bookkeeping and the key index, and that the raft log continues each partition. It changes the node's state machines.
+// bookkeeping, the key index and the field indexes, and that the raft log continues each partition. It changes the node's state machines.
 func Check(ctx context.Context, n *Node) (*Findings, error) {
 	f := &Findings{}
 	for _, err := range []error{n.IdentityDamage, n.engineDamage, n.logCorrected, n.LogDamage} {
@@ -43,6 +46,10 @@ func Check(ctx context.Context, n *Node) (*Findings, error) {
 	if badIndex != nil && !errors.Is(badIndex, storage.ErrBadIndex) {
 		return f, badIndex
 	}
+	badFields := checkFieldIndexes(ctx, n)
+	if badFields != nil && !errors.Is(badFields, fieldindex.ErrDamaged) {
+		return f, badFields
+	}
 	ids, err := n.partitions()
 	if err != nil {
 		return f, f.note(&f.Node, err)
@@ -52,8 +59,8 @@ func Check(ctx context.Context, n *Node) (*Findings, error) {
 			return f, err
 		}
 	}
-	if badIndex != nil && len(f.Replicas) == 0 { // otherwise it is probably a consequence
-		f.Replicas = append(f.Replicas, badIndex)
+	if len(f.Replicas) == 0 { // otherwise they are probably consequences
+		f.Replicas = slices.DeleteFunc([]error{badIndex, badFields}, func(err error) bool { return err == nil })
 	}
 	return f, nil
 }
@@ -79,6 +86,23 @@ func checkIndex(ctx context.Context, n *Node) (err error) {
 		return err
 	}
 	return context.Cause(ctx)
+}
+
+// checkFieldIndexes compares the entries of the field indexes with the values of their records. It leaves items that cannot be read to
+// checkPartition.
+func checkFieldIndexes(ctx context.Context, n *Node) error {
+	view := n.Engine.View()
+	defer view.Close()
+	checks, err := storage.ReadFieldIndexes(view).Checks()
+	if err != nil && !errors.Is(err, engine.ErrCorrupt) {
+		return err
+	}
+	for _, check := range checks {
+		if err := cmp.Or(context.Cause(ctx), check(view)); err != nil && !errors.Is(err, engine.ErrCorrupt) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (f *Findings) checkPartition(ctx context.Context, n *Node, p ring.PartitionID) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -148,6 +149,26 @@ func tokensOf(m *member, outdated bool) (tokens []backupfile.Token, leftOut int,
 		from = next
 	}
 	return tokens, leftOut, nil
+}
+
+// indexesOf returns the definitions of the indexes, or nil if they are unknown. sure is false if a newer version of them may be lost.
+func indexesOf(m *member) (_ []fieldindex.Definition, sure bool) {
+	view := m.node.Engine.View()
+	defer view.Close()
+	key := []byte(fieldindex.MetaKey)
+	sure = m.part != nil && m.sure(layout.AppendItemKey(nil, m.id, key))
+	var set fieldindex.Set
+	item, err := storage.Get(view, ring.MetaPartition, key)
+	switch {
+	case err == nil:
+		set, err = fieldindex.DecodeSet(item.Value, uint64(item.Version))
+	case errors.Is(err, engine.ErrNotFound) && sure:
+		err = nil
+	}
+	if err != nil {
+		return nil, false
+	}
+	return set.Definitions(), sure
 }
 
 // stateOf returns members and placement.

@@ -2,6 +2,7 @@ package offline_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/offline"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
@@ -156,6 +158,37 @@ func testTokensThatMayBeRevokedAreLeftOut(t *testing.T, kind rot.Kind) {
 		_, manifest := contentsOf(t, &file)
 		if len(manifest.Tokens) != c.kept || strings.Contains(text, fmt.Sprint(2-c.kept, " access tokens were left out")) != (c.kept < 2) {
 			t.Errorf("%s: %d tokens, want %d:\n%s", name, len(manifest.Tokens), c.kept, text)
+		}
+	}
+}
+
+func TestSalvageTellsOfDefinitionsThatMayBeLost(t *testing.T) {
+	w, keys, _ := crowded(t)
+	key := layout.AppendItemKey(nil, ring.MetaPartition, []byte(fieldindex.MetaKey))
+	const stored = `{"indexes":[{"name":"depots","id":1,"fields":[{"field":"/depot","type":"text"}]}]}`
+	for name, c := range map[string]struct {
+		value       string // of the key, if it has one
+		lost, doubt bool
+		want        string // the definitions in the header, as JSON
+	}{
+		"none":            {want: `[]`},
+		"one":             {value: stored, want: `[{"name":"depots","prefix_b64":null,"fields":[{"field":"/depot","type":"text"}]}]`},
+		"an older value":  {value: `{"indexes":[]}`, lost: true, doubt: true, want: `[]`},
+		"no value":        {lost: true, doubt: true, want: `null`},
+		"a value of junk": {value: "junk", doubt: true, want: `null`},
+	} {
+		n := withDamagedTable(t, rot.Bit, w, 0, keys[50])
+		if c.value != "" {
+			set(t, n.Engine, key, layout.AppendItem(nil, &layout.Item{Version: 1, Inline: []byte(c.value)}))
+		}
+		if c.lost {
+			recordLost(t, n, key, append(bytes.Clone(key), 0))
+		}
+		var file bytes.Buffer
+		text := must(offline.Salvage(t.Context(), []*offline.Node{n}, &file)).Text([]*offline.Node{n}, time.Now())
+		header, _, err := backupfile.Verify(&file, func(*backupfile.Header, int) {})
+		if got := string(must(json.Marshal(header.Indexes))); err != nil || got != c.want || strings.Contains(text, "Indexes: ") != c.doubt {
+			t.Errorf("%s: got %s, %v; want %s:\n%s", name, got, err, c.want, text)
 		}
 	}
 }

@@ -15,7 +15,9 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/internal/backup/backuplevel"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -24,6 +26,7 @@ type Report struct {
 	Cluster    string
 	Keys       uint64             // in the backup
 	Bytes      uint64             // of keys and values
+	Indexes    int                // definitions in the backup
 	Partitions int                // of the cluster; 0 if no directory has its metadata
 	Taken      []Taken            // by partition
 	Missing    []ring.PartitionID // nothing of these partitions is in the backup
@@ -34,6 +37,8 @@ type Report struct {
 	doubts  []doubt                      // by partition
 	patched map[*Node][]ring.PartitionID // whose lost ranges the node's replicas have filled, or whose newest entries its log had
 	tokens  int                          // that were left out, since they may have been revoked
+
+	indexesInDoubt bool // the definitions of the indexes may be missing or outdated
 
 	unfinished []string // see settler
 }
@@ -80,6 +85,9 @@ func Salvage(ctx context.Context, nodes []*Node, w io.Writer) (*Report, error) {
 	for _, n := range nodes {
 		lost, err := n.uncover()
 		defer lost.close() //nolint:gocritic // the export needs them
+		if err == nil {
+			err = storage.NewBatch(n.Engine).FieldIndexes().Discard() // patches bypass the entries, and the backup needs none
+		}
 		if err == nil {
 			err = s.find(n, lost, found)
 		}
@@ -288,6 +296,20 @@ func (s *salvage) coordinators() []ring.NodeID {
 	return slices.Sorted(maps.Keys(ids))
 }
 
+// addIndexes adds the definitions of the indexes to a header that has its Level. Doubtful ones are better than none, since an index
+// changes no key.
+func (s *salvage) addIndexes(h *backupfile.Header) {
+	sure := false
+	if m := s.taken[ring.MetaPartition]; m != nil {
+		h.Indexes, sure = indexesOf(m)
+	}
+	mayHaveSome := h.Level >= uint32(feature.FieldIndexes) || len(h.Indexes) > 0
+	if !mayHaveSome {
+		h.Indexes = nil
+	}
+	s.report.Indexes, s.report.indexesInDoubt = len(h.Indexes), mayHaveSome && (!sure || s.oldMeta)
+}
+
 // export writes the backup.
 func (s *salvage) export(ctx context.Context, w io.Writer, nodes []*Node) error {
 	h := backupfile.Header{ID: rand.Uint64() | 1, Cluster: s.cluster}
@@ -296,6 +318,7 @@ func (s *salvage) export(ctx context.Context, w io.Writer, nodes []*Node) error 
 			h.Level = max(h.Level, backuplevel.ForHeader(n.Log.Level()))
 		}
 	}
+	s.addIndexes(&h)
 	last := slices.MaxFunc(nodes, func(a, b *Node) int { return a.LastWrite.Compare(b.LastWrite) })
 	h.Created = last.LastWrite.UTC().Truncate(time.Second)
 	var highest command.Version

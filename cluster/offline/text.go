@@ -69,6 +69,9 @@ func (r *Report) missing(nodes []*Node) (lines []string) {
 	if r.tokens > 0 {
 		add("%d access tokens were left out, because the record of their revocation may be lost. Create them again.", r.tokens)
 	}
+	if r.indexesInDoubt {
+		add(`Indexes: their newest definitions may be lost. After the restore, check "ringkv index list".`)
+	}
 	if slices.ContainsFunc(r.Missing, isMeta) {
 		add("Access tokens, and perhaps partitions: no directory has the metadata of the cluster.")
 	}

@@ -76,6 +76,11 @@ func (d *Definition) Equal(other *Definition) bool {
 	return d.Name == other.Name && bytes.Equal(d.Prefix, other.Prefix) && slices.Equal(d.Fields, other.Fields)
 }
 
+// SameDefinitions reports whether both have equal definitions in the same order.
+func SameDefinitions(a, b []Definition) bool {
+	return slices.EqualFunc(a, b, func(x, y Definition) bool { return x.Equal(&y) })
+}
+
 // Covers reports whether a key is a record of the index.
 func (d *Definition) Covers(key []byte) bool { return bytes.HasPrefix(key, d.Prefix) }
 

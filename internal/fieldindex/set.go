@@ -16,6 +16,8 @@ type Set struct {
 	Version uint64
 	// Indexes are ordered by name.
 	Indexes []*Index
+	// Replaced is nil unless the last change of the definitions was that of a restore or a standby.
+	Replaced *Replaced
 
 	// ready has the indexes whose first build has ended: at some time, all running nodes have had them.
 	ready []ID
@@ -23,10 +25,17 @@ type Set struct {
 	dropped []string
 }
 
+// Replaced is what a cluster had before a restore or a standby brought other definitions. The undo of that restore returns to it.
+type Replaced struct {
+	Restore     uint64       `json:"restore"` // the ID of the restore or the standby
+	Definitions []Definition `json:"definitions"`
+}
+
 // storedSet is the JSON form of a Set.
 type storedSet struct {
-	Indexes []storedIndex `json:"indexes"`
-	Dropped []string      `json:"dropped,omitempty"`
+	Indexes  []storedIndex `json:"indexes"`
+	Dropped  []string      `json:"dropped,omitempty"`
+	Replaced *Replaced     `json:"replaced,omitempty"`
 }
 
 type storedIndex struct {
@@ -37,7 +46,7 @@ type storedIndex struct {
 
 // Encode returns the stored form of the set, without its version.
 func (s Set) Encode() ([]byte, error) {
-	stored := storedSet{Indexes: []storedIndex{}, Dropped: s.dropped}
+	stored := storedSet{Indexes: []storedIndex{}, Dropped: s.dropped, Replaced: s.Replaced}
 	for _, x := range s.Indexes {
 		stored.Indexes = append(stored.Indexes, storedIndex{x.Definition, x.ID, s.HasBeenReady(x.ID)})
 	}
@@ -50,7 +59,7 @@ func DecodeSet(value []byte, version uint64) (Set, error) {
 	if err := json.Unmarshal(value, &stored); err != nil {
 		return Set{}, fmt.Errorf("decode the definitions of the indexes: %w", err)
 	}
-	s := Set{Version: version, dropped: stored.Dropped}
+	s := Set{Version: version, Replaced: stored.Replaced, dropped: stored.Dropped}
 	for _, one := range stored.Indexes {
 		x, err := New(one.ID, one.Definition)
 		if err != nil {
@@ -89,6 +98,11 @@ func (s Set) HasBeenReady(id ID) bool { return slices.Contains(s.ready, id) }
 
 // WasDropped reports whether one of the last indexes that were dropped had this name.
 func (s Set) WasDropped(name string) bool { return slices.Contains(s.dropped, name) }
+
+// WasReplacedBy reports whether the restore or the standby with an ID has made the last change of the definitions.
+func (s Set) WasReplacedBy(restore uint64) bool {
+	return s.Replaced != nil && s.Replaced.Restore == restore
+}
 
 // Definitions returns those of all indexes. It never returns nil.
 func (s Set) Definitions() []Definition {

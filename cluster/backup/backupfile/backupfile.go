@@ -15,6 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
 // The versions of the format.
@@ -84,6 +85,10 @@ type Header struct {
 
 	// Suspension is the ID of the cluster's suspension, if all partitions had logged it. Then the file lacks no acknowledged write.
 	Suspension string `json:"suspension,omitempty"`
+
+	// Indexes are the definitions of the cluster's indexes, ordered by name. nil means that they are unknown, as with a Prefix and below
+	// feature level 17. An empty slice means that there are none.
+	Indexes []fieldindex.Definition `json:"indexes,omitzero"`
 
 	// Only in changes:
 	After uint64   `json:"after,omitempty"` // the number of the position since which they are

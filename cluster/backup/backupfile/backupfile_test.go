@@ -5,12 +5,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/test/rot"
 )
 
@@ -38,6 +40,28 @@ func sample(t *testing.T) []byte {
 
 func verify(r io.Reader) (backupfile.Header, backupfile.Manifest, error) {
 	return backupfile.Verify(r, func(*backupfile.Header, int) {})
+}
+
+// Later releases must read these bytes, and tell a cluster without indexes from one whose indexes are unknown.
+func TestIndexesInTheHeader(t *testing.T) {
+	due := fieldindex.Definition{Name: "due", Prefix: []byte("orders/"), Fields: []fieldindex.Field{fieldindex.ParseField("/due:time")}}
+	for want, indexes := range map[string][]fieldindex.Definition{
+		`"bytes":0}`:              nil,
+		`"bytes":0,"indexes":[]}`: {},
+		`"bytes":0,"indexes":[{"name":"due","prefix_b64":"b3JkZXJzLw==","fields":[{"field":"/due","type":"time"}]}]}`: {due},
+	} {
+		var file bytes.Buffer
+		w, err := backupfile.NewWriter(&file, backupfile.Header{ID: 7, Indexes: indexes})
+		if err != nil || !strings.HasSuffix(file.String(), want) {
+			t.Fatalf("got %q, %v; want it to end with %s", &file, err, want)
+		}
+		if err := w.Close(0, nil); err != nil {
+			t.Fatal(err)
+		}
+		if h, _, err := verify(&file); err != nil || h.Format != 1 || !reflect.DeepEqual(h.Indexes, indexes) {
+			t.Errorf("got %+v, %v; want %#v", h, err, indexes)
+		}
+	}
 }
 
 func TestRoundTrip(t *testing.T) {

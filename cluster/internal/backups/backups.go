@@ -35,6 +35,7 @@ type Config struct {
 	Lister   *listing.Lister
 	Txns     *keys.Txns
 	Tokens   *tokens.Tokens
+	Indexes  IndexRegistry
 	Changes  ChangeLog
 
 	View           func() engine.View

@@ -98,6 +98,9 @@ func (t *taken) writeChanges(ctx context.Context, since *position.Position, star
 	}
 	h := t.header()
 	h.After, h.Whole = since.Number(), plan.Whole
+	if err := t.addIndexes(ctx, &h); err != nil {
+		return err
+	}
 	out := start()
 	w, err := backupfile.NewChangesWriter(out, h)
 	if err != nil {

@@ -63,6 +63,7 @@ func (c *memoryCluster) must(err error) {
 // node returns the Standby of a node that reaches the cluster through target.
 func (c *memoryCluster) node(target restoreTarget) *Standby {
 	cfg := Config{Level: func() feature.Level { return c.level }, Memory: &budget.Budget{Restores: 2}, Logger: slog.New(slog.DiscardHandler)}
+	cfg.Indexes = new(scriptedRegistry)
 	return NewStandby(&Restorer{cfg: cfg, cluster: target})
 }
 

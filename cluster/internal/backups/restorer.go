@@ -67,6 +67,7 @@ func NewRestorer(cfg Config) *Restorer {
 type Restored struct {
 	Keys, Bytes uint64
 	Skipped     uint64 // keys that an import left as they were
+	Indexes     int    // that a restore into an empty cluster has brought
 	// Journals is nil unless an import has something to report about journals.
 	Journals *ImportedJournals
 }
@@ -123,6 +124,9 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 		return Restored{}, badBackup(err)
 	}
 	defer file.Close()
+	if err := r.checkIndexes(&file.Header); err != nil {
+		return Restored{}, err
+	}
 	states, err := r.states(ctx, partitions)
 	if err != nil {
 		return Restored{}, err
@@ -135,6 +139,9 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 	if err := l.begin(ctx, states); err != nil {
 		return Restored{}, err
 	}
+	if err := l.restoreIndexes(ctx, &file.Header); err != nil {
+		return Restored{}, err
+	}
 	if err := l.load(ctx, file, command.Restore{Step: command.RestoreLoad, ID: id}); errors.Is(err, ErrBadBackup) {
 		return Restored{}, fmt.Errorf("%w; the restored keys stay: send a good copy, or delete them with %s", err, undoCommand)
 	} else if err != nil {
@@ -143,7 +150,7 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 	if err := l.finish(ctx, file); err != nil {
 		return Restored{}, err
 	}
-	return Restored{Keys: file.Manifest.Keys, Bytes: file.Manifest.Bytes}, nil
+	return Restored{Keys: file.Manifest.Keys, Bytes: file.Manifest.Bytes, Indexes: len(file.Header.Indexes)}, nil
 }
 
 // floor returns the number above which new versions begin. highest and created are those of a backup.

@@ -196,6 +196,9 @@ func (s *Standby) Load(ctx context.Context, from string, to standby.Point, body 
 	if err != nil {
 		return standby.Status{}, err
 	}
+	if err := s.followIndexes(ctx, &l, from, to, &file.Header); err != nil {
+		return standby.Status{}, err
+	}
 	return s.runStep(ctx, &l, from, to, file)
 }
 
@@ -212,7 +215,7 @@ func (s *Standby) checkHeader(h *backupfile.Header, first bool) error {
 	case !first && (!hasChanges(h) || len(h.Whole) > 0):
 		return fmt.Errorf("%w: it does not name the deleted keys; a later step must be a file of changes without whole partitions", ErrBadBackup)
 	}
-	return nil
+	return s.r.checkIndexes(h)
 }
 
 // id returns the ID of the standby.

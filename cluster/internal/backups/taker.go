@@ -103,6 +103,9 @@ func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer
 		if tokens, err = b.tokens(ctx); err != nil {
 			return err
 		}
+		if err := b.addIndexes(ctx, &h); err != nil {
+			return err
+		}
 	}
 	out := start()
 	w, err := backupfile.NewWriter(out, h)

@@ -39,6 +39,9 @@ func (r *Restorer) GiveUp(ctx context.Context) error {
 			ended = append(ended, id)
 		}
 	}
+	if last := states[decider]; last.Count&(command.RestoreLoading|command.RestoreGivenUp) != 0 { // an earlier undo may have failed here
+		return r.revertIndexes(ctx, uint64(last.Version))
+	}
 	return nil
 }
 

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -165,14 +164,14 @@ func (r *Registry) WasDropped(ctx context.Context, x *fieldindex.Index) bool {
 	return r.refresh(ctx).WithID(x.ID) == nil
 }
 
-// Create adds an index, and reports whether it is new. Errors: fieldindex.ErrExists, *fieldindex.InputError, and those of Current and of
-// a write; router.ErrUnavailable while a running node may still know a dropped index with that name.
+// Create adds an index, and reports whether it is new. Errors: fieldindex.ErrExists, *fieldindex.InputError, and those of Current, of
+// changeForClient and of a write; router.ErrUnavailable while a running node may still know a dropped index with that name.
 func (r *Registry) Create(ctx context.Context, d fieldindex.Definition) (created bool, err error) {
 	x, err := fieldindex.New(newID(), d)
 	if err != nil {
 		return false, err
 	}
-	return r.change(ctx, func(set fieldindex.Set) (fieldindex.Set, bool, error) {
+	return r.changeForClient(ctx, func(set fieldindex.Set) (fieldindex.Set, bool, error) {
 		next, changed, err := set.Add(x)
 		if changed && set.WasDropped(d.Name) {
 			err = r.checkNoticed(ctx, set, d.Name)
@@ -199,36 +198,11 @@ func (r *Registry) checkNoticed(ctx context.Context, set fieldindex.Set, name st
 	return fmt.Errorf(detail, router.ErrUnavailable, name, strings.Join(late, ", "))
 }
 
-// Drop removes the index with a name, if there is one. Errors: those of Current and of a write.
+// Drop removes the index with a name, if there is one. Errors: those of Current, of changeForClient and of a write.
 func (r *Registry) Drop(ctx context.Context, name string) error {
-	_, err := r.change(ctx, func(set fieldindex.Set) (fieldindex.Set, bool, error) {
+	_, err := r.changeForClient(ctx, func(set fieldindex.Set) (fieldindex.Set, bool, error) {
 		next, changed := set.Drop(name)
 		return next, changed, nil
-	})
-	return err
-}
-
-// Replace makes the definitions those of the cluster, for a restore or a standby. The indexes that stay keep their entries. No client can
-// query meanwhile, so it does not wait for other nodes. Errors: *fieldindex.InputError, and those of Current and of a write.
-func (r *Registry) Replace(ctx context.Context, definitions []fieldindex.Definition) error {
-	_, err := r.change(ctx, func(set fieldindex.Set) (_ fieldindex.Set, changed bool, _ error) {
-		for _, x := range set.Indexes {
-			if !slices.ContainsFunc(definitions, func(d fieldindex.Definition) bool { return d.Equal(&x.Definition) }) {
-				set, changed = set.Drop(x.Name)
-			}
-		}
-		for _, d := range definitions {
-			x, err := fieldindex.New(newID(), d)
-			added := false
-			if err == nil {
-				set, added, err = set.Add(x)
-			}
-			if err != nil {
-				return set, false, err
-			}
-			changed = changed || added
-		}
-		return set, changed, nil
 	})
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/backup/position"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
 var (
@@ -95,11 +96,12 @@ type point struct {
 	position   *position.Position
 	level      uint32
 	suspension string
+	indexes    []fieldindex.Definition
 	manifest   *backupfile.Manifest // nil unless the file was read to its end
 }
 
 func (r *reader) point() point {
-	return point{r.file, r.Header.ID, r.position, r.Header.Level, r.Header.Suspension, nil}
+	return point{r.file, r.Header.ID, r.position, r.Header.Level, r.Header.Suspension, r.Header.Indexes, nil}
 }
 
 // presence says whether the archive has the file of the feed's restore point. Only the file of a cursor can be absent.

@@ -308,7 +308,7 @@ func (f *feed) loadFile(ctx context.Context, v *verifiedFile, deleted [][]byte) 
 // of the restore point. The nodes keep its highest version, for a promotion without the archive.
 func (f *feed) stepWriter(to point, deleted [][]byte, fill func(context.Context, *backupWriter) (*backupfile.Manifest, error)) bodyWriter {
 	return func(ctx context.Context, w io.Writer) error {
-		h := backupfile.Header{ID: to.id, Cluster: to.position.Cluster, Created: to.Time, Level: to.level}
+		h := backupfile.Header{ID: to.id, Cluster: to.position.Cluster, Created: to.Time, Level: to.level, Indexes: to.indexes}
 		file, err := backupfile.NewChangesWriter(w, h)
 		if err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 type Contents struct {
 	Keys, Bytes uint64 // Bytes of keys and values
 	Expired     uint64 // further keys, which Moment.ShortenTTLs has left out
+	Indexes     int    // only from Moment.Write: the definitions in the header
 }
 
 func (c *Contents) add(it *command.RestoredItem) {

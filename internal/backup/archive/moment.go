@@ -87,13 +87,14 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 	var h backupfile.Header
 	err := m.archive.read(ctx, m.File, nil, func(r *reader) error {
 		h = backupfile.Header{ID: r.Header.ID, Cluster: r.Header.Cluster, Keys: r.Header.Keys, Bytes: r.Header.Bytes, Level: r.Header.Level}
+		h.Indexes = r.Header.Indexes
 		return nil
 	})
 	if err != nil {
 		return Contents{}, withoutFile(ctx, err)
 	}
 	if h.Prefix = []byte(prefix); prefix != "" {
-		h.Keys, h.Bytes = 0, 0
+		h.Keys, h.Bytes, h.Indexes = 0, 0, nil
 	}
 	highest, err := m.archive.highestOf(ctx, m.archive.files[m.index+1:])
 	if err != nil {
@@ -106,6 +107,7 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 		return Contents{}, err
 	}
 	out.selects, out.marks = m.selects, m.marks
+	out.written.Indexes = len(h.Indexes)
 	manifest, _, err := m.archive.merge(ctx, m.chain, progress, sink{out.add, out.flushIfDue})
 	if err == nil {
 		err = out.flush()

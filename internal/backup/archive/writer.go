@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/backup/position"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -38,9 +39,10 @@ type writer struct {
 	since        *cut // where the next begin; nil if that is the next full backup
 	provisional  bool // since can be restored only when the running or next full backup is stored
 	tokens       []backupfile.Token
-	suspension   string    // the ID in the last file of changes
-	lastStored   time.Time // of changes; zero before the first
-	broken       int       // streams in a row
+	suspension   string                  // the ID in the last file of changes
+	indexes      []fieldindex.Definition // in the last file of changes
+	lastStored   time.Time               // of changes; zero before the first
+	broken       int                     // streams in a row
 	changeErrors failureLog
 
 	// The full backups:
@@ -228,7 +230,7 @@ func (w *writer) takeChanges(ctx context.Context) error {
 		return err
 	}
 	w.since, w.tokens, w.lastStored, w.stored, w.broken = new(s.cut), s.file.Manifest.Tokens, s.arrived, true, 0
-	w.suspension = s.file.Header.Suspension
+	w.suspension, w.indexes = s.file.Header.Suspension, s.file.Header.Indexes
 	if w.changed += s.Size; !w.provisional {
 		w.restorable(s.arrived)
 	}
@@ -238,6 +240,9 @@ func (w *writer) takeChanges(ctx context.Context) error {
 // isUnchanged reports whether a stream has nothing that the last file lacks. If no entry was applied, its records are repeated ones.
 func (w *writer) isUnchanged(s *stream) bool {
 	if s.file.Header.Suspension != w.suspension { // a planned promotion waits for this file
+		return false
+	}
+	if !fieldindex.SameDefinitions(s.file.Header.Indexes, w.indexes) { // a create or a drop raises no number
 		return false
 	}
 	sameToken := func(a, b backupfile.Token) bool { return a.Hash == b.Hash && bytes.Equal(a.Rights, b.Rights) }

@@ -17,6 +17,9 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
+// ErrHasIndexes is returned beside the cluster's ErrUpgradePending if a backup has indexes, and the cluster cannot have any yet.
+var ErrHasIndexes = errors.New("the backup has indexes")
+
 // ForHeader returns the Level in the header of a backup of a cluster. Headers do not change below redisformat.Level.
 func ForHeader(cluster feature.Level) uint32 {
 	if cluster < redisformat.Level {

@@ -286,5 +286,5 @@ func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) er
 	if err != nil {
 		return fmt.Errorf("no backup was written: %w", err)
 	}
-	return a.Printf("%s: %s\n", name, contents(written.Keys, written.Bytes))
+	return a.Printf("%s: %s\n", name, contentsWithIndexes(written.Keys, written.Bytes, written.Indexes))
 }

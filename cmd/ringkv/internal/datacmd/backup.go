@@ -20,8 +20,9 @@ func (a *app) backupCommand() *cobra.Command {
 		Use:   "backup FILE|-",
 		Short: "Back up the whole cluster to a file",
 		Long: `Write everything that the cluster stores to a file, or with - to standard
-output: keys, idempotency keys and access tokens. The backup is a consistent
-snapshot of the whole cluster. Clients can read and write while it is taken.
+output: keys, idempotency keys, access tokens and the definitions of indexes.
+The backup is a consistent snapshot of the whole cluster. Clients can read and
+write while it is taken.
 It needs the permission "backup", from "ringkv token create NAME --backup".
 
 FILE is replaced only when the backup is complete. Symbolic links are followed.
@@ -34,7 +35,7 @@ not use what was written. Output for a slow reader is buffered in TMPDIR.`,
 		}),
 		ValidArgsFunction: cli.CompleteFiles,
 	})
-	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this prefix, without idempotency keys and access tokens")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this prefix, without idempotency keys, access tokens and indexes")
 	cmd.AddCommand(a.verifyCommand())
 	return cmd
 }
@@ -60,13 +61,15 @@ func (a *app) verifyCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
-			return a.Printf("complete: %s, taken %s from cluster %s\n", contents(m.Keys, m.Bytes), h.Created.Format(time.RFC3339), h.Cluster)
+			has := contentsWithIndexes(m.Keys, m.Bytes, len(h.Indexes))
+			return a.Printf("complete: %s, taken %s from cluster %s\n", has, h.Created.Format(time.RFC3339), h.Cluster)
 		},
 	}
 }
 
 // backup writes a backup to a file, and verifies it on the way.
 func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string) error {
+	var h backupfile.Header
 	var m backupfile.Manifest
 	fetch := func(out io.Writer) error {
 		in, err := c.Backup(ctx, prefix)
@@ -74,7 +77,7 @@ func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string)
 			return err
 		}
 		defer func() { _ = in.Close() }()
-		_, m, err = a.checkBackup(io.TeeReader(in, out), "written")
+		h, m, err = a.checkBackup(io.TeeReader(in, out), "written")
 		return cutStream(err)
 	}
 	write := func(out io.Writer) error { return cli.WithBacklog(ctx, out, 0, fetch) }
@@ -84,7 +87,7 @@ func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string)
 	if err := cli.ToFile(ctx, name, write); err != nil {
 		return fmt.Errorf("no backup was written: %w", err)
 	}
-	return a.Printf("%s: %s\n", name, contents(m.Keys, m.Bytes))
+	return a.Printf("%s: %s\n", name, contentsWithIndexes(m.Keys, m.Bytes, len(h.Indexes)))
 }
 
 // cutStream explains the end of a backup that comes from a node and not from a file.
@@ -104,4 +107,15 @@ func (a *app) checkBackup(r io.Reader, done string) (backupfile.Header, backupfi
 
 func contents(keys, bytes uint64) string {
 	return fmt.Sprintf("%d keys, %s", keys, cli.Size(int64(bytes)))
+}
+
+// contentsWithIndexes is contents, with the number of indexes unless that is 0.
+func contentsWithIndexes(keys, bytes uint64, indexes int) string {
+	switch indexes {
+	case 0:
+		return contents(keys, bytes)
+	case 1:
+		return contents(keys, bytes) + ", 1 index"
+	}
+	return fmt.Sprintf("%s, %d indexes", contents(keys, bytes), indexes)
 }

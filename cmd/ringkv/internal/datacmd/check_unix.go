@@ -14,8 +14,8 @@ import (
 const (
 	replaceNode = `The node does not start with this, or must not vote. If a majority of the nodes run, move the directory away and start the
 node again: it gets its data from the others. Otherwise keep the directory, and see "ringkv salvage --help".`
-	startNodeAgain = `Start the node: it finds this damage by itself, replaces damaged partitions from the other nodes, and rebuilds a damaged
-key index. If damage comes back, replace the disk.
+	startNodeAgain = `Start the node: it finds this damage by itself, replaces damaged partitions from the other nodes, and rebuilds damaged
+indexes. If damage comes back, replace the disk.
 If no other node has these partitions, keep the directory, and see "ringkv salvage --help" and "ringkv lost --help".`
 )
 

@@ -1,6 +1,7 @@
 package datacmd
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -16,27 +17,31 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/internal/backup/archive"
 	"github.com/ringkv/ringkv/internal/backup/archive/target"
 	"github.com/ringkv/ringkv/internal/backup/clientrestore"
 	"github.com/ringkv/ringkv/internal/backup/liverestore"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
 const restoreLong = `Restore a backup, or with --at a restore point of an archive, into a cluster
 that contains no keys. The cluster may have any number of nodes, partitions and
-replicas.
+replicas. It gets the indexes of the backup in place of its own.
 
 Clients cannot use the cluster until the restore is complete. If the command is
 interrupted, run it again with the same backup or restore point. Or cancel the
-restore with --undo, which deletes the keys restored so far. At a standby,
---undo deletes all keys, so it asks first, or needs --yes.
+restore with --undo, which deletes the keys restored so far, and returns to the
+cluster's own indexes. At a standby, --undo deletes all keys, so it asks first,
+or needs --yes.
 
 With --prefix or --into, the command adds the keys with a prefix to a cluster
 that is in use. Existing keys are not changed, unless you add --overwrite.
 --into replaces --prefix by another prefix. This kind of restore is not atomic.
+It creates and drops no index.
 
 It never lowers the counter of a journal, and leaves equal entries as they are.
 If a journal has started again since the backup, the command names it, and exits
@@ -380,6 +385,10 @@ func (m move) adviseMoment(err error, at string, moment *archive.Moment) error {
 
 // send sends a backup to the cluster, and reports what that brought.
 func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
+	backup, indexes := peekIndexes(backup)
+	if m.isPartial() && len(indexes) > 0 {
+		defer report.addf(indexesLeftOutNote, indexNames(indexes))
+	}
 	switch {
 	case m.writesItems():
 		return m.writeItems(ctx, c, backup, report)
@@ -390,8 +399,31 @@ func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, repo
 		return err
 	}
 	done, err := c.Restore(ctx, backup)
-	report.addf("restored %s", contents(done.Keys, done.Bytes))
+	report.addf("restored %s", contentsWithIndexes(done.Keys, done.Bytes, done.Indexes))
+	if done.Indexes < len(indexes) {
+		report.addf(indexesIgnoredNote, indexNames(indexes))
+	}
 	return err
+}
+
+// peekIndexes returns the definitions in the header of a backup. whole yields the backup from its start.
+func peekIndexes(backup io.Reader) (whole io.Reader, _ []fieldindex.Definition) {
+	var header bytes.Buffer
+	file, err := backupfile.NewReader(io.TeeReader(backup, &header))
+	whole = io.MultiReader(&header, backup)
+	if err != nil {
+		return whole, nil // the restore names what is wrong
+	}
+	defer file.Close()
+	return whole, file.Header.Indexes
+}
+
+func indexNames(indexes []fieldindex.Definition) string {
+	names := make([]string, len(indexes))
+	for i := range indexes {
+		names[i] = string(cli.AppendPlain(nil, indexes[i].Name))
+	}
+	return strings.Join(names, ", ")
 }
 
 // checkGroups returns an error if a restore into a live cluster would make a consumer group repeat effects. readBackup must call its

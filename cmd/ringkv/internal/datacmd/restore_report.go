@@ -26,6 +26,10 @@ const (
 	counterOmittedNote = "the prefix omits the counter of a journal, so its entries were restored as ordinary keys: " +
 		"for the whole journal, give its key as the prefix, without the last \"/\""
 
+	indexesLeftOutNote = "the cluster's own indexes cover the restored keys; those of the backup were not created: %s"
+	indexesIgnoredNote = "the node runs an older release, and has not created the indexes of the backup: %s. " +
+		"Upgrade the cluster, and create them with \"ringkv index create\""
+
 	leftOutAdvice = "Nothing of them was restored, because that would mix two histories. " +
 		"Restore them under another prefix with --into, and decide which entries to append again. " +
 		"A consumer group that you have rolled back has its old positions there, and would skip new entries. " +

@@ -36,7 +36,8 @@ func (a *app) salvage(ctx context.Context, dirs []string, temp string, w io.Writ
 	if err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(a.Stderr, "Salvaged %s.\n%s", contents(r.Keys, r.Bytes), r.Text(nodes, time.Now())) // the backup is complete without it
+	has := contentsWithIndexes(r.Keys, r.Bytes, r.Indexes)
+	_, _ = fmt.Fprintf(a.Stderr, "Salvaged %s.\n%s", has, r.Text(nodes, time.Now())) // the backup is complete without it
 	return nil
 }
 
