@@ -42,7 +42,9 @@ func (b lossyBatch) Get(key []byte) ([]byte, error) {
 }
 
 func inIndexBucket(bucket layout.Bucket) func([]byte) bool {
-	return func(key []byte) bool { return bytes.HasPrefix(key, layout.AppendPrefix(nil, layout.IndexPartition, bucket)) }
+	return func(key []byte) bool {
+		return bytes.HasPrefix(key, layout.AppendPrefix(nil, layout.IndexPartition, bucket))
+	}
 }
 
 func overwrite(t tb, e engine.Engine, key, value []byte) {
@@ -112,7 +114,9 @@ type crampedEngine struct {
 	full bool
 }
 
-func (e *crampedEngine) Batch() engine.Batch { return &crampedBatch{Batch: e.Engine.Batch(), full: e.full} }
+func (e *crampedEngine) Batch() engine.Batch {
+	return &crampedBatch{Batch: e.Engine.Batch(), full: e.full}
+}
 
 type crampedBatch struct {
 	engine.Batch
