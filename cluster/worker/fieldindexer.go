@@ -141,18 +141,22 @@ func (x *fieldIndexer) storedPartitions() []ring.PartitionID {
 // markReplicas tells each replica whether it lacks an index that has been ready, and notes which indexes this node refuses as a leader.
 func (x *fieldIndexer) markReplicas(incomplete []*fieldindex.Index) {
 	refusing := make(map[fieldindex.ID]time.Duration)
-	for _, g := range x.replicas.sorted {
-		unindexed := false
-		for _, index := range incomplete {
-			if g.id == ring.MetaPartition || !x.batch.FieldIndexes().Lacks(index.ID, g.id) {
-				continue
-			}
-			unindexed = unindexed || x.set.HasBeenReady(index.ID)
-			if g.rep.Leading() {
-				refusing[index.ID] = cmp.Or(x.refusingSince[index.ID], x.replicas.now)
+	groups := x.replicas.sorted
+	unindexed := make([]bool, len(groups))
+	for _, index := range incomplete {
+		lacks, hasBeenReady, refuses := x.batch.FieldIndexes().Lacks(index.ID), x.set.HasBeenReady(index.ID), false
+		for i, g := range groups {
+			if lacks(g.id) {
+				unindexed[i] = unindexed[i] || hasBeenReady
+				refuses = refuses || g.rep.Leading()
 			}
 		}
-		g.rep.SetUnindexed(unindexed)
+		if refuses {
+			refusing[index.ID] = cmp.Or(x.refusingSince[index.ID], x.replicas.now)
+		}
+	}
+	for i, g := range groups {
+		g.rep.SetUnindexed(unindexed[i])
 	}
 	x.refusingSince = refusing
 	x.logRefusals()
@@ -274,11 +278,12 @@ func (x *fieldIndexer) progress(id fieldindex.ID, groups []*group) fieldindex.Pr
 	keeper, now := x.batch.FieldIndexes(), x.replicas.now
 	begun, visited, passing := keeper.Pass()
 	out := fieldindex.Progress{ID: id, Percent: 100, Refusals: x.refusals[id].At(now)}
+	lacks := keeper.Lacks(id)
 	var all, passed uint64
 	for _, g := range groups {
 		keys := g.part.Meta().Keys + 1 // an empty partition takes a step too
 		all += keys
-		if !keeper.Lacks(id, g.id) {
+		if !lacks(g.id) {
 			passed += keys
 			continue
 		}

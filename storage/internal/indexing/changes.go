@@ -39,7 +39,7 @@ func compareChanges(a, b change) int {
 
 // Note records that the open batch writes or deletes the item of a key. For a key outside all indexes it only compares prefixes.
 func (k *Keeper) Note(p ring.PartitionID, key []byte) {
-	covered := k.catalog == nil // Commit finds out
+	covered := !k.loaded // Commit finds out
 	for _, x := range k.writer.indexes {
 		covered = covered || x.Covers(key)
 	}
@@ -87,7 +87,7 @@ func (k *Keeper) Commit(b engine.Batch) error {
 
 // commitSome writes as many changes to b as fit, commits it, and returns the others. overflowed says that an earlier batch has left them.
 func (k *Keeper) commitSome(b engine.Batch, all []change, overflowed bool) (rest []change, err error) {
-	if len(all) > 0 && k.catalog == nil {
+	if len(all) > 0 && !k.loaded {
 		if err = k.load(b); err == nil {
 			err = k.catalog.save(b)
 		}

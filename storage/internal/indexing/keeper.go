@@ -12,16 +12,17 @@ import (
 // If a method meets damage in the indexes, it discards them all, and returns no error for that.
 type Keeper struct {
 	engine engine.Engine
-	// catalog is as the last method that writes has left it. It is nil until the first one has read it. Only the pending partitions can
-	// change behind it, by Invalidate. So each method reads it again, except Commit, which needs only the definitions.
+	// catalog is as the last method that writes has left it, and empty until the first one has read it. Invalidate can change the pending
+	// partitions behind it. So each such method reads it again, except Commit, which needs only the definitions.
 	catalog *catalog
+	loaded  bool
 	writer  writer
 	changes changes
 	damage  error // see TakeDamage
 }
 
 // NewKeeper returns the Keeper of an engine. It reads nothing yet.
-func NewKeeper(e engine.Engine) *Keeper { return &Keeper{engine: e} }
+func NewKeeper(e engine.Engine) *Keeper { return &Keeper{engine: e, catalog: &catalog{}} }
 
 // Adopt makes the wanted indexes those that the engine maintains, and reads which partitions are pending. It adopts nothing while
 // Clearing holds. stored returns the partitions of which the engine may have items.
@@ -57,7 +58,7 @@ func (k *Keeper) TakeDamage() error {
 	return damage
 }
 
-func (k *Keeper) use(c *catalog) { k.catalog, k.writer.indexes = c, c.live() }
+func (k *Keeper) use(c *catalog) { k.catalog, k.loaded, k.writer.indexes = c, true, c.live() }
 
 // load reads the catalog. No Commit is between its batches, so the partitions that have overflowed have lost the rest in a crash.
 func (k *Keeper) load(r engine.Reader) error {
@@ -104,15 +105,17 @@ func (k *Keeper) discardFor(cause error) error {
 	return err
 }
 
-// The following methods tell what the last method that writes has left in the engine. One of these must have been called.
+// The following methods tell what the last method that writes has left in the engine.
 
 // Clearing reports whether the engine maintains no index until Clear has ended.
 func (k *Keeper) Clearing() bool { return !k.catalog.maintained }
 
-// Lacks reports whether a query cannot use an index in a partition.
-func (k *Keeper) Lacks(id fieldindex.ID, p ring.PartitionID) bool {
-	x := k.catalog.find(id)
-	return x == nil || x.dropped || x.pending.has(p)
+// Lacks returns a function that reports whether a query cannot use an index in a partition.
+func (k *Keeper) Lacks(id fieldindex.ID) func(ring.PartitionID) bool {
+	if x := k.catalog.find(id); x != nil && !x.dropped {
+		return x.pending.has
+	}
+	return func(p ring.PartitionID) bool { return p != ring.MetaPartition }
 }
 
 // Complete reports whether no partition lacks an index.
