@@ -29,8 +29,10 @@ const (
 	Sale // sends requests only after Workload.Rush
 	Journals
 	Archiver
+	Queries // creates and drops indexes, so some of its requests fail in any cluster
 
-	All = Archiver<<1 - 1
+	// All are the parts that a strict run can have: all but Queries.
+	All = Queries - 1
 )
 
 // Config tells a workload how to reach its cluster, and how hard to load it.

@@ -31,6 +31,7 @@ const (
 	countEvents      = "events of watches"
 	countChanges     = "changes of copies after ready"
 
+	CountRequiredRecords   = "records that queries had to return"
 	CountReplayedInBackups = "entries of journals that were replayed in backups and restore points"
 )
 

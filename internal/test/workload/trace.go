@@ -17,6 +17,8 @@ type Trace struct {
 	Report func(line string) // gets the first failures at once, so that a panic loses none
 	Start  time.Time         // times in the trace and in the histories count from it
 	Beats  atomic.Int64      // grows while the run makes progress
+	// Forbids reports whether a line in the log of a process fails the run. It may be nil, and must not change once a process runs.
+	Forbids func(process string, line []byte) bool
 
 	mu       sync.Mutex // guards what follows
 	counts   map[string]int
@@ -93,7 +95,7 @@ func (l processLog) Write(line []byte) (int, error) {
 	if l.killed == nil || !l.killed.Load() {
 		l.trace.Line("%s %s", l.name, line[:len(line)-1])
 	}
-	if bugInLog.Match(line) {
+	if bugInLog.Match(line) || l.trace.Forbids != nil && l.trace.Forbids(l.name, line) {
 		l.trace.Fail("%s logs: %s", l.name, line)
 	}
 	return len(line), nil

@@ -46,6 +46,7 @@ var needs = map[Parts]struct {
 	Sale:      {feature.ItemReads, nil}, // callers of Rush check CountOrders
 	Journals:  {feature.Ledgers, []string{succeeded(journalTransfer), succeeded(entriesSnapshot)}},
 	Archiver:  {feature.Archives, nil}, // ReadAll requires that it catches up
+	Queries:   {feature.FieldIndexes, []string{succeeded(queryPage)}},
 }
 
 // Workload is the clients of one run. One goroutine calls its methods: Start, then Stop, ReadAll and Check in this order.
@@ -75,7 +76,7 @@ func Start(ctx context.Context, cfg Config) *Workload {
 	l.parts = map[Parts]part{
 		Registers: registers, Lists: newLists(r), Bank: bank, OldKeys: &oldKeys{r}, Receipts: newReceipts(r), Locks: newLocks(r),
 		Ranges: newRanges(r), Redis: &redisClients{r, registers, bank}, Sale: &sale{run: r, rng: r.stream(7000)},
-		Journals: &journals{run: r},
+		Journals: &journals{run: r}, Queries: newQueries(r),
 	}
 	l.reader = r.connect(r.Clients + 1)
 	l.connect()
@@ -119,7 +120,7 @@ func (l *Workload) Raise(level feature.Level) {
 
 // partsOf returns the parts with steps of a set, always in the same order.
 func (l *Workload) partsOf(set Parts) (parts []part) {
-	for p := Registers; p < All; p <<= 1 {
+	for p := Registers; p <= Queries; p <<= 1 {
 		if set&p != 0 && l.parts[p] != nil {
 			parts = append(parts, l.parts[p])
 		}
@@ -145,6 +146,9 @@ func (l *Workload) startLanes(set Parts) {
 		}
 		if i < journalWorkers {
 			lane(&worker{Client: c.Client, id: c.id, direct: c.direct, rng: l.run.stream(8000 + c.id)}, 2*pause, Journals)
+		}
+		if i < queryWorkers {
+			lane(&worker{Client: c.Client, id: c.id, direct: c.direct, rng: l.run.stream(9000 + c.id)}, pause, Queries)
 		}
 	}
 	for id := 1; id <= redisWorkers; id++ {
