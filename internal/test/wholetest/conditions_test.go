@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
@@ -20,7 +21,8 @@ import (
 // maxProbed is the most partitions to which the oracle sends gets and a transaction. A listing asks all.
 const maxProbed = 16
 
-// checkRequests returns an error if a get, a listing or a transaction fails at a node that is ready. The oracle's credential has no limit.
+// checkRequests returns an error if a get, a listing, a query or a transaction fails at a node that is ready. The oracle's credential has
+// no limit.
 func (o *oracle) checkRequests(p *observed) error {
 	if !o.isReady(p) {
 		return nil
@@ -29,7 +31,7 @@ func (o *oracle) checkRequests(p *observed) error {
 	defer cancel()
 	keys, all := o.w.probeKeys(), client.NewTxn()
 	keys = keys[:min(len(keys), maxProbed)]
-	errs := make([]error, len(keys)+2)
+	errs := make([]error, len(keys)+3)
 	var requests sync.WaitGroup
 	for i, key := range keys {
 		all.Put(fmt.Sprintf("oracle/%s/{%s}", p.name, key), nil)
@@ -37,6 +39,7 @@ func (o *oracle) checkRequests(p *observed) error {
 	}
 	requests.Go(func() { _, errs[len(keys)] = p.client.Count(ctx, "probe/") })
 	requests.Go(func() { _, errs[len(keys)+1] = p.client.Transact(ctx, all) })
+	requests.Go(func() { errs[len(keys)+2] = o.w.queryProbes(ctx, p.client) })
 	requests.Wait()
 	i := slices.IndexFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, client.ErrNotFound) })
 	if i < 0 || !o.isReady(p) {
@@ -44,6 +47,9 @@ func (o *oracle) checkRequests(p *observed) error {
 	}
 	if errors.Is(errs[i], client.ErrSuspended) {
 		return &cause{kind: "the cluster is suspended", codes: []string{"suspended"}}
+	}
+	if errors.Is(errs[i], api.ErrIndexBuilding) {
+		return &cause{"an index refuses queries", []string{"index_unavailable"}, []string{probeIndex.Name}}
 	}
 	return fmt.Errorf("at %s: %w", p.name, errs[i])
 }

@@ -323,6 +323,7 @@ func (w *world) damageTables(kind rot.Kind) bool {
 		return false
 	}
 	w.flipped = n
+	w.damaged.Store(n.name, true)
 	synctest.Wait()
 	for range pick(w.rng, 1, 1, 3, 10) {
 		table, offset, err := n.disk.damageTable(kind, w.rng)

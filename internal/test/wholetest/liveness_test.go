@@ -87,7 +87,7 @@ func (w *world) checkWhole() error {
 			return err
 		}
 	}
-	for _, check := range []func(*node) error{w.checkMembers, w.checkHealthy, w.checkTokens, w.probe} {
+	for _, check := range []func(*node) error{w.checkMembers, w.checkHealthy, w.checkTokens, w.checkIndexed, w.probe} {
 		for _, n := range w.sample(w.filter((*node).present)) {
 			if err := check(n); err != nil {
 				return err
@@ -185,7 +185,8 @@ func (w *world) checkHealthy(n *node) error {
 	return nil
 }
 
-// probe writes and reads a key of every partition at n, asks the metadata group, and runs a transaction over up to 64 partitions.
+// probe writes and reads a key of every partition at n, asks the metadata group, runs a transaction over up to 64 partitions, and
+// queries those keys if the run has indexes.
 func (w *world) probe(n *node) error {
 	keys := w.probeKeys()
 	errs := make([]error, len(keys))
@@ -211,6 +212,9 @@ func (w *world) probe(n *node) error {
 	}
 	if _, err := n.admin.Transact(w.within(patience), all); err != nil {
 		return fmt.Errorf("transaction at %v: %w", n, err)
+	}
+	if err := w.queryProbes(w.within(patience), n.admin); err != nil {
+		return fmt.Errorf("query at %v: %w", n, err)
 	}
 	return nil
 }

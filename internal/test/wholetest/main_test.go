@@ -29,11 +29,12 @@ var (
 	runsFlag     = flag.Int("runs", 0, "run so many seeds")
 	durationFlag = flag.Duration("for", 0, "run seeds for so long")
 	repeatFlag   = flag.Bool("repeat", false, "with -runs or -for, run -seed again and again")
-	onlyFlag     = flag.String("only", "", "draw only from these actions, separated by commas")
+	onlyFlag     = flag.String("only", "", `draw only from these actions, separated by commas; "indexes" adds indexes to the workload`)
 	failuresFlag = flag.Int("failures", 10, "stop after so many runs have failed")
 	largeFlag    = flag.Bool("large", false, "with -seed, -runs or -for, draw large shapes, and judge their progress too")
 	crowdsFlag   = flag.Int("crowds", 4, "one in so many actions meets a crowd on hot keys; 0: none")
 	readsFlag    = flag.Bool("reads-only", false, "only reads and the archiver load the cluster, so runs are cheap, and few refused writes warn")
+	queriesFlag  = flag.Bool("queries-only", false, "as -reads-only, but each run also has the clients of indexes")
 	keepFlag     = flag.Bool("keep", false, "keep the trace of a run that passes")
 )
 
@@ -43,11 +44,11 @@ var fixedRuns = []struct {
 	seed uint64
 	only string
 }{
-	{"crashes and cuts", 12, "kill,power-loss,blackout,split,cut,one-way-cut,loss,reset,slow-disk,disk-error,revoke-token"},
+	{"crashes and cuts", 12, "kill,power-loss,blackout,split,cut,one-way-cut,loss,reset,slow-disk,disk-error,revoke-token,indexes"},
 	{"damage", 114, "flip-bits,kill,backup"},
-	{"lost sectors", 114, "zero-sectors,kill,backup"},
+	{"lost sectors", 114, "zero-sectors,kill,backup,indexes"},
 	{"damage to large engines, four replicas, uneven weights", 35197, "flip-bits,zero-sectors,kill"},
-	{"members", 186, "turnover,remove,drain,stop,full-disk"},
+	{"members", 186, "turnover,remove,drain,stop,full-disk,indexes"},
 	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
 	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},
 	{"two operators and revocations", 12, "two-commands,restore-and-undo,revoke-during-cut"},
@@ -74,7 +75,7 @@ const countsPrefix = "counts: "
 
 func TestWholeNodes(t *testing.T) {
 	for name := range strings.SplitSeq(*onlyFlag, ",") {
-		if name != "" && !slices.ContainsFunc(actions(), func(a action) bool { return a.name == name }) {
+		if name != "" && name != withIndexes && !slices.ContainsFunc(actions(), func(a action) bool { return a.name == name }) {
 			t.Fatalf("-only: there is no action %q; DESIGN.md lists them", name)
 		}
 	}
@@ -116,6 +117,9 @@ func TestWholeNodes(t *testing.T) {
 				}
 				if passed && *crowdsFlag > 0 && total[workload.CountOrders] == 0 {
 					t.Error("no order of a crowd was acknowledged")
+				}
+				if passed && strings.Contains(r.only, withIndexes) && (total[workload.CountRequiredRecords] == 0 || total[countVerified] == 0) {
+					t.Error("no query had to return a record, or no node's entries were verified")
 				}
 				if passed && total[countHandled] == 0 {
 					t.Error("the consumer group has handled no entry")
@@ -181,7 +185,7 @@ func hunt(t *testing.T) {
 func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bool) {
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWholeNodes$", "-test.timeout=0",
 		fmt.Sprint("-seed=", seed), "-only="+only, fmt.Sprint("-keep=", *keepFlag), fmt.Sprint("-large=", *largeFlag), fmt.Sprint("-crowds=", *crowdsFlag),
-		fmt.Sprint("-reads-only=", *readsFlag))
+		fmt.Sprint("-reads-only=", *readsFlag), fmt.Sprint("-queries-only=", *queriesFlag))
 	scratch := scratchDir(t)
 	defer os.RemoveAll(scratch)
 	child.Env = append(os.Environ(), scratchVariable+"="+scratch)
@@ -200,8 +204,8 @@ func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bo
 		}
 	}
 	if err != nil {
-		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/test/wholetest -seed %d -only=%s -large=%t -crowds=%d -reads-only=%t\n%s",
-			seed, err, seed, only, *largeFlag, *crowdsFlag, *readsFlag, &report)
+		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/test/wholetest %s\n%s",
+			seed, err, strings.Join(child.Args[3:], " "), &report)
 	}
 	return err == nil
 }

@@ -245,5 +245,6 @@ func (w *world) restore(b *backup) {
 		values[item.Key] = item.Value
 	}
 	w.load.SawRestored(values, b.began, b.end, w.now()-restored)
+	w.compareIndexesAt(n)
 	w.add("restored backups", 1)
 }

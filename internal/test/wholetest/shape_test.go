@@ -32,6 +32,7 @@ type shape struct {
 	weights                            map[string]uint32 // by name; the default for the others
 	thresholds                         machine.Thresholds
 	cores                              float64 // for admission; 0 for those of the process
+	indexes                            bool    // the clients create, drop and query indexes
 	steps                              int
 	actions                            []string // the steps are drawn from these
 }
@@ -72,6 +73,9 @@ func drawShape(seed uint64, only string) shape {
 		}
 	}
 	s.drawVariants()
+	// The indexes have random streams of their own too. Some runs have none, as many clusters do.
+	drawn := only == "" && !*readsFlag && rand.New(rand.NewPCG(seed, 3<<32)).IntN(4) > 0
+	s.indexes = drawn || *queriesFlag || slices.Contains(strings.Split(only, ","), withIndexes)
 	return s
 }
 

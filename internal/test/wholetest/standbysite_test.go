@@ -107,6 +107,7 @@ func (s *standbySite) takeOver() {
 	}
 	s.event("promoted: %+v", promoted)
 	s.equalsExtract(s.archive)
+	s.compareIndexesAt(s.nodes[0])
 	s.add(countPromoted, 1)
 }
 

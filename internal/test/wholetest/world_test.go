@@ -61,6 +61,9 @@ type world struct {
 	waits        int     // see mayWait
 	oracle       *oracle // nil while there is none
 
+	indexed bool     // the cluster has probeIndex. It is set before the oracle starts
+	damaged sync.Map // has the names of the nodes whose tables were ever damaged. Any goroutine may read it
+
 	replicas      int   // the cluster's number; shape.replicas is the first one, and stays the flag of all nodes
 	maybeReplicas []int // the numbers that it may have after a change of unknown outcome, until it is whole
 
@@ -116,6 +119,9 @@ func newWorld(t *testing.T, s shape, tr *trace, scratch string) *world {
 	w.rng = rand.New(rand.NewPCG(s.seed, 1))
 	w.diskRNG = seed.New(s.seed, "disks")
 	w.desk = w.net.Host(clientIP(200))
+	if s.indexes {
+		tr.Forbids = w.rebuildsWithoutCause
+	}
 	return w
 }
 
@@ -131,10 +137,11 @@ func (w *world) run() {
 		return
 	}
 	w.useLoadToken()
-	if *readsFlag {
-		w.load = w.startWorkload(workload.OldKeys | workload.Archiver)
+	queries := w.useIndexes()
+	if *readsFlag || *queriesFlag {
+		w.load = w.startWorkload(workload.OldKeys | workload.Archiver | queries)
 	} else {
-		w.load = w.startWorkload(workload.All)
+		w.load = w.startWorkload(workload.All | queries)
 		w.load.StartVolleys() // the other clients draw only a few in a short run
 	}
 	w.playFaults()
@@ -152,6 +159,7 @@ func (w *world) playFaults() {
 		if *crowdsFlag > 0 && step%*crowdsFlag == 0 {
 			w.load.Rush()
 		}
+		w.slowBuilds(step)
 		w.act()
 	}
 	w.pass(3 * time.Second)
@@ -165,6 +173,9 @@ func (w *world) playFaults() {
 	w.group.stop() // like the watches, its clients have the address that the restored cluster gets
 	if !w.failed() {
 		w.readEverything(whole) // it ends the watches and the archiver
+	}
+	if whole && w.indexed && !w.failed() {
+		w.verifyEntries()
 	}
 	if w.standby != nil && !w.failed() {
 		w.standby.takeOver()

@@ -1,0 +1,148 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/test/seed"
+	"github.com/ringkv/ringkv/internal/test/workload"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/writeback"
+)
+
+// withIndexes stands among the actions of -only for a run with indexes. It is no action, so it changes no draw of the faults.
+const withIndexes = "indexes"
+
+const countVerified = "nodes whose entries were verified"
+
+// probeIndex is queried by the oracle and by the checks of a whole cluster. Its records are all misfits, which health must not mind.
+var probeIndex = api.Index{Name: "probes", Prefix: "probe/", Fields: []api.IndexField{{Field: "/n"}}}
+
+// useIndexes creates probeIndex in a whole cluster if the shape has indexes. It returns the parts that the workload then gets too.
+func (w *world) useIndexes() workload.Parts {
+	if !w.shape.indexes {
+		return 0
+	}
+	w.createIndex(probeIndex)
+	w.indexed = true
+	return workload.Queries
+}
+
+// createIndex creates an index, and waits until all running nodes know that it has been ready.
+func (w *world) createIndex(x api.Index) {
+	w.must(w.filter((*node).running)[0].admin.CreateIndex(w.within(bound), x))
+	w.must(w.await(func() error {
+		for _, n := range w.filter((*node).running) {
+			if known := n.process.node.Load().Indexes().Known(); known.Named(x.Name) == nil || !known.HasBeenReady(known.Named(x.Name).ID) {
+				return fmt.Errorf("%v does not know that %s has been ready", n, x.Name)
+			}
+		}
+		return nil
+	}))
+}
+
+// postponeBuilds keeps a worker from indexing any partition for a time. That stands for partitions so large that their builds take so long.
+func postponeBuilds(wk *worker.Worker, partitions int, d time.Duration) {
+	indexer := reflect.ValueOf(wk).Elem().FieldByName("fields")
+	now := time.Duration(indexer.FieldByName("replicas").Elem().FieldByName("now").Int())
+	postponed := *(*map[ring.PartitionID]time.Duration)(indexer.FieldByName("postponed").Addr().UnsafePointer())
+	for p := range partitions {
+		postponed[ring.PartitionID(p)] = now + d
+	}
+}
+
+// slowBuilds may delay the builds of a node, and may make it discard its entries as after damage. The data of a run is indexed within a
+// tick, so otherwise few faults would meet a build.
+func (w *world) slowBuilds(step int) {
+	rng, members := seed.New(w.shape.seed, fmt.Sprint("builds ", step)), w.filter(func(n *node) bool { return n.running() && n.process.isMember() })
+	if !w.indexed || len(members) == 0 || rng.IntN(3) > 0 {
+		return
+	}
+	n, delay, discard, partitions := pick(rng, members...), between(rng, 0, 20*time.Second), rng.IntN(3) == 0, w.shape.partitions
+	w.event("the builds of %v wait for %v; it discards its entries: %t", n, delay, discard)
+	partOf[executor.Executor](n.process, "executor").Do(func(wk *worker.Worker) {
+		postponeBuilds(wk, partitions, delay)
+		if discard {
+			wk.RebuildFieldIndexes()
+		}
+	})
+}
+
+// queryProbes asks all partitions for a page of probeIndex, if the run has indexes.
+func (w *world) queryProbes(ctx context.Context, c *client.Client) (err error) {
+	if w.indexed {
+		_, _, err = c.QueryPage(ctx, probeIndex.Name, client.QueryOptions{Limit: 1})
+	}
+	return err
+}
+
+// checkIndexed requires that n reports probeIndex as ready, if the run has indexes. The workload's own come and go.
+func (w *world) checkIndexed(n *node) error {
+	if !w.indexed {
+		return nil
+	}
+	return w.checkIndexIsReady(n, probeIndex.Name)
+}
+
+func (w *world) checkIndexIsReady(at *node, name string) error {
+	all, err := at.admin.Indexes(w.within(patience))
+	if !slices.ContainsFunc(all, func(x api.IndexStatus) bool { return x.Name == name && len(x.Building) == 0 }) {
+		return fmt.Errorf("%v does not list the index %s as ready: %+v, %v", at, name, all, err)
+	}
+	return nil
+}
+
+// compareIndexesAt requires that a restored or a promoted cluster has the indexes of the workload, and that they equal sorted listings.
+func (w *world) compareIndexesAt(n *node) {
+	if !w.shape.indexes {
+		return
+	}
+	if err := w.await(func() error { return workload.CompareIndexes(w.within(time.Minute), n.admin, &w.Trace, false) }); err != nil {
+		w.fail("the indexes at %v: %v", n, err)
+	}
+}
+
+// rebuildsWithoutCause reports whether a node logs that it repairs its indexes, although no fault has damaged them. Such a repair would
+// hide a bug. Damaged tables explain only entries that cannot be read: the engine never returns wrong ones.
+func (w *world) rebuildsWithoutCause(name string, line []byte) bool {
+	if !bytes.Contains(line, []byte("the field indexes are damaged")) {
+		return false
+	}
+	_, damaged := w.damaged.Load(name)
+	return !damaged || !bytes.Contains(line, []byte("cannot be read"))
+}
+
+// verifyEntries requires that each node's entries are those that its items imply. Queries show only those of the leaders.
+func (w *world) verifyEntries() {
+	for _, n := range w.filter((*node).running) {
+		err := checkEntries(n.process)
+		if _, damaged := w.damaged.Load(n.name); damaged && err != nil { // that read may have been the first to meet the damage
+			err = w.await(func() error { return checkEntries(n.process) })
+		}
+		if err != nil {
+			w.fail("the entries of %v: %v", n, err)
+		}
+		w.add(countVerified, 1)
+	}
+}
+
+func checkEntries(p *process) error {
+	v := partOf[writeback.Engine](p, "engine").UncachedView()
+	defer v.Close()
+	checks, err := storage.ReadFieldIndexes(v).Checks()
+	for i := 0; i < len(checks) && err == nil; i++ {
+		err = checks[i](v)
+	}
+	return err
+}
