@@ -18,6 +18,9 @@ type test struct {
 func tests() []test {
 	const logged = `^\s+\w+_test\.go:\d+: (.*)`
 	once := func(pkg, name string) test { return test{pkg: pkg, name: name, verdict: logged} }
+	const failure = `^ *[\d.]+ FAILURE: (.*)`
+	// A scripted test of whole nodes is no general one: it was written for a promise of indexes.
+	scripted := func(name string) test { return test{pkg: "internal/test/wholetest", name: name, verdict: failure} }
 	// rapid derives the seeds of a run's cases by adding small numbers, so those of two runs must be far apart.
 	rapid := func(pkg, name string) test {
 		flags := []string{"-rapid.checks=20", "-rapid.nofailfile", "-rapid.shrinktime=0s"}
@@ -25,7 +28,7 @@ func tests() []test {
 	}
 	return []test{
 		{"cluster/sim", "TestSim", "-seed=%d", nil, `_test\.go:\d+: seed \d+, at [^ ]+: (.*)`},
-		{"internal/test/wholetest", "TestWholeNodes", "-seed=%d", nil, `^ *[\d.]+ FAILURE: (.*)`},
+		{"internal/test/wholetest", "TestWholeNodes", "-seed=%d", nil, failure},
 		{"cmd/ringkv/systemtest", "TestUpgrade", "-seed=%d", []string{"-released=" + release.Latest}, ` FAILURE: (.*)`},
 		{"cmd/ringkv/systemtest", "TestKill", "-seed=%d", nil, ` FAILURE: (.*)`},
 		{"txn", "TestMany", "-seed=%d", nil, `_test\.go:\d+: seed \d+: (.*)`},
@@ -57,6 +60,19 @@ func tests() []test {
 		once("storage/badgerdb", "TestPowerCutAtEveryCall"),
 		once("storage/badgerdb", "TestMergesKeepContents"),
 		once("storage/badgerdb", "TestFlipCensus"),
+		scripted("TestQueryFollowsEachAcknowledgedCommit"),
+		scripted("TestQueryFollowsTheCommitOfARangeDelete"),
+		scripted("TestHotKeysStarveNoQuery"),
+		scripted("TestFirstBuildMovesNoLeadership"),
+		scripted("TestPagesOfOneItemWithLargeValuesThatChange"),
+		scripted("TestPagesOfOneItemBesideALaggingFollower"),
+		scripted("TestNewReplicaIsIndexedBeforeItLeads"),
+		scripted("TestQueriesRecoverFromADamagedEntry"),
+		scripted("TestNoIndexStopsTheOnlyPossibleLeader"),
+		scripted("TestNameIsCreatedAgainBesideALaggingNode"),
+		scripted("TestDropTakesEffectAtALaggingNode"),
+		scripted("TestNameIsCreatedAgainWhileANodeIsDown"),
+		scripted("TestHealthNamesAnIndexThatRefusesQueries"),
 	}
 }
 
