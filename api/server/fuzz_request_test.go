@@ -33,6 +33,9 @@ func FuzzRequest(f *testing.F) {
 		"GET /v1/kv/../../x HTTP/1.0\r\n\r\n",
 		"POST /v1/txn HTTP/1.1\r\nHost: x\r\nContent-Length: 35\r\nIdempotency-Key: i\r\n\r\n{\"then\":[{\"op\":\"delete\",\"key\":\"a\"}]}",
 		"POST /v1/txn?x=1 HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n",
+		"POST /v1/indexes/x/query HTTP/1.1\r\nHost: x\r\nContent-Length: 13\r\n\r\n{\"equal\":[7]}",
+		"POST /v1/indexes/x/query HTTP/1.1\r\nHost: x\r\n\r\n",
+		"DELETE /v1/indexes/x HTTP/1.1\r\nHost: x\r\n\r\n",
 		"GET /v1/txn/t1 HTTP/1.1\r\nHost: x\r\n\r\n",
 		"HEAD /v1/txn/a/../b HTTP/1.1\r\nHost: x\r\n\r\n",
 	} {
@@ -50,10 +53,11 @@ func FuzzRequest(f *testing.F) {
 		w := httptest.NewRecorder()
 		s.ServeHTTP(w, r)
 		checkAnswer(t, r, w)
-		if changed := store.revision != 0; changed != (w.Code/100 == 2 && (r.Method == "PUT" || r.Method == "DELETE")) {
+		ofKeys := !strings.HasPrefix(r.URL.Path, api.PathIndexes)
+		if changed := store.revision != 0; changed != (ofKeys && w.Code/100 == 2 && (r.Method == "PUT" || r.Method == "DELETE")) {
 			t.Errorf("status %d, store changed: %v", w.Code, changed)
 		}
-		if ran := len(txns.requests) != 0; ran != (r.Method == "POST" && w.Code == 200) {
+		if ran := len(txns.requests) != 0; ran != (ofKeys && r.Method == "POST" && w.Code == 200) {
 			t.Errorf("status %d, transaction run: %v", w.Code, ran)
 		}
 	})
@@ -71,7 +75,7 @@ func checkAnswer(t *testing.T, r *http.Request, w *httptest.ResponseRecorder) {
 		return
 	case 400, 404, 405, 412, 413:
 		if r.Method != http.MethodHead {
-			problem(t, r.Method, w)
+			problem(t, methodForOutcome(r.Method, r.URL.Path), w)
 		}
 	default:
 		body, _ := io.ReadAll(w.Body)

@@ -2,12 +2,14 @@ package server
 
 import (
 	"bytes"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
 // FuzzKeyPath shows that the key in a path is decoded exactly once.
@@ -146,6 +148,37 @@ func FuzzCursorRoundTrip(f *testing.F) {
 		wanted := strings.HasPrefix(key, prefix) && key >= start && (end == "" || key < end) && key >= string(position)
 		if inside != wanted {
 			t.Fatalf("key %q: inside %v, wanted %v by %+v", key, inside, wanted, c)
+		}
+	})
+}
+
+// FuzzQueryCursor shows that decode returns what was encoded, and refuses that text with any other character at one place.
+func FuzzQueryCursor(f *testing.F) {
+	f.Add(uint64(1), []byte{1}, []byte{3}, []byte("\x02a\x00\x01key"), true, false, uint(0), byte('A'))
+	f.Add(uint64(1<<64-1), []byte{}, bytes.Repeat([]byte{0xff}, 3000), []byte{}, false, true, uint(9), byte('\n'))
+	f.Fuzz(func(t *testing.T, id uint64, low, high, position []byte, keysOnly, reverse bool, at uint, char byte) {
+		c := queryCursor{index: fieldindex.ID(id), low: low, high: high, position: position, keysOnly: keysOnly, reverse: reverse}
+		text := c.encode()
+		var d queryCursor
+		if valid := id != 0 && len(text) <= maxQueryCursorBytes; d.decode(text) != valid || valid && fmt.Sprint(d) != fmt.Sprint(c) {
+			t.Fatalf("%+v became %+v", c, d)
+		}
+		changed := []byte(text)
+		changed[at%uint(len(changed))] = char
+		if string(changed) != text && d.decode(string(changed)) {
+			t.Fatalf("%q is accepted in place of %q", changed, text)
+		}
+	})
+}
+
+// FuzzQueryCursorText shows that decode survives any text, and accepts none that is the cursor of a listing too.
+func FuzzQueryCursorText(f *testing.F) {
+	for _, seed := range []string{"", "AAAA", "gQAAAAAAAAAAAf____8P", (&queryCursor{index: 1}).encode(), new(cursor).encode()} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if _, err := decodeCursor(text); new(queryCursor).decode(text) && err == nil {
+			t.Fatalf("%q is a cursor of both kinds", text)
 		}
 	})
 }

@@ -37,7 +37,13 @@ func alone(t *testing.T, c cluster.Config) cluster.Config {
 // startNode runs a single node with the configuration c.
 func startNode(t *testing.T, c cluster.Config) *cluster.Node {
 	t.Helper()
-	n, err := cluster.Start(alone(t, c))
+	return startConfiguredNode(t, alone(t, c))
+}
+
+// startConfiguredNode runs a node whose configuration is complete, and waits until it is ready.
+func startConfiguredNode(t *testing.T, c cluster.Config) *cluster.Node {
+	t.Helper()
+	n, err := cluster.Start(c)
 	if err != nil {
 		t.Fatal(err)
 	}

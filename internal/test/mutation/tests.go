@@ -51,6 +51,7 @@ func tests() []test {
 		once("cluster/replica", "TestNoStepGivesAZoneHalfOfTheVotes"),
 		once("cluster/internal/keyread", "TestEveryHazardAtEveryStep"),
 		once("api/internal/redis/keyspace", "TestEveryQueueIsSerial"),
+		once("api/server", "TestEveryTokenAgainstEveryIndex"),
 		once("api/client", "TestFollowWithEveryPartialPage"),
 		once("cluster", "TestChangesHaveTheCausesOfWrites"),
 		once("cluster", "TestSuspensionAtEveryStepOfATransaction"),
