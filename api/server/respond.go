@@ -76,7 +76,9 @@ func isWrite(method string) bool {
 }
 
 // writes is isWrite for a request whose path may be that of a query.
-func writes(method, path string) bool { return isWrite(method) && !isIndexQuery(path) }
+func writes(method, path string) bool {
+	return isWrite(method) && (method != http.MethodPost || !isIndexQuery(path))
+}
 
 // fail responds with err. If the response has begun, it can only close the connection.
 func (s *Server) fail(c echo.Context, err error) {
