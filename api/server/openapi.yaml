@@ -1378,6 +1378,8 @@ paths:
 
         The query first waits for the transactions that are prepared below the prefix. If it waits in vain, it gets 503 `overloaded`,
         and `detail` names the transaction. While the leader of a partition lacks the index, it gets 503 `index_building`.
+      parameters:
+        - $ref: "#/components/parameters/TimeoutMs"
       requestBody:
         content:
           application/json:
