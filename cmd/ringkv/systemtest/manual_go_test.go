@@ -61,7 +61,7 @@ func (m *manualCluster) runGo(t *testing.T, code []string) {
 	}
 	imports := ""
 	for _, pkg := range []string{"context", "errors", "fmt", "log", "strings", "testing", "time",
-		"github.com/ringkv/ringkv/api/client", "github.com/ringkv/ringkv/api/client/clienttest",
+		"github.com/ringkv/ringkv/api", "github.com/ringkv/ringkv/api/client", "github.com/ringkv/ringkv/api/client/clienttest",
 		"github.com/ringkv/ringkv/api/client/otelringkv", "github.com/ringkv/ringkv/recipes/parcels/internal/index"} {
 		if regexp.MustCompile(`\b` + path.Base(pkg) + `\.[A-Z]`).MatchString(goExamples + decls) {
 			imports += fmt.Sprintf("%q;", pkg)
