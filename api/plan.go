@@ -20,11 +20,12 @@ type NewNode struct {
 
 // Plan is what a change of the members would lead to.
 type Plan struct {
-	Moves         []PlannedMove `json:"moves"`          // ordered by partition
-	Leaders       []string      `json:"leaders"`        // of each partition, afterwards
-	ReplicasMoved int           `json:"replicas_moved"` // to another node
-	LeastPossible int           `json:"least_possible"` // replicas that any placement with these numbers would have to move
-	Bytes         int64         `json:"bytes"`          // to copy
+	Moves         []PlannedMove `json:"moves"`                 // ordered by partition
+	Leaders       []string      `json:"leaders"`               // of each partition, afterwards
+	ReplicasMoved int           `json:"replicas_moved"`        // to another node
+	LeastPossible int           `json:"least_possible"`        // replicas that any placement with these numbers would have to move
+	Bytes         int64         `json:"bytes"`                 // to copy
+	IndexBytes    int64         `json:"index_bytes,omitempty"` // of the entries of indexes, which the receivers build in addition
 	Seconds       float64       `json:"seconds,omitempty"`
 	Nodes         []PlannedNode `json:"nodes"` // by name
 	Warnings      []string      `json:"warnings"`

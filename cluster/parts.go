@@ -190,6 +190,7 @@ func (n *Node) newSnapshots() *transfer.Service {
 			}
 			return 0
 		},
+		Entries:    func(p ring.PartitionID) (int64, bool) { return n.indexes.Entries(p) }, // it is built later
 		LeaderView: n.viewToCopy,
 		Install: func(p ring.PartitionID, m *raftpb.Message, f transfer.File) error {
 			if !n.executor.Do(func(w *worker.Worker) { w.DeliverSnapshot(p, m, f) }) {

@@ -65,7 +65,8 @@ func nodePlan(p *cluster.Plan) api.Plan {
 		Moves:   convert(p.Moves, func(m *cluster.PlannedMove) api.PlannedMove { return api.PlannedMove(*m) }),
 		Nodes:   convert(p.Nodes, func(m *cluster.PlannedNode) api.PlannedNode { return api.PlannedNode(*m) }),
 		Leaders: p.Leaders, ReplicasMoved: p.ReplicasMoved, LeastPossible: p.LeastPossible, Bytes: p.Bytes, Seconds: p.Seconds,
-		Warnings: orEmpty(p.Warnings), Note: p.Note, Before: nodeCoupling(p.Before), After: nodeCoupling(p.After),
+		IndexBytes: p.IndexBytes,
+		Warnings:   orEmpty(p.Warnings), Note: p.Note, Before: nodeCoupling(p.Before), After: nodeCoupling(p.After),
 	}
 }
 

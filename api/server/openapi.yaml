@@ -3910,6 +3910,9 @@ components:
         replicas_moved: {type: integer}
         least_possible: {type: integer, description: Replicas that any placement with these numbers would have to move.}
         bytes: {type: integer}
+        index_bytes:
+          type: integer
+          description: Size of the entries of indexes that the receivers build. They take disk space, but are not copied. Absent if 0.
         seconds: {type: number}
         nodes:
           type: array

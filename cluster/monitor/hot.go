@@ -80,6 +80,7 @@ type PartitionLoad struct {
 	Partition         ring.PartitionID
 	RequestsPerSecond float64 // in the last step
 	Keys, Bytes       uint64
+	IndexBytes        int64 // of its entries in all field indexes; only Sizes sets it
 }
 
 // KeyLoad is the load of a key.

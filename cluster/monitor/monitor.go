@@ -165,6 +165,8 @@ type report struct {
 
 	Lacks map[ring.PartitionID]int64 `json:"lacks,omitempty"` // see Config.Lacks
 
+	IndexBytes map[ring.PartitionID]int64 `json:"index_bytes,omitempty"` // with Sizes: see indexBytes
+
 	Samples   []*history.Sample `json:"samples,omitempty"` // of the steps in question, null for those that are not known
 	DiskFree  int64             `json:"disk_free,omitempty"`
 	DataBytes int64             `json:"data_bytes,omitempty"`
@@ -201,6 +203,9 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 		v := m.cfg.View()
 		defer v.Close()
 		countStored(v, r.Groups, s.Partitions)
+		if m.hasLevel(feature.FieldIndexes) {
+			r.IndexBytes = indexBytes(v, r.Groups)
+		}
 	}
 	if m.cfg.Lacks != nil {
 		r.Lacks = m.cfg.Lacks()

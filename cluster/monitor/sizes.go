@@ -22,8 +22,8 @@ const (
 	mostSamples    = 1024
 )
 
-// Sizes returns what a copy of each partition carries. That is more than the keys and values that Hot counts, from
-// feature.FullerReports on. Only Partitions and Silent are set. Error: router.ErrNotMember.
+// Sizes returns what a copy of each partition carries, and what its receiver builds. A copy has more than the keys and values that Hot
+// counts, from feature.FullerReports on. Only Partitions and Silent are set. Error: router.ErrNotMember.
 func (m *Monitor) Sizes(ctx context.Context) (Hot, error) {
 	s := m.cfg.Router.State()
 	if !m.cfg.Member() || s == nil {
@@ -36,11 +36,25 @@ func (m *Monitor) Sizes(ctx context.Context) (Hot, error) {
 		}
 		for _, g := range a.groups() {
 			if g.Leads && int(g.Partition) < s.Partitions {
-				h.Partitions[g.Partition] = PartitionLoad{Partition: g.Partition, Keys: g.Keys, Bytes: g.Bytes}
+				h.Partitions[g.Partition] = PartitionLoad{Partition: g.Partition, Keys: g.Keys, Bytes: g.Bytes, IndexBytes: a.report.IndexBytes[g.Partition]}
 			}
 		}
 	}
 	return h, nil
+}
+
+// indexBytes returns the size of the entries of field indexes in the led partitions among groups, unless that is 0. The sizes of all
+// partitions lie side by side in the engine, so even a cold disk needs few reads.
+func indexBytes(v engine.Reader, groups []worker.GroupMembers) map[ring.PartitionID]int64 {
+	sizes := make(map[ring.PartitionID]int64)
+	for i := range groups {
+		if g := &groups[i]; g.Leads {
+			if bytes := storage.ReadFieldIndexes(v).Bytes(g.Partition); bytes > 0 {
+				sizes[g.Partition] = bytes
+			}
+		}
+	}
+	return sizes
 }
 
 // countStored adds what their replicas store beyond the visible keys to the Keys and Bytes of the led partitions among groups. Those that

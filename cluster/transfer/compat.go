@@ -50,7 +50,7 @@ func (t *Service) fetchStream(ctx context.Context, p ring.PartitionID, from ring
 	if resp.StatusCode != http.StatusOK {
 		return File{}, layout.Meta{}, refused(resp)
 	}
-	return t.cfg.Files.receive(ctx, p, resp.Body)
+	return t.cfg.Files.receive(ctx, p, resp.Body, 0)
 }
 
 // handleStream receives a snapshot that such a node sends. The node waits for one answer to all of it.
@@ -66,7 +66,7 @@ func (t *Service) handleStream(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
-	f, _, err := t.cfg.Files.receive(r.Context(), group, r.Body)
+	f, _, err := t.cfg.Files.receive(r.Context(), group, r.Body, 0)
 	if err == nil {
 		err = t.install(group, m, f)
 	}

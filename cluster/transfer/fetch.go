@@ -20,6 +20,8 @@ type remoteSnapshot struct {
 	from  ring.NodeID
 	group ring.PartitionID
 	id    string
+	// entries is the size of that node's entries of field indexes. It is 0 for a repair.
+	entries int64
 }
 
 // Fetch fetches a snapshot of p for a member whose own is damaged. The other node must lead p, or know no leader.
@@ -42,7 +44,7 @@ func (t *Service) Fetch(ctx context.Context, p ring.PartitionID, from ring.NodeI
 	if err != nil {
 		return File{}, layout.Meta{}, err
 	}
-	return t.fetch(ctx, remoteSnapshot{from, p, id})
+	return t.fetch(ctx, remoteSnapshot{from: from, group: p, id: id})
 }
 
 // requestSnapshot asks a node to open a snapshot of p, and returns its ID.
@@ -65,7 +67,7 @@ func (t *Service) requestSnapshot(ctx context.Context, p ring.PartitionID, from 
 // fetch stores another node's snapshot as a file.
 func (t *Service) fetch(ctx context.Context, s remoteSnapshot) (File, layout.Meta, error) {
 	pieces := &pieceReader{fetch: func(from int64) ([]byte, error) { return t.awaitPiece(ctx, s, from) }}
-	f, meta, err := t.cfg.Files.receive(ctx, s.group, pieces)
+	f, meta, err := t.cfg.Files.receive(ctx, s.group, pieces, s.entries)
 	if err != nil {
 		return File{}, layout.Meta{}, fmt.Errorf("fetch snapshot of partition %d from node %d: %w", s.group, s.from, err)
 	}

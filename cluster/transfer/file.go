@@ -40,6 +40,10 @@ type File struct {
 	path    string
 	dir     *Dir
 	running *running // nil for a file of Dir.Open
+
+	// These are 0 for a file of an earlier process.
+	group   ring.PartitionID
+	entries int64 // see Dir.receive
 }
 
 // Name identifies the file for Dir.Open.
@@ -72,7 +76,7 @@ func (f File) Remove() {
 	f.dir.remove(f.path)
 	f.dir.progress.end(f.running)
 	if f.dir.space != nil {
-		f.dir.space.release(f.path)
+		f.dir.space.release(f)
 	}
 }
 

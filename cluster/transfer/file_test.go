@@ -72,7 +72,7 @@ func TestFile(t *testing.T) {
 	e := filledEngine(t)
 	s := newDir(t, worker.Normal)
 	body, closed := testTransfer(t).stream(testPartition, e.View())
-	f, _, err := s.receive(t.Context(), testPartition, body)
+	f, _, err := s.receive(t.Context(), testPartition, body, 0)
 	<-closed
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +98,7 @@ func TestFile(t *testing.T) {
 func TestResumedFile(t *testing.T) {
 	before := newDir(t, worker.Normal)
 	body, closed := testTransfer(t).stream(testPartition, filledEngine(t).View())
-	received, _, err := before.receive(t.Context(), testPartition, body)
+	received, _, err := before.receive(t.Context(), testPartition, body, 0)
 	<-closed
 	if err != nil {
 		t.Fatal(err)
@@ -133,7 +133,7 @@ func TestFileOfABrokenStream(t *testing.T) {
 		_, _ = w.Write(make([]byte, 1000))
 		w.CloseWithError(io.ErrUnexpectedEOF)
 	}()
-	if _, _, err := s.receive(t.Context(), testPartition, r); err == nil {
+	if _, _, err := s.receive(t.Context(), testPartition, r, 0); err == nil {
 		t.Error("received a broken stream")
 	}
 	if left, err := os.ReadDir(s.path); err != nil || len(left) > 0 {
@@ -144,10 +144,10 @@ func TestFileOfABrokenStream(t *testing.T) {
 // A disk that fills up ends the receiving; the metadata group's snapshot is small and needed.
 func TestFileOnAFullDisk(t *testing.T) {
 	s := newDir(t, worker.Low)
-	if _, _, err := s.receive(t.Context(), testPartition, strings.NewReader("x")); !errors.Is(err, diskspace.ErrFull) {
+	if _, _, err := s.receive(t.Context(), testPartition, strings.NewReader("x"), 0); !errors.Is(err, diskspace.ErrFull) {
 		t.Errorf("received: %v", err)
 	}
-	if _, _, err := s.receive(t.Context(), ring.MetaPartition, strings.NewReader("x")); err == nil || errors.Is(err, diskspace.ErrFull) {
+	if _, _, err := s.receive(t.Context(), ring.MetaPartition, strings.NewReader("x"), 0); err == nil || errors.Is(err, diskspace.ErrFull) {
 		t.Errorf("the metadata group's snapshot, damaged: %v", err)
 	}
 	if left, err := os.ReadDir(s.path); err != nil || len(left) > 0 {

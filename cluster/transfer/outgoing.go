@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
@@ -31,6 +32,7 @@ var errSnapshotGone = errors.New("the sender no longer has this snapshot")
 type outgoingSnapshot struct {
 	id        string
 	group     ring.PartitionID
+	entries   int64 // size of the view's entries of field indexes
 	body      *io.PipeReader
 	closed    <-chan struct{}           // closed when the view is
 	requested atomic.Pointer[time.Time] // when a piece was last requested
@@ -78,8 +80,9 @@ func (s *outgoingSnapshot) idle() time.Duration { return time.Since(*s.requested
 
 // openSnapshot offers a view of a partition, and closes the view in the end. The caller must call closeSnapshot.
 func (t *Service) openSnapshot(p ring.PartitionID, v engine.View) *outgoingSnapshot {
+	entries := storage.ReadFieldIndexes(v).Bytes(p)
 	body, closed := t.stream(p, v)
-	s := &outgoingSnapshot{id: rand.Text(), group: p, body: body, closed: closed, reading: make(chan struct{}, 1)}
+	s := &outgoingSnapshot{id: rand.Text(), group: p, entries: entries, body: body, closed: closed, reading: make(chan struct{}, 1)}
 	s.memory.Pool = t.cfg.Memory
 	s.touch()
 	t.outgoing.Store(s.id, s)

@@ -22,10 +22,10 @@ import (
 type partialFile struct {
 	File
 	w            *os.File
-	group        ring.PartitionID
 	size, synced int64
 	meta         *layout.Meta // nil until the header has arrived
 	stored       int64        // see Config.Stored
+	entrySpace   int64        // see space.spaceForEntries
 }
 
 // maxUsage is how full the disk may be while a snapshot of p is received. The metadata group's is small, and needed for repairs.
@@ -36,12 +36,14 @@ func maxUsage(p ring.PartitionID) worker.DiskUsage {
 	return worker.Normal
 }
 
-// receive verifies a stream while it stores it as a file. It returns the metadata of the state in it.
-func (d *Dir) receive(ctx context.Context, p ring.PartitionID, r io.Reader) (File, layout.Meta, error) {
+// receive verifies a stream while it stores it as a file. It returns the metadata of the state in it. entries is the size of the
+// sender's entries of field indexes, or 0 if they need no room.
+func (d *Dir) receive(ctx context.Context, p ring.PartitionID, r io.Reader, entries int64) (File, layout.Meta, error) {
 	f, err := d.create(p)
 	if err != nil {
 		return File{}, layout.Meta{}, err
 	}
+	f.entries, f.entrySpace = entries, d.space.spaceForEntries(p, entries)
 	tee := &teeReader{from: r, store: func(b []byte) error { return f.write(ctx, b) }}
 	meta, err := snapshot.Verify(tee)
 	if err = cmp.Or(tee.failed, err); err == nil {
@@ -82,7 +84,7 @@ func (d *Dir) create(p ring.PartitionID) (*partialFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &partialFile{File: File{path: path, dir: d, running: d.progress.begin(p)}, w: w, group: p}
+	f := &partialFile{File: File{path: path, dir: d, running: d.progress.begin(p), group: p}, w: w}
 	if d.stored != nil {
 		f.stored = d.stored(p)
 	}
@@ -124,7 +126,7 @@ func (f *partialFile) claimSpace() error {
 	if f.dir.space == nil || f.group == ring.MetaPartition {
 		return nil
 	}
-	total := spaceToInstall(f.meta, f.size, f.stored)
+	total := spaceToInstall(f.meta, f.size, f.stored) + f.entrySpace
 	if first {
 		if err := f.dir.space.checkLogRoom(f.group, total, fileBytes(f.meta, f.size)); err != nil {
 			return err

@@ -62,7 +62,7 @@ func TestPiecesThatArriveAtTheRateAreNotDelayed(t *testing.T) {
 			return data.Next(pieceBytes), nil
 		}}
 		begun := time.Now()
-		if _, _, err := files.receive(t.Context(), testPartition, pieces); err != nil {
+		if _, _, err := files.receive(t.Context(), testPartition, pieces, 0); err != nil {
 			t.Fatal(err)
 		}
 		if paused := time.Since(begun) - fetching; paused > time.Second/10 {

@@ -125,7 +125,7 @@ func (t *Service) handleOffer(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	d, err := t.accept(remoteSnapshot{replica.ID(m.GetFrom()).Node(), group, r.PathValue("id")}, m)
+	d, err := t.accept(remoteSnapshot{replica.ID(m.GetFrom()).Node(), group, r.PathValue("id"), entriesOf(r.Header)}, m)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)
 		return

@@ -78,6 +78,7 @@ func (t *Service) offerOnce(p ring.PartitionID, to ring.NodeID, snap *outgoingSn
 		return false, err
 	}
 	req.Header.Set(messageHeader, message)
+	setEntries(req.Header, snap.entries)
 	resp, err := t.cfg.Client.Do(req)
 	if err != nil {
 		return false, err

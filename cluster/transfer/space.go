@@ -44,14 +44,17 @@ func spaceToInstall(m *layout.Meta, received, stored int64) int64 {
 }
 
 // SpaceToInstall estimates the disk space that a node requires before it receives a replica with these keys and bytes. That includes a
-// temporary file of at least bytes.
+// temporary file of at least bytes, but not the entries of field indexes.
 func SpaceToInstall(keys, bytes uint64) int64 {
 	return spaceToInstall(&layout.Meta{Keys: keys, Bytes: bytes}, 0, 0)
 }
 
 // space divides the free space above the disk's reserve among the snapshots that are being received or installed.
 type space struct {
-	disk *diskspace.Monitor
+	disk    *diskspace.Monitor
+	entries func(ring.PartitionID) (bytes int64, complete bool) // see Config.Entries
+	// unbuilt maps a partition to the size of the sender's entries, from the end of its snapshot until it is found to be complete.
+	unbuilt sync.Map
 
 	mu      sync.Mutex                   // guards what follows
 	claims  map[string]int64             // bytes yet to be written, by the path of the file
@@ -64,10 +67,10 @@ type refusal struct {
 	at    time.Time
 }
 
-func newSpace(disk *diskspace.Monitor) *space {
+func newSpace(disk *diskspace.Monitor, entries func(ring.PartitionID) (int64, bool)) *space {
 	return &space{
 		disk: disk, claims: make(map[string]int64), refused: make(map[ring.PartitionID]refusal),
-		repairs: make(map[ring.PartitionID]int),
+		repairs: make(map[ring.PartitionID]int), entries: entries,
 	}
 }
 
@@ -117,10 +120,14 @@ func noRoom(need, room int64) error {
 	return fmt.Errorf("%w: it needs %d MiB while it is installed, and %d MiB are free above --min-free-bytes", errNoRoom, need>>20+1, max(room, 0)>>20)
 }
 
-func (s *space) release(path string) {
+// release ends the claim of a file.
+func (s *space) release(f File) {
+	if f.entries > 0 {
+		s.unbuilt.Store(f.group, f.entries)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.claims, path)
+	delete(s.claims, f.path)
 }
 
 // stillRefused returns errNoRoom if a snapshot of p was refused lately, and would be again.

@@ -22,7 +22,7 @@ func TestSnapshotNeedsRoomForItsInstallation(t *testing.T) {
 	receive := func() (File, error) {
 		body, closed := testTransfer(t).stream(testPartition, e.View())
 		defer func() { _ = body.Close(); <-closed }()
-		f, _, err := files.receive(t.Context(), testPartition, body)
+		f, _, err := files.receive(t.Context(), testPartition, body, 0)
 		return f, err
 	}
 
@@ -62,4 +62,40 @@ func TestSnapshotNeedsRoomForItsInstallation(t *testing.T) {
 	if _, err := receive(); err != nil {
 		t.Errorf("a second one after the first: %v", err)
 	}
+}
+
+// The snapshot needs about 8.5 MiB while it is installed, and the disk has room for 12.
+func TestSnapshotNeedsRoomForTheEntriesOfItsIndexes(t *testing.T) {
+	const reserve, mib, earlier = 64 << 20, 1 << 20, testPartition + 1
+	e := filledEngine(t)
+	disk, err := diskspace.New("", reserve, func(string) (int64, error) { return reserve + 12*mib, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	built, pending := make(map[ring.PartitionID]int64), make(map[ring.PartitionID]bool)
+	files := NewDir(t.TempDir(), disk.Usage)
+	New(Config{Files: files, Disk: disk, Entries: func(p ring.PartitionID) (int64, bool) { return built[p], !pending[p] }})
+	want := func(fits bool, p ring.PartitionID, entries int64, when string) {
+		t.Helper()
+		body, closed := testTransfer(t).stream(testPartition, e.View())
+		defer func() { _ = body.Close(); <-closed }()
+		f, _, err := files.receive(t.Context(), p, body, entries)
+		f.Remove()
+		if fits && err != nil || !fits && !errors.Is(err, errNoRoom) {
+			t.Errorf("%s: %v", when, err)
+		}
+	}
+
+	want(false, testPartition, 4*mib, "with too many entries")
+	built[testPartition] = 2 * mib
+	want(true, testPartition, 4*mib, "with half of them built")
+	built[testPartition] = 0
+
+	want(true, earlier, 2*mib, "with few entries")
+	pending[earlier] = true
+	want(false, testPartition, 2*mib, "before the entries of an earlier snapshot are built")
+	built[earlier] = 3 * mib / 2
+	want(true, testPartition, 2*mib, "when most of them are")
+	built[earlier], pending[earlier] = 0, false
+	want(true, testPartition, 2*mib, "after the earlier replica has left")
 }

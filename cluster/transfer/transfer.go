@@ -12,7 +12,7 @@
 // A transfer has no time limit. It continues at the same byte after a broken connection, and starts again if either process ended. A
 // file holds pieces of one view only. A transfer without progress for 5 minutes is abandoned, after 30 s if the disk is nearly full.
 // A node receives four snapshots at a time, and the metadata group's besides. Another one waits for 10 s, then raft asks again.
-// It refuses a snapshot unless the file and the tables made from it both fit above the disk's reserve (space.go).
+// It refuses a snapshot unless the file, the tables made from it and their field indexes all fit above the disk's reserve (space.go).
 package transfer
 
 import (
@@ -49,7 +49,7 @@ const (
 	viewTimeout = 5 * time.Second
 )
 
-// Config is what a Service needs of its node. All fields but Disk, Stored and Jobs are required.
+// Config is what a Service needs of its node. All fields but Disk, Stored, Entries and Jobs are required.
 type Config struct {
 	Context context.Context // ends when the node stops
 	Go      func(func())    // starts a goroutine that the node waits for before it closes its storage
@@ -60,6 +60,8 @@ type Config struct {
 	Disk *diskspace.Monitor
 	// Stored returns the bytes of the keys and values that this node has of a partition. A snapshot needs no new space for those.
 	Stored func(p ring.PartitionID) int64
+	// Entries returns the size of this node's entries of field indexes in a partition. complete is false while it has to build more.
+	Entries func(p ring.PartitionID) (bytes int64, complete bool)
 
 	// StallTimeout is for how long a request may make no progress.
 	StallTimeout time.Duration
@@ -102,7 +104,7 @@ func New(cfg Config) *Service {
 		d.progress.rate, d.background, d.stored = cfg.BytesPerSecond, cfg.Go, cfg.Stored
 	}
 	if cfg.Disk != nil {
-		cfg.Files.space = newSpace(cfg.Disk)
+		cfg.Files.space = newSpace(cfg.Disk, cfg.Entries)
 	}
 	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), sendJob: sendJob{board: cfg.Jobs}}
 }

@@ -76,3 +76,6 @@ type Usage struct {
 	ID    ID
 	Bytes int64
 }
+
+// DiskSpace estimates what entries of a size take on disk. It adds an eighth for compactions, and assumes no compression.
+func DiskSpace(bytes int64) int64 { return bytes + bytes/8 }

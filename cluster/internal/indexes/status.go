@@ -89,6 +89,17 @@ func (r *Registry) count(progress []fieldindex.Progress, set fieldindex.Set, led
 	}
 }
 
+// Entries returns the size of this node's entries of a partition, and whether the partition has all indexes that the node knows.
+func (r *Registry) Entries(p ring.PartitionID) (bytes int64, complete bool) {
+	v := r.cfg.View()
+	defer v.Close()
+	entries := storage.ReadFieldIndexes(v)
+	return entries.Bytes(p), !slices.ContainsFunc(r.Known().Indexes, func(x *fieldindex.Index) bool {
+		_, err := entries.Check(x.ID, []ring.PartitionID{p})
+		return err != nil
+	})
+}
+
 // nodeAnswer is what a running node has answered. report is nil if it has not.
 type nodeAnswer struct {
 	node   string

@@ -36,6 +36,7 @@ type Plan struct {
 	ReplicasMoved int
 	LeastPossible int   // replicas that have to move so that every node gets its share
 	Bytes         int64 // to copy
+	IndexBytes    int64 // of the entries of field indexes, which the receivers build
 	Seconds       float64
 	Nodes         []PlannedNode // by name
 	Warnings      []string
@@ -86,7 +87,8 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 		if err != nil {
 			return Plan{}, err
 		}
-		p.Warnings = append(p.Warnings, checked.Warnings(func(id ring.PartitionID) int64 { return int64(hot.Partitions[id].Bytes) })...)
+		stored := func(id ring.PartitionID) int64 { return int64(hot.Partitions[id].Bytes) + hot.Partitions[id].IndexBytes }
+		p.Warnings = append(p.Warnings, checked.Warnings(stored)...)
 	}
 	p.Warnings = append(p.Warnings, deadReceivers(now, p.Moves, m.liveness.Alive)...)
 	takers := slices.DeleteFunc(next.Present(), func(n meta.Node) bool {
@@ -139,6 +141,7 @@ func comparePlacements(now, next *meta.State, sizes []monitor.PartitionLoad, cop
 				mv.To = nameOf(next, added[j])
 				p.ReplicasMoved++
 				p.Bytes += int64(sizes[i].Bytes)
+				p.IndexBytes += sizes[i].IndexBytes
 				received[mv.To] += int64(sizes[i].Bytes)
 				p.Seconds = max(p.Seconds, float64(received[mv.To])/float64(copyRate))
 			}

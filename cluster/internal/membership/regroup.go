@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transfer"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -112,7 +113,7 @@ func checkDisksForRegroup(now, next *meta.State, figures map[ring.NodeID]*health
 		for p, size := range sizes {
 			if replica.IsOn(next.Placement[p], n.ID) && !replica.IsOn(now.Placement[p], n.ID) {
 				gains = true
-				stored += transfer.SpaceToInstall(size.Keys, size.Bytes) - int64(size.Bytes)
+				stored += transfer.SpaceToInstall(size.Keys, size.Bytes) - int64(size.Bytes) + fieldindex.DiskSpace(size.IndexBytes)
 				file = max(file, int64(size.Bytes))
 			}
 		}

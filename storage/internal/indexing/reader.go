@@ -52,6 +52,18 @@ func (r Reader) Usage(p ring.PartitionID) ([]fieldindex.Usage, error) {
 	return usage, err
 }
 
+// Bytes returns the size of a partition's entries in all indexes. It returns 0 if it cannot read that: queries and the scrub report damage.
+func (r Reader) Bytes(p ring.PartitionID) (sum int64) {
+	usage, err := r.Usage(p)
+	if err != nil {
+		return 0
+	}
+	for _, u := range usage {
+		sum += u.Bytes
+	}
+	return sum
+}
+
 // Prefetch brings the record that a write of a key reads into the engine's caches.
 func (r Reader) Prefetch(p ring.PartitionID, key []byte) {
 	_, _ = r.r.Get(appendReverseKey(nil, p, key)) // the write meets the same error

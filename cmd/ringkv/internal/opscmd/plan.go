@@ -97,6 +97,9 @@ func planRemarks(p *api.Plan) (lines []string) {
 // planText is a plan in a sentence.
 func planText(r *api.PlanRequest, p *api.Plan) string {
 	text := fmt.Sprintf("%s, %s, to copy", cli.Counted(p.ReplicasMoved, "replica"), byteText(p.Bytes))
+	if p.IndexBytes > 0 {
+		text += fmt.Sprintf("; %s of index entries to build", byteText(p.IndexBytes))
+	}
 	if deleted := len(p.Moves) - p.ReplicasMoved; r.Replicas != 0 && deleted > 0 {
 		text += fmt.Sprintf("; %d to delete", deleted)
 	}
