@@ -31,6 +31,8 @@ type pass struct {
 	partition ring.PartitionID
 	prefix    []byte
 	visited   uint64 // items so far
+	// pruning says that the pass only deletes the entries of dropped indexes. It adds none, so it may run on a nearly full disk.
+	pruning bool
 }
 
 func readRoot(r engine.Reader) (root, error) {
@@ -40,7 +42,7 @@ func readRoot(r engine.Reader) (root, error) {
 	}
 	d := codec.NewDecoder(slices.Clone(value))
 	out := root{maintained: d.Bool(), next: d.Bytes()}
-	out.pass = pass{partition: ring.PartitionID(d.UpTo(ring.MaxPartitions)), prefix: d.Bytes(), visited: d.Uvarint()}
+	out.pass = pass{partition: ring.PartitionID(d.UpTo(ring.MaxPartitions)), prefix: d.Bytes(), visited: d.Uvarint(), pruning: d.Bool()}
 	out.overflowed = d.Bytes()
 	for len(d.Rest) > 0 {
 		out.ids = append(out.ids, fieldindex.ID(d.Uint64()))
@@ -54,7 +56,8 @@ func readRoot(r engine.Reader) (root, error) {
 func (r *root) encode() []byte {
 	value := codec.AppendBytes([]byte{codec.BoolByte(r.maintained)}, r.next)
 	value = codec.AppendBytes(codec.AppendUvarints(value, uint64(r.pass.partition)), r.pass.prefix)
-	value = codec.AppendBytes(codec.AppendUvarints(value, r.pass.visited), r.overflowed)
+	value = append(codec.AppendUvarints(value, r.pass.visited), codec.BoolByte(r.pass.pruning))
+	value = codec.AppendBytes(value, r.overflowed)
 	for _, id := range r.ids {
 		value = appendID(value, id)
 	}

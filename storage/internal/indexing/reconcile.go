@@ -20,8 +20,9 @@ const (
 // Reconcile takes one step towards making a pending partition complete, and returns its work. It is the one procedure for first builds,
 // drops, installed snapshots, deleted replicas and crashes after an overflow. Any writes may come between two steps.
 //
-// With dropped it makes a pass for the indexes that are dropped, and otherwise for the live ones. The work is 0 if there is nothing to do,
-// or if the partition has a marker: its items may then lack their chunks. An engine.ErrCorrupt concerns an item, and has changed nothing.
+// With dropped it only deletes the entries of the indexes that are dropped. Otherwise it makes a pass for the live ones, which deletes
+// those too. The work is 0 if there is nothing to do, or if the partition has a marker: its items may then lack their chunks. An
+// engine.ErrCorrupt concerns an item, and has changed nothing.
 func (k *Keeper) Reconcile(p ring.PartitionID, dropped bool) (work int, err error) {
 	err = k.update(func(b engine.Batch) error {
 		prefix, ok := k.catalog.nextPrefix(p, dropped)
@@ -29,7 +30,7 @@ func (k *Keeper) Reconcile(p ring.PartitionID, dropped bool) (work int, err erro
 		if !ok || err != nil || marker.Kind != layout.NoMarker {
 			return err
 		}
-		work, err = k.advance(b, p, prefix)
+		work, err = k.advance(b, p, prefix, dropped)
 		return err
 	})
 	return work, err
@@ -46,11 +47,11 @@ func (c *catalog) nextPrefix(p ring.PartitionID, dropped bool) (prefix []byte, o
 }
 
 // advance takes the next step of the pass over a prefix in p, or begins that pass.
-func (k *Keeper) advance(b engine.Batch, p ring.PartitionID, prefix []byte) (work int, err error) {
+func (k *Keeper) advance(b engine.Batch, p ring.PartitionID, prefix []byte, pruning bool) (work int, err error) {
 	c := k.catalog
-	s := step{writer: &k.writer}
+	s := step{writer: &k.writer, pruning: pruning}
 	visited, from := c.pass.visited, c.next
-	if c.pass.partition != p || !bytes.Equal(c.pass.prefix, prefix) || len(from) == 0 {
+	if c.pass.partition != p || !bytes.Equal(c.pass.prefix, prefix) || c.pass.pruning != pruning || len(from) == 0 {
 		visited, from = 0, prefix
 	}
 	s.begin(b, p)
@@ -58,17 +59,17 @@ func (k *Keeper) advance(b engine.Batch, p ring.PartitionID, prefix []byte) (wor
 	if err != nil {
 		return 0, err
 	}
-	c.pass, c.next = pass{p, prefix, visited + s.visited}, next
+	c.pass, c.next = pass{p, prefix, visited + s.visited, pruning}, next
 	if next == nil {
 		c.completePass()
 	}
 	return max(s.work(), seekBytes), s.end()
 }
 
-// completePass notes that all indexes below the prefix of the pass are complete in its partition.
+// completePass notes that the indexes below the prefix of the pass are complete in its partition: all, or after pruning the dropped ones.
 func (c *catalog) completePass() {
 	for i := range c.indexes {
-		if x := &c.indexes[i]; bytes.HasPrefix(x.Prefix, c.pass.prefix) {
+		if x := &c.indexes[i]; bytes.HasPrefix(x.Prefix, c.pass.prefix) && (x.dropped || !c.pass.pruning) {
 			x.pending = x.pending.without(c.pass.partition)
 		}
 	}
@@ -78,6 +79,7 @@ func (c *catalog) completePass() {
 // step reads the items and the reverse records of one range side by side, and reconciles each key that has either.
 type step struct {
 	*writer
+	pruning   bool // see pass; the step then reads no item
 	readBytes int
 	visited   uint64 // items
 }
@@ -113,9 +115,11 @@ func (s *step) run(prefix, from []byte) (next []byte, err error) {
 	if until != nil {
 		end = layout.AppendItemKey(nil, s.partition, until)
 	}
-	err = s.batch.Scan(layout.AppendItemKey(nil, s.partition, from), end, false, func(k, item []byte) (bool, error) {
-		return take(k[layout.PrefixBytes:], item)
-	})
+	if !s.pruning {
+		err = s.batch.Scan(layout.AppendItemKey(nil, s.partition, from), end, false, func(k, item []byte) (bool, error) {
+			return take(k[layout.PrefixBytes:], item)
+		})
+	}
 	if err == nil && next == nil {
 		_, err = take(nil, nil)
 	}
@@ -130,8 +134,12 @@ func (s *step) take(key, item, stored []byte) (next []byte, err error) {
 	if s.work() >= stepBytes {
 		return slices.Clone(key), nil
 	}
+	s.readBytes += len(key) + len(item) + len(stored) + engine.WriteOverhead
+	if s.pruning {
+		return nil, s.prune(key, stored)
+	}
 	chunkBytes, err := s.reconcile(key, item, stored)
-	s.readBytes += len(key) + len(item) + len(stored) + chunkBytes + engine.WriteOverhead
+	s.readBytes += chunkBytes
 	if item != nil {
 		s.visited++
 	}

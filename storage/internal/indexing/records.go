@@ -3,6 +3,7 @@ package indexing
 import (
 	"bytes"
 	"iter"
+	"slices"
 
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/fieldindex"
@@ -114,8 +115,31 @@ func (w *writer) end() error {
 // be empty. It returns the size of the chunks that it has read. An engine.ErrCorrupt concerns the item, and has changed nothing.
 func (w *writer) reconcile(key, record, stored []byte) (chunkBytes int, err error) {
 	wanted, chunkBytes, err := w.derive(w.batch, w.partition, key, record)
-	if err != nil || bytes.Equal(wanted, stored) {
+	if err != nil {
 		return chunkBytes, err
+	}
+	return chunkBytes, w.replace(key, stored, wanted)
+}
+
+// prune deletes the entries that a key has in dropped indexes. stored is its present reverse record.
+func (w *writer) prune(key, stored []byte) error {
+	old, err := decodeReverse(stored)
+	if err != nil {
+		return err
+	}
+	w.reverse = w.reverse[:0]
+	for s := range old.stems() {
+		if slices.ContainsFunc(w.indexes, func(x *fieldindex.Index) bool { return x.ID == s.id() }) {
+			w.reverse = codec.AppendBytes(w.reverse, s)
+		}
+	}
+	return w.replace(key, stored, w.reverse)
+}
+
+// replace gives a key the entries of another reverse record.
+func (w *writer) replace(key, stored []byte, wanted reverse) error {
+	if bytes.Equal(wanted, stored) {
+		return nil
 	}
 	old, err := decodeReverse(stored)
 	if err == nil && !w.changed {
@@ -125,10 +149,10 @@ func (w *writer) reconcile(key, record, stored []byte) (chunkBytes int, err erro
 		err = w.replaceEntries(key, old, wanted)
 	}
 	if err != nil {
-		return 0, err
+		return err
 	}
 	w.key = appendReverseKey(w.key[:0], w.partition, key)
-	return chunkBytes, setOrDelete(w.batch, w.key, wanted)
+	return setOrDelete(w.batch, w.key, wanted)
 }
 
 func (w *writer) replaceEntries(key []byte, old, wanted reverse) error {
