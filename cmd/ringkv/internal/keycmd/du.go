@@ -1,8 +1,11 @@
 package keycmd
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -24,6 +27,9 @@ next / or :, or at the end of the key. Give a part as PREFIX to look inside it.
 
 The bytes are those of keys and values, before replication and compression. A
 disk also holds logs, idempotency keys and deleted values.
+
+The entries of indexes follow in a table of their own. It has the indexes whose
+records all begin with PREFIX.
 
 The command lists all keys with the prefix, so the nodes read all data under it.
 The token needs the permission to read the prefix. The result may omit keys that
@@ -50,10 +56,40 @@ func (a *app) du(ctx context.Context, c *client.Client, counter *partCounter) er
 		return err
 	}
 	parts, others := counter.result()
+	indexes := a.indexesBelow(ctx, c, counter.prefix)
 	if a.AsJSON {
-		return a.PrintJSON(duJSON(parts, others, counter.total))
+		return a.PrintJSON(duJSON(parts, others, counter.total, indexes))
 	}
-	return a.Printf("%s", duTable(parts, others, counter.total))
+	return a.Printf("%s%s", duTable(parts, others, counter.total), duIndexTable(indexes))
+}
+
+// indexUsage is the size of an index's entries.
+type indexUsage struct {
+	Name  string `json:"name"`
+	Bytes int64  `json:"bytes"`
+}
+
+// indexesBelow returns the indexes within a prefix, the largest first. A token that may list the prefix may see all of them. An error does
+// not end the command, because counting the keys may have taken long.
+func (a *app) indexesBelow(ctx context.Context, c *client.Client, prefix string) (below []indexUsage) {
+	all, err := c.Indexes(ctx)
+	if err != nil && !errors.Is(err, api.ErrUpgradePending) { // a cluster with older nodes has no index
+		a.Note("the entries of indexes are not counted: %v", err)
+	}
+	for i := range all {
+		if s := &all[i]; strings.HasPrefix(s.Prefix, prefix) {
+			below = append(below, indexUsage{s.Name, s.Bytes})
+		}
+	}
+	slices.SortStableFunc(below, func(a, b indexUsage) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	return below
+}
+
+func duIndexTable(indexes []indexUsage) string {
+	if len(indexes) == 0 {
+		return ""
+	}
+	return "\n" + cli.Table("SIZE\tINDEX\n", indexes, func(x *indexUsage) string { return cli.Size(x.Bytes) + "\t" + x.Name })
 }
 
 // countParts passes all keys of the prefix to counter.
@@ -89,7 +125,7 @@ func duTable(parts []keyPart, others otherParts, total keyUsage) string {
 	})
 }
 
-func duJSON(parts []keyPart, others otherParts, total keyUsage) any {
+func duJSON(parts []keyPart, others otherParts, total keyUsage, indexes []indexUsage) any {
 	type part struct {
 		Prefix    string `json:"prefix,omitempty"`
 		PrefixB64 []byte `json:"prefix_b64,omitempty"` // if it is not UTF-8
@@ -97,9 +133,10 @@ func duJSON(parts []keyPart, others otherParts, total keyUsage) any {
 	}
 	result := struct {
 		keyUsage
-		Parts  []part     `json:"parts"`
-		Others otherParts `json:"others"`
-	}{total, []part{}, others}
+		Parts   []part       `json:"parts"`
+		Others  otherParts   `json:"others"`
+		Indexes []indexUsage `json:"indexes,omitempty"`
+	}{total, []part{}, others, indexes}
 	for _, p := range parts {
 		if utf8.ValidString(p.name) {
 			result.Parts = append(result.Parts, part{Prefix: p.name, keyUsage: p.keyUsage})

@@ -58,7 +58,7 @@ func TestNamesOfPartsStayText(t *testing.T) {
 	}
 	var text strings.Builder
 	const want = `{"prefix_b64":"/y8=","keys":1,"bytes":3}`
-	if err := cli.WriteJSON(&text, duJSON(parts, otherParts{}, total)); err != nil || !strings.Contains(text.String(), want) {
+	if err := cli.WriteJSON(&text, duJSON(parts, otherParts{}, total, nil)); err != nil || !strings.Contains(text.String(), want) {
 		t.Errorf("got %s, %v; want a part %s", &text, err, want)
 	}
 }

@@ -3,9 +3,7 @@ package keycmd
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,7 +11,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
 func (a *app) indexCommand() *cobra.Command {
@@ -64,23 +61,7 @@ func indexLine(s *api.IndexStatus) string {
 	for i, f := range s.Fields {
 		fields[i] = plain(f.Field + ":" + f.Type)
 	}
-	misfits := strconv.Itoa(s.Misfits)
-	if s.Misfits >= fieldindex.MaxMisfits {
-		misfits += "+"
-	}
-	return strings.Join([]string{s.Name, prefix, strings.Join(fields, " "), cli.Size(s.Bytes), misfits, indexState(s)}, "\t")
-}
-
-// indexState returns "ready", or the progress of each node that lacks the index.
-func indexState(s *api.IndexStatus) string {
-	if len(s.Building) == 0 {
-		return "ready"
-	}
-	var nodes []string
-	for _, node := range slices.Sorted(maps.Keys(s.Building)) {
-		nodes = append(nodes, fmt.Sprintf("%s %d%%", node, s.Building[node]))
-	}
-	return "building: " + strings.Join(nodes, ", ")
+	return strings.Join([]string{s.Name, prefix, strings.Join(fields, " "), cli.Size(s.Bytes), cli.MisfitCount(s), cli.IndexState(s)}, "\t")
 }
 
 // describeIndex returns what an index orders. It names each type, because a mistyped one becomes a part of the name of a text field.

@@ -131,7 +131,7 @@ func (a *app) createIndex(ctx context.Context, c *client.Client, x api.Index) er
 		}
 		last = &s
 		if !a.AsJSON {
-			show(s.Name + " is " + indexState(&s))
+			show(s.Name + " is " + cli.IndexState(&s))
 		}
 	}))
 	show("")
@@ -151,7 +151,7 @@ func explainWait(ctx context.Context, err error, last *api.IndexStatus) error {
 		return err
 	}
 	if ctx.Err() != nil && last != nil {
-		err = fmt.Errorf("stopped waiting while %s is %s: %w", last.Name, indexState(last), context.Cause(ctx))
+		err = fmt.Errorf("stopped waiting while %s is %s: %w", last.Name, cli.IndexState(last), context.Cause(ctx))
 	}
 	return fmt.Errorf("%w\nThe index is created, and its build goes on. Run the command again to resume the wait", err)
 }

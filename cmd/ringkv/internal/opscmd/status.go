@@ -24,10 +24,10 @@ func (a *app) statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the nodes of the cluster",
 		Long: `Show the nodes of the cluster, as one node sees them. Below them follows the
-cluster's health: its archives, its monitored consumer groups, its problems,
-their effect on clients, and what to do. Health is omitted if the token lacks
-the permission "monitor". With --json, health is the member "health", and nodes
-that have left are included.
+cluster's health: its archives, its monitored consumer groups, its indexes, its
+problems, their effect on clients, and what to do. Health is omitted if the
+token lacks the permission "monitor". With --json, health is in the members
+"health" and "indexes", and nodes that have left are included.
 
 The exit code is 0 if a node answers, even in an outage. With --check, it is 1
 in an outage or if the health is unknown. Warnings do not change the exit code.
@@ -66,12 +66,15 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 	}
 	all := struct {
 		api.Cluster
-		Health *api.Health `json:"health,omitempty"`
+		Health  *api.Health       `json:"health,omitempty"`
+		Indexes []api.IndexStatus `json:"indexes,omitempty"`
 	}{Cluster: cluster}
 	text := clusterText(&cluster)
 	health, healthErr := c.Health(ctx)
 	if healthErr == nil {
-		all.Health, text = &health, text+archivesText(&health)+groupsText(&health)+denialsText(&health)+noteText(&health)+"\n"+healthText(&health)
+		all.Health, all.Indexes = &health, a.statusOfIndexes(ctx, c, &health)
+		text += archivesText(&health) + groupsText(&health) + indexesText(&health, all.Indexes)
+		text += denialsText(&health) + noteText(&health) + "\n" + healthText(&health)
 	}
 	if err := a.PrintResult(all, "%s", text); err != nil {
 		return err
@@ -103,6 +106,31 @@ func archivesText(h *api.Health) string {
 
 // groupsText counts the monitored consumer groups, if there are any.
 func groupsText(h *api.Health) string { return checkText(h, "consumer_groups", "consumer groups: ") }
+
+// statusOfIndexes asks for the indexes only if health knows of some, so it never asks an older node. An error must not hide the health.
+func (a *app) statusOfIndexes(ctx context.Context, c *client.Client, h *api.Health) []api.IndexStatus {
+	if !slices.ContainsFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == "indexes" }) {
+		return nil
+	}
+	all, err := c.Indexes(ctx)
+	if err != nil {
+		a.Note("the indexes are not listed: %v", err)
+	}
+	return all
+}
+
+// indexesText has a line for each index. If they could not be listed, it counts them as health does.
+func indexesText(h *api.Health, all []api.IndexStatus) string {
+	if len(all) == 0 {
+		return checkText(h, "indexes", "indexes: ")
+	}
+	var b bytes.Buffer
+	for i := range all {
+		s := &all[i]
+		writeFolded(&b, "index "+s.Name+": ", fmt.Sprintf("%s; %s; misfits: %s", cli.IndexState(s), cli.Size(s.Bytes), cli.MisfitCount(s)))
+	}
+	return b.String()
+}
 
 // denialsText counts the requests of the last hour that were refused for their token, if there are any.
 func denialsText(h *api.Health) string { return checkText(h, "denied_requests", "denied requests: ") }

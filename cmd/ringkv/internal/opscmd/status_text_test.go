@@ -24,6 +24,21 @@ func TestStatusCountsConsumerGroups(t *testing.T) {
 	}
 }
 
+func TestStatusShowsIndexes(t *testing.T) {
+	h := api.Health{Checks: []api.HealthCheck{{Code: "indexes", Summary: "1 of 2 ready"}}}
+	all := []api.IndexStatus{
+		{Index: api.Index{Name: "due"}, Bytes: 500, Misfits: 1000},
+		{Index: api.Index{Name: "new"}, Building: map[string]int{"n3": 7, "n1": 40}},
+	}
+	const want = "index due: ready; 500 bytes; misfits: 1000+\nindex new: building: n1 40%, n3 7%; 0 bytes; misfits: 0\n"
+	if listed, counted := indexesText(&h, all), indexesText(&h, nil); listed != want || counted != "indexes: 1 of 2 ready\n" {
+		t.Errorf("listed: %q; not listed: %q", listed, counted)
+	}
+	if got := indexesText(&api.Health{}, nil); got != "" {
+		t.Errorf("without indexes: %q", got)
+	}
+}
+
 func TestStatusCountsDeniedRequests(t *testing.T) {
 	h := api.Health{Checks: []api.HealthCheck{{Code: "denied_requests", Summary: "3 in the last minute, 557 in the last hour"}}}
 	if got := denialsText(&h); got != "denied requests: 3 in the last minute, 557 in the last hour\n" {
