@@ -29,6 +29,7 @@ func tests() []test {
 	return []test{
 		{"cluster/sim", "TestSim", "-seed=%d", nil, `_test\.go:\d+: seed \d+, at [^ ]+: (.*)`},
 		{"internal/test/wholetest", "TestWholeNodes", "-seed=%d", nil, failure},
+		{"internal/test/wholetest", "TestPromotionStartsNoBuild", "", nil, failure},
 		{"cmd/ringkv/systemtest", "TestUpgrade", "-seed=%d", []string{"-released=" + release.Latest}, ` FAILURE: (.*)`},
 		{"cmd/ringkv/systemtest", "TestKill", "-seed=%d", nil, ` FAILURE: (.*)`},
 		{"txn", "TestMany", "-seed=%d", nil, `_test\.go:\d+: seed \d+: (.*)`},
