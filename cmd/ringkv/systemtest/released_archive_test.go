@@ -2,6 +2,7 @@ package systemtest
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
@@ -100,7 +102,8 @@ func wantRestored(a *fleet.Archiver, at string, want, replies map[string]string)
 	checkRedisValues(t, f, redis, &record{Redis: replies})
 }
 
-// describeKeys returns the content type, the TTL in hours and a hash of the value of each key, by the key's path.
+// describeKeys returns the content type, the TTL in hours and a hash of the value of each key, by the key's path. It adds the
+// definition of each index, by the index's path.
 func describeKeys(f *fleet.Fleet) map[string]string {
 	c := f.Client()
 	defer c.Close()
@@ -112,6 +115,13 @@ func describeKeys(f *fleet.Fleet) map[string]string {
 		x := exchange{Method: http.MethodGet, Path: keyPath(item.Key)}
 		a := x.send(f.T, f)
 		keys[x.Path] = fmt.Sprintf("%.4x, %s, %s", sha256.Sum256([]byte(a.Body)), a.Header["Content-Type"], hours(a.Header[ttlHeader]))
+	}
+	indexes, err := c.Indexes(f.T.Context())
+	if err != nil && !errors.Is(err, client.ErrUpgradePending) {
+		f.T.Fatal(err)
+	}
+	for _, x := range indexes {
+		keys[api.PathIndexes+"/"+x.Name] = fmt.Sprintf("%q %q", x.Prefix, x.Fields)
 	}
 	return keys
 }

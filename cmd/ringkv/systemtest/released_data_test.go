@@ -43,6 +43,8 @@ type record struct {
 	GroupFolder string `json:"group_folder,omitempty"`
 	// GroupReport is the last report of the group, which health must show, from release 0.8.0 on.
 	GroupReport *api.GroupReport `json:"group_report,omitempty"`
+	// Index is the name of the index that some of the exchanges query, from feature level 17 on.
+	Index string `json:"index,omitempty"`
 }
 
 // TestReleasedData shows that today's build can open the data directories that released builds wrote, and returns the
@@ -94,6 +96,7 @@ func readJSON(t *testing.T, name string, v any) {
 
 func checkRecord(t *testing.T, f *fleet.Fleet, r *record) {
 	t.Helper()
+	awaitIndex(f, r.Index)
 	for _, x := range r.Exchanges {
 		got := x.send(t, f)
 		if diff := x.Answer.missing(got); diff != "" {

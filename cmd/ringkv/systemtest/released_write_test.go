@@ -47,6 +47,7 @@ func TestWriteReleasedData(t *testing.T) {
 		redis := openRedisPort(w.f)
 		w.f.StartReady(0)
 		w.keys()
+		w.indexes()
 		rest := func() {
 			w.locks()
 			w.transactions()

@@ -24,7 +24,8 @@ import (
 
 // TestUpgrade replaces each released build by today's build on one node at a time, goes back, upgrades again, and raises the feature
 // level. The workload runs through all of that, with the parts that the level allows. Every answer must be right, no request may fail, and
-// all replicas must be the same. Then the released build must not start any more.
+// all replicas must be the same. An index that is built beside the load must have all keys, whichever build has written them. Then the
+// released build must not start any more.
 //
 // Only a released build may leave the outcome of a request unknown: while it stops, and while it forwards to a node that stops. It
 // neither says nor understands a goodbye.
@@ -69,6 +70,8 @@ func upgradeFrom(t *testing.T, commit string) {
 	if commit == release.V040 || commit == release.V060 || commit == cmp.Or(fleet.ReleasedFlag(), release.Latest) {
 		pause, successes = briskPause, upgradeSuccesses
 	}
+	storeParcels(f, c)
+	stopParcels := moveParcels(f, c)
 	l := startLoad(f, workload.Config{Strict: true, Pause: pause, LargestValue: 70 << 10, ArchiveDir: t.TempDir()})
 	for _, path := range []string{today, old, today} {
 		for i, p := range f.Nodes {
@@ -93,12 +96,22 @@ func upgradeFrom(t *testing.T, commit string) {
 			}
 		}
 	}
+	if level < feature.FieldIndexes {
+		wantIndexesRefused(f)
+	}
 	if level < feature.Newest {
 		finishUpgrade(l, c, level)
 	}
 	l.Rush()
+	if err := c.CreateIndex(t.Context(), allByDepot); err != nil {
+		t.Fatal(err)
+	}
 	l.require(l.Progress(workload.All, 2))
 	l.finish(f.Nodes...)
+	stopParcels()
+	if keys := wantAllByDepot(f, c); keys <= storedParcels+usualAccounts {
+		t.Errorf("the index has only %d keys, so it lacks those of the workload", keys)
+	}
 	if level >= release.V040Level && l.trace.Counts()[workload.CountOrders] == 0 {
 		t.Error("no order of a crowd was acknowledged")
 	}
