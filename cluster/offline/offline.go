@@ -29,6 +29,10 @@
 // chunks may be of different writes. Then the state machine applies the rest of the log. If it cannot, step 4 does.
 // An append computes its entry from other keys, so the report also names the journals whose appends have read a key in doubt (journals.go).
 //
+// # Field indexes
+//
+// Check compares the entries with the values of their records. Salvage discards the entries in its copy, and saves only the definitions.
+//
 // # Transactions
 //
 // The votes and decisions in the replicas settle the transactions in doubt, by the rules of the commit protocol:
