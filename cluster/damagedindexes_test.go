@@ -174,8 +174,9 @@ func TestNoReportOfDamagedEntriesShowsAField(t *testing.T) {
 		if len(losses) > 0 || !log.contains("field indexes") {
 			t.Errorf("the losses are %+v, and the log is:\n%s", losses, &log)
 		}
+		asNumbers := strings.Trim(fmt.Sprintf("%d", []byte(private)), "[]")
 		for _, text := range append(told, log.String(), fmt.Sprint(health, healthErr, lossErr)) {
-			for _, form := range []string{private, hex.EncodeToString([]byte(private)), strings.Trim(fmt.Sprint([]byte(private)), "[]")} {
+			for _, form := range []string{private, hex.EncodeToString([]byte(private)), asNumbers} {
 				if strings.Contains(text, form) {
 					t.Errorf("the value of a field is in:\n%s", text)
 				}

@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
@@ -257,11 +258,19 @@ func TestIndexesBelowTheirLevel(t *testing.T) {
 		parts := machine.PartsOf(c.Machine)
 		parts.FoundingLevel = feature.FieldIndexes - 1
 		c.Machine = machine.Of(parts)
-		s := indexServer{groupServer{Server: newServer(t, server.Config{}, server.ForNode(startConfiguredNode(t, c))), t: t}}
+		n := startConfiguredNode(t, c)
+		s := indexServer{groupServer{Server: newServer(t, server.Config{}, server.ForNode(n), server.WithBackups(server.BackupsOf(n))), t: t}}
 		for _, c := range callsOfIndexes {
 			if p := s.refusal(c.method, c.target, c.body, 409); p.Code != api.CodeUpgradePending || !strings.Contains(p.Detail, "an index") {
 				t.Errorf("%s %s: %+v", c.method, c.target, p)
 			}
+		}
+		var backup strings.Builder
+		if _, err := backupfile.NewWriter(&backup, backupfile.Header{ID: 1, Indexes: []fieldindex.Definition{{Name: "x"}}}); err != nil {
+			t.Fatal(err)
+		}
+		if p := s.refusal("POST", api.PathRestore, backup.String(), 409); !strings.Contains(p.Detail, "a backup with indexes") {
+			t.Errorf("restore: %+v", p)
 		}
 	})
 }
