@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -149,6 +150,9 @@ func explainWait(ctx context.Context, err error, last *api.IndexStatus) error {
 	failed, ok := errors.AsType[*client.Error](err)
 	if !ok || failed.Outcome != api.Committed || errors.Is(err, client.ErrIndexNotFound) || errors.Is(err, client.ErrIndexExists) {
 		return err
+	}
+	if deadline, limited := ctx.Deadline(); limited && time.Until(deadline) <= 0 {
+		<-ctx.Done() // the same deadline of a connection may fire first
 	}
 	if ctx.Err() != nil && last != nil {
 		err = fmt.Errorf("stopped waiting while %s is %s: %w", last.Name, cli.IndexState(last), context.Cause(ctx))
