@@ -53,7 +53,8 @@ func encodeIndex(x api.Index) ([]byte, error) {
 	}
 	for i, f := range x.Fields {
 		if !utf8.ValidString(f.Field) {
-			return nil, &api.InvalidError{Where: fmt.Sprintf("Fields[%d].Field", i), Detail: `is not UTF-8: want a JSON pointer, such as "/status"`}
+			const detail = `is not UTF-8: want a JSON pointer, such as "/status"`
+			return nil, &api.InvalidError{Where: fmt.Sprintf("Fields[%d].Field", i), Detail: detail}
 		}
 	}
 	return json.Marshal(x)

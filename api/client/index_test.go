@@ -193,7 +193,8 @@ func TestBadNamesOfIndexesAreNotSent(t *testing.T) {
 				}
 			}
 		}
-		if err := c.CreateIndex(t.Context(), api.Index{Name: "x", Fields: []api.IndexField{{Field: "/\xff"}}}); !errors.Is(err, client.ErrInvalid) {
+		binary := api.Index{Name: "x", Fields: []api.IndexField{{Field: "/\xff"}}}
+		if err := c.CreateIndex(t.Context(), binary); !errors.Is(err, client.ErrInvalid) {
 			t.Errorf("a field that is not UTF-8: %v", err)
 		}
 		if sent := node.Requests(); len(sent) > 0 {
@@ -212,7 +213,8 @@ func TestNodeWithoutIndexesAsksForAnUpgrade(t *testing.T) {
 		errs := callsOfIndexes(t.Context(), c, "x")
 		_, errs["Indexes"] = c.Indexes(t.Context())
 		for call, err := range errs {
-			if !errors.Is(err, client.ErrNoRoute) || !errors.Is(err, client.ErrUpgradePending) || !strings.Contains(err.Error(), "upgrade all nodes") {
+			matches := errors.Is(err, client.ErrNoRoute) && errors.Is(err, client.ErrUpgradePending)
+			if !matches || !strings.Contains(err.Error(), "upgrade all nodes") {
 				t.Errorf("%s: %v", call, err)
 			}
 		}

@@ -121,7 +121,8 @@ func (s keySpace) records(index string, page *api.QueryPage) ([]Item, error) {
 		return nil, malformed(err)
 	}
 	if !strings.HasPrefix(page.Prefix+string(binary), string(s)) {
-		return nil, fmt.Errorf("%w: the index %s reaches beyond the client's prefix: use the client that WithPrefix was called on", ErrInvalid, index)
+		const text = "%w: the index %s reaches beyond the client's prefix: use the client that WithPrefix was called on"
+		return nil, fmt.Errorf(text, ErrInvalid, index)
 	}
 	return new(ListOptions).listed(&api.ListPage{Items: page.Items}, s)
 }
@@ -136,7 +137,8 @@ func (o *QueryOptions) encode() (_ []byte, err error) {
 	case o.Timeout < 0:
 		return nil, &api.InvalidError{Where: "Timeout", Detail: "is negative: give 0 for the default"}
 	}
-	q := api.IndexQuery{Misfits: o.Misfits, Reverse: o.Reverse, KeysOnly: o.KeysOnly, Cursor: o.Cursor, Limit: cmp.Or(o.PageSize, defaultPageSize)}
+	q := api.IndexQuery{Misfits: o.Misfits, Reverse: o.Reverse, KeysOnly: o.KeysOnly, Cursor: o.Cursor}
+	q.Limit = cmp.Or(o.PageSize, defaultPageSize)
 	if o.Limit > 0 {
 		q.Limit = min(q.Limit, o.Limit)
 	}

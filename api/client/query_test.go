@@ -109,7 +109,8 @@ func TestQueryPageContinuesAtItsCursor(t *testing.T) {
 			t.Fatalf("%+v, %q, %v", first, cursor, err)
 		}
 		opts.Cursor = cursor
-		if rest, next, err := c.QueryPage(t.Context(), "by-seller", opts); err != nil || len(rest) != 1 || rest[0].Key != "orders/4" || next != "" {
+		rest, next, err := c.QueryPage(t.Context(), "by-seller", opts)
+		if err != nil || len(rest) != 1 || rest[0].Key != "orders/4" || next != "" {
 			t.Errorf("%+v, %q, %v", rest, next, err)
 		}
 		if got, err := keysOfQuery(c.Query(t.Context(), "by-seller", client.QueryOptions{Cursor: cursor})); got != "4" || err != nil {

@@ -92,10 +92,9 @@ func (s *store) QueryIndex(_ context.Context, x *fieldindex.Index, q server.List
 func (s *store) query(x *fieldindex.Index, q server.ListQuery) (server.ListResult, error) {
 	v := s.engine.View()
 	defer v.Close()
-	found, next, err := storage.ScanFieldIndex(v, x, storage.IndexScanOptions{
-		ScanOptions: storage.ScanOptions{Start: q.Start, End: q.End, Limit: q.Limit, MaxBytes: q.MaxBytes, KeysOnly: q.KeysOnly, Reverse: q.Reverse},
-		Partitions:  func(ring.PartitionID) bool { return true },
-	})
+	o := storage.ScanOptions{Start: q.Start, End: q.End, Limit: q.Limit, MaxBytes: q.MaxBytes, KeysOnly: q.KeysOnly, Reverse: q.Reverse}
+	all := func(ring.PartitionID) bool { return true }
+	found, next, err := storage.ScanFieldIndex(v, x, storage.IndexScanOptions{ScanOptions: o, Partitions: all})
 	page := server.ListResult{Next: next}
 	for i := range found {
 		it := &found[i].Item

@@ -17,6 +17,7 @@ type app struct{ *cli.App }
 func AddCommands(root *cobra.Command, shared *cli.App) {
 	a := &app{shared}
 	cli.AddTo(root, cli.GroupKeys, a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(),
-		a.countCommand(), a.indexCommand(), a.queryCommand(), a.watchCommand(), a.tailCommand(), a.journalCommand(), a.txnCommand(), a.lockCommand())
+		a.countCommand(), a.indexCommand(), a.queryCommand(), a.watchCommand(), a.tailCommand(), a.journalCommand(),
+		a.txnCommand(), a.lockCommand())
 	cli.AddTo(root, cli.GroupLook, a.duCommand())
 }

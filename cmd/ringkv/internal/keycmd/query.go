@@ -61,7 +61,8 @@ func (a *app) queryCommand() *cobra.Command {
 	})
 	cmd.Flags().Lookup("timeout").Usage = "time limit; without this flag, only each page has one"
 	cmd.Flags().Var(&stepFlag{form: "VALUE", set: s.addEqual}, "equal", "the value of the next field; repeatable")
-	cmd.Flags().VarPF(&stepFlag{form: "bool", set: s.addNull}, "equal-null", "", "the next field is absent or null; repeatable").NoOptDefVal = "true"
+	null := cmd.Flags().VarPF(&stepFlag{form: "bool", set: s.addNull}, "equal-null", "", "the next field is absent or null; repeatable")
+	null.NoOptDefVal, null.DefValue = "true", "false"
 	cmd.Flags().Var(singleFlag(&s.start, "VALUE"), "start", "the lower bound of the field after those; inclusive")
 	cmd.Flags().Var(singleFlag(&s.end, "VALUE"), "end", "the upper bound of that field; exclusive")
 	cmd.Flags().BoolVar(&opts.Misfits, "misfits", false, "list the records whose fields do not fit their types")
@@ -69,7 +70,6 @@ func (a *app) queryCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&opts.Reverse, "reverse", false, "list the last record first")
 	cmd.Flags().BoolVar(&values, "values", false, "also print the values")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines, with values and versions")
-	cmd.Flags().Lookup("equal-null").DefValue = "false"
 	return cmd
 }
 
