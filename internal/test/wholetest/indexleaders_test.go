@@ -157,7 +157,8 @@ func TestQueriesRecoverFromADamagedEntry(t *testing.T) {
 		s.create(x)
 		var changes []querycheck.Change
 		for i := range 60 { // the entries fill some sectors. Only they and the reverse records have the names without the escape
-			changes = append(changes, querycheck.Change{Key: fmt.Sprint(x.Prefix, i), Value: fmt.Sprintf(`{"name":"%02d\u002d%0200d"}`, i, i)})
+			value := fmt.Sprintf(`{"name":"%02d\u002d%0200d"}`, i, i)
+			changes = append(changes, querycheck.Change{Key: fmt.Sprint(x.Prefix, i), Value: value})
 		}
 		s.commit(s.within(patience), s.nodes[0], changes...)
 		s.pass(recovery) // until they are in a table
@@ -225,7 +226,9 @@ func TestNoIndexStopsTheOnlyPossibleLeader(t *testing.T) {
 				for _, release := range releases {
 					release()
 				}
-				s.timed("a query", recovery, func() error { return errorOf(s.walk(s.within(patience), x.Name, api.IndexQuery{}, s.nodes[0])) })
+				s.timed("a query", recovery, func() error {
+					return errorOf(s.walk(s.within(patience), x.Name, api.IndexQuery{}, s.nodes[0]))
+				})
 			})
 		})
 	}

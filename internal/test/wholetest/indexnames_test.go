@@ -36,7 +36,8 @@ func playLagging(t *testing.T, play func(laggingScene)) {
 				others := scene.filter(func(n *node) bool { return n != metaLeader })
 				s := laggingScene{indexScene: scene, lagging: others[0], other: others[1], old: byRank(scene.prefixLedBy(others[0]))}
 				// The order of the IDs is the opposite of that of the ranks.
-				s.commit(s.within(patience), s.other, s.ranked(s.old.Prefix+"a", 3), s.ranked(s.old.Prefix+"b", 2), s.ranked(s.old.Prefix+"c", 1))
+				prefix := s.old.Prefix
+				s.commit(s.within(patience), s.other, s.ranked(prefix+"a", 3), s.ranked(prefix+"b", 2), s.ranked(prefix+"c", 1))
 				s.create(s.old)
 				var err error
 				_, s.cursor, err = s.page(s.within(patience), s.other, s.old.Name, api.IndexQuery{Limit: 1})
@@ -82,7 +83,8 @@ func TestNameIsCreatedAgainBesideALaggingNode(t *testing.T) {
 					s.fail("after the second create, %v does not know the name", n)
 				}
 				refused = errors.Join(refused, err)
-				if items, _, err := s.page(s.within(bound), n, byID.Name, api.IndexQuery{Cursor: s.cursor}); !errors.Is(err, api.ErrInvalid) {
+				items, _, err = s.page(s.within(bound), n, byID.Name, api.IndexQuery{Cursor: s.cursor})
+				if !errors.Is(err, api.ErrInvalid) {
 					s.fail("a cursor of the dropped index gets %v at %v: %v", items, n, err)
 				}
 			}

@@ -65,7 +65,8 @@ func postponeBuilds(wk *worker.Worker, partitions int, d time.Duration) {
 // slowBuilds may delay the builds of a node, and may make it discard its entries as after damage. The data of a run is indexed within a
 // tick, so otherwise few faults would meet a build.
 func (w *world) slowBuilds(step int) {
-	rng, members := seed.New(w.shape.seed, fmt.Sprint("builds ", step)), w.filter(func(n *node) bool { return n.running() && n.process.isMember() })
+	rng := seed.New(w.shape.seed, fmt.Sprint("builds ", step))
+	members := w.filter(func(n *node) bool { return n.running() && n.process.isMember() })
 	if !w.indexed || len(members) == 0 || rng.IntN(3) > 0 {
 		return
 	}

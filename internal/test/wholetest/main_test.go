@@ -118,7 +118,7 @@ func TestWholeNodes(t *testing.T) {
 				if passed && *crowdsFlag > 0 && total[workload.CountOrders] == 0 {
 					t.Error("no order of a crowd was acknowledged")
 				}
-				if passed && strings.Contains(r.only, withIndexes) && (total[workload.CountRequiredRecords] == 0 || total[countVerified] == 0) {
+				if passed && strings.Contains(r.only, withIndexes) && min(total[workload.CountRequiredRecords], total[countVerified]) == 0 {
 					t.Error("no query had to return a record, or no node's entries were verified")
 				}
 				if passed && total[countHandled] == 0 {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -39,8 +40,8 @@ func TestQueryFollowsEachAcknowledgedCommit(t *testing.T) {
 					all.Go(func() {
 						for round := range rounds {
 							rank, key := caller*rounds+round, fmt.Sprint(prefix, caller)
-							elsewhere := s.ranked(fmt.Sprint("other/", rank), rank)
-							s.commit(ctx, s.nodes[caller], elsewhere, s.ranked(key+"a", rank), s.ranked(key+"b", rank), s.ranked(key+"c", rank))
+							a, b, c := s.ranked(key+"a", rank), s.ranked(key+"b", rank), s.ranked(key+"c", rank)
+							s.commit(ctx, s.nodes[caller], a, b, c, s.ranked(fmt.Sprint("other/", rank), rank))
 							if items, err := s.walk(ctx, x.Name, rankIs(rank), s.nodes[round%len(s.nodes)]); err != nil || len(items) != 3 {
 								s.fail("a query after the commit of three records finds %v: %v", items, err)
 							}
@@ -60,7 +61,7 @@ func TestQueryFollowsTheCommitOfARangeDelete(t *testing.T) {
 	playIndexes(t, shape, func(s *indexScene) {
 		x, ctx := byRank("{r}/in/"), s.within(bound)
 		s.create(x)
-		for round, deleted := range []string{"{r}", "{r}/in/", "{r}/in/0", "{r}", "{r}/in/", "{r}/in/0"} { // around, at and within the prefix
+		for round, deleted := range slices.Repeat([]string{"{r}", "{r}/in/", "{r}/in/0"}, 2) { // around, at and within the prefix
 			s.fill(x.Prefix, 2)
 			s.pass(time.Second)
 			txn := client.NewTxn(client.Protocol(api.Protocol2PC)).Put(s.probeKeys()[round%4], nil).Put(s.probeKeys()[(round+1)%4], nil)

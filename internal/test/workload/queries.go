@@ -30,7 +30,7 @@ const (
 	queryPage      = "page of a query"
 )
 
-var shelfField = api.IndexField{Field: "/shelf", Type: "number"}
+func shelfField() api.IndexField { return api.IndexField{Field: "/shelf", Type: "number"} }
 
 // queries checks that indexes have exactly their records, in order, while clients create and drop them. Its writes are in records.go.
 type queries struct {
@@ -52,7 +52,7 @@ type indexSlot struct {
 
 func newQueries(r *run) *queries {
 	q := &queries{run: r, history: querycheck.New(r.Now, 0), shelf: newShelf(firstShelves - 1)}
-	fields := append([]api.IndexField{shelfField}, drawIndexFields(r.stream(9000))...)
+	fields := append([]api.IndexField{shelfField()}, drawIndexFields(r.stream(9000))...)
 	q.steady = api.Index{Name: steadyName, Prefix: recordPrefix, Fields: fields}
 	return q
 }
@@ -125,9 +125,10 @@ func (q *queries) changeIndexes(ctx context.Context, c *worker) {
 
 // redefine draws the next definition of a slot. An empty prefix also covers the keys of all other parts.
 func (q *queries) redefine(rng *rand.Rand, slot int) api.Index {
-	x := api.Index{Prefix: pick(rng, recordPrefix, recordPrefix, recordPrefix, onePartition, recordPrefix+"1", ""), Fields: drawIndexFields(rng)}
+	prefix := pick(rng, recordPrefix, recordPrefix, recordPrefix, onePartition, recordPrefix+"1", "")
+	x := api.Index{Prefix: prefix, Fields: drawIndexFields(rng)}
 	if rng.IntN(2) == 0 {
-		x.Fields = slices.Insert(x.Fields, 0, shelfField)
+		x.Fields = slices.Insert(x.Fields, 0, shelfField())
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -176,7 +177,7 @@ func drawQuery(rng *rand.Rand, x api.Index, s *shelf) api.IndexQuery {
 		return query
 	}
 	fields := x.Fields
-	if fields[0] == shelfField && rng.IntN(4) > 0 {
+	if fields[0] == shelfField() && rng.IntN(4) > 0 {
 		query.Equal, fields = append(query.Equal, fmt.Append(nil, s.number)), fields[1:]
 	}
 	value := func() json.RawMessage { return json.RawMessage(pick(rng, valuesOfType[fields[0].Type]...)) }

@@ -95,10 +95,12 @@ func (h *History) Write(changes ...Change) (end func(serial.Outcome)) {
 	return func(outcome serial.Outcome) {
 		h.at(func(now time.Duration) {
 			for _, w := range writes {
-				if outcome == serial.Committed {
+				switch outcome {
+				case serial.Committed:
 					w.ended = now
-				} else if outcome == serial.Aborted {
+				case serial.Aborted:
 					h.writes[w.Key] = slices.DeleteFunc(h.writes[w.Key], func(other *write) bool { return other == w })
+				default: // it may take effect at any time
 				}
 			}
 		})
