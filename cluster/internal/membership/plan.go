@@ -87,7 +87,9 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 		if err != nil {
 			return Plan{}, err
 		}
-		stored := func(id ring.PartitionID) int64 { return int64(hot.Partitions[id].Bytes) + hot.Partitions[id].IndexBytes }
+		stored := func(id ring.PartitionID) int64 {
+			return int64(hot.Partitions[id].Bytes) + hot.Partitions[id].IndexBytes
+		}
 		p.Warnings = append(p.Warnings, checked.Warnings(stored)...)
 	}
 	p.Warnings = append(p.Warnings, deadReceivers(now, p.Moves, m.liveness.Alive)...)

@@ -233,6 +233,7 @@ func (w *alertWatch) starveIndex() {
 	w.wantsSame("RingkvIndexUnavailable")
 	request(http.MethodDelete, "")
 	fillDisk(f, n1, diskBytes)
+	awaitFullness(f, n1, "0")
 	f.Ready(0)
 }
 
