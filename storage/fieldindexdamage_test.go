@@ -214,6 +214,21 @@ func TestScrubFindsEveryWrongRecord(t *testing.T) {
 	}
 }
 
+// An outdated entry has the length of the right one if its field is a time, a boolean, or a text such as a state.
+func TestScrubFindsAWrongEntryOfTheRightLength(t *testing.T) {
+	e := memdb.New()
+	smallIndex(t, e)
+	records := fieldRecords(t, e)
+	entry := records[slices.IndexFunc(records, inIndexBucket(layout.BucketFieldEntry))]
+	overwrite(t, e, entry, nil)
+	overwrite(t, e, bytes.Replace(entry, []byte("Secret"), []byte("Former"), 1), []byte{0, 0})
+	v := e.View()
+	defer v.Close()
+	if err := scrubFieldIndexes(v); !errors.Is(err, fieldindex.ErrDamaged) {
+		t.Errorf("the scrub says: %v", err)
+	}
+}
+
 // TestWritesReadNoOldValue overwrites and deletes records whose chunks cannot be read.
 func TestWritesReadNoOldValue(t *testing.T) {
 	e := &lossyEngine{Engine: memdb.New()}

@@ -16,7 +16,7 @@ type tally []indexTally
 
 type indexTally struct {
 	id       fieldindex.ID
-	keyBytes uint64 // the sum of the lengths of the entries' keys; never 0 in a tally
+	keyBytes uint64 // the sum of the lengths of the entries' keys; never 0 in a stored tally
 	sum      uint64 // of the checksums of those keys
 }
 
@@ -29,7 +29,7 @@ func (t *tally) add(id fieldindex.ID, entryKey []byte, times int64) {
 	x := &(*t)[i]
 	x.keyBytes += uint64(times * int64(len(entryKey)))
 	x.sum += uint64(times * int64(codec.Checksum(entryKey)))
-	if x.keyBytes == 0 {
+	if x.keyBytes == 0 && x.sum == 0 { // the scrub subtracts the entries, and must see a sum that is left
 		*t = slices.Delete(*t, i, i+1)
 	}
 }
