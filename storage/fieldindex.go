@@ -43,7 +43,8 @@ func ScanFieldIndex(v engine.View, x *fieldindex.Index, o IndexScanOptions) (ite
 		if !s.selected(id) {
 			return true, nil
 		}
-		s.itemKey = layout.AppendItemKey(s.itemKey[:0], id, x.KeyAt(position))
+		key := x.KeyAt(position)
+		s.itemKey, s.fieldBytes = layout.AppendItemKey(s.itemKey[:0], id, key), len(position)-len(key)
 		record, err := v.Get(s.itemKey)
 		if errors.Is(err, engine.ErrNotFound) {
 			return false, fmt.Errorf("%w: an entry of partition %d has no item", fieldindex.ErrDamaged, id)
@@ -55,7 +56,6 @@ func ScanFieldIndex(v engine.View, x *fieldindex.Index, o IndexScanOptions) (ite
 		more, err := s.visitItem(id, record)
 		if len(s.found) > found {
 			s.found[found].Key = slices.Clone(position)
-			s.size += len(position)
 		}
 		return more, err
 	})

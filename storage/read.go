@@ -84,6 +84,8 @@ type scan struct {
 	stale int
 	next  []byte
 	seek  []byte // the key behind a folder, if the engine's scan has stopped to skip that
+
+	fieldBytes int // by which the key of the next item will grow: see ScanFieldIndex
 }
 
 // itemRange returns the engine keys of a range of items. A nil end means no bound.
@@ -130,11 +132,12 @@ func (s *scan) stopAt(key []byte) {
 }
 
 func (s *scan) add(it Item) error {
-	s.items, s.count, s.size = append(s.items, it), s.count+1, s.size+len(it.Key)+len(it.Value)
+	size := s.fieldBytes + len(it.Key) + len(it.Value)
+	s.items, s.count, s.size = append(s.items, it), s.count+1, s.size+size
 	if s.o.Admit == nil {
 		return nil
 	}
-	return s.o.Admit(len(it.Key) + len(it.Value) + len(it.ContentType))
+	return s.o.Admit(size + len(it.ContentType))
 }
 
 func (s *scan) visit(k, value []byte) (bool, error) {
