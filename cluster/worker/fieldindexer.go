@@ -110,7 +110,8 @@ func (x *fieldIndexer) refresh() error {
 		return nil
 	}
 	keeper, logger := x.batch.FieldIndexes(), x.replicas.cfg.Logger
-	if err := keeper.Adopt(x.set.Indexes, x.storedPartitions); err != nil {
+	stored := x.replicas.cfg.Log.Groups // with the destroyed replicas, whose deletions may not have begun
+	if err := keeper.Adopt(x.set.Indexes, stored); err != nil {
 		return err
 	}
 	if damage := keeper.TakeDamage(); damage != nil {
@@ -126,16 +127,6 @@ func (x *fieldIndexer) refresh() error {
 	}
 	x.building = len(incomplete) > 0
 	return nil
-}
-
-// storedPartitions returns the partitions with a replica. One that is being deleted gets no new entries, and its marker has made it
-// pending in each index in which it has old ones.
-func (x *fieldIndexer) storedPartitions() []ring.PartitionID {
-	var stored []ring.PartitionID
-	for _, g := range x.replicas.sorted {
-		stored = append(stored, g.id)
-	}
-	return stored
 }
 
 // markReplicas tells each replica whether it lacks an index that has been ready, and notes which indexes this node refuses as a leader.
@@ -183,7 +174,7 @@ func (x *fieldIndexer) plan() {
 		for _, p := range keeper.Pending(dropped) {
 			g := x.replicas.groups[p]
 			marked := g != nil && g.installing() || x.replicas.deleting(p)
-			if !marked && x.postponed[p] <= x.replicas.now && (x.mayBuild || dropped || g == nil) {
+			if x.postponed[p] <= x.replicas.now && (dropped || !marked && (x.mayBuild || g == nil)) {
 				x.tasks = append(x.tasks, fieldTask{p, dropped})
 			}
 		}

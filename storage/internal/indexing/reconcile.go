@@ -21,14 +21,18 @@ const (
 // drops, installed snapshots, deleted replicas and crashes after an overflow. Any writes may come between two steps.
 //
 // With dropped it only deletes the entries of the indexes that are dropped. Otherwise it makes a pass for the live ones, which deletes
-// those too. The work is 0 if there is nothing to do, or if the partition has a marker: its items may then lack their chunks. An
+// those too. The work is 0 if there is nothing to do, or if that pass meets a marker: the items may then lack their chunks. An
 // engine.ErrCorrupt concerns an item, and has changed nothing.
 func (k *Keeper) Reconcile(p ring.PartitionID, dropped bool) (work int, err error) {
-	err = k.update(func(b engine.Batch) error {
+	err = k.update(func(b engine.Batch) (err error) {
 		prefix, ok := k.catalog.nextPrefix(p, dropped)
-		marker, err := layout.ReadMarker(b, p)
-		if !ok || err != nil || marker.Kind != layout.NoMarker {
-			return err
+		if !ok {
+			return nil
+		}
+		if !dropped {
+			if marker, err := layout.ReadMarker(b, p); err != nil || marker.Kind != layout.NoMarker {
+				return err
+			}
 		}
 		work, err = k.advance(b, p, prefix, dropped)
 		return err
