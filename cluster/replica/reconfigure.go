@@ -66,7 +66,7 @@ func (r *Replica) Members(fn func(id ID, m Member)) {
 	r.raw.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		fn(ID(id), Member{
 			Match: p.Match, Active: p.RecentActive, Replicating: p.State == tracker.StateReplicate, Condition: r.conditions[ID(id)],
-			Unindexed: r.unindexedMembers[ID(id)] || ID(id) == r.id && r.unindexed,
+			Unindexed: r.Unindexed(ID(id)),
 		})
 	})
 }

@@ -20,6 +20,9 @@ func (r *Replica) SetUnindexed(unindexed bool) {
 	r.unindexed = unindexed
 }
 
+// Unindexed reports whether this replica is unindexed, or whether another member has last reported that.
+func (r *Replica) Unindexed(id ID) bool { return r.unindexedMembers[id] || id == r.id && r.unindexed }
+
 // mayLead reports whether the leader may transfer its leadership to a member. If its disk is nearly full, writes come before queries.
 func (r *reconfigurer) mayLead(id ID) bool {
 	return r.caughtUp(id) && (!r.members[id].Unindexed || r.members[r.self].Unindexed || r.lowDisk(r.self))

@@ -54,16 +54,27 @@ func (w *Worker) TransferLeadership(p ring.PartitionID) bool {
 func (e *elections) transferAway(g *group) bool {
 	if (len(e.placement.advice.Sick) > 0 || e.placement.weights != nil) && g.rep.Leading() {
 		voters := g.rep.Conf().GetVoters()
+		var ranked []replica.ID
 		for _, id := range e.placement.rankedTarget(g.id).Voters {
 			if i := slices.Index(nodesOf(voters), id.Node()); i >= 0 {
 				id = replica.ID(voters[i]) // a voter keeps its ID if it loses its place and gets it back
 			}
-			if id != g.rep.ID() && !e.placement.advice.IsSick(id.Node()) && g.rep.TransferLeadershipTo(id) {
-				return true
+			if id != g.rep.ID() && !e.placement.advice.IsSick(id.Node()) {
+				ranked = append(ranked, id)
 			}
+		}
+		if g.transferToFirst(ranked) {
+			return true
 		}
 	}
 	return g.rep.TransferLeadership()
+}
+
+// transferToFirst starts to transfer a leadership to the first of some voters that can take it, and reports whether it did. It tries the
+// unindexed ones last.
+func (g *group) transferToFirst(voters []replica.ID) bool {
+	indexed := slices.DeleteFunc(slices.Clone(voters), g.rep.Unindexed)
+	return slices.ContainsFunc(append(indexed, voters...), g.rep.TransferLeadershipTo)
 }
 
 // Reachability lists, for each node that has reported them, the nodes to which it has connections.
@@ -97,6 +108,11 @@ func (r Reachability) members(id ring.NodeID, replicas []uint64) int {
 		}
 	}
 	return n
+}
+
+// unelectable returns the nodes of the voters that reach no majority.
+func (r Reachability) unelectable(voters []uint64) []ring.NodeID {
+	return slices.DeleteFunc(nodesOf(voters), func(id ring.NodeID) bool { return 2*r.members(id, voters) > len(voters) })
 }
 
 // audience is the members of a group that its leader should reach. Raft messages are not relayed, so the others get no entries.
@@ -139,7 +155,13 @@ func (e *elections) transferToReachable(g *group) bool {
 	if e.reach == nil || e.ticks-e.reachSince < yieldAfter || e.ticks < g.yieldNext {
 		return false
 	}
-	best := e.reach.bestVoter(e.node, e.audienceOf(g), e.placement.lowDisk)
+	excluded := e.placement.lowDisk
+	for _, v := range g.rep.Conf().GetVoters() {
+		if id := replica.ID(v); g.rep.Unindexed(id) && !g.rep.Unindexed(g.rep.ID()) { // it would refuse queries, and hand the leadership back
+			excluded = append(slices.Clip(excluded), id.Node())
+		}
+	}
+	best := e.reach.bestVoter(e.node, e.audienceOf(g), excluded)
 	if best == 0 || !g.rep.TransferLeadershipTo(best) {
 		return false
 	}
@@ -161,6 +183,9 @@ func (e *elections) leadTarget(g *group) replica.Target {
 	}
 	if e.reach == nil || len(t.Voters) == 0 {
 		return t
+	}
+	if g.rep.Unindexed(g.rep.ID()) { // it yields to any indexed voter that is not avoided
+		t.Avoid = slices.Concat(t.Avoid, e.reach.unelectable(g.rep.Conf().GetVoters()))
 	}
 	a := e.audienceOf(g)
 	reachesFewer := func(id replica.ID) bool {

@@ -45,6 +45,9 @@ func (m *testNode) deliverToFollowers() (asked []replica.ID) {
 			default:
 				continue
 			}
+			if replica.ID(msg.GetTo()) == m.unindexed {
+				resp.Vote = new(uint64(1 << 8)) // replica.unindexedFlag
+			}
 			m.worker.Deliver(0, resp)
 		}
 		m.settle()

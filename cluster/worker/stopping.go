@@ -1,8 +1,6 @@
 package worker
 
 import (
-	"slices"
-
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -36,19 +34,16 @@ func (w *Worker) PrepareStop(connected func(ring.NodeID) bool) (ready bool) {
 // transferForStop starts to transfer a leadership. One that has arrived during the stop goes to a third voter if there is one, because the
 // node that it came from may be stopping too.
 func (w *Worker) transferForStop(g *group, connected func(ring.NodeID) bool) {
-	third := slices.DeleteFunc(slices.Clone(g.rep.Conf().GetVoters()), func(v uint64) bool {
-		id := replica.ID(v)
-		return id == g.rep.ID() || id == g.formerLeader || !connected(id.Node())
-	})
+	var third []replica.ID
+	for _, v := range g.rep.Conf().GetVoters() {
+		if id := replica.ID(v); id != g.rep.ID() && id != g.formerLeader && connected(id.Node()) {
+			third = append(third, id)
+		}
+	}
 	if g.rep.Term() == g.stopTerm || len(third) == 0 {
 		w.TransferLeadership(g.id)
-		return
-	}
-	for _, v := range third {
-		if g.rep.TransferLeadershipTo(replica.ID(v)) {
-			g.schedule()
-			return
-		}
+	} else if g.transferToFirst(third) {
+		g.schedule()
 	}
 }
 

@@ -48,6 +48,7 @@ type testNode struct {
 	dropMessages     bool          // the outbox drops everything
 	ignoreMeta       bool          // messages of the metadata group are not collected
 	electionTicks    int           // worker.Config.ElectionTicks
+	unindexed        replica.ID    // the follower that lacks an index in deliverToFollowers
 
 	log     *raftlog.Log
 	logRead int64 // bytes read from the segments that the log has created
