@@ -166,7 +166,8 @@ func (x *fieldIndexer) logRefusals() {
 }
 
 // plan sets the tasks. A pass that has begun goes on, because another one would make it begin again. Then come the partitions that this
-// node leads, since queries wait for them, and last the deletions.
+// node leads, since queries wait for them, then the others, and then the deletions. Damaged replicas come last: their passes may fail
+// again and again.
 func (x *fieldIndexer) plan() {
 	keeper := x.batch.FieldIndexes()
 	x.tasks = x.tasks[:0]
@@ -181,12 +182,17 @@ func (x *fieldIndexer) plan() {
 	}
 	begun, _, passing := keeper.Pass()
 	rank := func(t fieldTask) int {
-		switch g := x.replicas.groups[t.partition]; {
-		case (t.dropped || g == nil) && passing && t.partition == begun:
+		g, goesOn := x.replicas.groups[t.partition], passing && t.partition == begun
+		switch deletion := t.dropped || g == nil; {
+		case deletion && goesOn:
 			return 3
-		case t.dropped || g == nil:
+		case deletion:
 			return 4
-		case passing && t.partition == begun:
+		case !g.healthy() && goesOn:
+			return 5
+		case !g.healthy():
+			return 6
+		case goesOn:
 			return 0
 		case g.rep.Leading():
 			return 1

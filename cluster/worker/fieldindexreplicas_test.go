@@ -2,12 +2,16 @@ package worker_test
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // adoptIndex gives the node a set with one index over all keys that has been ready. With the ID 0 the set is empty.
@@ -86,4 +90,48 @@ func TestDropFreesAReplicaWhoseInstallationWasGivenUp(t *testing.T) {
 		t.Errorf("%d entries are left", m.fieldEntries())
 	}
 	m.wantSoundIndexes()
+}
+
+// The pass over an unreadable item is tried every second. Only one pass runs at a time, so the other one would begin again each time.
+func TestUnreadableItemDoesNotStarveADrop(t *testing.T) {
+	const keys = 5000 // the reverse records of one partition take more than a tick to read
+	m := newTestNode(t)
+	m.withKeys(feature.FieldIndexes, keys)
+	set := fieldindex.Set{Version: 1}
+	add := func(id fieldindex.ID) {
+		d := fieldindex.Definition{Name: fmt.Sprint("x", id), Fields: []fieldindex.Field{fieldindex.ParseField("/a")}}
+		x, err := fieldindex.New(id, d)
+		if err == nil {
+			set, _, err = set.Add(x)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	runSeconds := func(n int) {
+		for range n {
+			m.now += time.Second
+			m.ask(put(1, "k", "v")) // an idle node would work five times as fast
+			m.runTicks(1)
+		}
+	}
+	add(1)
+	add(2)
+	m.worker.AdoptIndexes(set)
+	runSeconds(30)
+	b := m.engine.Batch()
+	if err := errors.Join(b.Set(layout.AppendItemKey(nil, 0, []byte("0100")), []byte{0xff}), b.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	add(3)
+	set, _ = set.Drop("x2")
+	set.Version++
+	m.worker.AdoptIndexes(set)
+	runSeconds(30)
+	v := m.engine.View()
+	defer v.Close()
+	usage, err := storage.ReadFieldIndexes(v).Usage(0)
+	if err != nil || !m.worker.Damaged(0) || slices.ContainsFunc(usage, func(u fieldindex.Usage) bool { return u.ID == 2 }) {
+		t.Errorf("the partition has the entries %v: %v; damaged: %t", usage, err, m.worker.Damaged(0))
+	}
 }
