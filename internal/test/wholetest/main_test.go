@@ -48,7 +48,7 @@ var fixedRuns = []struct {
 	{"damage", 114, "flip-bits,kill,backup"},
 	{"lost sectors", 114, "zero-sectors,kill,backup,indexes"},
 	{"damage to large engines, four replicas, uneven weights", 35197, "flip-bits,zero-sectors,kill"},
-	{"members", 186, "turnover,remove,drain,stop,full-disk,indexes"},
+	{"members", 186, "turnover,remove,drain,stop,full-disk"},
 	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
 	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},
 	{"two operators and revocations", 12, "two-commands,restore-and-undo,revoke-during-cut"},

@@ -137,7 +137,7 @@ func (j *judge) check(keys []string) error {
 		for _, it := range p.Items {
 			at, err := j.locate(it, p)
 			if err != nil {
-				return fmt.Errorf("a query has %s %w, on page %d%s", it.Key, err, i+1, j.describe(it.Key))
+				return fmt.Errorf("a query has %q %w, on page %d%s", it.Key, err, i+1, j.describe(it.Key))
 			}
 			j.found = append(j.found, found{at, i})
 		}
@@ -187,7 +187,7 @@ func (j *judge) checkAppears(key string) error {
 			continue
 		}
 		if !slices.ContainsFunc(j.found, func(f found) bool { return f.key == key && f.page >= first && f.page <= last }) {
-			return fmt.Errorf("a query lacks %s, which belongs on pages %d to %d%s", key, first+1, last+1, j.describe(key))
+			return fmt.Errorf("a query lacks %q, which belongs on pages %d to %d%s", key, first+1, last+1, j.describe(key))
 		}
 		j.required++
 		return nil
@@ -241,7 +241,7 @@ func (w *Walk) String() string {
 	query, _ := json.Marshal(w.query)
 	text := fmt.Sprintf("the query %s of %s", query, w.index)
 	for i, p := range w.pages {
-		text += fmt.Sprintf("\n  page %d %v: %+v", i+1, p.span, p.Answer)
+		text += fmt.Sprintf("\n  page %d %v, last: %t, refused: %t: %q", i+1, p.span, p.Last, p.Refused, p.Items)
 	}
 	return text
 }
