@@ -52,6 +52,9 @@ func (w *world) injectedCauses() []cause {
 	if w.destroyed || w.ruined || w.flipped != nil {
 		causes = append(causes, cause{kind: "data was destroyed"})
 	}
+	if time.Since(w.lastReset) < oracleInterval { // series of resets can follow each other for longer than the grace
+		causes = append(causes, cause{kind: "connections are reset"})
+	}
 	if len(causes) > 0 && (w.changed || w.suspended) {
 		causes = append(causes, cause{kind: "the operator has changed the cluster"})
 	}

@@ -261,6 +261,7 @@ func (w *world) reset() bool {
 			w.awaitFsync(n)
 			w.event("reset the connections of %v", n)
 			w.net.Reset(n.ip)
+			w.lastReset = time.Now()
 			w.pass(between(w.rng, 0, w.shape.pause))
 		}
 	})

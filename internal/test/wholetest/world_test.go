@@ -61,6 +61,8 @@ type world struct {
 	waits        int     // see mayWait
 	oracle       *oracle // nil while there is none
 
+	lastReset time.Time // of the connections of a node
+
 	indexed bool     // the cluster has probeIndex. It is set before the oracle starts
 	damaged sync.Map // has the names of the nodes whose tables were ever damaged. Any goroutine may read it
 
