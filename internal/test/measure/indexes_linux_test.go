@@ -1,0 +1,283 @@
+package measure
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
+	"github.com/ringkv/ringkv/internal/test/release"
+	"github.com/ringkv/ringkv/internal/test/seed"
+)
+
+var (
+	indexRecords = flag.Int("index-records", 0, "records that TestIndexCosts stores, such as 1000000; 0: it does not run")
+	buildRecords = flag.String("index-build-records", "", "ascending numbers of records for TestBuildOfAnIndex, such as 1000000,3000000")
+	indexRounds  = flag.Int("index-rounds", 5, "rounds of TestIndexCosts and TestBuildOfAnIndex")
+)
+
+const (
+	orderSellers = 1000
+	orderCallers = 64
+	orderPage    = 50
+)
+
+func orderIndexes() []api.Index {
+	seller, state := api.IndexField{Field: "/seller"}, api.IndexField{Field: "/state"}
+	return []api.Index{
+		{Name: "by-seller", Prefix: "orders/", Fields: []api.IndexField{seller, state, {Field: "/created", Type: "time"}}},
+		{Name: "by-customer", Prefix: "orders/", Fields: []api.IndexField{{Field: "/customer"}, {Field: "/total", Type: "number"}}},
+		{Name: "by-due", Prefix: "orders/", Fields: []api.IndexField{state, {Field: "/due", Type: "time"}}},
+	}
+}
+
+// orderKey returns keys in random order.
+func orderKey(prefix string, i int) string { return fmt.Sprintf("%s%016x", prefix, sizetest.Scatter(i)) }
+
+func orderSeller(i int) string { return fmt.Sprint("s", i%orderSellers) }
+
+func orderCreated(i int) time.Time { return time.Date(2027, 1, 1, 0, 0, i, 0, time.UTC) }
+
+// orderValue returns a record of about 250 bytes. Another delay moves one of its three entries.
+func orderValue(i int, delay time.Duration) []byte {
+	const format = `{"number":"DE%010d","seller":%q,"customer":"c%d","state":"paid","total":%d.%02d,"created":%q,"due":%q,` +
+		`"items":[{"article":"a%d","count":1},{"article":"a%d","count":2}],"note":"%x"}`
+	created, random := orderCreated(i), uint64(sizetest.Scatter(i))
+	return fmt.Appendf(nil, format, i, orderSeller(i), random%100_000, random%500, random%100, created.Format(time.RFC3339),
+		created.Add(48*time.Hour+delay).Format(time.RFC3339), random%9973, random%7919, random>>40)
+}
+
+// shop is a cluster with orders.
+type shop struct {
+	*fleet.Fleet
+	c      *client.Client
+	stored int
+}
+
+func (s *shop) must(err error) {
+	s.T.Helper()
+	if err != nil {
+		s.T.Fatal(err)
+	}
+}
+
+// load imports orders until the cluster has so many.
+func (s *shop) load(orders int) {
+	_, err := s.c.Import(s.T.Context(), func(yield func(client.Item, error) bool) {
+		for i := s.stored; i < orders; i++ {
+			if !yield(client.Item{Key: orderKey("orders/", i), Value: orderValue(i, 0)}, nil) {
+				return
+			}
+		}
+	}, client.ImportOptions{})
+	s.must(err)
+	s.stored = orders
+	s.awaitQuiet()
+}
+
+// awaitQuiet waits for the compactions that a load has caused.
+func (s *shop) awaitQuiet() {
+	var nodes sync.WaitGroup
+	for _, n := range s.Nodes {
+		nodes.Go(func() { sizetest.AwaitQuiet(n.PID(), 1500*time.Millisecond) })
+	}
+	nodes.Wait()
+}
+
+// cost lets all callers repeat a call for four seconds. It returns their rate, and the CPU time of the nodes for one call. That includes
+// the compactions that follow.
+func (s *shop) cost(call func() error) (rate float64, cpu time.Duration) {
+	var calls atomic.Int64
+	var callers errgroup.Group
+	before, began := cpuTime(s.Fleet), time.Now()
+	for range orderCallers {
+		callers.Go(func() (err error) {
+			for ; err == nil && time.Since(began) < 4*time.Second; calls.Add(1) {
+				err = call()
+			}
+			return err
+		})
+	}
+	s.must(callers.Wait())
+	rate = float64(calls.Load()) / time.Since(began).Seconds()
+	s.awaitQuiet()
+	return rate, (cpuTime(s.Fleet) - before) / time.Duration(calls.Load())
+}
+
+func medianOf[T float64 | time.Duration](values []T) T {
+	return slices.Sorted(slices.Values(values))[len(values)/2]
+}
+
+// TestIndexCosts prints what writes and pages cost the nodes. Two clusters have the same orders: this build with three indexes, and
+// the latest release without any. Their loads take turns, and each ratio is the median of those within a round.
+func TestIndexCosts(t *testing.T) {
+	if *indexRecords == 0 {
+		t.Skip("needs -index-records")
+	}
+	indexed, released := &shop{Fleet: fleet.New(t, 3)}, &shop{Fleet: fleet.New(t, 3)}
+	released.Use(fleet.BuildOf(t, release.V080), 0, 1, 2)
+	indexed.c, released.c = indexed.StartAll(), released.StartAll()
+	for _, x := range orderIndexes() {
+		indexed.must(indexed.c.CreateIndex(t.Context(), x))
+	}
+	indexed.load(*indexRecords)
+	released.load(*indexRecords)
+
+	rng := seed.Rand(t)
+	var numbers atomic.Int64
+	numbers.Store(int64(*indexRecords))
+	create := func(s *shop, prefix string) func() error {
+		return func() error {
+			i := int(numbers.Add(1))
+			_, err := s.c.Put(t.Context(), orderKey(prefix, i), orderValue(i, 0))
+			return err
+		}
+	}
+	overwrite := func(s *shop) func() error {
+		return func() error {
+			i := rng.IntN(s.stored)
+			_, err := s.c.Put(t.Context(), orderKey("orders/", i), orderValue(i, time.Duration(numbers.Add(1))*time.Second))
+			return err
+		}
+	}
+	page := func() error {
+		i := rng.IntN(indexed.stored / 2)
+		o := client.QueryOptions{Equal: []any{orderSeller(i), "paid"}, Start: orderCreated(i), Limit: orderPage}
+		items, _, err := indexed.c.QueryPage(t.Context(), "by-seller", o)
+		if err == nil && len(items) != orderPage {
+			return fmt.Errorf("a page has %d orders: give -index-records at least %d", len(items), 2*orderPage*orderSellers)
+		}
+		return err
+	}
+	takeTurns(t, []indexLoad{
+		{name: "put of a new key, 0.8.0", shop: released, call: create(released, "plain/")},
+		{name: "put of a new key outside all indexes", shop: indexed, call: create(indexed, "plain/"), baseline: 0},
+		{name: "put of a new record with three indexes", shop: indexed, call: create(indexed, "orders/"), baseline: 1},
+		{name: "page of 50 at a random place", shop: indexed, call: page, baseline: 1},
+		{name: "put over a random record, 0.8.0", shop: released, call: overwrite(released), baseline: 4},
+		{name: "put over a random record that moves one of three entries", shop: indexed, call: overwrite(indexed), baseline: 4},
+	})
+}
+
+type indexLoad struct {
+	name     string
+	shop     *shop
+	call     func() error
+	baseline int // the load to which its CPU time is compared
+
+	rates, ratios []float64
+	cpu           []time.Duration
+}
+
+func takeTurns(t *testing.T, loads []indexLoad) {
+	for round := range *indexRounds {
+		for i := range loads {
+			l := &loads[i]
+			rate, cpu := l.shop.cost(l.call)
+			l.rates, l.cpu = append(l.rates, rate), append(l.cpu, cpu.Round(time.Microsecond))
+			l.ratios = append(l.ratios, float64(l.cpu[round])/float64(loads[l.baseline].cpu[round]))
+		}
+	}
+	for _, l := range loads {
+		t.Logf("%s: %.0f a second, CPU %v of %v; %.2f of %.2f times a %s",
+			l.name, medianOf(l.rates), medianOf(l.cpu), l.cpu, medianOf(l.ratios), l.ratios, loads[l.baseline].name)
+	}
+}
+
+const (
+	buildNodeBytes   = 512 << 20
+	buildPutsASecond = 1000
+)
+
+// TestBuildOfAnIndex builds an index of three fields on three nodes of 512 MiB, beside 1,000 puts a second over its records. It prints the
+// time, the longest put, the most memory of a node, and the CPU time for each record beyond that of the puts.
+func TestBuildOfAnIndex(t *testing.T) {
+	if *buildRecords == "" {
+		t.Skip("needs -index-build-records")
+	}
+	var cgroups [3]sizetest.Cgroup
+	for i := range cgroups {
+		cgroups[i] = sizetest.NewCgroup(t, buildNodeBytes)
+	}
+	s := &shop{Fleet: fleet.New(t, len(cgroups))}
+	for i, cgroup := range cgroups {
+		s.Use(cgroup.Confine(t, fleet.Binary(t)), i)
+	}
+	s.c = s.StartAll()
+	for size := range strings.SplitSeq(*buildRecords, ",") {
+		var records int
+		_, err := fmt.Sscan(size, &records)
+		s.must(err)
+		s.load(records)
+		var took, cpu []time.Duration
+		for range *indexRounds {
+			b := s.build()
+			took, cpu = append(took, b.took), append(cpu, b.cpu/time.Duration(records))
+			t.Logf("  %d records in %v, CPU %v each; the longest of %d puts took %v; a node had up to %d MiB",
+				records, b.took.Round(time.Second), b.cpu/time.Duration(records), b.puts, b.longest.Round(time.Millisecond), b.memory>>20)
+		}
+		t.Logf("%d records: %v, CPU %v each", records, medianOf(took).Round(time.Second), medianOf(cpu))
+	}
+}
+
+// besidePuts is what happened while a function ran beside the puts.
+type besidePuts struct {
+	took, cpu, longest time.Duration
+	puts, memory       int64
+}
+
+// build creates an index and drops it again. The CPU time that it returns is that of the build and its compactions alone.
+func (s *shop) build() besidePuts {
+	x := orderIndexes()[0]
+	alone := s.besidePuts(func() { s.Pause(10 * time.Second) })
+	b := s.besidePuts(func() { s.must(s.c.CreateIndex(s.T.Context(), x)) })
+	b.cpu -= alone.cpu / time.Duration(alone.puts) * time.Duration(b.puts)
+	s.must(s.c.DropIndex(s.T.Context(), x.Name))
+	s.awaitQuiet()
+	return b
+}
+
+// besidePuts calls run while puts start at a fixed rate. A put's time counts from when it was due.
+func (s *shop) besidePuts(run func()) (b besidePuts) {
+	var mu sync.Mutex // guards b.longest
+	var puts errgroup.Group
+	var ended atomic.Bool
+	rng := seed.Rand(s.T)
+	before, began := cpuTime(s.Fleet), time.Now()
+	puts.Go(func() error {
+		for ; !ended.Load(); b.puts++ {
+			due, i := began.Add(time.Duration(b.puts)*time.Second/buildPutsASecond), rng.IntN(s.stored)
+			time.Sleep(time.Until(due))
+			puts.Go(func() error {
+				_, err := s.c.Put(s.T.Context(), orderKey("orders/", i), orderValue(i, time.Since(began)))
+				mu.Lock()
+				defer mu.Unlock()
+				b.longest = max(b.longest, time.Since(due))
+				return err
+			})
+			if b.puts%100 == 0 {
+				b.memory = max(b.memory, sizetest.UsageOf(s.Nodes[b.puts/100%3].PID()).Memory)
+			}
+		}
+		return nil
+	})
+	func() {
+		defer ended.Store(true)
+		run()
+	}()
+	took := time.Since(began)
+	s.must(puts.Wait())
+	s.awaitQuiet()
+	b.took, b.cpu = took, cpuTime(s.Fleet)-before
+	return b
+}
