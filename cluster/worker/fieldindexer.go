@@ -129,42 +129,6 @@ func (x *fieldIndexer) refresh() error {
 	return nil
 }
 
-// markReplicas tells each replica whether it lacks an index that has been ready, and notes which indexes this node refuses as a leader.
-func (x *fieldIndexer) markReplicas(incomplete []*fieldindex.Index) {
-	refusing := make(map[fieldindex.ID]time.Duration)
-	groups := x.replicas.sorted
-	unindexed := make([]bool, len(groups))
-	for _, index := range incomplete {
-		lacks, hasBeenReady, refuses := x.batch.FieldIndexes().Lacks(index.ID), x.set.HasBeenReady(index.ID), false
-		for i, g := range groups {
-			if lacks(g.id) {
-				unindexed[i] = unindexed[i] || hasBeenReady
-				refuses = refuses || g.rep.Leading()
-			}
-		}
-		if refuses {
-			refusing[index.ID] = cmp.Or(x.refusingSince[index.ID], x.replicas.now)
-		}
-	}
-	for i, g := range groups {
-		g.rep.SetUnindexed(unindexed[i])
-	}
-	x.refusingSince = refusing
-	x.logRefusals()
-}
-
-// logRefusals adds the present second to the refusals, and forgets the indexes that are dropped.
-func (x *fieldIndexer) logRefusals() {
-	logs := make(map[fieldindex.ID]fieldindex.SecondsLog)
-	for _, index := range x.set.Indexes {
-		logs[index.ID] = x.refusals[index.ID]
-		if _, refusing := x.refusingSince[index.ID]; refusing && x.set.HasBeenReady(index.ID) {
-			logs[index.ID] = logs[index.ID].With(x.replicas.now)
-		}
-	}
-	x.refusals = logs
-}
-
 // plan sets the tasks. A pass that has begun goes on, because another one would make it begin again. Then come the partitions that this
 // node leads, since queries wait for them, then the others, and then the deletions. Damaged replicas come last: their passes may fail
 // again and again.
@@ -254,46 +218,4 @@ func (x *fieldIndexer) reconcile(t fieldTask) error {
 		x.tasks = x.tasks[1:]
 	}
 	return nil
-}
-
-// IndexProgress returns how far this node is with each index that it knows, without Bytes and Misfits. led are the partitions to count
-// those in.
-func (w *Worker) IndexProgress() (progress []fieldindex.Progress, led []ring.PartitionID) {
-	groups := slices.DeleteFunc(slices.Clone(w.replicas.sorted), func(g *group) bool { return g.id == ring.MetaPartition })
-	for _, index := range w.fields.set.Indexes {
-		progress = append(progress, w.fields.progress(index.ID, groups))
-	}
-	for _, g := range groups {
-		if g.rep.Leading() {
-			led = append(led, g.id)
-		}
-	}
-	return progress, led
-}
-
-func (x *fieldIndexer) progress(id fieldindex.ID, groups []*group) fieldindex.Progress {
-	keeper, now := x.batch.FieldIndexes(), x.replicas.now
-	begun, visited, passing := keeper.Pass()
-	out := fieldindex.Progress{ID: id, Percent: 100, Refusals: x.refusals[id].At(now)}
-	lacks := keeper.Lacks(id)
-	var all, passed uint64
-	for _, g := range groups {
-		keys := g.part.Meta().Keys + 1 // an empty partition takes a step too
-		all += keys
-		if !lacks(g.id) {
-			passed += keys
-			continue
-		}
-		out.Lacking++
-		if passing && g.id == begun {
-			passed += min(visited, keys-1)
-		}
-	}
-	if out.Lacking > 0 {
-		out.Percent, out.StalledFor = int(100*passed/all), now-x.advancedAt
-	}
-	if since, refusing := x.refusingSince[id]; refusing && out.Lacking > 0 {
-		out.RefusingFor = max(now-since, 1)
-	}
-	return out
 }

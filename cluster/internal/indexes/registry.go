@@ -207,6 +207,21 @@ func (r *Registry) Drop(ctx context.Context, name string) error {
 	return err
 }
 
+// changeForClient is change for a create or a drop. A restore or a standby would overwrite these, and a switchover would lose them. So it
+// returns worker.ErrRestoring or worker.ErrSuspended if a partition refuses clients. It asks one, because this node may have no replica.
+func (r *Registry) changeForClient(ctx context.Context, edit func(fieldindex.Set) (fieldindex.Set, bool, error)) (changed bool, _ error) {
+	asking, cancel := context.WithTimeout(ctx, refreshTimeout)
+	defer cancel()
+	_, err := r.cfg.Store.Get(asking, []byte{0}, false)
+	if errors.Is(err, worker.ErrRestoring) || errors.Is(err, worker.ErrSuspended) {
+		return false, err
+	}
+	return r.change(ctx, func(set fieldindex.Set) (fieldindex.Set, bool, error) {
+		set.Replaced = nil
+		return edit(set)
+	})
+}
+
 // change stores what edit makes of the present set, if that is a change. It calls edit again if another change comes between.
 func (r *Registry) change(ctx context.Context, edit func(fieldindex.Set) (fieldindex.Set, bool, error)) (changed bool, _ error) {
 	for {

@@ -2,10 +2,8 @@ package indexes
 
 import (
 	"context"
-	"errors"
 	"slices"
 
-	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
@@ -77,19 +75,4 @@ func withOnly(set fieldindex.Set, definitions []fieldindex.Definition) (fieldind
 		}
 	}
 	return set, nil
-}
-
-// changeForClient is change for a create or a drop. A restore or a standby would overwrite these, and a switchover would lose them. So it
-// returns worker.ErrRestoring or worker.ErrSuspended if a partition refuses clients. It asks one, because this node may have no replica.
-func (r *Registry) changeForClient(ctx context.Context, edit func(fieldindex.Set) (fieldindex.Set, bool, error)) (changed bool, _ error) {
-	asking, cancel := context.WithTimeout(ctx, refreshTimeout)
-	defer cancel()
-	_, err := r.cfg.Store.Get(asking, []byte{0}, false)
-	if errors.Is(err, worker.ErrRestoring) || errors.Is(err, worker.ErrSuspended) {
-		return false, err
-	}
-	return r.change(ctx, func(set fieldindex.Set) (fieldindex.Set, bool, error) {
-		set.Replaced = nil
-		return edit(set)
-	})
 }
