@@ -210,7 +210,7 @@ func (d *decoder) queryMember(name string, q *IndexQuery) (err error) {
 	case "equal":
 		err = d.Array(func(i int) error {
 			if i >= maxEqual {
-				return d.ErrorAt("is one of far more values than an index has fields")
+				return d.ErrorAt("is one value too many: an index has at most 4 fields")
 			}
 			value, err := d.operand()
 			q.Equal = append(q.Equal, value)

@@ -51,7 +51,7 @@ func positionsOf(x *fieldindex.Index, key, value []byte, contentType string) (po
 	new(fieldindex.Encoder).Encode([]*fieldindex.Index{x}, value, contentType, func(_ *fieldindex.Index, fields []byte, misfit bool) {
 		positions = append(positions, string(fields)+string(key))
 		if misfit {
-			positions = append(positions, string(fieldindex.AppendMisfitMark(nil))+string(key))
+			positions = append(positions, string(fieldindex.AppendMisfitTag(nil))+string(key))
 		}
 	})
 	return positions

@@ -1,6 +1,10 @@
 package storage
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/ringkv/ringkv/internal/codec"
+)
 
 // Folders groups keys as directories group files. The zero value puts no key into a folder.
 type Folders struct {
@@ -26,10 +30,5 @@ func PastFolder(folder []byte, reverse bool) []byte {
 	if reverse {
 		return bytes.Clone(folder)
 	}
-	for n := len(folder); n > 0; n-- {
-		if last := folder[n-1]; last != 0xff {
-			return append(folder[:n-1:n-1], last+1)
-		}
-	}
-	return nil
+	return codec.PrefixEnd(folder)
 }

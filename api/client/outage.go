@@ -36,7 +36,7 @@ func (c *Client) noteService(ctx context.Context, e *endpoint, err error) {
 	}
 }
 
-// isServed reports whether a node has answered, and not with a failure of its own. The build of an index is none.
+// isServed reports whether a node has answered, and not with a failure of its own. index_building does not count as one.
 func isServed(err error) bool {
 	p, answered := errors.AsType[*api.Problem](err)
 	return err == nil || answered && (p.Status < http.StatusInternalServerError || p.Code == api.CodeIndexBuilding)

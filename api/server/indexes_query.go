@@ -105,7 +105,8 @@ func (h *indexHandler) resolve(ctx context.Context, sender *api.Token, name stri
 // readPage reads up to limit items, and advances the cursor behind them. Its position is nil after the last page.
 func (h *indexHandler) readPage(memory *budget.Context, x *fieldindex.Index, cursor *queryCursor, limit int) (ListResult, error) {
 	low, high := cursor.rest()
-	if cursor.position = nil; bytes.Compare(low, high) >= 0 {
+	cursor.position = nil
+	if bytes.Compare(low, high) >= 0 {
 		return ListResult{}, nil
 	}
 	memory.Claim.Release()

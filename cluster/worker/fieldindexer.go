@@ -16,10 +16,10 @@ import (
 
 const (
 	// The field indexes take one step in a turn, until they have used the work of the tick, in bytes read and written. That is about
-	// 25,000 records of 250 bytes a second beside requests, and five times that without.
+	// 20,000 records of 250 bytes a second beside requests, and five times that without.
 	fieldWorkBusy = 2 << 20
 	fieldWorkIdle = 10 << 20
-	// postponeFor is how long a partition waits after a step has found it unreadable or marked. The other partitions go on.
+	// postponeFor is how long a partition waits after a step has found it unreadable, or with a marker. The other partitions go on.
 	postponeFor = time.Second
 )
 
@@ -46,10 +46,10 @@ type fieldIndexer struct {
 	building bool // at the last refresh, an index was incomplete
 }
 
-// fieldTask is a pending partition. With dropped, the task is to delete the entries of dropped indexes.
+// fieldTask is a pending partition. With pruning, the task is to delete the entries of dropped indexes.
 type fieldTask struct {
 	partition ring.PartitionID
-	dropped   bool
+	pruning   bool
 }
 
 // AdoptIndexes makes this node maintain a set of indexes, unless it knows a newer one. The next Turn returns its error.
@@ -123,47 +123,63 @@ func (x *fieldIndexer) refresh() error {
 		x.advancedAt = x.replicas.now
 	}
 	if x.building || len(incomplete) > 0 {
-		x.markReplicas(incomplete)
+		x.updateUnindexed(incomplete)
 	}
 	x.building = len(incomplete) > 0
 	return nil
 }
 
-// plan sets the tasks. A pass that has begun goes on, because another one would make it begin again. Then come the partitions that this
-// node leads, since queries wait for them, then the others, and then the deletions. Damaged replicas come last: their passes may fail
-// again and again.
+// plan sets the tasks.
 func (x *fieldIndexer) plan() {
 	keeper := x.batch.FieldIndexes()
 	x.tasks = x.tasks[:0]
-	for _, dropped := range []bool{false, true} {
-		for _, p := range keeper.Pending(dropped) {
-			g := x.replicas.groups[p]
-			marked := g != nil && g.installing() || x.replicas.deleting(p)
-			if x.postponed[p] <= x.replicas.now && (dropped || !marked && (x.mayBuild || g == nil)) {
-				x.tasks = append(x.tasks, fieldTask{p, dropped})
+	for _, pruning := range []bool{false, true} {
+		for _, p := range keeper.Pending(pruning) {
+			if t := (fieldTask{p, pruning}); x.mayRun(t) {
+				x.tasks = append(x.tasks, t)
 			}
 		}
 	}
-	begun, _, passing := keeper.Pass()
-	rank := func(t fieldTask) int {
-		g, goesOn := x.replicas.groups[t.partition], passing && t.partition == begun
-		switch deletion := t.dropped || g == nil; {
-		case deletion && goesOn:
-			return 3
-		case deletion:
-			return 4
-		case !g.healthy() && goesOn:
-			return 5
-		case !g.healthy():
-			return 6
-		case goesOn:
-			return 0
-		case g.rep.Leading():
-			return 1
-		}
-		return 2
+	slices.SortStableFunc(x.tasks, func(a, b fieldTask) int { return x.rank(a) - x.rank(b) })
+}
+
+// mayRun reports whether a task can take a step now. A build needs disk space, and items that no install or deletion is changing.
+func (x *fieldIndexer) mayRun(t fieldTask) bool {
+	switch g := x.replicas.groups[t.partition]; {
+	case x.postponed[t.partition] > x.replicas.now:
+		return false
+	case t.pruning:
+		return true
+	case x.replicas.deleting(t.partition):
+		return false
+	default:
+		return g == nil || x.mayBuild && !g.installing() // without a replica it only deletes entries
 	}
-	slices.SortStableFunc(x.tasks, func(a, b fieldTask) int { return rank(a) - rank(b) })
+}
+
+// The classes of tasks, the most urgent first. A damaged replica comes last, since its build may fail again and again.
+const (
+	classBuild = iota
+	classDeletion
+	classDamaged
+)
+
+// rank orders the tasks by their class. Within one, a backfill that has begun comes first, because another one would make it begin again.
+// Then come the partitions that this node leads, since queries wait for them.
+func (x *fieldIndexer) rank(t fieldTask) int {
+	g, class := x.replicas.groups[t.partition], classBuild
+	if t.pruning || g == nil {
+		class = classDeletion
+	} else if !g.healthy() {
+		class = classDamaged
+	}
+	switch begun, _, backfilling := x.batch.FieldIndexes().Backfill(); {
+	case backfilling && t.partition == begun:
+		return 3 * class
+	case g != nil && g.rep.Leading():
+		return 3*class + 1
+	}
+	return 3*class + 2
 }
 
 // busy reports whether step has something to do.
@@ -200,7 +216,7 @@ func (x *fieldIndexer) clear() error {
 
 func (x *fieldIndexer) reconcile(t fieldTask) error {
 	keeper, g := x.batch.FieldIndexes(), x.replicas.groups[t.partition]
-	work, err := keeper.Reconcile(t.partition, t.dropped)
+	work, err := keeper.Reconcile(t.partition, t.pruning)
 	if errors.Is(err, engine.ErrCorrupt) {
 		if g != nil && g.healthy() {
 			g.foundDamage(err)
@@ -211,10 +227,10 @@ func (x *fieldIndexer) reconcile(t fieldTask) error {
 	x.work -= work
 	if work == 0 {
 		x.postponed[t.partition] = x.replicas.now + postponeFor
-	} else if !t.dropped && g != nil {
+	} else if !t.pruning && g != nil {
 		x.advancedAt = x.replicas.now
 	}
-	if _, _, passing := keeper.Pass(); work == 0 || !passing {
+	if _, _, backfilling := keeper.Backfill(); work == 0 || !backfilling {
 		x.tasks = x.tasks[1:]
 	}
 	return nil

@@ -3,7 +3,6 @@ package worker_test
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -25,7 +24,7 @@ func (m *testNode) adoptIndex(version uint64, id fieldindex.ID) {
 	if err := errors.Join(err, m.worker.Raise(feature.FieldIndexes)); err != nil {
 		m.t.Fatal(err)
 	}
-	set, _ = set.MarkReady(id)
+	set, _ = set.WithReady(id)
 	m.worker.AdoptIndexes(set)
 }
 
@@ -131,7 +130,7 @@ func TestUnreadableItemDoesNotStarveADrop(t *testing.T) {
 	v := m.engine.View()
 	defer v.Close()
 	usage, err := storage.ReadFieldIndexes(v).Usage(0)
-	if err != nil || !m.worker.Damaged(0) || slices.ContainsFunc(usage, func(u fieldindex.Usage) bool { return u.ID == 2 }) {
+	if err != nil || !m.worker.Damaged(0) || usage[2] > 0 {
 		t.Errorf("the partition has the entries %v: %v; damaged: %t", usage, err, m.worker.Damaged(0))
 	}
 }

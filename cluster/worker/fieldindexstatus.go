@@ -9,13 +9,15 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// markReplicas tells each replica whether it lacks an index that has been ready, and notes which indexes this node refuses as a leader.
-func (x *fieldIndexer) markReplicas(incomplete []*fieldindex.Index) {
+// updateUnindexed tells each replica whether it lacks an index that has been ready, and notes which indexes this node refuses as a leader.
+func (x *fieldIndexer) updateUnindexed(incomplete []*fieldindex.Index) {
 	refusing := make(map[fieldindex.ID]time.Duration)
 	groups := x.replicas.sorted
 	unindexed := make([]bool, len(groups))
 	for _, index := range incomplete {
-		lacks, hasBeenReady, refuses := x.batch.FieldIndexes().Lacks(index.ID), x.set.HasBeenReady(index.ID), false
+		lacks := x.batch.FieldIndexes().Lacks(index.ID)
+		hasBeenReady := x.set.HasBeenReady(index.ID)
+		refuses := false
 		for i, g := range groups {
 			if lacks(g.id) {
 				unindexed[i] = unindexed[i] || hasBeenReady
@@ -62,24 +64,24 @@ func (w *Worker) IndexProgress() (progress []fieldindex.Progress, led []ring.Par
 
 func (x *fieldIndexer) progress(id fieldindex.ID, groups []*group) fieldindex.Progress {
 	keeper, now := x.batch.FieldIndexes(), x.replicas.now
-	begun, visited, passing := keeper.Pass()
+	begun, visited, backfilling := keeper.Backfill()
 	out := fieldindex.Progress{ID: id, Percent: 100, Refusals: x.refusals[id].At(now)}
 	lacks := keeper.Lacks(id)
-	var all, passed uint64
+	var all, done uint64
 	for _, g := range groups {
 		keys := g.part.Meta().Keys + 1 // an empty partition takes a step too
 		all += keys
 		if !lacks(g.id) {
-			passed += keys
+			done += keys
 			continue
 		}
 		out.Lacking++
-		if passing && g.id == begun {
-			passed += min(visited, keys-1)
+		if backfilling && g.id == begun {
+			done += min(visited, keys-1)
 		}
 	}
 	if out.Lacking > 0 {
-		out.Percent, out.StalledFor = int(100*passed/all), now-x.advancedAt
+		out.Percent, out.StalledFor = int(100*done/all), now-x.advancedAt
 	}
 	if since, refusing := x.refusingSince[id]; refusing && out.Lacking > 0 {
 		out.RefusingFor = max(now-since, 1)

@@ -74,7 +74,12 @@ func (e *elections) transferAway(g *group) bool {
 // unindexed ones last.
 func (g *group) transferToFirst(voters []replica.ID) bool {
 	indexed := slices.DeleteFunc(slices.Clone(voters), g.rep.Unindexed)
-	return slices.ContainsFunc(append(indexed, voters...), g.rep.TransferLeadershipTo)
+	for _, id := range append(indexed, voters...) {
+		if g.rep.TransferLeadershipTo(id) {
+			return true
+		}
+	}
+	return false
 }
 
 // Reachability lists, for each node that has reported them, the nodes to which it has connections.

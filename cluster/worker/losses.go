@@ -44,7 +44,8 @@ func (w *Worker) MarkLosses() {
 		case p == layout.IndexPartition:
 			w.cfg.Logger.Warn("a damaged table may have had a part of the key index or of the field indexes; building them again")
 			w.RebuildIndex()
-			if w.RebuildFieldIndexes(); w.err == nil { // first, or an index would count as complete without its lost entries
+			w.RebuildFieldIndexes()
+			if w.err == nil { // first, or an index would count as complete without its lost entries
 				w.replicas.forgetUnused(keys)
 			}
 		case g == nil:

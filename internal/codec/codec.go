@@ -196,3 +196,13 @@ func Resize[T any](s []T, n int) []T {
 	}
 	return make([]T, n)
 }
+
+// PrefixEnd returns the lowest byte string above all that begin with prefix, or nil if there is none. The result owns its memory.
+func PrefixEnd(prefix []byte) []byte {
+	for n := len(prefix); n > 0; n-- {
+		if last := prefix[n-1]; last != 0xff {
+			return append(prefix[:n-1:n-1], last+1)
+		}
+	}
+	return nil
+}

@@ -31,8 +31,8 @@ const (
 // OrderedTextBytes is how many bytes of a text decide its order.
 const OrderedTextBytes = 256
 
-// AppendMisfitMark appends what stands in place of the fields in the second position of a misfit.
-func AppendMisfitMark(dst []byte) []byte { return append(dst, tagMisfit) }
+// AppendMisfitTag appends what stands in place of the fields in the second position of a misfit.
+func AppendMisfitTag(dst []byte) []byte { return append(dst, tagMisfit) }
 
 // Encoder encodes the fields of values. It reuses its memory. The zero value is ready for use.
 type Encoder struct {

@@ -27,5 +27,5 @@ type BlockedError struct {
 }
 
 func (e *BlockedError) Error() string {
-	return "the query has waited in vain for the transaction " + e.Txn + ", which is prepared below the prefix of the index"
+	return "the query timed out waiting for the transaction " + e.Txn + ", which is prepared below the prefix of the index"
 }

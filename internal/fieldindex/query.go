@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/jsondoc"
 )
 
@@ -30,9 +31,9 @@ func (x *Index) Bounds(q Query) (low, high []byte, err error) {
 		}
 	}
 	equal = slices.Clip(equal)
-	low, high = equal, above(equal)
+	low, high = equal, codec.PrefixEnd(equal)
 	if len(equal) == 0 {
-		low = []byte{tagNull}
+		low, high = []byte{tagNull}, []byte{tagValue + 1}
 	}
 	if q.Start != nil || q.End != nil {
 		low = slices.Concat(equal, []byte{tagValue}) // no range includes null
@@ -63,19 +64,6 @@ func (x *Index) checkShape(q Query) error {
 		return &InputError{bound, fmt.Sprintf(detail, x.Fields)}
 	}
 	return nil
-}
-
-// above returns the lowest byte string above all positions that begin with some encoded fields.
-func above(fields []byte) []byte {
-	if len(fields) == 0 {
-		return []byte{tagValue + 1}
-	}
-	end := slices.Clone(fields)
-	for end[len(end)-1] == 0xff { // the first byte is a tag, so this ends
-		end = end[:len(end)-1]
-	}
-	end[len(end)-1]++
-	return end
 }
 
 // appendOperand appends the encoding of a value with which a field is compared. where names the value in errors.

@@ -155,8 +155,8 @@ func (s Set) Drop(name string) (_ Set, changed bool) {
 	return s, true
 }
 
-// MarkReady returns the set in which the first build of an index has ended, and whether that is a change.
-func (s Set) MarkReady(id ID) (_ Set, changed bool) {
+// WithReady returns the set in which the first build of an index has ended, and whether that is a change.
+func (s Set) WithReady(id ID) (_ Set, changed bool) {
 	if s.WithID(id) == nil || s.HasBeenReady(id) {
 		return s, false
 	}

@@ -126,7 +126,7 @@ func TestStoredSet(t *testing.T) {
 	due := newIndex(t, "due", "\xff/", "/due:time")
 	before := mustAdd(t, mustAdd(t, fieldindex.Set{}, newIndex(t, "old", "", "/a")), due)
 	s, _ := before.Drop("old")
-	s, _ = s.MarkReady(due.ID)
+	s, _ = s.WithReady(due.ID)
 	const want = `{"indexes":[{"name":"due","prefix_b64":"/y8=","fields":[{"field":"/due","type":"time"}],"id":3979619,"ready":true}],"dropped":["old"]}`
 	if value, err := s.Encode(); string(value) != want || err != nil {
 		t.Errorf("encoded as %s, %v", value, err)

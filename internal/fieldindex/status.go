@@ -71,11 +71,5 @@ type Status struct {
 	Refusals Seconds
 }
 
-// Usage is the size of the entries of one index in one replica, before compression.
-type Usage struct {
-	ID    ID
-	Bytes int64
-}
-
 // DiskSpace estimates what entries of a size take on disk. It adds an eighth for compactions, and assumes no compression.
 func DiskSpace(bytes int64) int64 { return bytes + bytes/8 }

@@ -57,10 +57,7 @@ func (s *store) ListIndexes(context.Context) (all []fieldindex.Status, _ error) 
 	defer s.mu.Unlock()
 	v := s.engine.View()
 	defer v.Close()
-	bytes := make(map[fieldindex.ID]int64)
-	for _, usage := range must(storage.ReadFieldIndexes(v).Usage(only)) {
-		bytes[usage.ID] = usage.Bytes
-	}
+	bytes := must(storage.ReadFieldIndexes(v).Usage(only))
 	for _, x := range s.indexes.Indexes {
 		low, high, _ := x.Bounds(fieldindex.Query{Misfits: true}) // valid for every index
 		misfits := must(s.query(x, server.ListQuery{Start: low, End: high, Limit: fieldindex.MaxMisfits, KeysOnly: true}))

@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/router"
@@ -55,7 +57,9 @@ type Registry struct {
 	known  atomic.Pointer[fieldindex.Set]
 	// trusted says that queries may use known. A node that starts may know indexes that were dropped long ago.
 	trusted atomic.Bool
-	scraped atomic.Pointer[[]fieldindex.Progress] // what Metrics has last got from the worker
+
+	counting singleflight.Group                    // see Local
+	scraped  atomic.Pointer[[]fieldindex.Progress] // what Metrics has last got from the worker
 }
 
 // New returns the Registry of a node. It must be called before the transport starts. Run must run once the node is a member.
@@ -87,7 +91,7 @@ func (r *Registry) Run(ctx context.Context) {
 			r.trusted.Store(true)
 		}
 		if r.cfg.Router.Leader(ring.MetaPartition) == r.cfg.Router.Self() {
-			r.markReady(ctx)
+			r.storeReady(ctx)
 		}
 	}
 }
@@ -159,7 +163,7 @@ func (r *Registry) Find(ctx context.Context, name string, expected fieldindex.ID
 	return nil, fieldindex.ErrNotFound
 }
 
-// WasDropped reports whether an index is gone. It asks the leader, and returns false without an answer.
+// WasDropped reports whether an index is gone. It asks the leader. Without an answer, it goes by the set that this node knows.
 func (r *Registry) WasDropped(ctx context.Context, x *fieldindex.Index) bool {
 	return r.refresh(ctx).WithID(x.ID) == nil
 }

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// askTimeout is how long another node may take to report, beside four of the longest round trips.
+	// askTimeout is how long another node may take to report, plus four of the longest round trips.
 	askTimeout = time.Second
 	// catchUpTimeout is the part of that time in which a node tries to read a newer set. Its report must arrive even if it cannot.
 	catchUpTimeout = askTimeout / 2
@@ -64,29 +64,38 @@ func (r *Registry) Local(ctx context.Context, counts bool) ([]fieldindex.Progres
 	if err != nil || !counts {
 		return progress, err
 	}
-	r.count(progress, set, led)
+	// Any token may ask for the counts. Concurrent callers share one result, so that they cannot take more than one core.
+	shared, _, _ := r.counting.Do("", func() (any, error) { return r.count(set, led), nil })
+	all, _ := shared.(map[fieldindex.ID]indexCounts)
+	for i := range progress {
+		c := all[progress[i].ID]
+		progress[i].Bytes, progress[i].Misfits = c.bytes, c.misfits
+	}
 	return progress, nil
 }
 
-// count sets Bytes and Misfits. It leaves out what it cannot read: queries and the scrub report damage.
-func (r *Registry) count(progress []fieldindex.Progress, set fieldindex.Set, led []ring.PartitionID) {
+type indexCounts struct {
+	bytes   int64
+	misfits int
+}
+
+// count counts the entries of some partitions. It leaves out what it cannot read: queries and the scrub report damage.
+func (r *Registry) count(set fieldindex.Set, partitions []ring.PartitionID) map[fieldindex.ID]indexCounts {
 	v := r.cfg.View()
 	defer v.Close()
-	entries := storage.ReadFieldIndexes(v)
 	bytes := make(map[fieldindex.ID]int64)
-	for _, p := range led {
-		usage, _ := entries.Usage(p)
-		for _, u := range usage {
-			bytes[u.ID] += u.Bytes
+	for _, p := range partitions {
+		usage, _ := storage.ReadFieldIndexes(v).Usage(p)
+		for id, n := range usage {
+			bytes[id] += n
 		}
 	}
-	for i := range progress {
-		p := &progress[i]
-		if x := set.WithID(p.ID); x != nil {
-			p.Bytes = bytes[p.ID]
-			p.Misfits, _ = query.CountMisfits(v, x, led)
-		}
+	all := make(map[fieldindex.ID]indexCounts)
+	for _, x := range set.Indexes {
+		misfits, _ := query.CountMisfits(v, x, partitions)
+		all[x.ID] = indexCounts{bytes[x.ID], misfits}
 	}
+	return all
 }
 
 // Entries returns the size of this node's entries of a partition, and whether the partition has all indexes that the node knows.
@@ -114,7 +123,8 @@ func (r *Registry) askAll(ctx context.Context, q question) []nodeAnswer {
 	var answers []nodeAnswer
 	for _, n := range r.cfg.Router.State().Present() {
 		if r.cfg.Alive(n.ID) {
-			ids, answers = append(ids, n.ID), append(answers, nodeAnswer{node: n.Name})
+			ids = append(ids, n.ID)
+			answers = append(answers, nodeAnswer{node: n.Name})
 		}
 	}
 	fanout.All(len(ids), func(i int) {
@@ -178,8 +188,8 @@ func (a *nodeAnswer) addTo(s *fieldindex.Status, id fieldindex.ID, version uint6
 	}
 }
 
-// markReady notes in the metadata group which first builds have ended. The next check repeats it after an error.
-func (r *Registry) markReady(ctx context.Context) {
+// storeReady notes in the metadata group which first builds have ended. The next check repeats it after an error.
+func (r *Registry) storeReady(ctx context.Context) {
 	known := r.Known()
 	if !slices.ContainsFunc(known.Indexes, func(x *fieldindex.Index) bool { return !known.HasBeenReady(x.ID) }) {
 		return
@@ -190,7 +200,7 @@ func (r *Registry) markReady(ctx context.Context) {
 	next, changed := known, false
 	for i, x := range known.Indexes {
 		if len(statuses[i].Building) == 0 && !known.HasBeenReady(x.ID) {
-			next, changed = next.MarkReady(x.ID)
+			next, changed = next.WithReady(x.ID)
 		}
 	}
 	if changed {

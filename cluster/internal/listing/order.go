@@ -28,6 +28,8 @@ type Order interface {
 	// listing asks for them again.
 	Scan(v engine.View, partitions []ring.PartitionID, o storage.IndexScanOptions) (found []storage.IndexedItem, next []byte,
 		later []ring.PartitionID, err error)
+	// Check returns an error unless each value of a node's page belongs at its position. They were read from the view of the Scan.
+	Check(items []Item) error
 	// KeyAt returns the key in a position.
 	KeyAt(position []byte) []byte
 	// BelongsAt reports whether an item with its value has a position.
@@ -128,8 +130,12 @@ func (r *Lister) scanOrderedView(ctx context.Context, v engine.View, req *scanRe
 		return err
 	}
 	for _, p := range later {
-		resp.notLed, resp.leaders = append(resp.notLed, p), append(resp.leaders, r.cfg.Router.Self())
+		resp.notLed = append(resp.notLed, p)
+		resp.leaders = append(resp.leaders, r.cfg.Router.Self())
 	}
 	resp.Page = merge([]Page{r.pageOf(v, found, next)}, req.List)
-	return r.readValues(ctx, v, req, resp)
+	if err := r.readValues(ctx, v, req, resp); err != nil {
+		return err
+	}
+	return req.order.Check(resp.Items)
 }

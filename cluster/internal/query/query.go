@@ -125,18 +125,14 @@ func (o order) Scan(v engine.View, partitions []ring.PartitionID, options storag
 	if errors.Is(err, engine.ErrCorrupt) {
 		o.cfg.Corrupt(last, err)
 	}
-	if err == nil {
-		err = o.checkValues(found)
-	}
 	return found, next, later, o.refusal(err)
 }
 
-// checkValues checks that each value that was read belongs at its position.
-func (o order) checkValues(found []storage.IndexedItem) error {
+func (o order) Check(items []listing.Item) error {
 	var e fieldindex.Encoder
-	for i := range found {
-		if it := &found[i]; it.Value != nil && !e.BelongsAt(o.index, it.Key, it.Value, it.ContentType) {
-			return fmt.Errorf("%w: an entry of partition %d contradicts the value of its record", fieldindex.ErrDamaged, it.Partition)
+	for i := range items {
+		if it := &items[i]; it.Value != nil && !e.BelongsAt(o.index, it.Key, it.Value, it.ContentType) {
+			return o.refusal(fmt.Errorf("%w: an entry of partition %d contradicts the value of its record", fieldindex.ErrDamaged, it.Partition))
 		}
 	}
 	return nil

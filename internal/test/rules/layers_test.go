@@ -88,7 +88,7 @@ var exactImports = map[string][]string{
 		"internal/fieldindex", "storage/internal/indexing",
 	},
 	"storage/internal/indexing": {"internal/codec", "internal/fieldindex", "ring", "storage/engine", "storage/layout"},
-	"internal/fieldindex":       {"internal/jsondoc", "internal/mediatype", "internal/redisformat"},
+	"internal/fieldindex":       {"internal/codec", "internal/jsondoc", "internal/mediatype", "internal/redisformat"},
 	"cluster/replica":           {"ring", "storage/raftlog"},
 	"cluster/meta":              {"internal/feature", "ring", "cluster/replica"},
 	"cluster/readindex":         {"ring", "cluster/replica"},

@@ -17,21 +17,22 @@ import (
 type root struct {
 	// maintained is false while the records of this package mean nothing. Writes then ignore them, and Clear deletes them.
 	maintained bool
-	// next is where the work in progress continues: an engine key for Clear, or the key of a record for the pass. It is empty at a start.
-	next []byte
-	pass pass
+	// next is where the work in progress continues: an engine key for Clear, or the key of a record for the backfill. It is empty at a
+	// start.
+	next     []byte
+	backfill backfill
 	// overflowed has the partitions whose last batch had no room for all changes of entries. The batches that follow it write the rest,
 	// and then empty the set. If a crash comes first, the partitions become pending.
 	overflowed partitionSet
 	ids        []fieldindex.ID
 }
 
-// pass is the reconciliation of the keys below one prefix in one partition. At most one is in progress.
-type pass struct {
+// backfill is the reconciliation of the keys below one prefix in one partition. At most one is in progress.
+type backfill struct {
 	partition ring.PartitionID
 	prefix    []byte
 	visited   uint64 // items so far
-	// pruning says that the pass only deletes the entries of dropped indexes. It adds none, so it may run on a nearly full disk.
+	// pruning says that the backfill only deletes the entries of dropped indexes. It adds none, so it may run on a nearly full disk.
 	pruning bool
 }
 
@@ -42,7 +43,9 @@ func readRoot(r engine.Reader) (root, error) {
 	}
 	d := codec.NewDecoder(slices.Clone(value))
 	out := root{maintained: d.Bool(), next: d.Bytes()}
-	out.pass = pass{partition: ring.PartitionID(d.UpTo(ring.MaxPartitions)), prefix: d.Bytes(), visited: d.Uvarint(), pruning: d.Bool()}
+	out.backfill = backfill{
+		partition: ring.PartitionID(d.UpTo(ring.MaxPartitions)), prefix: d.Bytes(), visited: d.Uvarint(), pruning: d.Bool(),
+	}
 	out.overflowed = d.Bytes()
 	for len(d.Rest) > 0 {
 		out.ids = append(out.ids, fieldindex.ID(d.Uint64()))
@@ -55,8 +58,8 @@ func readRoot(r engine.Reader) (root, error) {
 
 func (r *root) encode() []byte {
 	value := codec.AppendBytes([]byte{codec.BoolByte(r.maintained)}, r.next)
-	value = codec.AppendBytes(codec.AppendUvarints(value, uint64(r.pass.partition)), r.pass.prefix)
-	value = append(codec.AppendUvarints(value, r.pass.visited), codec.BoolByte(r.pass.pruning))
+	value = codec.AppendBytes(codec.AppendUvarints(value, uint64(r.backfill.partition)), r.backfill.prefix)
+	value = append(codec.AppendUvarints(value, r.backfill.visited), codec.BoolByte(r.backfill.pruning))
 	value = codec.AppendBytes(value, r.overflowed)
 	for _, id := range r.ids {
 		value = appendID(value, id)
@@ -64,8 +67,8 @@ func (r *root) encode() []byte {
 	return value
 }
 
-// endPass forgets the pass in progress. If that was unfinished, it begins again later.
-func (r *root) endPass() { r.pass, r.next = pass{}, nil }
+// endBackfill forgets the backfill in progress. If that was unfinished, it begins again later.
+func (r *root) endBackfill() { r.backfill, r.next = backfill{}, nil }
 
 // state is what changes of an index.
 type state struct {
@@ -162,7 +165,8 @@ func (c *catalog) save(b engine.Batch) error {
 		if err := x.save(b); err != nil {
 			return err
 		}
-		c.ids, kept = append(c.ids, x.ID), append(kept, x)
+		c.ids = append(c.ids, x.ID)
+		kept = append(kept, x)
 	}
 	c.indexes = kept
 	return setIfChanged(b, rootKey(), &c.storedRoot, c.encode())
@@ -213,7 +217,7 @@ func (c *catalog) adopt(wanted []*fieldindex.Index, stored func() []ring.Partiti
 		x := &c.indexes[i]
 		if dropped := !slices.ContainsFunc(wanted, func(w *fieldindex.Index) bool { return w.ID == x.ID }); dropped != x.dropped {
 			x.state = state{dropped: dropped, pending: x.pending.with(stored()...)}
-			c.endPass() // it has treated the keys before its position by other definitions
+			c.endBackfill() // it has treated the keys before its position by other definitions
 		}
 	}
 }
@@ -223,8 +227,8 @@ func (c *catalog) invalidate(p ring.PartitionID) {
 	for i := range c.indexes {
 		c.indexes[i].pending = c.indexes[i].pending.with(p)
 	}
-	if c.maintained && c.pass.partition == p {
-		c.endPass()
+	if c.maintained && c.backfill.partition == p {
+		c.endBackfill()
 	}
 }
 

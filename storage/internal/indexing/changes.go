@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// rootBytes is enough for the root, and so to mark an overflow.
+	// rootBytes is enough for the root, and so to note an overflow.
 	rootBytes = 16 << 10
 	// reservedBytes stays free in a batch before each key. It is enough for the longest entries of one key, a tally and the root.
 	reservedBytes = 128 << 10
@@ -71,8 +71,8 @@ func (k *Keeper) Reserved() int {
 	return rootBytes
 }
 
-// Commit writes the entries of the noted keys to b, and commits it. If they do not fit, it marks their partitions as overflowed in b, and
-// writes the rest in further batches. The caller then calls Reset.
+// Commit writes the entries of the noted keys to b, and commits it. If they do not fit, it notes in b that their partitions have
+// overflowed, and writes the rest in further batches. The caller then calls Reset.
 func (k *Keeper) Commit(b engine.Batch) error {
 	slices.SortFunc(k.changes.list, compareChanges)
 	rest := slices.CompactFunc(k.changes.list, func(a, b change) bool { return compareChanges(a, b) == 0 }) // each value is parsed once
@@ -96,7 +96,7 @@ func (k *Keeper) commitSome(b engine.Batch, all []change, overflowed bool) (rest
 		rest, err = k.writeSome(b, all, overflowed)
 	}
 	if err == nil && overflowed != (len(rest) > 0) {
-		err = markOverflowed(b, rest)
+		err = setOverflowed(b, rest)
 	}
 	if mustDiscard(err) {
 		return nil, k.commitWithoutIndexes(b, err)
@@ -107,9 +107,10 @@ func (k *Keeper) commitSome(b engine.Batch, all []change, overflowed bool) (rest
 	return rest, b.Commit()
 }
 
-// commitWithoutIndexes commits b, and discards the indexes.
+// commitWithoutIndexes commits b, and discards the indexes. If b has no room even for that, a second batch does it. The engines of
+// nodes always have that room.
 func (k *Keeper) commitWithoutIndexes(b engine.Batch, cause error) error {
-	full := k.discard(b, cause) != nil // the engines of nodes have far more room than the state machine uses
+	full := k.discard(b, cause) != nil
 	if err := b.Commit(); err != nil || !full {
 		return err
 	}
@@ -145,9 +146,9 @@ func (w *writer) reconcileChanged(key []byte) error {
 		return err
 	}
 	w.key = layout.AppendItemKey(w.key[:0], w.partition, key)
-	record, err := w.batch.Get(w.key)
+	item, err := w.batch.Get(w.key)
 	if err == nil || errors.Is(err, engine.ErrNotFound) {
-		_, err = w.reconcile(key, record, stored)
+		_, err = w.reconcile(key, item, stored)
 	}
 	if errors.Is(err, engine.ErrCorrupt) { // only after an overflow, if the engine has flushed the item and then lost it
 		return damaged("an item that was just written cannot be read")
@@ -155,8 +156,8 @@ func (w *writer) reconcileChanged(key []byte) error {
 	return err
 }
 
-// markOverflowed makes the partitions of some changes those that have overflowed.
-func markOverflowed(b engine.Batch, rest []change) error {
+// setOverflowed makes the partitions of some changes those that have overflowed.
+func setOverflowed(b engine.Batch, rest []change) error {
 	r, err := readRoot(b)
 	if err != nil || !r.maintained {
 		return err

@@ -58,7 +58,11 @@ func (k *Keeper) TakeDamage() error {
 	return damage
 }
 
-func (k *Keeper) use(c *catalog) { k.catalog, k.loaded, k.writer.indexes = c, true, c.live() }
+func (k *Keeper) use(c *catalog) {
+	k.catalog = c
+	k.loaded = true
+	k.writer.indexes = c.live()
+}
 
 // load reads the catalog. No Commit is between its batches, so the partitions that have overflowed have lost the rest in a crash.
 func (k *Keeper) load(r engine.Reader) error {
@@ -135,8 +139,8 @@ func (k *Keeper) Pending(dropped bool) []ring.PartitionID {
 	return all.list()
 }
 
-// Pass returns the partition that Reconcile has begun, and how many items it has visited there. ok is false if there is none.
-func (k *Keeper) Pass() (p ring.PartitionID, visited uint64, ok bool) {
+// Backfill returns the partition that Reconcile has begun, and how many items it has visited there. ok is false if there is none.
+func (k *Keeper) Backfill() (p ring.PartitionID, visited uint64, ok bool) {
 	c := k.catalog
-	return c.pass.partition, c.pass.visited, c.maintained && len(c.next) > 0
+	return c.backfill.partition, c.backfill.visited, c.maintained && len(c.next) > 0
 }

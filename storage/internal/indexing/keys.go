@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -58,32 +59,27 @@ func appendTallyKey(dst []byte, p ring.PartitionID) []byte {
 
 // below returns the range of the engine keys that begin with prefix.
 func below(prefix []byte) engine.KeyRange {
-	end := append([]byte{}, prefix...)
-	for end[len(end)-1] == 0xff { // no bucket has the number 0xff, so this ends
-		end = end[:len(end)-1]
-	}
-	end[len(end)-1]++
-	return engine.KeyRange{Start: prefix, End: end}
+	return engine.KeyRange{Start: prefix, End: codec.PrefixEnd(prefix)}
 }
 
 // damaged returns a fieldindex.ErrDamaged that says what is wrong.
 func damaged(what string) error { return fmt.Errorf("%w: %s", fieldindex.ErrDamaged, what) }
 
 // asDamaged converts the error of reading one of this package's records. It drops the engine's text, which may contain a key.
-func asDamaged(err error, record string) error {
+func asDamaged(err error, what string) error {
 	if errors.Is(err, engine.ErrCorrupt) {
-		return damaged(record + " cannot be read")
+		return damaged(what + " cannot be read")
 	}
 	return err
 }
 
-// get returns one of this package's records, or nil if it is absent. record names it in errors.
-func get(r engine.Reader, key []byte, record string) ([]byte, error) {
+// get returns one of this package's records, or nil if it is absent. what names it in errors.
+func get(r engine.Reader, key []byte, what string) ([]byte, error) {
 	value, err := r.Get(key)
 	if errors.Is(err, engine.ErrNotFound) {
 		return nil, nil
 	}
-	return value, asDamaged(err, record)
+	return value, asDamaged(err, what)
 }
 
 // setOrDelete stores a record, or deletes it if the value is empty.

@@ -42,24 +42,23 @@ func (r Reader) Check(id fieldindex.ID, partitions []ring.PartitionID) (overflow
 }
 
 // Usage returns the size of a partition's entries in each index that has some.
-func (r Reader) Usage(p ring.PartitionID) ([]fieldindex.Usage, error) {
+func (r Reader) Usage(p ring.PartitionID) (map[fieldindex.ID]int64, error) {
 	var t tally
-	err := t.read(r.r, p)
-	usage := make([]fieldindex.Usage, len(t))
-	for i, x := range t {
-		usage[i] = fieldindex.Usage{ID: x.id, Bytes: x.bytes()}
+	if err := t.read(r.r, p); err != nil {
+		return nil, err
 	}
-	return usage, err
+	usage := make(map[fieldindex.ID]int64, len(t))
+	for _, x := range t {
+		usage[x.id] = x.bytes()
+	}
+	return usage, nil
 }
 
 // Bytes returns the size of a partition's entries in all indexes. It returns 0 if it cannot read that: queries and the scrub report damage.
 func (r Reader) Bytes(p ring.PartitionID) (sum int64) {
-	usage, err := r.Usage(p)
-	if err != nil {
-		return 0
-	}
-	for _, u := range usage {
-		sum += u.Bytes
+	usage, _ := r.Usage(p)
+	for _, bytes := range usage {
+		sum += bytes
 	}
 	return sum
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -19,27 +20,27 @@ const (
 // Reconcile takes one step towards making a pending partition complete, and returns its work. It is the one procedure for first builds,
 // drops, installed snapshots, deleted replicas and crashes after an overflow. Any writes may come between two steps.
 //
-// With dropped it only deletes the entries of the indexes that are dropped. Otherwise it makes a pass for the live ones, which deletes
-// those too. The work is 0 if there is nothing to do, or if that pass meets a marker: the items may then lack their chunks. An
+// With pruning it only deletes the entries of the indexes that are dropped. Otherwise it makes a backfill for the live ones, which deletes
+// those too. The work is 0 if there is nothing to do, or if that backfill meets a marker: the items may then lack their chunks. An
 // engine.ErrCorrupt concerns an item, and has changed nothing.
-func (k *Keeper) Reconcile(p ring.PartitionID, dropped bool) (work int, err error) {
+func (k *Keeper) Reconcile(p ring.PartitionID, pruning bool) (work int, err error) {
 	err = k.update(func(b engine.Batch) (err error) {
-		prefix, ok := k.catalog.nextPrefix(p, dropped)
+		prefix, ok := k.catalog.nextPrefix(p, pruning)
 		if !ok {
 			return nil
 		}
-		if !dropped {
+		if !pruning {
 			if marker, err := layout.ReadMarker(b, p); err != nil || marker.Kind != layout.NoMarker {
 				return err
 			}
 		}
-		work, err = k.advance(b, p, prefix, dropped)
+		work, err = k.advance(b, p, prefix, pruning)
 		return err
 	})
 	return work, err
 }
 
-// nextPrefix returns the shortest prefix of the live or the dropped indexes that are pending in p. One pass completes all below it.
+// nextPrefix returns the shortest prefix of the live or the dropped indexes that are pending in p. One backfill completes all below it.
 func (c *catalog) nextPrefix(p ring.PartitionID, dropped bool) (prefix []byte, ok bool) {
 	for i := range c.indexes {
 		if x := &c.indexes[i]; x.dropped == dropped && x.pending.has(p) && (!ok || len(x.Prefix) < len(prefix)) {
@@ -49,12 +50,12 @@ func (c *catalog) nextPrefix(p ring.PartitionID, dropped bool) (prefix []byte, o
 	return prefix, ok
 }
 
-// advance takes the next step of the pass over a prefix in p, or begins that pass.
+// advance takes the next step of the backfill over a prefix in p, or begins that backfill.
 func (k *Keeper) advance(b engine.Batch, p ring.PartitionID, prefix []byte, pruning bool) (work int, err error) {
 	c := k.catalog
 	s := step{writer: &k.writer, pruning: pruning}
-	visited, from := c.pass.visited, c.next
-	if c.pass.partition != p || !bytes.Equal(c.pass.prefix, prefix) || c.pass.pruning != pruning || len(from) == 0 {
+	visited, from := c.backfill.visited, c.next
+	if c.backfill.partition != p || !bytes.Equal(c.backfill.prefix, prefix) || c.backfill.pruning != pruning || len(from) == 0 {
 		visited, from = 0, prefix
 	}
 	s.begin(b, p)
@@ -62,109 +63,118 @@ func (k *Keeper) advance(b engine.Batch, p ring.PartitionID, prefix []byte, prun
 	if err != nil {
 		return 0, err
 	}
-	c.pass, c.next = pass{p, prefix, visited + s.visited, pruning}, next
+	c.backfill, c.next = backfill{p, prefix, visited + s.visited, pruning}, next
 	if next == nil {
-		c.completePass()
+		c.completeBackfill()
 	}
 	return max(s.work(), seekBytes), s.end()
 }
 
-// completePass notes that the indexes below the prefix of the pass are complete in its partition: all, or after pruning the dropped ones.
-func (c *catalog) completePass() {
+// completeBackfill notes that the indexes below the prefix of the backfill are complete in its partition: all, or after pruning the dropped
+// ones.
+func (c *catalog) completeBackfill() {
 	for i := range c.indexes {
-		if x := &c.indexes[i]; bytes.HasPrefix(x.Prefix, c.pass.prefix) && (x.dropped || !c.pass.pruning) {
-			x.pending = x.pending.without(c.pass.partition)
+		if x := &c.indexes[i]; bytes.HasPrefix(x.Prefix, c.backfill.prefix) && (x.dropped || !c.backfill.pruning) {
+			x.pending = x.pending.without(c.backfill.partition)
 		}
 	}
-	c.endPass()
+	c.endBackfill()
 }
 
 // step reads the items and the reverse records of one range side by side, and reconciles each key that has either.
 type step struct {
 	*writer
-	pruning   bool // see pass; the step then reads no item
+	pruning bool // see backfill; the step then reads no item
+
+	reverses  []storedReverse // that are read and not handled yet, in ascending order
+	next      []byte          // once the step is full, the key at which the next one begins
 	readBytes int
 	visited   uint64 // items
 }
 
-// record is a key without its partition and bucket, and its value in that bucket.
-type record struct{ key, value []byte }
+type storedReverse struct{ key, value []byte }
 
 func (s *step) work() int { return s.readBytes + s.batch.Size() }
 
 // run reconciles some keys below a prefix, from a key on. It returns the key at which the next step begins, or nil after the last.
 func (s *step) run(prefix, from []byte) (next []byte, err error) {
-	reverses, until, err := readPage(s.batch, appendReverseKey(nil, s.partition, nil), prefix, from)
+	until, err := s.readReverses(prefix, from)
 	if err != nil {
-		return nil, asDamaged(err, "a reverse record")
+		return nil, err
 	}
-	// take reconciles the keys before key that have no item, and then key, unless that is nil. It sets next when the step is full.
-	take := func(key, item []byte) (more bool, err error) {
-		for ; len(reverses) > 0 && (key == nil || bytes.Compare(reverses[0].key, key) < 0); reverses = reverses[1:] {
-			if next, err = s.take(reverses[0].key, nil, reverses[0].value); next != nil || err != nil {
-				return false, err
-			}
-		}
-		var stored []byte
-		if len(reverses) > 0 && bytes.Equal(reverses[0].key, key) {
-			stored, reverses = reverses[0].value, reverses[1:]
-		}
-		if key != nil {
-			next, err = s.take(key, item, stored)
-		}
-		return next == nil, err
-	}
-	end := below(layout.AppendItemKey(nil, s.partition, prefix)).End
+	end := codec.PrefixEnd(layout.AppendItemKey(nil, s.partition, prefix))
 	if until != nil {
 		end = layout.AppendItemKey(nil, s.partition, until)
 	}
 	if !s.pruning {
-		err = s.batch.Scan(layout.AppendItemKey(nil, s.partition, from), end, false, func(k, item []byte) (bool, error) {
-			return take(k[layout.PrefixBytes:], item)
-		})
+		err = s.batch.Scan(layout.AppendItemKey(nil, s.partition, from), end, false, s.visitItem)
 	}
-	if err == nil && next == nil {
-		_, err = take(nil, nil)
+	if err == nil {
+		err = s.takeOrphans(nil)
 	}
-	if next == nil {
-		next = until
+	if s.next == nil {
+		return until, err
 	}
-	return next, err
+	return s.next, err
 }
 
-// take reconciles one key. If the step is full, it returns the key instead, as the one at which the next step begins.
-func (s *step) take(key, item, stored []byte) (next []byte, err error) {
+// reverseBytes is about as many reverse records as one step can use.
+const reverseBytes = stepBytes / 4
+
+// readReverses reads the first reverse records below a prefix, from a key on. It returns the key after them, or nil if there is none.
+func (s *step) readReverses(prefix, from []byte) (until []byte, err error) {
+	start, end := appendReverseKey(nil, s.partition, from), codec.PrefixEnd(appendReverseKey(nil, s.partition, prefix))
+	size := 0
+	err = s.batch.Scan(start, end, false, func(k, value []byte) (bool, error) {
+		key := slices.Clone(k[len(start)-len(from):])
+		if size >= reverseBytes {
+			until = key
+			return false, nil
+		}
+		size += len(key) + len(value)
+		s.reverses = append(s.reverses, storedReverse{key, slices.Clone(value)})
+		return true, nil
+	})
+	return until, asDamaged(err, "a reverse record")
+}
+
+func (s *step) visitItem(k, item []byte) (more bool, err error) {
+	key := k[layout.PrefixBytes:]
+	if err := s.takeOrphans(key); err != nil || s.next != nil {
+		return false, err
+	}
+	var stored []byte
+	if len(s.reverses) > 0 && bytes.Equal(s.reverses[0].key, key) {
+		stored = s.reverses[0].value
+		s.reverses = s.reverses[1:]
+	}
+	err = s.take(key, item, stored)
+	return s.next == nil, err
+}
+
+// takeOrphans takes the reverse records before a key, or all if that is nil. The scan has found no item for them.
+func (s *step) takeOrphans(before []byte) (err error) {
+	for err == nil && s.next == nil && len(s.reverses) > 0 && (before == nil || bytes.Compare(s.reverses[0].key, before) < 0) {
+		err = s.take(s.reverses[0].key, nil, s.reverses[0].value)
+		s.reverses = s.reverses[1:]
+	}
+	return err
+}
+
+// take reconciles one key. If the step is full, it makes the next step begin there instead.
+func (s *step) take(key, item, stored []byte) error {
 	if s.work() >= stepBytes {
-		return slices.Clone(key), nil
+		s.next = slices.Clone(key)
+		return nil
 	}
 	s.readBytes += len(key) + len(item) + len(stored) + engine.WriteOverhead
 	if s.pruning {
-		return nil, s.prune(key, stored)
+		return s.prune(key, stored)
 	}
 	chunkBytes, err := s.reconcile(key, item, stored)
 	s.readBytes += chunkBytes
 	if item != nil {
 		s.visited++
 	}
-	return nil, err
-}
-
-// pageBytes is about as many reverse records as one step can use.
-const pageBytes = stepBytes / 4
-
-// readPage returns the first records of a bucket whose keys begin with prefix, from a key on. next is the key after them, or nil if there
-// is none. bucket is the part of the engine keys before the keys.
-func readPage(r engine.Reader, bucket, prefix, from []byte) (records []record, next []byte, err error) {
-	size := 0
-	err = r.Scan(slices.Concat(bucket, from), below(slices.Concat(bucket, prefix)).End, false, func(k, value []byte) (bool, error) {
-		key := slices.Clone(k[len(bucket):])
-		if size >= pageBytes {
-			next = key
-			return false, nil
-		}
-		size += len(key) + len(value)
-		records = append(records, record{key, slices.Clone(value)})
-		return true, nil
-	})
-	return records, next, err
+	return err
 }

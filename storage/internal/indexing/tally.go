@@ -24,7 +24,8 @@ type indexTally struct {
 func (t *tally) add(id fieldindex.ID, entryKey []byte, times int64) {
 	i := slices.IndexFunc(*t, func(x indexTally) bool { return x.id == id })
 	if i < 0 {
-		i, *t = len(*t), append(*t, indexTally{id: id})
+		i = len(*t)
+		*t = append(*t, indexTally{id: id})
 	}
 	x := &(*t)[i]
 	x.keyBytes += uint64(times * int64(len(entryKey)))

@@ -31,7 +31,8 @@ func (r Reader) Checks() (checks []func(engine.Reader) error, err error) {
 		return nil, err
 	}
 	partitions, err := layout.Partitions(r.r)
-	for _, p := range partitionSet(nil).with(slices.AppendSeq(partitions, maps.Keys(tallies))...).list() {
+	partitions = slices.AppendSeq(partitions, maps.Keys(tallies)) // a deleted replica may still have entries
+	for _, p := range partitionSet(nil).with(partitions...).list() {
 		checks = append(checks, func(r engine.Reader) error { return checkPartition(r, p, c) })
 	}
 	return checks, err
@@ -139,9 +140,9 @@ func sumItems(r engine.Reader, p ring.PartitionID, indexes []*fieldindex.Index) 
 	d := deriver{indexes: indexes}
 	for _, prefix := range outermostPrefixes(indexes) {
 		items := below(layout.AppendItemKey(nil, p, prefix))
-		err := r.Scan(items.Start, items.End, false, func(k, record []byte) (bool, error) {
+		err := r.Scan(items.Start, items.End, false, func(k, item []byte) (bool, error) {
 			key := k[layout.PrefixBytes:]
-			implied, _, err := d.derive(r, p, key, record)
+			implied, _, err := d.derive(r, p, key, item)
 			t.addAll(implied, key)
 			return true, err
 		})

@@ -54,19 +54,19 @@ type deriver struct {
 	reverse  reverse
 }
 
-// derive returns the reverse record for the stored item of a key, or for none if record is nil. The result is valid until the next call.
+// derive returns the reverse record for the stored item of a key, or for none if encoded is nil. The result is valid until the next call.
 // It reads the chunks of a long value from r, and also returns their size.
-func (d *deriver) derive(r engine.Reader, p ring.PartitionID, key, record []byte) (_ reverse, chunkBytes int, err error) {
+func (d *deriver) derive(r engine.Reader, p ring.PartitionID, key, encoded []byte) (_ reverse, chunkBytes int, err error) {
 	d.covering, d.reverse = d.covering[:0], d.reverse[:0]
 	for _, x := range d.indexes {
 		if x.Covers(key) {
 			d.covering = append(d.covering, x)
 		}
 	}
-	if record == nil || len(d.covering) == 0 {
+	if encoded == nil || len(d.covering) == 0 {
 		return nil, 0, nil
 	}
-	item, err := layout.DecodeItem(record)
+	item, err := layout.DecodeItem(encoded)
 	value := item.Inline
 	if err == nil && item.Chunked {
 		value, err = item.Value(r, p, key)
@@ -79,7 +79,7 @@ func (d *deriver) derive(r engine.Reader, p ring.PartitionID, key, record []byte
 		d.stem = append(appendID(d.stem[:0], x.ID), fields...)
 		d.reverse = codec.AppendBytes(d.reverse, d.stem)
 		if misfit {
-			d.stem = fieldindex.AppendMisfitMark(d.stem[:idBytes])
+			d.stem = fieldindex.AppendMisfitTag(d.stem[:idBytes])
 			d.reverse = codec.AppendBytes(d.reverse, d.stem)
 		}
 	})
@@ -111,10 +111,10 @@ func (w *writer) end() error {
 	return setOrDelete(w.batch, w.key, w.value)
 }
 
-// reconcile gives a key the entries that its stored item implies, or none if record is nil. stored is its present reverse record, and may
+// reconcile gives a key the entries that its stored item implies, or none if encoded is nil. stored is its present reverse record, and may
 // be empty. It returns the size of the chunks that it has read. An engine.ErrCorrupt concerns the item, and has changed nothing.
-func (w *writer) reconcile(key, record, stored []byte) (chunkBytes int, err error) {
-	wanted, chunkBytes, err := w.derive(w.batch, w.partition, key, record)
+func (w *writer) reconcile(key, encoded, stored []byte) (chunkBytes int, err error) {
+	wanted, chunkBytes, err := w.derive(w.batch, w.partition, key, encoded)
 	if err != nil {
 		return chunkBytes, err
 	}
@@ -143,7 +143,8 @@ func (w *writer) replace(key, stored []byte, wanted reverse) error {
 	}
 	old, err := decodeReverse(stored)
 	if err == nil && !w.changed {
-		w.changed, err = true, w.tally.read(w.batch, w.partition)
+		w.changed = true
+		err = w.tally.read(w.batch, w.partition)
 	}
 	if err == nil {
 		err = w.replaceEntries(key, old, wanted)
