@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/offline"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
@@ -80,6 +81,30 @@ func TestCheckAndSalvageOfANodeWithAnIndex(t *testing.T) {
 		to.wantDefinitions("after the restore", parcels)
 		to.wantSortedByDepot(parcels.Name, 20)
 	})
+}
+
+// Two records swap their values behind the back of the index. Large values are read after the scan.
+func TestQueryNoticesAnEntryThatContradictsItsRecord(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{1, 200_000} {
+		inVirtualTime(t, func(t *testing.T) {
+			c := newDepotCluster(t, 1, depotIndex("depots", "{p}/"))
+			c.putDepot("{p}/1", strings.Repeat("a", size))
+			c.putDepot("{p}/2", strings.Repeat("b", size))
+			c.awaitEntries()
+			p, swapped := c.partitionOfKey("{p}/"), make(chan error, 1)
+			c.must("swap", c.nodes[0].executor.Wait(t.Context(), func(*worker.Worker) {
+				b := c.nodes[0].engine.Batch()
+				one, two := layout.AppendItemKey(nil, p, []byte("{p}/1")), layout.AppendItemKey(nil, p, []byte("{p}/2"))
+				first, err1 := b.Get(one)
+				second, err2 := b.Get(two)
+				first, second = bytes.Clone(first), bytes.Clone(second)
+				swapped <- errors.Join(err1, err2, b.Set(one, second), b.Set(two, first), b.Commit())
+			}))
+			c.must("swap", <-swapped)
+			c.wantSortedByDepot("depots", 2)
+		})
+	}
 }
 
 // All replicas have lost one record, whose old value is still in their tables. Each of three has lost another one too.
@@ -174,7 +199,7 @@ func TestNoReportOfDamagedEntriesShowsAField(t *testing.T) {
 		if len(losses) > 0 || !log.contains("field indexes") {
 			t.Errorf("the losses are %+v, and the log is:\n%s", losses, &log)
 		}
-		asNumbers := strings.Trim(fmt.Sprintf("%d", []byte(private)), "[]")
+		asNumbers := strings.Trim(fmt.Sprintf("%d", []byte(private)), "[]") //nolint:staticcheck // the numbers of the bytes are wanted
 		for _, text := range append(told, log.String(), fmt.Sprint(health, healthErr, lossErr)) {
 			for _, form := range []string{private, hex.EncodeToString([]byte(private)), asNumbers} {
 				if strings.Contains(text, form) {
