@@ -6,6 +6,7 @@ import (
 	"encoding"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -51,6 +52,9 @@ func (c *Client) Query(ctx context.Context, index string, opts QueryOptions) ite
 	return func(yield func(Item, error) bool) {
 		for rest := opts; ; {
 			items, cursor, err := c.QueryPage(ctx, index, rest)
+			if invalid, ok := errors.AsType[*api.InvalidError](err); ok && invalid.Where == "/cursor" && rest.Cursor != opts.Cursor {
+				err = &Error{Op: opQuery, Err: fmt.Errorf("%w: %s was dropped during the query", ErrIndexNotFound, index)}
+			}
 			if err != nil {
 				yield(Item{}, err)
 				return

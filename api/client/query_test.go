@@ -308,3 +308,22 @@ func TestIndexOfTheTestClusterFollowsAllWrites(t *testing.T) {
 		}
 	})
 }
+
+// The caller has given no cursor, so the error must not blame one.
+func TestQueryOfAnIndexThatIsDroppedMeanwhile(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := nodeAndClient(t, client.Config{})
+		mustPut(t, c, "orders/1", `{}`)
+		mustPut(t, c, "orders/2", `{}`)
+		mustCreateIndex(t, c, bySeller)
+		var last error
+		for _, last = range c.Query(t.Context(), bySeller.Name, client.QueryOptions{PageSize: 1}) {
+			if err := c.DropIndex(t.Context(), bySeller.Name); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !errors.Is(last, client.ErrIndexNotFound) {
+			t.Error(last)
+		}
+	})
+}

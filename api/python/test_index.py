@@ -162,7 +162,7 @@ class TestTable(WithCluster):
 
 
 class TestQueriesEqualAScan(WithCluster):
-    """Adds an index to a table that has two, as docs/indexes.md says."""
+    """Adds an index to a table that has two, as docs/index-keys.md says."""
 
     def setUp(self) -> None:
         super().setUp()

@@ -146,7 +146,9 @@ func TestBadDefinitionsCreateNothing(t *testing.T) {
 		s.refusal("DELETE", indexTarget(""), "", 400)
 		s.refusal("DELETE", api.PathIndexes, "", 405)
 		s.refusal("DELETE", queryTarget("x"), "", 400) // the rest of the path is the name
-		s.refusal("GET", queryTarget("x"), "", 405)
+		if p := s.refusal("GET", queryTarget("x"), "", 405); !strings.Contains(p.Detail, "POST a query") {
+			t.Errorf("a GET of a query: %s", p.Detail)
+		}
 		s.want("admin", "GET", api.PathIndexes, "", 200, `{"indexes":[]}`)
 	})
 }

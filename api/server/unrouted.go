@@ -51,6 +51,8 @@ func notAllowed(path string, methods []string) echo.HandlerFunc {
 		err = fmt.Errorf("%w; write a key with PUT", err)
 	case api.PathKV:
 		err = fmt.Errorf("%w; PUT or DELETE a key at %s", err, keyPath)
+	case indexPath: // it also matches the path of a query
+		err = fmt.Errorf("%w; POST a query to %s, or GET %s", err, indexQueryPath, api.PathIndexes)
 	case api.PathTxn + "/{id}":
 		err = fmt.Errorf("%w; POST a transaction to %s", err, api.PathTxn)
 	}

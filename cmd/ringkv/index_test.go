@@ -49,7 +49,7 @@ func TestIndexCreateResumesItsWait(t *testing.T) {
 	}{
 		{"index create x --prefix a/ --field /n", "its build goes on. Run the command again", cli.ExitError},
 		{"index list", "1000+    building: n1 40%, n2 5%\n", cli.ExitOK},
-		{"index create x --prefix a/ --field /n", "x orders the keys below a/ by /n (text)\nx is ready\n", cli.ExitOK},
+		{"index create x --prefix a/ --field /n", "no key begins with \"a/\"\nx is ready\n", cli.ExitOK},
 	} {
 		if code, out := runAt(node, step.line); code != step.code || !strings.Contains(out, step.want) {
 			t.Errorf("%s: exit code %d, want %d and %q:\n%s", step.line, code, step.code, step.want, out)

@@ -101,9 +101,9 @@ func appendBound(dst []byte, f Field, value []byte, where string) ([]byte, error
 func (t Type) rule() string {
 	switch t {
 	case Text:
-		return "a JSON string without a lone surrogate"
+		return `a JSON string, such as "7", without a lone surrogate`
 	case Number:
-		return "a JSON number with at most 100 significant digits that is zero, or between 1e-1000 and 1e1000 in magnitude"
+		return "a number such as 19.5, with at most 100 significant digits, that is zero or between 1e-1000 and 1e1000 in magnitude"
 	case Time:
 		return `an RFC 3339 time with Z or an offset, such as "2027-01-01T00:00:00Z"`
 	case Boolean:

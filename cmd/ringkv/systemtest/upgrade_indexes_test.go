@@ -144,6 +144,7 @@ func TestBackupWithIndexesInReleasedBuild(t *testing.T) {
 	wantOutput(old, fmt.Sprintln(storedParcels), "count")
 
 	restored.Ready(0)
-	wantOutput(restored, ", 1 index\n", "restore", file)
+	restored.Ringkv("index", "create", "own", "--prefix", "parcels/", "--field", "/state")
+	wantOutput(restored, ", 1 index\nthe cluster's own index own was dropped", "restore", file)
 	wantAllByDepot(restored, connect(restored, client.Config{Nodes: restored.Addrs()}))
 }

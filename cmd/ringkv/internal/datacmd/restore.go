@@ -10,6 +10,7 @@ import (
 	"iter"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -398,8 +399,14 @@ func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, repo
 		report.addJournals(done.Journals)
 		return err
 	}
+	own, _ := c.Indexes(ctx) // a cluster that cannot list them is restored all the same
 	done, err := c.Restore(ctx, backup)
 	report.addf("restored %s", contentsWithIndexes(done.Keys, done.Bytes, done.Indexes))
+	for _, x := range own {
+		if indexes != nil && !slices.ContainsFunc(indexes, func(d fieldindex.Definition) bool { return d.Name == x.Name }) {
+			report.addf(indexDroppedNote, x.Name)
+		}
+	}
 	if done.Indexes < len(indexes) {
 		report.addf(indexesIgnoredNote, indexNames(indexes))
 	}

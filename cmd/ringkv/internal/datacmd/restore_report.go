@@ -26,7 +26,8 @@ const (
 	counterOmittedNote = "the prefix omits the counter of a journal, so its entries were restored as ordinary keys: " +
 		"for the whole journal, give its key as the prefix, without the last \"/\""
 
-	indexesLeftOutNote = "the cluster's own indexes cover the restored keys; those of the backup were not created: %s"
+	indexesLeftOutNote = "a restore into a live cluster changes no index, so those of the backup were not created: %s"
+	indexDroppedNote   = "the cluster's own index %s was dropped, because the backup has none of that name"
 	indexesIgnoredNote = "the node runs an older release, and has not created the indexes of the backup: %s. " +
 		"Upgrade the cluster, and create them with \"ringkv index create\""
 

@@ -88,8 +88,9 @@ func listedIndex(ctx context.Context, c *client.Client, name string) (x *api.Ind
 
 func (a *app) indexDropCommand() *cobra.Command {
 	return a.ClientCommand(&cobra.Command{
-		Use:   "drop NAME",
-		Short: "Drop an index",
+		Use:        "drop NAME",
+		SuggestFor: []string{"delete", "remove", "rm"},
+		Short:      "Drop an index",
 		Long: `Drop an index. No record is deleted. Within 5 seconds, queries of the index fail
 on all nodes. To get it back, create it again and wait for its build.
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,13 +15,15 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/internal/jsondoc"
 )
 
 const indexCreateLong = `Create an index, and wait until it is ready. The build goes on if you stop the
 command. Run it again to resume the wait. It needs the permission admin.
 
 An index has 1 to 4 fields. Records sort by the first field, then by the next,
-and last by key. A field is a JSON Pointer, with its type after a colon:
+and last by key. A field is a JSON Pointer, such as /customer/id, with its type
+after a colon:
 
   text     a string; the default
   number   a number, compared by its exact value
@@ -142,6 +145,7 @@ func (a *app) createIndex(ctx context.Context, c *client.Client, x api.Index) er
 	if last.Misfits > 0 {
 		a.warnOfMisfits(last)
 	}
+	a.warnOfTypos(ctx, c, &x)
 	return a.PrintResult(last, "%s is ready\n", x.Name)
 }
 
@@ -168,4 +172,33 @@ func (a *app) warnOfMisfits(s *api.IndexStatus) {
 	const warning = `in %s, a field does not fit its type, or the value is no JSON. Such fields count as null. ` +
 		`"ringkv query %s --misfits --values" lists these records`
 	a.Warn(fmt.Sprintf(warning, records, s.Name))
+}
+
+// sampledRecords is how many records warnOfTypos reads.
+const sampledRecords = 100
+
+// warnOfTypos tells of a prefix without keys, and of fields that the first records lack. The index is valid even so, and an error of the
+// listing is no reason to fail the command.
+func (a *app) warnOfTypos(ctx context.Context, c *client.Client, x *api.Index) {
+	records, absent := 0, slices.Clone(x.Fields)
+	for item, err := range c.List(ctx, client.ListOptions{Prefix: x.Prefix, Limit: sampledRecords}) {
+		if err != nil {
+			return
+		}
+		records++
+		absent = slices.DeleteFunc(absent, func(f api.IndexField) bool {
+			_, err := jsondoc.Lookup(item.Value, []byte(f.Field))
+			return err == nil
+		})
+		if len(absent) == 0 {
+			return
+		}
+	}
+	if records == 0 {
+		a.Note("the index is empty, because no key begins with %q", x.Prefix)
+		return
+	}
+	for _, f := range absent {
+		a.Warn(fmt.Sprintf("the field %s is absent from the first %s: check its spelling", plain(f.Field), cli.Counted(records, "record")))
+	}
 }

@@ -1,13 +1,16 @@
 package keycmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -158,11 +161,23 @@ func (a *app) convertSelection(s *selection, definition *api.Index, opts *client
 		q.End = operand(x.Fields[needed-1].Type, &s.end)
 		opts.End = json.RawMessage(q.End)
 	}
+	a.warnOfSkippedField(x.Fields[len(s.equal):], cmp.Or(s.start, s.end))
 	low, high, err := x.Bounds(q)
 	if err == nil && string(low) > string(high) {
 		a.Note("--start sorts after --end: the lower bound is --start, even with --reverse")
 	}
 	return nameFlag(err, flags)
+}
+
+// warnOfSkippedField tells of a bound that looks like a time, but is compared with a text field before a time field. rest begins with the
+// field that is bounded.
+func (a *app) warnOfSkippedField(rest []fieldindex.Field, bound string) {
+	_, err := time.Parse(time.RFC3339, bound)
+	i := slices.IndexFunc(rest, func(f fieldindex.Field) bool { return f.Type == fieldindex.Time })
+	if err == nil && i > 0 && rest[0].Type == fieldindex.Text {
+		const warning = "--start and --end bound the text field %s, not %s. A query cannot skip a field: give --equal for %[1]s"
+		a.Warn(fmt.Sprintf(warning, plain(rest[0].Pointer), plain(rest[i].Pointer)))
+	}
 }
 
 // operand returns the JSON of a flag's value for a field of a type. Text that has no such JSON gives something that does not fit the type.
