@@ -9,7 +9,8 @@
 //	go run ./recipes/parcels sweep 90                 # escalates, and removes delivered parcels after 90 days; several may run
 //	go run ./recipes/parcels fill parcels-by-depot    # corrects an index while the others run; "check" only reads
 //
-// docs/indexes.md explains the indexes, and how to add one to parcelTable in parcel.go. Retention waits for "notify", which must see each event.
+// docs/index-keys.md explains the indexes, and how to add one to parcelTable in parcel.go. Retention waits for "notify", which must see
+// each event.
 //
 // A command exits with 3 if it is refused, or if an index is wrong. After any other error, run it again.
 package main

@@ -9,7 +9,7 @@
     python3 parcels.py sweep 90                 # escalates, and removes delivered parcels after 90 days; several may run
     python3 parcels.py fill parcels-by-depot    # corrects an index while the others run; "check" only reads
 
-docs/indexes.md explains the indexes, and how to add one to PARCELS. Retention waits for "notify", which must see each event.
+docs/index-keys.md explains how to add an index to PARCELS. Retention waits for "notify", which must see each event.
 
 A command exits with 3 if it is refused, or if an index is wrong. After any other error, run it again.
 """

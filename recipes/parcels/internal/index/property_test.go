@@ -27,7 +27,7 @@ var (
 	scores = []int64{math.MinInt64, -10, -9, -1, 0, 9, 10, math.MaxInt64}
 )
 
-// TestQueriesEqualAScan adds an index to a table that has two, as docs/indexes.md says.
+// TestQueriesEqualAScan adds an index to a table that has two, as docs/index-keys.md says.
 func TestQueriesEqualAScan(t *testing.T) {
 	for s := range seed.Series(t, 2) {
 		t.Run(fmt.Sprint(s), func(t *testing.T) { addIndex(t, nodesInMemory(t), s) })
