@@ -83,7 +83,7 @@ func TestCheckAndSalvageOfANodeWithAnIndex(t *testing.T) {
 	})
 }
 
-// Two records swap their values behind the back of the index. Large values are read after the scan.
+// Two records swap their values, or their first chunks, behind the back of the index. Values in chunks are read after the scan.
 func TestQueryNoticesAnEntryThatContradictsItsRecord(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 200_000} {
@@ -96,6 +96,9 @@ func TestQueryNoticesAnEntryThatContradictsItsRecord(t *testing.T) {
 			c.must("swap", c.nodes[0].executor.Wait(t.Context(), func(*worker.Worker) {
 				b := c.nodes[0].engine.Batch()
 				one, two := layout.AppendItemKey(nil, p, []byte("{p}/1")), layout.AppendItemKey(nil, p, []byte("{p}/2"))
+				if size > engine.MaxValueBytes {
+					one, two = layout.ItemChunkKey(p, []byte("{p}/1"), 0), layout.ItemChunkKey(p, []byte("{p}/2"), 0)
+				}
 				first, err1 := b.Get(one)
 				second, err2 := b.Get(two)
 				first, second = bytes.Clone(first), bytes.Clone(second)
@@ -199,7 +202,7 @@ func TestNoReportOfDamagedEntriesShowsAField(t *testing.T) {
 		if len(losses) > 0 || !log.contains("field indexes") {
 			t.Errorf("the losses are %+v, and the log is:\n%s", losses, &log)
 		}
-		asNumbers := strings.Trim(fmt.Sprintf("%d", []byte(private)), "[]") //nolint:staticcheck // the numbers of the bytes are wanted
+		asNumbers := strings.Trim(fmt.Sprintf("%d", []byte(private)), "[]")
 		for _, text := range append(told, log.String(), fmt.Sprint(health, healthErr, lossErr)) {
 			for _, form := range []string{private, hex.EncodeToString([]byte(private)), asNumbers} {
 				if strings.Contains(text, form) {

@@ -42,7 +42,9 @@ func orderIndexes() []api.Index {
 }
 
 // orderKey returns keys in random order.
-func orderKey(prefix string, i int) string { return fmt.Sprintf("%s%016x", prefix, sizetest.Scatter(i)) }
+func orderKey(prefix string, i int) string {
+	return fmt.Sprintf("%s%016x", prefix, sizetest.Scatter(i))
+}
 
 func orderSeller(i int) string { return fmt.Sprint("s", i%orderSellers) }
 
@@ -52,7 +54,7 @@ func orderCreated(i int) time.Time { return time.Date(2027, 1, 1, 0, 0, i, 0, ti
 func orderValue(i int, delay time.Duration) []byte {
 	const format = `{"number":"DE%010d","seller":%q,"customer":"c%d","state":"paid","total":%d.%02d,"created":%q,"due":%q,` +
 		`"items":[{"article":"a%d","count":1},{"article":"a%d","count":2}],"note":"%x"}`
-	created, random := orderCreated(i), uint64(sizetest.Scatter(i))
+	created, random := orderCreated(i), sizetest.Scatter(i)
 	return fmt.Appendf(nil, format, i, orderSeller(i), random%100_000, random%500, random%100, created.Format(time.RFC3339),
 		created.Add(48*time.Hour+delay).Format(time.RFC3339), random%9973, random%7919, random>>40)
 }
