@@ -84,36 +84,33 @@ func (s *shop) load(orders int) {
 	}, client.ImportOptions{})
 	s.must(err)
 	s.stored = orders
-	s.awaitQuiet()
+	awaitQuiet(s)
 }
 
 // awaitQuiet waits for the compactions that a load has caused.
-func (s *shop) awaitQuiet() {
+func awaitQuiet(shops ...*shop) {
 	var nodes sync.WaitGroup
-	for _, n := range s.Nodes {
-		nodes.Go(func() { sizetest.AwaitQuiet(n.PID(), 1500*time.Millisecond) })
+	for _, s := range shops {
+		for _, n := range s.Nodes {
+			nodes.Go(func() { sizetest.AwaitQuiet(n.PID(), 1500*time.Millisecond) })
+		}
 	}
 	nodes.Wait()
 }
 
-// cost lets all callers repeat a call for four seconds. It returns their rate, and the CPU time of the nodes for one call. That includes
-// the compactions that follow.
-func (s *shop) cost(call func() error) (rate float64, cpu time.Duration) {
-	var calls atomic.Int64
+// repeat lets all callers share a number of calls.
+func (s *shop) repeat(calls int, call func() error) {
+	var begun atomic.Int64
 	var callers errgroup.Group
-	before, began := cpuTime(s.Fleet), time.Now()
 	for range orderCallers {
 		callers.Go(func() (err error) {
-			for ; err == nil && time.Since(began) < 4*time.Second; calls.Add(1) {
+			for err == nil && begun.Add(1) <= int64(calls) {
 				err = call()
 			}
 			return err
 		})
 	}
 	s.must(callers.Wait())
-	rate = float64(calls.Load()) / time.Since(began).Seconds()
-	s.awaitQuiet()
-	return rate, (cpuTime(s.Fleet) - before) / time.Duration(calls.Load())
 }
 
 func medianOf[T float64 | time.Duration](values []T) T {
@@ -121,7 +118,7 @@ func medianOf[T float64 | time.Duration](values []T) T {
 }
 
 // TestIndexCosts prints what writes and pages cost the nodes. Two clusters have the same orders: this build with three indexes, and
-// the latest release without any. Their loads take turns, and each ratio is the median of those within a round.
+// the latest release without any. It compares one load at a time, because a compaction also rewrites what earlier loads have left.
 func TestIndexCosts(t *testing.T) {
 	if *indexRecords == 0 {
 		t.Skip("needs -index-records")
@@ -161,39 +158,46 @@ func TestIndexCosts(t *testing.T) {
 		}
 		return err
 	}
-	takeTurns(t, []indexLoad{
-		{name: "put of a new key, 0.8.0", shop: released, call: create(released, "plain/")},
-		{name: "put of a new key outside all indexes", shop: indexed, call: create(indexed, "plain/"), baseline: 0},
-		{name: "put of a new record with three indexes", shop: indexed, call: create(indexed, "orders/"), baseline: 1},
-		{name: "page of 50 at a random place", shop: indexed, call: page, baseline: 1},
-		{name: "put over a random record, 0.8.0", shop: released, call: overwrite(released), baseline: 4},
-		{name: "put over a random record that moves one of three entries", shop: indexed, call: overwrite(indexed), baseline: 4},
-	})
+	const puts, pages = 10_000, 1000
+	plain := orderLoad{released, puts, create(released, "plain/")}
+	orderLoad{indexed, puts, create(indexed, "plain/")}.compare("put of a new key outside all indexes", plain)
+	orderLoad{indexed, pages, page}.compare("page of 50 at a random place", plain)
+	orderLoad{indexed, puts, create(indexed, "orders/")}.compare("put of a new record", orderLoad{released, puts, create(released, "orders/")})
+	orderLoad{indexed, puts, overwrite(indexed)}.compare("put that moves one entry of a record", orderLoad{released, puts, overwrite(released)})
 }
 
-type indexLoad struct {
-	name     string
-	shop     *shop
-	call     func() error
-	baseline int // the load to which its CPU time is compared
-
-	rates, ratios []float64
-	cpu           []time.Duration
+// orderLoad is the calls of one turn.
+type orderLoad struct {
+	shop  *shop
+	calls int
+	call  func() error
 }
 
-func takeTurns(t *testing.T, loads []indexLoad) {
+// compare prints the CPU time of the nodes for one call, beside that of a baseline in another cluster. In each round the two loads take
+// ten turns, so that both meet the same speed of the machine. A round includes the compactions that follow. Only some rounds have a large
+// compaction, so compare also prints the means.
+func (l orderLoad) compare(name string, baseline orderLoad) {
+	const turns = 10
+	loads := [2]orderLoad{l, baseline}
+	var cpu [2][]time.Duration
+	var mean [2]time.Duration
+	var ratios []float64
 	for round := range *indexRounds {
-		for i := range loads {
-			l := &loads[i]
-			rate, cpu := l.shop.cost(l.call)
-			l.rates, l.cpu = append(l.rates, rate), append(l.cpu, cpu.Round(time.Microsecond))
-			l.ratios = append(l.ratios, float64(l.cpu[round])/float64(loads[l.baseline].cpu[round]))
+		before := [2]time.Duration{cpuTime(l.shop.Fleet), cpuTime(baseline.shop.Fleet)}
+		for turn := range 2 * turns {
+			next := loads[turn%2]
+			next.shop.repeat(next.calls, next.call)
 		}
+		awaitQuiet(l.shop, baseline.shop)
+		for i, load := range loads {
+			each := (cpuTime(load.shop.Fleet) - before[i]) / time.Duration(turns*load.calls)
+			cpu[i] = append(cpu[i], each.Round(time.Microsecond))
+			mean[i] += each / time.Duration(*indexRounds)
+		}
+		ratios = append(ratios, float64(cpu[0][round])/float64(cpu[1][round]))
 	}
-	for _, l := range loads {
-		t.Logf("%s: %.0f a second, CPU %v of %v; %.2f of %.2f times a %s",
-			l.name, medianOf(l.rates), medianOf(l.cpu), l.cpu, medianOf(l.ratios), l.ratios, loads[l.baseline].name)
-	}
+	l.shop.T.Logf("%s: mean CPU %v of %v; a put of 0.8.0: %v of %v; ratio of the means %.2f, median %.2f of %.2f",
+		name, mean[0], cpu[0], mean[1], cpu[1], float64(mean[0])/float64(mean[1]), medianOf(ratios), ratios)
 }
 
 const (
@@ -245,7 +249,7 @@ func (s *shop) build() besidePuts {
 	b := s.besidePuts(func() { s.must(s.c.CreateIndex(s.T.Context(), x)) })
 	b.cpu -= alone.cpu / time.Duration(alone.puts) * time.Duration(b.puts)
 	s.must(s.c.DropIndex(s.T.Context(), x.Name))
-	s.awaitQuiet()
+	awaitQuiet(s)
 	return b
 }
 
@@ -279,7 +283,7 @@ func (s *shop) besidePuts(run func()) (b besidePuts) {
 	}()
 	took := time.Since(began)
 	s.must(puts.Wait())
-	s.awaitQuiet()
+	awaitQuiet(s)
 	b.took, b.cpu = took, cpuTime(s.Fleet)-before
 	return b
 }
