@@ -20,9 +20,13 @@ part_nodes() { compare scale --seconds 2 --nodes 3,6,9 --plot "$dir/scale.svg"; 
 part_orders() { compare orders --seconds 2 --plot "$dir/orders.svg"; }
 part_hotkeys() { compare hotkeys --seconds 4 --rows hot,idempotent-hot,order,idempotent-order; }
 part_redis() { scripts/compare-redis.sh --rounds "$rounds" --requests 15000; }
-part_indexes() { measure -count 1 -run 'TestIndexCosts|TestBuildOfAnIndex' -index-records 1000000 -index-build-records 1000000,3000000; }
 part_indexkeys() { go test ./recipes/parcels -v -timeout 0 -count 1 -run TestCostOfIndexes -parcels 1000000; } # it has five rounds
 part_standby() { measure -count "$rounds" -run 'TestStandby$' -standby-keys 1000000; }
+
+part_indexes() {
+	measure -count 1 -run TestIndexCosts -index-records 1000000 -index-rounds "$rounds"
+	measure -count 1 -run TestBuildOfAnIndex -index-build-records 1000000,3000000 -index-rounds 1
+}
 
 part_latency() {
 	local round
