@@ -52,7 +52,19 @@ func (db *DB) cut(ctx context.Context, keys [][]byte) (pieces []*piece, err erro
 			last.keys = append(last.keys, part...)
 		}
 	}
-	return pieces, nil
+	return interleave(pieces), nil
+}
+
+// interleave orders pieces so that those that run at one time are spread over the partitions. Otherwise one leader would get them all,
+// while the others are idle.
+func interleave(pieces []*piece) (ordered []*piece) {
+	waves := (len(pieces) + parallelPieces - 1) / parallelPieces
+	for first := range waves {
+		for i := first; i < len(pieces); i += waves {
+			ordered = append(ordered, pieces[i])
+		}
+	}
+	return ordered
 }
 
 // eachPiece calls run concurrently, with a claim for each call. After an error it begins no further call, and lets the others finish.

@@ -2,6 +2,7 @@ package keyspace_test
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,4 +52,40 @@ func deletePartWay(t *testing.T) {
 			t.Errorf("the first piece gets %v: the command gets %v, want %s", first, err, want)
 		}
 	}
+}
+
+// slowStore has two partitions. A transaction takes a second.
+type slowStore struct {
+	halvesStore
+
+	begun *[2]atomic.Int64 // transactions in each partition
+}
+
+func (s slowStore) Transact(_ context.Context, r *txn.Request) (*txn.Outcome, error) {
+	s.begun[s.Partition(r.Then[0].Key)].Add(1)
+	time.Sleep(time.Second)
+	return &txn.Outcome{}, nil
+}
+
+func TestDeletionWorksInAllPartitionsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var keys [][]byte
+		for i := range 100 * keyspace.MaxKeys {
+			keys = append(keys, []byte{byte(i), byte(i >> 8)})
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		store, ended := slowStore{begun: new([2]atomic.Int64)}, make(chan error)
+		go func() {
+			_, err := keyspace.New(store).DeleteMany(budget.NewContext(ctx, nil), keys)
+			ended <- err
+		}()
+		synctest.Wait()
+		if a, b := store.begun[0].Load(), store.begun[1].Load(); a != 25 || b != 25 {
+			t.Errorf("the partitions have got %d and %d of the first transactions, want 25 each", a, b)
+		}
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
 }
