@@ -228,7 +228,8 @@ func TestQueryOfAnIndexThatIsDroppedMeanwhile(t *testing.T) {
 	s := indexServer{groupServer{Server: newServer(t, server.Config{}, store), t: t}}
 	drops := 0
 	store.before = func(context.Context, string) error {
-		if drops--; drops >= 0 {
+		drops--
+		if drops >= 0 {
 			return fieldindex.ErrNotFound
 		}
 		return nil

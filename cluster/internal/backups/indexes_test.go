@@ -64,9 +64,10 @@ func TestLateRestoreChangesNoDefinitions(t *testing.T) {
 			} else {
 				_, err = r.Restore(t.Context(), bytes.NewReader(file))
 			}
-			if registry.replaced = 0; err != nil {
+			if err != nil {
 				t.Fatal(err)
 			}
+			registry.replaced = 0
 		}
 		if _, err := r.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrNotEmpty) || registry.replaced > 0 {
 			t.Errorf("after the %s, the late request has stored its definitions %d times: %v", overtaker, registry.replaced, err)

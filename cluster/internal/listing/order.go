@@ -101,7 +101,8 @@ func (r *Lister) scanOrdered(ctx context.Context, req scanRequest) (resp scanRes
 	if err != nil {
 		return scanResponse{}, err
 	}
-	if req.partitions = resp.led(req.partitions); len(req.partitions) == 0 {
+	req.partitions = resp.led(req.partitions)
+	if len(req.partitions) == 0 {
 		return resp, nil
 	}
 	if req.order == nil {
