@@ -1,8 +1,13 @@
 package measure
 
 import (
+	"errors"
 	"flag"
 	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -21,9 +26,10 @@ import (
 )
 
 var (
-	indexRecords = flag.Int("index-records", 0, "records that TestIndexCosts stores, such as 1000000; 0: it does not run")
-	buildRecords = flag.String("index-build-records", "", "ascending numbers of records for TestBuildOfAnIndex, such as 1000000,3000000")
-	indexRounds  = flag.Int("index-rounds", 5, "rounds of TestIndexCosts and TestBuildOfAnIndex")
+	indexRecords  = flag.Int("index-records", 0, "records that TestIndexCosts stores, such as 1000000; 0: it does not run")
+	buildRecords  = flag.String("index-build-records", "", "ascending numbers of records for TestBuildOfAnIndex, such as 1000000,3000000")
+	indexRounds   = flag.Int("index-rounds", 5, "rounds of TestIndexCosts and TestBuildOfAnIndex")
+	indexProfiles = flag.String("index-profiles", "", "TestIndexCosts only writes CPU profiles of each kind of put into this directory")
 )
 
 const (
@@ -113,6 +119,36 @@ func (s *shop) repeat(calls int, call func() error) {
 	s.must(callers.Wait())
 }
 
+// profile writes CPU profiles of the first node, one after the other, until 200,000 calls and their compactions have ended.
+func (s *shop) profile(name string, call func() error) {
+	var downloads errgroup.Group
+	var ended atomic.Bool
+	downloads.Go(func() (err error) {
+		for part := 1; err == nil && !ended.Load(); part++ {
+			err = s.saveProfile(filepath.Join(*indexProfiles, fmt.Sprintf("%s-%d.pprof", name, part)))
+		}
+		return err
+	})
+	s.repeat(200_000, call)
+	awaitQuiet(s)
+	ended.Store(true)
+	s.must(downloads.Wait())
+}
+
+func (s *shop) saveProfile(file string) error {
+	node := s.Nodes[0]
+	req, err := http.NewRequestWithContext(s.T.Context(), http.MethodGet, node.URL(api.PathProfile+"?"+api.QuerySeconds+"=10"), nil)
+	if err != nil {
+		return err
+	}
+	resp, err := node.HTTPClient(0).Do(req)
+	if err != nil {
+		return err
+	}
+	profile, err := io.ReadAll(resp.Body)
+	return errors.Join(err, resp.Body.Close(), os.WriteFile(file, profile, 0o600))
+}
+
 func medianOf[T float64 | time.Duration](values []T) T {
 	return slices.Sorted(slices.Values(values))[len(values)/2]
 }
@@ -157,6 +193,13 @@ func TestIndexCosts(t *testing.T) {
 			return fmt.Errorf("a page has %d orders: give -index-records at least %d", len(items), 2*orderPage*orderSellers)
 		}
 		return err
+	}
+	if *indexProfiles != "" {
+		indexed.profile("new-indexed", create(indexed, "orders/"))
+		released.profile("new-released", create(released, "orders/"))
+		indexed.profile("overwrite-indexed", overwrite(indexed))
+		released.profile("overwrite-released", overwrite(released))
+		return
 	}
 	const puts, pages = 10_000, 1000
 	plain := orderLoad{released, puts, create(released, "plain/")}
