@@ -63,6 +63,7 @@ func (n *Node) openDisk() (err error) {
 	}
 	n.engine = writeback.New(n.tables)
 	n.engine.ScanOnly(layout.AllEntries())
+	n.engine.CacheWhole(layout.ReverseRecords())
 	n.engine.GrowCache(n.memory.CacheBytes)
 	if err := n.openLog(id); err != nil {
 		return inUse(err, dir)

@@ -35,6 +35,7 @@ func (n *node) openEngine() error {
 	if !n.w.cfg.NoMemtables {
 		n.memtables.engine = writeback.NewStepped(n.engine, n.w.memtableBytes, n.flushStarted)
 		n.memtables.engine.ScanOnly(layout.AllEntries())
+		n.memtables.engine.CacheWhole(layout.ReverseRecords())
 		n.engine = n.memtables.engine
 	}
 	if bugs.Engine != nil {

@@ -26,6 +26,12 @@ func AllEntries() engine.KeyRange {
 	return engine.KeyRange{Start: IndexEntries().Start, End: AppendPrefix(nil, IndexPartition, BucketFieldEntry+1)}
 }
 
+// ReverseRecords returns the range of the reverse records of the field indexes. Each write of a record reads one.
+func ReverseRecords() engine.KeyRange {
+	start := AppendPrefix(nil, IndexPartition, BucketFieldReverse)
+	return engine.KeyRange{Start: start, End: AppendPrefix(nil, IndexPartition, BucketFieldReverse+1)}
+}
+
 // DecodeIndexEntry returns the partition in the value of an entry.
 func DecodeIndexEntry(value []byte) (ring.PartitionID, error) {
 	if len(value) != indexValueBytes || partitionOf(value) >= IndexPartition {

@@ -32,7 +32,8 @@ const (
 // head of its value, so that the cache has room for far more keys. The first read of the whole value completes the entry.
 //
 // Every write reads the head of the value that it replaces. So a cache that may grow adds blocks while the heads of its keys would fill
-// more than two thirds of the ring. Until it reaches its limit, eviction also keeps heads that were not read.
+// more than two thirds of the ring. Until it reaches its limit, eviction also keeps heads that were not read. In the range
+// whole, the whole value counts as the head.
 type cache struct {
 	generation uint64 // newest generation
 	index      *index
@@ -40,12 +41,15 @@ type cache struct {
 	current    int // the block to which entries are appended
 	maxBlocks  int
 	maxEntries int
-	growTo     int // blocks that it may have for heads; 0: it does not grow
-	headBytes  int // that the entries of present keys would take as heads
+	growTo     int             // blocks that it may have for heads; 0: it does not grow
+	headBytes  int             // that the entries of present keys would take as heads
+	whole      engine.KeyRange // see CacheWhole
 }
 
 func newCache() cache {
-	return cache{index: newIndex(), current: -1, maxBlocks: cacheBytes / blockBytes, maxEntries: cacheEntries}
+	return cache{
+		index: newIndex(), current: -1, maxBlocks: cacheBytes / blockBytes, maxEntries: cacheEntries, whole: engine.KeyRange{End: []byte{}},
+	}
 }
 
 // allowGrowth lets the cache take up to so many bytes. The index gets at most a quarter of them.
@@ -64,11 +68,11 @@ func (c *cache) mayGrow() bool {
 }
 
 // headSize returns what an entry counts for headBytes.
-func headSize(e entry) int {
+func (c *cache) headSize(e entry) int {
 	if e.deleted() {
 		return 0
 	}
-	return e.keyEnd() + min(int(e.length()), engine.HeadBytes)
+	return e.keyEnd() + len(c.headOf(e.key(), e.version()).value)
 }
 
 // reset drops all entries and starts a new generation.
@@ -116,8 +120,11 @@ func (c *cache) version(r ref) version {
 	return v
 }
 
-// head returns v with only the head of its value.
-func (v version) head() version {
+// headOf returns the version of a key with only the head of its value.
+func (c *cache) headOf(key []byte, v version) version {
+	if len(v.value) <= maxCached && c.whole.Contains(key) {
+		return v
+	}
 	if n := len(v.value) - engine.HeadBytes; n > 0 {
 		v.value, v.omitted = v.value[:engine.HeadBytes], v.omitted+n
 	}
@@ -142,7 +149,7 @@ func (c *cache) update(e entry) {
 	v := e.version()
 	unread := r == 0 || c.version(r).deleted || c.version(r).omitted > 0
 	if unread && !c.roomForAll(e.end()) || len(v.value) > maxCached {
-		v = v.head()
+		v = c.headOf(e.key(), v)
 	}
 	c.put(e.tag(), e.key(), v)
 }
@@ -164,13 +171,13 @@ func (c *cache) put(t tag, key []byte, v version) {
 		return // the evicted block had no valid entries; the next put evicts the next block
 	}
 	if old != 0 {
-		c.headBytes -= headSize(c.at(old))
+		c.headBytes -= c.headSize(c.at(old))
 	}
 	v.commit, v.created = c.generation, false
 	block := c.blocks[c.current]
 	c.blocks[c.current] = appendEntry(block, 0, t, keyNumber(v.omitted), key, v)
 	c.index.set(t, at, ref(c.current<<blockBits|len(block)))
-	c.headBytes += headSize(c.blocks[c.current][len(block):])
+	c.headBytes += c.headSize(c.blocks[c.current][len(block):])
 }
 
 // nextBlock starts a new block. Once the ring is full, it evicts the oldest block; if there are too many entries, completely.
@@ -208,12 +215,12 @@ func (c *cache) keepReferenced(block, old []byte, keep int) []byte {
 		switch to := ref(c.current<<blockBits | len(block)); {
 		case s.entry&referenced != 0 && len(block)+len(e) <= keep:
 			s.entry, block = to, append(block, e...)
-		case len(c.blocks) < c.growTo && !e.deleted() && len(block)+headSize(e) <= keep:
-			v := c.version(r).head()
+		case len(c.blocks) < c.growTo && !e.deleted() && len(block)+c.headSize(e) <= keep:
+			v := c.headOf(e.key(), c.version(r))
 			s.entry, block = to, appendEntry(block, 0, e.tag(), keyNumber(v.omitted), e.key(), v)
 		default:
 			c.index.remove(e.tag(), at)
-			c.headBytes -= headSize(e)
+			c.headBytes -= c.headSize(e)
 		}
 	}
 	return block

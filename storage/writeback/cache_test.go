@@ -51,6 +51,7 @@ func TestCacheHits(t *testing.T) {
 	inner := &countingEngine{Engine: memdb.New()}
 	e := NewStepped(inner, 1<<20, func() {})
 	defer e.Close()
+	e.CacheWhole(engine.KeyRange{Start: []byte("kw"), End: []byte("kx")})
 	read := func(name string, open func() engine.View, key, want string, gets int) {
 		t.Helper()
 		inner.gets = 0
@@ -94,9 +95,13 @@ func TestCacheHits(t *testing.T) {
 		put(t, e, fmt.Sprint("k", i), "1")
 	}
 	put(t, e, "kd", medium)
+	put(t, e, "kw1", medium)
+	put(t, e, "kw2", long)
 	mustSync(t, e)
 	read("first read of a flushed key if room is scarce", e.View, "kd", medium, 1)
 	read("second read of that", e.View, "kd", medium, 0)
+	read("first read of a flushed key that is cached whole", e.View, "kw1", medium, 0)
+	read("value that is too long for that", e.View, "kw2", long, 1)
 }
 
 // TestCacheGrowsForHeads shows that a cache grows for the heads of its keys, but neither for overwritten or deleted keys nor beyond its limit.
@@ -130,7 +135,7 @@ func TestCacheGrowsForHeads(t *testing.T) {
 			if r := cache.index.slot(tag, cache.find(tag, key)).entry; r == 0 {
 				missed++
 			} else {
-				headBytes += headSize(cache.at(r))
+				headBytes += cache.headSize(cache.at(r))
 			}
 		}
 		if len(cache.blocks) > c.maxBlocks || missed > c.maxMissed || headBytes != cache.headBytes {
@@ -191,7 +196,7 @@ func (m *cacheMachine) value(t *rapid.T) string {
 
 func (m *cacheMachine) compare(t *rapid.T, r engine.Reader, key string, want map[string]string) []byte {
 	expected, ok := want[key]
-	if b, isBatch := r.(engine.HeadReader); isBatch && rapid.Bool().Draw(t, "head") {
+	if b, hasHeads := r.(engine.HeadReader); hasHeads && rapid.Bool().Draw(t, "head") {
 		head, omitted, err := b.GetHead([]byte(key))
 		if errors.Is(err, engine.ErrNotFound) != !ok || err != nil && ok || len(head)+omitted != len(expected) ||
 			omitted > 0 && len(head) < engine.HeadBytes || string(head) != expected[:len(head)] {
@@ -262,7 +267,7 @@ func (m *cacheMachine) Read(t *rapid.T) {
 	}
 	v := rapid.SampledFrom(m.views).Draw(t, "view")
 	for range 10 {
-		value := m.compare(t, v, cacheKey(t), v.want)
+		value := m.compare(t, v.View, cacheKey(t), v.want)
 		v.read = append(v.read, [2][]byte{value, bytes.Clone(value)})
 	}
 }
@@ -318,6 +323,7 @@ func TestCacheProperty(t *testing.T) {
 				m.engine = NewStepped(m.inner, c.memTable, func() {})
 				m.engine.cache.maxBlocks, m.engine.cache.maxEntries = c.blocks, c.entries
 				m.engine.cache.growTo = rapid.SampledFrom([]int{0, 3}).Draw(t, "grows to")
+				m.engine.CacheWhole(engine.KeyRange{Start: []byte("k30"), End: []byte("k99")})
 				m.engine.filter.maxKeys, m.engine.filter.step = c.filter.maxKeys, c.filter.step
 				t.Repeat(map[string]func(*rapid.T){
 					"commit": m.Commit, "commit again": m.Commit, "step": m.Step, "sync": m.Sync, "open": m.Open, "read": m.Read,

@@ -71,6 +71,10 @@ func NewStepped(inner engine.Engine, memTableBytes int, onFlush func()) *Engine 
 // before all other methods.
 func (e *Engine) ScanOnly(r engine.KeyRange) { e.scanOnly = r }
 
+// CacheWhole names a range whose values are short, and are read by each write that replaces them. The cache keeps them whole where it would
+// keep only their heads. Call it before all other methods.
+func (e *Engine) CacheWhole(r engine.KeyRange) { e.cache.whole = r }
+
 // GrowCache lets the cache grow with the number of keys, from about 50 MiB up to so many bytes and at most 2 GiB. Call it before all
 // other methods.
 func (e *Engine) GrowCache(limit int64) { e.cache.allowGrowth(limit) }

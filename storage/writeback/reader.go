@@ -94,7 +94,7 @@ func (s *readState) getFromInner(room []byte, t tag, key []byte, head bool) (ver
 		return v, err
 	}
 	if head {
-		v = v.head()
+		v = s.engine.cache.headOf(key, v)
 	}
 	if s.uncached || len(key) > engine.MaxKeyBytes || len(v.value) > maxCached || s.engine.scanOnly.Contains(key) {
 		return v, nil
@@ -121,13 +121,30 @@ var _ engine.IntoReader = (*view)(nil)
 
 // GetInto implements engine.IntoReader.
 func (v *view) GetInto(room, key []byte) ([]byte, error) {
-	if v.closed.Load() {
-		return nil, engine.ErrClosed
-	}
-	if len(key) < engine.MinKeyBytes {
-		return nil, engine.ErrBadKey
+	if err := v.checkGet(key); err != nil {
+		return nil, err
 	}
 	return v.getInto(room, v.engine.tag(key), key)
+}
+
+var _ engine.HeadReader = (*view)(nil)
+
+// GetHead implements engine.HeadReader.
+func (v *view) GetHead(key []byte) ([]byte, int, error) {
+	if err := v.checkGet(key); err != nil {
+		return nil, 0, err
+	}
+	return v.getHead(v.engine.tag(key), key)
+}
+
+func (v *view) checkGet(key []byte) error {
+	if v.closed.Load() {
+		return engine.ErrClosed
+	}
+	if len(key) < engine.MinKeyBytes {
+		return engine.ErrBadKey
+	}
+	return nil
 }
 
 // Scan implements engine.Reader.
