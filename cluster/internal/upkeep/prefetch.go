@@ -25,14 +25,20 @@ const (
 type Prefetcher struct {
 	view func() engine.View
 	cold func() bool
-	keys chan []byte
+	keys chan wantedKey
 
 	indexes func() fieldindex.Set
 }
 
+// wantedKey is an engine key that a command will read.
+type wantedKey struct {
+	key      []byte
+	headOnly bool // the cache often has the head of a value that it lacks
+}
+
 // NewPrefetcher returns a Prefetcher that reads while cold returns true, once Run is called.
 func NewPrefetcher(view func() engine.View, cold func() bool, indexes func() fieldindex.Set) *Prefetcher {
-	return &Prefetcher{view: view, cold: cold, keys: make(chan []byte, maxPrefetches), indexes: indexes}
+	return &Prefetcher{view: view, cold: cold, keys: make(chan wantedKey, maxPrefetches), indexes: indexes}
 }
 
 // Wanted implements executor.Prefetcher.
@@ -40,6 +46,8 @@ func (f *Prefetcher) Wanted() bool { return f.cold() }
 
 // Prefetch implements executor.Prefetcher.
 func (f *Prefetcher) Prefetch(p ring.PartitionID, cmd []byte) {
+	kind := command.KindOf(cmd)
+	headOnly := kind == command.KindPut || kind == command.KindDelete
 	_, _ = command.Inspect(cmd, func(space command.LockSpace, name []byte, _ bool) { // a malformed command reads nothing
 		var key []byte
 		switch {
@@ -51,7 +59,7 @@ func (f *Prefetcher) Prefetch(p ring.PartitionID, cmd []byte) {
 			return
 		}
 		select {
-		case f.keys <- key:
+		case f.keys <- wantedKey{key, headOnly}:
 		default:
 		}
 	})
@@ -78,13 +86,22 @@ func (f *Prefetcher) readNext(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
 		return false
-	case key := <-f.keys:
-		v := f.view()
-		defer v.Close()
-		_, _ = v.Get(key) // the worker meets the same error
-		if name := key[layout.PrefixBytes:]; layout.Bucket(key[layout.PrefixBytes-1]) == layout.BucketItem && f.indexes().Covers(name) {
-			storage.ReadFieldIndexes(v).Prefetch(ring.PartitionID(binary.BigEndian.Uint16(key)), name)
-		}
+	case wanted := <-f.keys:
+		f.read(wanted.key, wanted.headOnly)
 		return true
+	}
+}
+
+// read ignores errors, because the worker meets the same ones.
+func (f *Prefetcher) read(key []byte, headOnly bool) {
+	v := f.view()
+	defer v.Close()
+	if heads, ok := v.(engine.HeadReader); ok && headOnly {
+		_, _, _ = heads.GetHead(key)
+	} else {
+		_, _ = v.Get(key)
+	}
+	if name := key[layout.PrefixBytes:]; layout.Bucket(key[layout.PrefixBytes-1]) == layout.BucketItem && f.indexes().Covers(name) {
+		storage.ReadFieldIndexes(v).Prefetch(ring.PartitionID(binary.BigEndian.Uint16(key)), name)
 	}
 }

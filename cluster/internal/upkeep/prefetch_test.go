@@ -48,4 +48,28 @@ func TestPrefetchReadsInParallel(t *testing.T) {
 	})
 }
 
+// cachedHeads is a slowDisk that has all heads in memory.
+type cachedHeads struct{ slowDisk }
+
+func (cachedHeads) GetHead([]byte) ([]byte, int, error) { return []byte("head"), 100, nil }
+
+func TestPrefetchReadsNoValueForAPutOrADelete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := cachedHeads{slowDisk{read: new(sync.Map)}}
+		f := NewPrefetcher(func() engine.View { return disk }, func() bool { return true }, noIndexes)
+		for _, kind := range []command.Kind{command.KindPut, command.KindDelete} {
+			f.Prefetch(7, command.Append(nil, &command.Command{Kind: kind, Key: []byte("k")}))
+		}
+		if len(f.keys) != 2 {
+			t.Fatalf("%d keys wait, want 2", len(f.keys))
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		f.Run(ctx)
+		for key := range disk.read.Range {
+			t.Errorf("the value of %q was read from the disk", key)
+		}
+	})
+}
+
 func noIndexes() fieldindex.Set { return fieldindex.Set{} }
