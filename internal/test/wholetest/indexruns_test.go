@@ -36,6 +36,7 @@ func (w *world) useIndexes() workload.Parts {
 	}
 	w.createIndex(probeIndex)
 	w.indexed = true
+	w.add(fmt.Sprint("runs with indexes and a replication factor of ", w.shape.replicas), 1)
 	return workload.Queries
 }
 
