@@ -294,7 +294,7 @@ func TestWorkloadWithATinyBoundAndALimit(t *testing.T) {
 				w.must(err)
 				w.pass(2 * time.Second)
 				w.loadToken = token.Token
-				w.load = w.startWorkload(workload.All)
+				w.load = w.startWorkload(workload.All | w.useIndexes())
 				w.load.StartVolleys()
 				w.playFaults()
 			})
