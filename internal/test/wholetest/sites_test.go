@@ -127,14 +127,14 @@ func (w *world) promote(a *siteArchive, opts archive.PromoteOptions) archive.Pro
 	return p
 }
 
-// backupContents describes each key, idempotency key and access token of a backup, without their TTLs.
-func backupContents(file []byte) (map[string]string, error) {
+// backupContents describes each key, idempotency key and access token of a backup, and returns the TTLs of the keys apart.
+func backupContents(file []byte) (all map[string]string, ttls map[string]time.Duration, err error) {
 	r, err := backupfile.NewReader(bytes.NewReader(file))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer r.Close()
-	all := map[string]string{}
+	all, ttls = map[string]string{}, map[string]time.Duration{}
 	for err == nil {
 		var records []byte
 		if records, err = r.Next(); err != nil {
@@ -143,6 +143,7 @@ func backupContents(file []byte) (map[string]string, error) {
 		err = command.VisitRestored(records, func(rec *command.RestoredRecord) error {
 			if it := rec.Item; it != nil {
 				all["key "+string(it.Key)] = fmt.Sprintf("%q %s, version %d, expires: %t", it.Value, it.ContentType, it.Version, it.TTL > 0)
+				ttls["key "+string(it.Key)] = time.Duration(it.TTL) * time.Millisecond
 			} else {
 				all[fmt.Sprintf("idempotency key %x", rec.Response.Hash)] = fmt.Sprintf("%x %s", rec.Response.BodyHash, rec.Response.Response)
 			}
@@ -150,32 +151,34 @@ func backupContents(file []byte) (map[string]string, error) {
 		})
 	}
 	if !errors.Is(err, io.EOF) {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, t := range r.Manifest.Tokens {
 		all["token "+t.Hash] = string(t.Rights)
 	}
-	return all, nil
+	return all, ttls, nil
 }
 
-// equalsExtract requires that a backup of the cluster has what "archive extract --at latest" has.
+// equalsExtract requires that a backup of the cluster has what "archive extract --at latest" has. Keys expire again after a promotion,
+// so one may be missing once its deadline at the source has passed.
 func (w *world) equalsExtract(a *siteArchive) {
 	m, err := a.latest()
 	w.must(err)
 	var extracted bytes.Buffer
 	_, err = m.Write(w.t.Context(), &extracted, "", nil)
 	w.must(err)
-	want, err := backupContents(extracted.Bytes())
+	want, ttls, err := backupContents(extracted.Bytes())
 	w.must(err)
 	file, err := readAll(w.operator().Backup(w.within(time.Minute), ""))
 	w.must(err)
-	got, err := backupContents(file)
+	got, _, err := backupContents(file)
 	w.must(err)
 	w.event("the extract has %d records", len(want))
 	either := maps.Clone(want)
 	maps.Copy(either, got)
 	for name := range either {
-		if got[name] != want[name] {
+		expired := got[name] == "" && ttls[name] > 0 && time.Since(m.Time) >= ttls[name]
+		if got[name] != want[name] && !expired {
 			w.fail("%s: the cluster has %q, the extract %q", name, got[name], want[name])
 			return
 		}
