@@ -3,6 +3,7 @@ package fieldindex
 import (
 	"bytes"
 	"crypto/sha256"
+	"slices"
 
 	"github.com/ringkv/ringkv/internal/jsondoc"
 	"github.com/ringkv/ringkv/internal/mediatype"
@@ -49,7 +50,7 @@ func (e *Encoder) Encode(indexes []*Index, value []byte, contentType string, yie
 	for _, x := range indexes {
 		e.paths = append(e.paths, x.paths...)
 	}
-	e.found = append(e.found, make([]jsondoc.Found, len(e.paths))...)
+	e.found = slices.Grow(e.found, len(e.paths))[:len(e.paths)]
 	isJSON := mayBeJSON(contentType) && e.finder.Find(value, e.paths, e.found) == nil
 	found := e.found
 	for _, x := range indexes {
