@@ -77,7 +77,7 @@ func (f *Facts) whichToStart(lost []*Partition, down []int) string {
 	var enough []int
 	for _, i := range down {
 		helps := func(p *Partition) bool {
-			return slices.Contains(p.Voters, i) && 2*(f.running(p.Voters)+1) > len(p.Voters)
+			return slices.Contains(p.Voters, i) && f.running(p.Voters)+1 >= p.majority()
 		}
 		if !slices.ContainsFunc(lost, func(p *Partition) bool { return !helps(p) }) {
 			enough = append(enough, i)
@@ -226,7 +226,7 @@ func (f *Facts) fragile() (partitions, left int) {
 	for i := range f.Partitions {
 		p := &f.Partitions[i]
 		switch n := f.complete(p); {
-		case n == 0 || f.LostMajority(p) || 2*(n-1) > len(p.Voters):
+		case n == 0 || f.LostMajority(p) || n > p.majority():
 		case partitions == 0 || n < left:
 			partitions, left = 1, n
 		case n == left:

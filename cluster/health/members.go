@@ -6,7 +6,11 @@ import (
 )
 
 // LostMajority reports whether too few voters of a partition run to elect a leader or to accept a write.
-func (f *Facts) LostMajority(p *Partition) bool { return 2*f.running(p.Voters) <= len(p.Voters) }
+func (f *Facts) LostMajority(p *Partition) bool { return f.running(p.Voters) < p.majority() }
+
+// majority is how many of Voters must run. A voter on a node that was replaced counts until the group has removed it. If even all of
+// Voters are too few, the partition is abandoned, and the result is their number.
+func (p *Partition) majority() int { return max(1, min((len(p.Voters)+p.Left)/2+1, len(p.Voters))) }
 
 // abandoned reports whether a partition can never elect a leader, because half of its voters or more were replaced.
 func (p *Partition) abandoned() bool { return p.Leader < 0 && p.Left > 0 && p.Left >= len(p.Voters) }
@@ -122,7 +126,7 @@ func (f *Facts) majorityLostAt(partitions []*Partition) time.Time {
 			}
 		}
 		slices.SortFunc(ends, time.Time.Compare)
-		fatal := len(p.Voters) - len(p.Voters)/2 - 1 // so many may end before
+		fatal := max(0, len(p.Voters)-p.majority()) // so many may end before
 		if fatal < len(ends) && (first.IsZero() || ends[fatal].Before(first)) {
 			first = ends[fatal]
 		}

@@ -30,6 +30,6 @@ func checkMetadata(f *Facts) (Check, []Problem) {
 
 // startMetadataVoters says which of the voters that are down bring the majority of the metadata group back.
 func (f *Facts) startMetadataVoters(down []int) string {
-	oneIsEnough := 2*(f.running(f.Metadata.Voters)+1) > len(f.Metadata.Voters)
+	oneIsEnough := f.running(f.Metadata.Voters)+1 >= f.Metadata.majority()
 	return "Start " + list(f.names(down), either(oneIsEnough, "or", "and")) + "."
 }

@@ -81,7 +81,7 @@ func (f *Facts) isSlow(node int) bool {
 // isSlowed reports whether a partition is available, and every majority of it has a slow node.
 func (f *Facts) isSlowed(p *Partition) bool {
 	well := countIf(p.Voters, func(i int) bool { return f.Nodes[i].Alive && !f.isSlow(i) })
-	return !f.LostMajority(p) && 2*well <= len(p.Voters)
+	return !f.LostMajority(p) && well < p.majority()
 }
 
 // slowedBy counts the slowed partitions on a slow node.
