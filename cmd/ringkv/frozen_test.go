@@ -122,7 +122,7 @@ func TestFrozenFirstNode(t *testing.T) {
 				t.Cleanup(cluster.Close)
 				first := cluster.Nodes[0].Addr()
 				if midway {
-					freezeAtFirstRequest(cluster.Nodes[0])
+					freezeAtFirstRequest(cluster.Nodes[0], c.unsafe)
 				} else {
 					first = silentAddr(t)
 				}
@@ -148,9 +148,12 @@ func TestFrozenFirstNode(t *testing.T) {
 	}
 }
 
-func freezeAtFirstRequest(n *clienttest.Node) {
-	n.Intercept(func(http.ResponseWriter, *http.Request) bool {
-		n.Freeze()
+// freezeAtFirstRequest lets reads pass if writesOnly is set. A restore lists the indexes before it sends the backup.
+func freezeAtFirstRequest(n *clienttest.Node, writesOnly bool) {
+	n.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+		if !writesOnly || r.Method != http.MethodGet {
+			n.Freeze()
+		}
 		return false
 	})
 }
