@@ -224,3 +224,16 @@ func TestFailedCompactionIsFinal(t *testing.T) {
 		t.Errorf("the turn returned %v, and sent %v", err, m.sent)
 	}
 }
+
+// The write that creates a replica may be the first to fail. The other replicas must not run on that log either.
+func TestFailedCreationOfAReplicaIsFinal(t *testing.T) {
+	m := followerWithData(t)
+	m.lead()
+	m.fs.Fail = func(memfs.Op, string) error { return errDisk }
+	m.sent = nil
+	m.worker.Deliver(1, message(raftpb.MsgHeartbeat, other, 4))
+	m.ask(put(0, "k", "v"))
+	if err := m.turn(); !errors.Is(err, errDisk) || len(m.sent) > 0 {
+		t.Errorf("the turn returned %v, and sent %v", err, m.sent)
+	}
+}

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -136,11 +137,10 @@ func (s *replicaSet) create(p ring.PartitionID, m *raftpb.Message) (*group, erro
 		}
 	}
 	s.disk.batch.SetHardState(p, raftlog.HardState{Replica: uint64(rid)})
-	var g *group
-	err := s.disk.writeRecord(true) // after an error, the next turn fails at the same log
-	if err == nil {
-		g, err = s.openReplica(p, rid)
+	if err := s.disk.writeRecord(true); err != nil {
+		return nil, fmt.Errorf("create replica of partition %d: %w", p, err)
 	}
+	g, err := s.openReplica(p, rid)
 	if err != nil {
 		s.cfg.Logger.Error("creating a replica failed", "partition", p, "err", err)
 	}
