@@ -151,10 +151,12 @@ func testFullDisks(t *testing.T) {
 		fillDisk(f, p, diskBytes)
 		awaitFullness(f, p, "0")
 	}
-	f.Within(fleet.Patience, "puts with space again", func() bool {
-		_, err := c.Put(t.Context(), "fill/0", []byte("value 0"))
-		return err == nil
-	})
+	for i := range 100 { // each leader learns of the other nodes' space at its own time
+		f.Within(fleet.Patience, "puts with space again", func() bool {
+			_, err := c.Put(t.Context(), fmt.Sprint("fill/", i), nil)
+			return err == nil
+		})
+	}
 	fill(t, c, 100)
 	f.Settled(c, 3)
 	check(t, c, 100)
