@@ -58,7 +58,7 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 // weakGroups finds groups that tolerate too few failures although no partition lacks a replica. A voter on a node that was removed
 // raises the majority without helping to reach it: with three running voters of four, all three are needed.
 func (f *Facts) weakGroups() []Problem {
-	needAll := f.partitionsWhere(func(p *Partition) bool { return !p.abandoned() && 2*(f.current(p)-1) <= len(p.Voters)+p.Left })
+	needAll := f.partitionsWhere(func(p *Partition) bool { return !p.abandoned() && f.current(p) <= p.majority() })
 	p := Problem{Code: "few_replicas", State: Warning, Steps: []Step{{Text: "Don't stop a node until this problem clears."}}}
 	switch {
 	case f.Replicas > 2 && len(needAll) > 0:
