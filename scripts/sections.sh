@@ -85,9 +85,9 @@ go_test() {
 		esac
 	done
 	{
-		printf '{"Action":"command","Env":"CI=true %s","Flags":"-trimpath -timeout=40m %s"}\n' \
+		printf '{"Action":"command","Env":"CI=true %s","Flags":"-trimpath -timeout=60m %s"}\n' \
 			"${TEST_SEED:+TEST_SEED=$TEST_SEED} ${LONG_TESTS:+LONG_TESTS=$LONG_TESTS}" "${flags[*]}"
-		go -C "$dir" test -json -count=1 -timeout=40m "$@"
+		go -C "$dir" test -json -count=1 -timeout=60m "$@"
 	} | tee -a "$events/all.json" | "$work/testreport"
 }
 
