@@ -55,6 +55,7 @@ import uuid
 import weakref
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
+from decimal import Decimal
 from typing import (
     Any, AsyncContextManager, AsyncGenerator, AsyncIterator, Awaitable, Callable, ClassVar, ContextManager, Coroutine, Counter, Deque, Dict,
     Generator, Generic, Iterable, Iterator, List, Literal, Mapping, Optional, Protocol, Sequence, Set, Tuple, Type, TypeVar, Union, cast,
@@ -66,9 +67,9 @@ __version__ = "0.9.0"
 __all__ = [
     "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch", "Call",
     "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral", "Error", "Event",
-    "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem", "KeyLostError",
-    "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError", "OutcomeUnknownError", "Position", "TrimResult",
-    "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "Failure", "Follower", "GroupEntry", "IndexExistsError", "IndexNotFoundError", "IndexStatus", "InvalidRequestError", "Item",
+    "JournalChangedError", "JournalProblem", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError",
+    "OutcomeUnknownError", "Position", "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]
 
 
@@ -79,7 +80,7 @@ __all__ = [
 class Error(Exception):
     """Base of all errors here. The call has changed nothing, except after an OutcomeUnknownError, and for calls that work in steps.
 
-    These are put_many, delete_prefix, trim, delete_journal and consume.
+    These are put_many, delete_prefix, trim, delete_journal, consume and create_index.
     """
 
     code = ""  # of the HTTP API: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md
@@ -89,6 +90,8 @@ class Error(Exception):
     _retry_after = 0.0  # the seconds that the last answer has asked to wait
     _refusal = False  # a node has refused one attempt of _many, and another may succeed
     _reason = ""  # why a follower has stopped, without the advice to its caller
+    _where = ""  # A node has refused this part of the request, such as "/cursor".
+    _committed = False  # The write of the call has taken effect, and a later step has failed.
 
 
 class UnavailableError(Error):
@@ -165,6 +168,18 @@ class KeyReusedError(InvalidRequestError):
     """The idempotency key was used for another request. That one has finished, and may have taken effect; this one was not executed."""
 
     earlier_status = 0  # of the earlier request: 200, 201 or 204 if it took effect, 412 if it changed nothing, 0 if the node cannot tell
+
+
+class IndexNotFoundError(InvalidRequestError):
+    """No index has this name, or the index was dropped during the call."""
+
+    code = "index_not_found"
+
+
+class IndexExistsError(InvalidRequestError):
+    """An index with this name has another prefix or other fields. A definition never changes, so create the index under another name."""
+
+    code = "index_exists"
 
 
 class AccessDeniedError(Error):
@@ -365,7 +380,7 @@ class Item:
     key: str
     value: bytes  # b"" in a listing of keys only
     version: int  # it grows with every change of the key
-    ttl: Optional[float] = None  # seconds until the key expires, if it does, and if it was read by get or list
+    ttl: Optional[float] = None  # seconds until the key expires, if it does, and if it was read by get, list or query
     content_type: Optional[str] = None  # only from get
     content_encoding: Optional[str] = None  # only from get: such as "gzip", if its writer has said so; value is not decoded
     folded: bool = False  # only from list with a delimiter: it stands for all keys that begin with key, and has no value or version
@@ -566,6 +581,23 @@ def _version(item: Optional[Item]) -> int:
     return item.version if item else 0
 
 
+@dataclass(frozen=True)
+class IndexStatus:
+    """An index with its state. name, prefix and fields are in the form that create_index takes."""
+
+    name: str
+    prefix: str
+    fields: Sequence[str] = field(hash=False)
+    bytes: int  # This is the size of one replica of its entries, before compression.
+    building: Mapping[str, int] = field(hash=False)  # It maps each running node that lacks the index to its progress in percent.
+    misfits: int  # So many records have a field that does not fit its type. The count stops at 1,000.
+
+    @property
+    def ready(self) -> bool:
+        """Whether all running nodes have the index."""
+        return not self.building
+
+
 # --------------------------------------------------------------------------------------------------------------------------------- _hook.py
 # Reports each call to the hook of its client, for tracing and metrics.
 
@@ -653,7 +685,7 @@ def _reported(hook: Callable[[Call], ContextManager[object]], call: Call) -> Ite
             call.error = e
             if isinstance(e, OutcomeUnknownError):
                 call.outcome = "unknown"
-            elif call.outcome and isinstance(e, Error):  # any other exception says nothing about the write
+            elif call.outcome and isinstance(e, Error) and not e._committed:  # any other exception says nothing about the write
                 call.outcome = "aborted"
     if call.error is not None:
         raise call.error
@@ -1397,7 +1429,8 @@ class _Guarded(io.RawIOBase):
 
     def __init__(self, sock: socket.socket, node: _Node, request: _Request, deadline: float) -> None:
         self._sock, self._node, self._request = sock, node, request
-        parts = 4 if request.write and request.repeat else 2  # a silence and a check leave half of the time for another node
+        # A silence and a check leave half of the time for another node.
+        parts = 4 if (request.write or request.timed) and request.repeat else 2
         self._silence = _share(deadline, parts, _SILENCE)
         self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
 
@@ -2888,6 +2921,8 @@ _ERRORS: Dict[str, Type[Error]] = {
     "lock_held": LockHeldError,
     "lock_lost": LockLostError,
     "cursor_too_old": CursorTooOldError,
+    "index_not_found": IndexNotFoundError,
+    "index_exists": IndexExistsError,
     "unauthorized": AccessDeniedError,
     "forbidden": AccessDeniedError,
     "disk_full": UnavailableError,
@@ -2983,7 +3018,7 @@ class _Call:
             return True  # the first attempt has released it
         error = self.error(answer, problem)
         error.node = node.address
-        if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held"):
+        if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held", "index_exists"):
             raise error  # this holds for all attempts
         self._after, self.failure = answer.retry_after(), error
         server = answer.status >= 500 and code != "disk_full"
@@ -3056,6 +3091,7 @@ class _Call:
             detail = self._without_prefix(detail, code, failed)
         error = kind(f"{self.request.op}: {detail}")
         error.code, error.replayed = code, answer.replayed
+        error._where = where
         if isinstance(error, KeyReusedError):
             error.earlier_status = problem.get("earlier_status", 0)
         if isinstance(error, ConditionFailedError):
@@ -4636,11 +4672,167 @@ class _Worker:
         )
 
 
+# ------------------------------------------------------------------------------------------------------------------------------ _indexes.py
+# Creates, drops and lists indexes.
+
+
+_FIELD_TYPES = ("text", "number", "time", "boolean")
+
+
+def _index_target(name: str) -> str:
+    """Returns the path of an index. A valid name needs no escapes, and cannot lead to another route."""
+    if not isinstance(name, str):
+        raise TypeError(f"the index name is of type {type(name).__name__}: pass a str")
+    if not re.fullmatch("[A-Za-z][A-Za-z0-9_.-]{0,63}", name):
+        raise InvalidRequestError(f'index name {name!r:.80}: use 1 to 64 letters, digits, "-", "_" or ".", and begin with a letter')
+    return "/v1/indexes/" + name
+
+
+def _parse_field(short: str) -> Dict[str, str]:
+    """Parses a field such as "/created:time". The text after the last colon is the type only if it names one."""
+    if not isinstance(short, str):
+        raise TypeError(f'a field is of type {type(short).__name__}: pass a JSON Pointer with an optional type, such as "/due:time"')
+    short = _utf8(short, "field")
+    pointer, colon, kind = short.rpartition(":")
+    if colon and kind in _FIELD_TYPES:
+        return {"field": pointer, "type": kind}
+    return {"field": short, "type": "text"}
+
+
+def _short_field(field: Dict[str, str]) -> str:
+    """Is the inverse of _parse_field."""
+    return field["field"] if _parse_field(field["field"]) == field else f"{field['field']}:{field['type']}"
+
+
+def _send_to_indexes(client: Client, request: _Request, timeout: Optional[Seconds]) -> _Answer:
+    """Sends a request below /v1/indexes.
+
+    A node may wait for other nodes or for a transaction, and then names them in its error. So the client listens as long as for a write.
+    """
+    request.timed = request.slow = True
+    try:
+        return client._send(request, timeout)
+    except InvalidRequestError as e:
+        if e.code != "no_route":
+            raise
+        older = InvalidRequestError(f"{request.op}: the node runs a release without indexes: upgrade all nodes of the cluster")
+        older.code, older.node = "upgrade_pending", e.node  # An upgraded node of the same cluster answers with this code.
+        raise older from None
+
+
+def _request_page(client: Client, name: str, body: str, timeout: Optional[Seconds]) -> Any:
+    """Sends the JSON text of a query, and returns its page."""
+    request = _Request(_quoted("query", name), "POST", _index_target(name) + "/query", body.encode(), {"Content-Type": "application/json"})
+    return _send_to_indexes(client, request, timeout).json()
+
+
+def _require_no_prefix(client: Client, op: str) -> None:
+    if client._prefix:
+        raise InvalidRequestError(f"{op}: a client with a prefix can only query indexes: use the client that with_prefix was called on")
+
+
+def _drop_index(client: Client, name: str, timeout: Optional[Seconds]) -> None:
+    target = _index_target(name)
+    op = _quoted("drop_index", name)
+    _require_no_prefix(client, op)
+    _send_to_indexes(client, _Request(op, "DELETE", target, write=True), timeout)
+
+
+def _list_indexes(client: Client, op: str, timeout: Optional[Seconds]) -> List[IndexStatus]:
+    _require_no_prefix(client, op)
+    answer = _send_to_indexes(client, _Request(op, "GET", "/v1/indexes"), timeout)
+    return [_index_status(index) for index in answer.json()["indexes"]]
+
+
+def _index_status(index: Dict[str, Any]) -> IndexStatus:
+    prefix = _text(_from_json(index, "prefix") or b"")
+    fields = [_short_field(field) for field in index["fields"]]
+    return IndexStatus(index["name"], prefix, fields, index.get("bytes", 0), index.get("building", {}), index.get("misfits", 0))
+
+
+class _Creation:
+    """One call of Client.create_index, which documents the arguments."""
+
+    def __init__(self, client: Client, name: str, timeout: Optional[Seconds]) -> None:
+        self._client, self._name = client, name
+        self._target = _index_target(name)
+        self._op = _quoted("create_index", name)
+        self._deadline = math.inf if timeout is None else time.monotonic() + _seconds(timeout)
+        self.closed = threading.Event()  # Client.close sets it.
+
+    def run(self, prefix: Data, fields: Sequence[str]) -> IndexStatus:
+        _require_no_prefix(self._client, self._op)
+        if not isinstance(fields, (list, tuple)):
+            raise TypeError(f'fields is of type {type(fields).__name__}: pass a list, such as ["/seller", "/created:time"]')
+        body = json.dumps({**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]})
+        request = _Request(self._op, "PUT", self._target, body.encode(), {"Content-Type": "application/json"}, write=True)
+        self._client._creations.add(self)
+        try:
+            return self._wait_until_ready(_index_status(_send_to_indexes(self._client, request, self._left()).json()))
+        finally:
+            self._client._creations.discard(self)
+
+    def _left(self) -> Optional[float]:
+        """Returns the timeout of the next request. None stands for that of the client."""
+        return None if self._deadline == math.inf else self._deadline - time.monotonic()
+
+    def _wait_until_ready(self, created: IndexStatus) -> IndexStatus:
+        pause = 0.025
+        try:
+            while not (status := self._poll(created)) or not status.ready:
+                if self.closed.wait(min(pause, self._deadline - time.monotonic())):
+                    raise self._unfinished("the client was closed")
+                if time.monotonic() >= self._deadline:
+                    raise self._unfinished("the timeout has passed")
+                pause = min(2 * pause, 1.0)
+        except Error as e:
+            e._committed = True
+            raise
+        return status
+
+    def _unfinished(self, reason: str) -> Error:
+        error = UnavailableError(f"{self._op}: the index is not ready, and {reason}. The build goes on, and another call resumes the wait")
+        error.code = "index_building"
+        return error
+
+    def _poll(self, created: IndexStatus) -> Optional[IndexStatus]:
+        """Returns the state of the index, or None if the node that answers has not heard of it yet.
+
+        The last poll may exceed the deadline by a second. With less time, its error would blame the nodes for a build that is merely slow.
+        """
+        left = self._left()
+        timeout = None if left is None else max(left, 1.0)
+        status = next((s for s in _list_indexes(self._client, self._op, timeout) if s.name == self._name), None)
+        if status is None:
+            self._check_not_dropped(timeout)
+        elif (status.prefix, status.fields) != (created.prefix, created.fields):
+            raise IndexExistsError(f"{self._op}: the index was dropped meanwhile, and created again with another definition")
+        return status
+
+    def _check_not_dropped(self, timeout: Optional[float]) -> None:
+        """A node that reaches no leader lists only the indexes that it knows. But it never answers a query with index_not_found."""
+        try:
+            _request_page(self._client, self._name, '{"limit":1,"keys_only":true}', timeout)
+        except IndexNotFoundError:
+            raise IndexNotFoundError(f"{self._op}: the index was dropped meanwhile") from None
+        except Error:
+            pass  # The index may be building, or the token may not read it. The next poll reports an outage.
+
+
 # ------------------------------------------------------------------------------------------------------------------------------ _listing.py
 # Lists a range of keys page by page.
 
 
-_PAGE, _SNAPSHOT_PAGE = 500, 1000  # A request asks for so many keys.
+_PAGE, _LARGEST_PAGE = 500, 1000  # A request asks for so many keys.
+
+
+def _page_items(prefix: bytes, found: List[Dict[str, Any]]) -> Iterator[Item]:
+    """Yields the items of a page as a client with this prefix names them. The key that is the prefix alone has no name there."""
+    for fields in found:
+        key, ttl = _short(prefix, fields), fields.get("ttl_ms")
+        if key:
+            value, version = _from_json(fields, "value") or b"", fields["version"]
+            yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
 
 
 class _Listing:
@@ -4667,7 +4859,7 @@ class _Listing:
 
     def next_page(self, timeout: Optional[Seconds]) -> List[Item]:
         """Returns the next items. A page may be empty although the listing has not ended."""
-        self._params["limit"] = b"%d" % min(self._wanted, _SNAPSHOT_PAGE if self._snapshot else _PAGE)
+        self._params["limit"] = b"%d" % min(self._wanted, _LARGEST_PAGE if self._snapshot else _PAGE)
         page = self._request_page(timeout)
         items = list(self._items(page))
         if len(items) > self._wanted:
@@ -4683,11 +4875,7 @@ class _Listing:
         folded = [{"key" + form: key, "version": 0} for form in ("", "_b64") for key in page.get("prefixes" + form, ())]
         if folded:
             found = sorted(found + folded, key=lambda fields: _from_json(fields, "key") or b"", reverse=self._reverse)
-        for fields in found:
-            key, ttl = _short(self._client._prefix, fields), fields.get("ttl_ms")
-            if key:
-                value, version = _from_json(fields, "value") or b"", fields["version"]
-                yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
+        return _page_items(self._client._prefix, found)
 
     @_hooked("list", "self._prefix")
     def _request_page(self, timeout: Optional[Seconds]) -> Any:
@@ -4706,6 +4894,150 @@ class _Listing:
         if not lines or lines.pop() != {"end": True, "count": len(lines)}:
             raise UnavailableError(f"{self._op}: the stream was cut")
         return lines
+
+
+# -------------------------------------------------------------------------------------------------------------------------------- _query.py
+# Queries an index page by page.
+
+
+Operand = Union[str, int, float, Decimal, bool, datetime, None]  # a value with which a field is compared
+
+_LONGEST_TEXT_BOUND = 256  # Nodes refuse a longer start or end for a field of type text.
+
+
+def _operand(value: Operand, what: str) -> str:
+    """Returns the JSON text of a value, without rounding."""
+    if value is None or isinstance(value, (str, bool)):
+        return json.dumps(value)
+    if isinstance(value, datetime):
+        return _time_operand(value, what)
+    if not isinstance(value, (int, float, Decimal)):
+        raise TypeError(f"{what} is of type {type(value).__name__}: pass a str, int, float, Decimal, bool, or a datetime with a time zone")
+    # A float gets the digits with which json.dumps stores it. Unlike str, Decimal takes an int of any length.
+    number = Decimal(json.dumps(value) if isinstance(value, float) else value)
+    if not number.is_finite():
+        raise InvalidRequestError(f"{what} is {value}: pass a finite number")
+    return str(number)
+
+
+def _time_operand(value: datetime, what: str) -> str:
+    """Returns the JSON text of a time, in a form that only a field of type time accepts as a bound.
+
+    In JSON a time is a string, so a field of type text would compare its spelling, and silently select a wrong range. Zeros at the end
+    of the fraction leave the instant unchanged, but make the string too long to bound a text.
+    """
+    offset = value.utcoffset()
+    if offset is None:
+        raise InvalidRequestError(f"{what} is a datetime without a time zone: pass one such as datetime.now(timezone.utc)")
+    if offset % timedelta(minutes=1):  # An offset of RFC 3339 has no seconds.
+        try:
+            value = value.astimezone(timezone.utc)
+        except OverflowError:
+            raise InvalidRequestError(f"{what} is {value}, which in UTC is not within the years 1 to 9999") from None
+    text = value.isoformat()
+    clock, zone = text[: -len("+00:00")], text[-len("+00:00") :]
+    return json.dumps((clock if "." in clock else clock + ".").ljust(_LONGEST_TEXT_BOUND, "0") + zone)
+
+
+def _json_object(members: Dict[str, str]) -> str:
+    """Joins members whose values are JSON text already. json.dumps cannot write a Decimal as a number."""
+    return "{" + ",".join(f'"{name}":{text}' for name, text in members.items()) + "}"
+
+
+class _Query:
+    """One call of Client.query or Client.query_page, which document the arguments. It sends requests only for next_page."""
+
+    def __init__(
+        self, client: Client, name: str, equal: Sequence[Operand], start: Operand, end: Operand, misfits: bool, reverse: bool,
+        limit: Optional[int], keys_only: bool, cursor: Optional[str],
+    ) -> None:
+        _index_target(name)
+        self._client, self._name, self._op = client, name, _quoted("query", name)
+        if not isinstance(equal, (list, tuple)):
+            raise TypeError(f'equal is of type {type(equal).__name__}: pass a list of values for the leading fields, such as ["s7"]')
+        if cursor is not None and not isinstance(cursor, str):
+            raise TypeError(f"cursor is of type {type(cursor).__name__}: pass the cursor that query_page has returned, a str")
+        if limit is not None and (isinstance(limit, bool) or not isinstance(limit, int) or limit < 0):
+            raise InvalidRequestError(f"limit is {limit!r:.80}: pass an int that is not negative, or None for no limit")
+        values = [_operand(value, f"equal[{i}]") for i, value in enumerate(equal)]
+        bounds = {"start": start, "end": end}
+        flags = {"misfits": misfits, "reverse": reverse, "keys_only": keys_only}
+
+        # The first request has these members. Later ones need only the cursor, which remembers them.
+        self._selection = {"equal": f"[{','.join(values)}]"} if values else {}
+        self._selection.update({member: _operand(bound, member) for member, bound in bounds.items() if bound is not None})
+        self._selection.update({member: "true" for member, is_set in flags.items() if is_set})
+        self._equal_times = {i: values[i] for i, value in enumerate(equal) if isinstance(value, datetime)}
+        self._time_bounds = {f"/{member}": member for member, bound in bounds.items() if isinstance(bound, datetime)}
+        self._bounded_field = len(values)
+        self._cursor = cursor or None
+        self._is_first = True
+        self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
+        self.ended = limit == 0
+
+    def one_page(self, timeout: Optional[Seconds]) -> Tuple[List[Item], Optional[str]]:
+        """Returns the result of Client.query_page."""
+        if self.ended:
+            raise InvalidRequestError(f"{self._op}: limit is 0, but a page needs at least 1")
+        return self._read(_PAGE if self._wanted == math.inf else _LARGEST_PAGE, timeout), self._cursor
+
+    def next_page(self, timeout: Optional[Seconds]) -> List[Item]:
+        """Returns the next items. A page may be empty although the query has not ended."""
+        return self._read(_PAGE, timeout)
+
+    @_hooked("query")
+    def _read(self, size: int, timeout: Optional[Seconds]) -> List[Item]:
+        deadline = time.monotonic() + self._client._limit(timeout)
+        members = {"limit": "%d" % min(self._wanted, size)}
+        if self._cursor:
+            members["cursor"] = json.dumps(self._cursor)
+        if self._is_first:
+            members.update(self._selection)
+            self._check_equal_times(deadline)
+        page = self._request(members, deadline)
+        self._check_prefix(_from_json(page, "prefix") or b"")
+        items = list(_page_items(self._client._prefix, page["items"]))
+        self._wanted -= len(items)
+        self._cursor = page.get("next_cursor") or None
+        self._is_first = False
+        self.ended = self._wanted < 1 or not self._cursor
+        return items
+
+    def _request(self, members: Dict[str, str], deadline: float) -> Any:
+        """Returns a page. It replaces the errors that are about something which the caller has not given."""
+        try:
+            return _request_page(self._client, self._name, _json_object(members), deadline - time.monotonic())
+        except InvalidRequestError as e:
+            if e._where == "/cursor" and not self._is_first:
+                raise IndexNotFoundError(f"{self._op}: the index was dropped during the query") from None
+            if e._where in self._time_bounds:
+                raise self._no_time_field(self._time_bounds[e._where], self._bounded_field, e) from None
+            raise
+
+    def _check_prefix(self, prefix: bytes) -> None:
+        """Refuses an index that reaches beyond the client's prefix. Its pages would have gaps, and its cursors would contain other keys."""
+        if not prefix.startswith(self._client._prefix):
+            remedy = "use the client that with_prefix was called on"
+            raise InvalidRequestError(f"{self._op}: the index reaches beyond the client's prefix: {remedy}")
+
+    def _check_equal_times(self, deadline: float) -> None:
+        """Checks that each datetime in equal meets a field of type time. It asks for an empty range there, which reads no record."""
+        for i, text in self._equal_times.items():
+            empty_range = _json_object({"equal": json.dumps([None] * i), "start": text, "end": text})
+            try:
+                _request_page(self._client, self._name, empty_range, deadline - time.monotonic())
+            except InvalidRequestError as e:
+                if e._where in ("/equal", "/start"):
+                    raise self._no_time_field(f"equal[{i}]", i, e) from None
+                raise
+
+    def _no_time_field(self, what: str, field: int, refusal: InvalidRequestError) -> InvalidRequestError:
+        error = InvalidRequestError(
+            f'{self._op}: {what} is a datetime, so field {field + 1} of the index must have the type time, as in "/created:time". '
+            '"ringkv index list" shows the fields. Pass a value of the type of that field, or create another index'
+        )
+        error.code, error.node = refusal.code, refusal.node
+        return error
 
 
 # ---------------------------------------------------------------------------------------------------------------------------- _retention.py
@@ -5011,7 +5343,7 @@ class _Sender:
         """Is _ask, but a write first waits for its turn. Other requests do not wait."""
         call.check_interruption()
         spare = call.spare_time()
-        if spare is None:
+        if spare is None or not call.request.write:
             return self._ask(call)
         if spare < 0:
             raise call.late_error()
@@ -5122,8 +5454,8 @@ class Client:
     has up to 64 visible ASCII characters, without spaces.
 
     hook, for tracing and metrics, takes a Call and returns a context manager. Each call that may send requests runs inside it, once,
-    however many requests and retries it needs. Each page of a list is a call, and so is each read of a journal. The loop over them,
-    waiting for the events of a watch, and background work such as the renewal of locks, do not reach the hook.
+    however many requests and retries it needs. Each page of a list or a query is a call, and so is each read of a journal. The loop
+    over them, waiting for the events of a watch, and background work such as the renewal of locks, do not reach the hook.
     """
 
     def __init__(
@@ -5144,6 +5476,7 @@ class Client:
         self._ephemerals: Set[Ephemeral] = set()  # that are not closed
         self._waits: Set[Lock] = set()  # that a thread waits for
         self._workers: Set[_Worker] = set()  # of the calls of consume that run
+        self._creations: Set[_Creation] = set()  # These calls of create_index are running.
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
         self._commits = _Commits()  # shared with the clients of with_prefix
         self._prefix = b""
@@ -5155,7 +5488,9 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Deletes ephemeral keys, stops consume and waits for locks, and closes idle connections. Watches and held locks remain."""
+        """Deletes ephemeral keys, ends consume and waits for locks or builds, and closes idle connections. Watches and held locks stay."""
+        for creation in list(self._creations):
+            creation.closed.set()
         for worker in list(self._workers):
             worker.ended.set()
         for lock in list(self._waits):
@@ -5380,6 +5715,56 @@ class Client:
     def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
         """Returns the number of keys with a prefix. It lists them without their values; timeout is for each page."""
         return sum(1 for _ in self.list(prefix, keys_only=True, timeout=timeout))
+
+    # Indexes
+
+    @_hooked("create index")
+    def create_index(self, name: str, prefix: Data, fields: Sequence[str], *, timeout: Optional[Seconds] = None) -> IndexStatus:
+        """Creates an index of the keys with a prefix, unless it exists, and returns it when it is ready. It needs the permission admin.
+
+        fields has 1 to 4 JSON Pointers. Each may end with its type: ":text", which is the default, ":number", ":time" or ":boolean".
+        Only a timeout that is given here limits the wait. If the call ends early, the build goes on, and another call resumes the wait.
+        """
+        return _Creation(self, name, timeout).run(prefix, fields)
+
+    @_hooked("drop index")
+    def drop_index(self, name: str, *, timeout: Optional[Seconds] = None) -> None:
+        """Drops an index within 5 s, and succeeds if there is none. It deletes no record. It needs the permission admin."""
+        _drop_index(self, name, timeout)
+
+    @_hooked("indexes")
+    def indexes(self, *, timeout: Optional[Seconds] = None) -> List[IndexStatus]:
+        """Returns the indexes that the token may query, ordered by name. With the permission admin or monitor it returns all."""
+        return _list_indexes(self, "indexes", timeout)
+
+    def query(
+        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
+        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Iterator[Item]:
+        """Yields records in the order of an index, at most limit. A client with a prefix can query only the indexes within that prefix.
+
+        equal has values for the leading fields; None there selects an absent or null field. start (inclusive) and end (exclusive) bound
+        the next field; None there is no bound. A value has the type of its field, and a datetime needs a time zone. misfits selects only
+        the records with a field that does not fit its type. cursor continues after a page of query_page.
+
+        It asks page by page; timeout is for each, and includes waiting for a build. Even one page may show half of a transaction. A record
+        whose indexed fields change meanwhile may appear twice, or not at all.
+        """
+        query = _Query(self, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
+        while not query.ended:
+            yield from query.next_page(timeout)
+
+    def query_page(
+        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
+        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Tuple[List[Item], Optional[str]]:
+        """Returns one page of query, and the cursor for the next. A page may be short or empty: only the cursor None marks the end.
+
+        It has at most limit items, by default 500, and never more than 1,000. With a cursor, leave the other arguments out or repeat them.
+        """
+        return _Query(self, name, equal, start, end, misfits, reverse, limit, keys_only, cursor).one_page(timeout)
 
     # Transactions
 
@@ -6683,6 +7068,41 @@ class AsyncClient:
     async def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
         """See Client.count."""
         return await self._threads.request(lambda left: self._blocking.count(prefix, timeout=left), timeout)
+
+    # Indexes
+
+    async def create_index(self, name: str, prefix: Data, fields: Sequence[str], *, timeout: Optional[Seconds] = None) -> IndexStatus:
+        """See Client.create_index. Canceling the task ends the wait, but not the build."""
+        create = functools.partial(self._blocking.create_index, name, prefix, fields)
+        return await self._threads.request(lambda left: create(timeout=None if timeout is None else left), timeout)
+
+    async def drop_index(self, name: str, *, timeout: Optional[Seconds] = None) -> None:
+        """See Client.drop_index."""
+        await self._threads.request(lambda left: self._blocking.drop_index(name, timeout=left), timeout)
+
+    async def indexes(self, *, timeout: Optional[Seconds] = None) -> List[IndexStatus]:
+        """See Client.indexes."""
+        return await self._threads.request(lambda left: self._blocking.indexes(timeout=left), timeout)
+
+    async def query(
+        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
+        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> AsyncGenerator[Item, None]:
+        """See Client.query, for async for."""
+        query = _Query(self._blocking, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
+        while not query.ended:
+            for item in await self._threads.request(query.next_page, timeout):
+                yield item
+
+    async def query_page(
+        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
+        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Tuple[List[Item], Optional[str]]:
+        """See Client.query_page."""
+        query = _Query(self._blocking, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
+        return await self._threads.request(query.one_page, timeout)
 
     # Transactions
 

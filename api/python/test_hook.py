@@ -4,6 +4,7 @@
 
 import contextlib
 import contextvars
+import copy
 import inspect
 import json
 import os
@@ -32,6 +33,13 @@ WITHOUT_HOOK = {
     "Follower": {"close", "poll"},  # test_journals shows that its reads reach the hook
 }
 
+
+def without_prefix(kv):
+    whole = copy.copy(kv)
+    whole._prefix = b""
+    return whole
+
+
 # For each other method: what calls it.
 CALLS = {
     "Client.get": lambda kv: kv.get("k"),
@@ -53,6 +61,11 @@ CALLS = {
     "Client.put_ephemeral": lambda kv: kv.put_ephemeral("e", ""),
     "Client.list": lambda kv: list(kv.list()),
     "Client.count": lambda kv: kv.count(),
+    "Client.create_index": lambda kv: without_prefix(kv).create_index("hooked", "hooked/", ["/n"]),
+    "Client.indexes": lambda kv: without_prefix(kv).indexes(),
+    "Client.query": lambda kv: list(without_prefix(kv).query("hooked")),
+    "Client.query_page": lambda kv: without_prefix(kv).query_page("hooked"),
+    "Client.drop_index": lambda kv: without_prefix(kv).drop_index("hooked"),
     "Client.run_transaction": lambda kv: kv.run_transaction(lambda tx: tx.put("k", "2")),
     "Client.update": lambda kv: kv.update("k", lambda old: "2"),
     "Client.watch": lambda kv: kv.watch("k").close(),

@@ -20,10 +20,13 @@ acquired them. An inherited watch connects anew. The calls of a Client block: un
 """
 
 from ._errors import (
-    AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, InvalidRequestError, JournalChangedError,
-    KeyLostError, KeyReusedError, LockHeldError, LockLostError, NotJSONError, OutcomeUnknownError, TrimmedError, UnavailableError,
+    AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, IndexExistsError, IndexNotFoundError,
+    InvalidRequestError, JournalChangedError, KeyLostError, KeyReusedError, LockHeldError, LockLostError, NotJSONError, OutcomeUnknownError,
+    TrimmedError, UnavailableError,
 )
-from ._values import DeleteJournalResult, Entry, Event, Failure, GroupEntry, Item, JournalProblem, Position, TrimResult, TxnResult, Written
+from ._values import (
+    DeleteJournalResult, Entry, Event, Failure, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, TxnResult, Written,
+)
 from ._hook import Call
 from ._lock import Lock
 from ._watch import Watch
@@ -42,7 +45,7 @@ __version__ = "0.9.0"
 __all__ = [
     "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch", "Call",
     "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral", "Error", "Event",
-    "Failure", "Follower", "GroupEntry", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem", "KeyLostError",
-    "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError", "OutcomeUnknownError", "Position", "TrimResult",
-    "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "Failure", "Follower", "GroupEntry", "IndexExistsError", "IndexNotFoundError", "IndexStatus", "InvalidRequestError", "Item",
+    "JournalChangedError", "JournalProblem", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError",
+    "OutcomeUnknownError", "Position", "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]

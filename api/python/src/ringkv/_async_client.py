@@ -7,7 +7,9 @@ import copy
 import functools
 import threading
 from datetime import datetime, timedelta
-from typing import Any, AsyncGenerator, Awaitable, Callable, ContextManager, Iterable, List, Mapping, Optional, Union, overload
+from typing import (
+    Any, AsyncGenerator, Awaitable, Callable, ContextManager, Iterable, List, Mapping, Optional, Sequence, Tuple, Union, overload,
+)
 
 from ._async_group import _LoopCalls, _work
 from ._async_lock import AsyncEphemeral, AsyncLock, _LockWaits
@@ -22,7 +24,8 @@ from ._functions import _require_function
 from ._group_worker import _Worker
 from ._hook import Call
 from ._listing import _Listing
-from ._values import DeleteJournalResult, Entry, Event, GroupEntry, Item, JournalProblem, Position, TrimResult, Written
+from ._query import Operand, _Query
+from ._values import DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, Written
 
 
 class AsyncClient:
@@ -178,6 +181,41 @@ class AsyncClient:
     async def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
         """See Client.count."""
         return await self._threads.request(lambda left: self._blocking.count(prefix, timeout=left), timeout)
+
+    # Indexes
+
+    async def create_index(self, name: str, prefix: Data, fields: Sequence[str], *, timeout: Optional[Seconds] = None) -> IndexStatus:
+        """See Client.create_index. Canceling the task ends the wait, but not the build."""
+        create = functools.partial(self._blocking.create_index, name, prefix, fields)
+        return await self._threads.request(lambda left: create(timeout=None if timeout is None else left), timeout)
+
+    async def drop_index(self, name: str, *, timeout: Optional[Seconds] = None) -> None:
+        """See Client.drop_index."""
+        await self._threads.request(lambda left: self._blocking.drop_index(name, timeout=left), timeout)
+
+    async def indexes(self, *, timeout: Optional[Seconds] = None) -> List[IndexStatus]:
+        """See Client.indexes."""
+        return await self._threads.request(lambda left: self._blocking.indexes(timeout=left), timeout)
+
+    async def query(
+        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
+        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> AsyncGenerator[Item, None]:
+        """See Client.query, for async for."""
+        query = _Query(self._blocking, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
+        while not query.ended:
+            for item in await self._threads.request(query.next_page, timeout):
+                yield item
+
+    async def query_page(
+        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
+        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Tuple[List[Item], Optional[str]]:
+        """See Client.query_page."""
+        query = _Query(self._blocking, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
+        return await self._threads.request(query.one_page, timeout)
 
     # Transactions
 

@@ -12,8 +12,8 @@ from ._connection import _Node
 from ._deadlines import _WRITE, _interruption, _reserve
 from ._encoding import _from_json, _quoted, _short, _text
 from ._errors import (
-    AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, InvalidRequestError, KeyReusedError, LockHeldError,
-    LockLostError, NotJSONError, OutcomeUnknownError, UnavailableError,
+    AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, IndexExistsError, IndexNotFoundError,
+    InvalidRequestError, KeyReusedError, LockHeldError, LockLostError, NotJSONError, OutcomeUnknownError, UnavailableError,
 )
 from ._messages import _Answer, _GivenUp, _NotRingkv, _Request
 from ._values import Failure
@@ -26,6 +26,8 @@ _ERRORS: Dict[str, Type[Error]] = {
     "lock_held": LockHeldError,
     "lock_lost": LockLostError,
     "cursor_too_old": CursorTooOldError,
+    "index_not_found": IndexNotFoundError,
+    "index_exists": IndexExistsError,
     "unauthorized": AccessDeniedError,
     "forbidden": AccessDeniedError,
     "disk_full": UnavailableError,
@@ -121,7 +123,7 @@ class _Call:
             return True  # the first attempt has released it
         error = self.error(answer, problem)
         error.node = node.address
-        if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held"):
+        if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held", "index_exists"):
             raise error  # this holds for all attempts
         self._after, self.failure = answer.retry_after(), error
         server = answer.status >= 500 and code != "disk_full"
@@ -194,6 +196,7 @@ class _Call:
             detail = self._without_prefix(detail, code, failed)
         error = kind(f"{self.request.op}: {detail}")
         error.code, error.replayed = code, answer.replayed
+        error._where = where
         if isinstance(error, KeyReusedError):
             error.earlier_status = problem.get("earlier_status", 0)
         if isinstance(error, ConditionFailedError):

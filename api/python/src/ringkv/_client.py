@@ -11,7 +11,7 @@ import threading
 import time
 import urllib.parse
 from datetime import datetime, timedelta
-from typing import Any, Callable, ContextManager, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Union
+from typing import Any, Callable, ContextManager, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Tuple, Union
 
 from ._batches import _get_each, _many
 from ._cluster import _Cluster
@@ -25,15 +25,17 @@ from ._functions import _refuse_coroutine, _require_plain
 from ._group import _FOLDER
 from ._group_worker import _Worker
 from ._hook import Call, _background, _batched, _hooked, _is_generator
+from ._indexes import _Creation, _drop_index, _list_indexes
 from ._journal import _Journal, _point_in_time
 from ._listing import _Listing
 from ._lock import Lock
 from ._messages import _Answer, _Request
+from ._query import Operand, _Query
 from ._retention import _Retention
 from ._sender import _Sender
 from ._tx import Tx, _Commits, _Runs, _Stale
 from ._txn import Txn, _Op
-from ._values import DeleteJournalResult, Entry, GroupEntry, Item, JournalProblem, Position, TrimResult, Written
+from ._values import DeleteJournalResult, Entry, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, Written
 from ._watch import Watch
 
 
@@ -66,8 +68,8 @@ class Client:
     has up to 64 visible ASCII characters, without spaces.
 
     hook, for tracing and metrics, takes a Call and returns a context manager. Each call that may send requests runs inside it, once,
-    however many requests and retries it needs. Each page of a list is a call, and so is each read of a journal. The loop over them,
-    waiting for the events of a watch, and background work such as the renewal of locks, do not reach the hook.
+    however many requests and retries it needs. Each page of a list or a query is a call, and so is each read of a journal. The loop
+    over them, waiting for the events of a watch, and background work such as the renewal of locks, do not reach the hook.
     """
 
     def __init__(
@@ -88,6 +90,7 @@ class Client:
         self._ephemerals: Set[Ephemeral] = set()  # that are not closed
         self._waits: Set[Lock] = set()  # that a thread waits for
         self._workers: Set[_Worker] = set()  # of the calls of consume that run
+        self._creations: Set[_Creation] = set()  # These calls of create_index are running.
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
         self._commits = _Commits()  # shared with the clients of with_prefix
         self._prefix = b""
@@ -99,7 +102,9 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Deletes ephemeral keys, stops consume and waits for locks, and closes idle connections. Watches and held locks remain."""
+        """Deletes ephemeral keys, ends consume and waits for locks or builds, and closes idle connections. Watches and held locks stay."""
+        for creation in list(self._creations):
+            creation.closed.set()
         for worker in list(self._workers):
             worker.ended.set()
         for lock in list(self._waits):
@@ -324,6 +329,56 @@ class Client:
     def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
         """Returns the number of keys with a prefix. It lists them without their values; timeout is for each page."""
         return sum(1 for _ in self.list(prefix, keys_only=True, timeout=timeout))
+
+    # Indexes
+
+    @_hooked("create index")
+    def create_index(self, name: str, prefix: Data, fields: Sequence[str], *, timeout: Optional[Seconds] = None) -> IndexStatus:
+        """Creates an index of the keys with a prefix, unless it exists, and returns it when it is ready. It needs the permission admin.
+
+        fields has 1 to 4 JSON Pointers. Each may end with its type: ":text", which is the default, ":number", ":time" or ":boolean".
+        Only a timeout that is given here limits the wait. If the call ends early, the build goes on, and another call resumes the wait.
+        """
+        return _Creation(self, name, timeout).run(prefix, fields)
+
+    @_hooked("drop index")
+    def drop_index(self, name: str, *, timeout: Optional[Seconds] = None) -> None:
+        """Drops an index within 5 s, and succeeds if there is none. It deletes no record. It needs the permission admin."""
+        _drop_index(self, name, timeout)
+
+    @_hooked("indexes")
+    def indexes(self, *, timeout: Optional[Seconds] = None) -> List[IndexStatus]:
+        """Returns the indexes that the token may query, ordered by name. With the permission admin or monitor it returns all."""
+        return _list_indexes(self, "indexes", timeout)
+
+    def query(
+        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
+        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Iterator[Item]:
+        """Yields records in the order of an index, at most limit. A client with a prefix can query only the indexes within that prefix.
+
+        equal has values for the leading fields; None there selects an absent or null field. start (inclusive) and end (exclusive) bound
+        the next field; None there is no bound. A value has the type of its field, and a datetime needs a time zone. misfits selects only
+        the records with a field that does not fit its type. cursor continues after a page of query_page.
+
+        It asks page by page; timeout is for each, and includes waiting for a build. Even one page may show half of a transaction. A record
+        whose indexed fields change meanwhile may appear twice, or not at all.
+        """
+        query = _Query(self, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
+        while not query.ended:
+            yield from query.next_page(timeout)
+
+    def query_page(
+        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
+        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Tuple[List[Item], Optional[str]]:
+        """Returns one page of query, and the cursor for the next. A page may be short or empty: only the cursor None marks the end.
+
+        It has at most limit items, by default 500, and never more than 1,000. With a cursor, leave the other arguments out or repeat them.
+        """
+        return _Query(self, name, equal, start, end, misfits, reverse, limit, keys_only, cursor).one_page(timeout)
 
     # Transactions
 

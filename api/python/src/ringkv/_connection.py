@@ -206,7 +206,8 @@ class _Guarded(io.RawIOBase):
 
     def __init__(self, sock: socket.socket, node: _Node, request: _Request, deadline: float) -> None:
         self._sock, self._node, self._request = sock, node, request
-        parts = 4 if request.write and request.repeat else 2  # a silence and a check leave half of the time for another node
+        # A silence and a check leave half of the time for another node.
+        parts = 4 if (request.write or request.timed) and request.repeat else 2
         self._silence = _share(deadline, parts, _SILENCE)
         self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
 

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 class Error(Exception):
     """Base of all errors here. The call has changed nothing, except after an OutcomeUnknownError, and for calls that work in steps.
 
-    These are put_many, delete_prefix, trim, delete_journal and consume.
+    These are put_many, delete_prefix, trim, delete_journal, consume and create_index.
     """
 
     code = ""  # of the HTTP API: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md
@@ -21,6 +21,8 @@ class Error(Exception):
     _retry_after = 0.0  # the seconds that the last answer has asked to wait
     _refusal = False  # a node has refused one attempt of _many, and another may succeed
     _reason = ""  # why a follower has stopped, without the advice to its caller
+    _where = ""  # A node has refused this part of the request, such as "/cursor".
+    _committed = False  # The write of the call has taken effect, and a later step has failed.
 
 
 class UnavailableError(Error):
@@ -97,6 +99,18 @@ class KeyReusedError(InvalidRequestError):
     """The idempotency key was used for another request. That one has finished, and may have taken effect; this one was not executed."""
 
     earlier_status = 0  # of the earlier request: 200, 201 or 204 if it took effect, 412 if it changed nothing, 0 if the node cannot tell
+
+
+class IndexNotFoundError(InvalidRequestError):
+    """No index has this name, or the index was dropped during the call."""
+
+    code = "index_not_found"
+
+
+class IndexExistsError(InvalidRequestError):
+    """An index with this name has another prefix or other fields. A definition never changes, so create the index under another name."""
+
+    code = "index_exists"
 
 
 class AccessDeniedError(Error):

@@ -95,7 +95,7 @@ def _reported(hook: Callable[[Call], ContextManager[object]], call: Call) -> Ite
             call.error = e
             if isinstance(e, OutcomeUnknownError):
                 call.outcome = "unknown"
-            elif call.outcome and isinstance(e, Error):  # any other exception says nothing about the write
+            elif call.outcome and isinstance(e, Error) and not e._committed:  # any other exception says nothing about the write
                 call.outcome = "aborted"
     if call.error is not None:
         raise call.error

@@ -15,7 +15,16 @@ from ._values import Item
 if TYPE_CHECKING:
     from ._client import Client
 
-_PAGE, _SNAPSHOT_PAGE = 500, 1000  # A request asks for so many keys.
+_PAGE, _LARGEST_PAGE = 500, 1000  # A request asks for so many keys.
+
+
+def _page_items(prefix: bytes, found: List[Dict[str, Any]]) -> Iterator[Item]:
+    """Yields the items of a page as a client with this prefix names them. The key that is the prefix alone has no name there."""
+    for fields in found:
+        key, ttl = _short(prefix, fields), fields.get("ttl_ms")
+        if key:
+            value, version = _from_json(fields, "value") or b"", fields["version"]
+            yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
 
 
 class _Listing:
@@ -42,7 +51,7 @@ class _Listing:
 
     def next_page(self, timeout: Optional[Seconds]) -> List[Item]:
         """Returns the next items. A page may be empty although the listing has not ended."""
-        self._params["limit"] = b"%d" % min(self._wanted, _SNAPSHOT_PAGE if self._snapshot else _PAGE)
+        self._params["limit"] = b"%d" % min(self._wanted, _LARGEST_PAGE if self._snapshot else _PAGE)
         page = self._request_page(timeout)
         items = list(self._items(page))
         if len(items) > self._wanted:
@@ -58,11 +67,7 @@ class _Listing:
         folded = [{"key" + form: key, "version": 0} for form in ("", "_b64") for key in page.get("prefixes" + form, ())]
         if folded:
             found = sorted(found + folded, key=lambda fields: _from_json(fields, "key") or b"", reverse=self._reverse)
-        for fields in found:
-            key, ttl = _short(self._client._prefix, fields), fields.get("ttl_ms")
-            if key:
-                value, version = _from_json(fields, "value") or b"", fields["version"]
-                yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
+        return _page_items(self._client._prefix, found)
 
     @_hooked("list", "self._prefix")
     def _request_page(self, timeout: Optional[Seconds]) -> Any:

@@ -75,7 +75,7 @@ class _Sender:
         """Is _ask, but a write first waits for its turn. Other requests do not wait."""
         call.check_interruption()
         spare = call.spare_time()
-        if spare is None:
+        if spare is None or not call.request.write:
             return self._ask(call)
         if spare < 0:
             raise call.late_error()

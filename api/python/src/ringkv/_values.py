@@ -19,7 +19,7 @@ class Item:
     key: str
     value: bytes  # b"" in a listing of keys only
     version: int  # it grows with every change of the key
-    ttl: Optional[float] = None  # seconds until the key expires, if it does, and if it was read by get or list
+    ttl: Optional[float] = None  # seconds until the key expires, if it does, and if it was read by get, list or query
     content_type: Optional[str] = None  # only from get
     content_encoding: Optional[str] = None  # only from get: such as "gzip", if its writer has said so; value is not decoded
     folded: bool = False  # only from list with a delimiter: it stands for all keys that begin with key, and has no value or version
@@ -218,3 +218,20 @@ class DeleteJournalResult:
 
 def _version(item: Optional[Item]) -> int:
     return item.version if item else 0
+
+
+@dataclass(frozen=True)
+class IndexStatus:
+    """An index with its state. name, prefix and fields are in the form that create_index takes."""
+
+    name: str
+    prefix: str
+    fields: Sequence[str] = field(hash=False)
+    bytes: int  # This is the size of one replica of its entries, before compression.
+    building: Mapping[str, int] = field(hash=False)  # It maps each running node that lacks the index to its progress in percent.
+    misfits: int  # So many records have a field that does not fit its type. The count stops at 1,000.
+
+    @property
+    def ready(self) -> bool:
+        """Whether all running nodes have the index."""
+        return not self.building
