@@ -7,6 +7,7 @@ import contextlib
 import enum
 import json
 import threading
+import time
 import unittest
 import uuid
 from datetime import date, datetime, timedelta, timezone
@@ -215,6 +216,19 @@ def listed(prefix="p/", **building):
     return say(200, {"indexes": [{**DEFINITION, "prefix": prefix, "bytes": 7, "building": building, "misfits": 0}]})
 
 
+@contextlib.contextmanager
+def an_hour_passes_after(owner, name):
+    """Advances the clock each time that a function returns."""
+    function, monotonic, returns = getattr(owner, name), time.monotonic, []
+
+    def counted(*args):
+        returns.append(function(*args))
+        return returns[-1]
+
+    with mock.patch.object(owner, name, counted), mock.patch.object(time, "monotonic", lambda: monotonic() + 3600 * len(returns)):
+        yield
+
+
 DEFINITION = {"name": "x", "prefix": "p/", "fields": [{"field": "/n", "type": "text"}]}
 CREATED = say(201, DEFINITION)
 UNLISTED = say(200, {"indexes": []})
@@ -279,8 +293,8 @@ class TestPreparedAnswers(unittest.TestCase):
 
     def test_query_waits_for_a_build_until_its_timeout(self):
         self.assertEqual(keys(self.client(BUILDING, BUILDING, page("1")).query("x")), "1")
-        with self.assertRaises(ringkv.UnavailableError) as caught:
-            self.client(BUILDING).query_page("x", timeout=1)
+        with an_hour_passes_after(ringkv._Call, "finished"), self.assertRaises(ringkv.UnavailableError) as caught:
+            self.client(BUILDING, page(), timeout=timedelta(days=1)).query_page("x", timeout=PATIENCE)
         self.assertEqual(caught.exception.code, "index_building")
 
     def test_query_hears_what_its_node_waited_for(self):
@@ -309,19 +323,14 @@ class TestPreparedAnswers(unittest.TestCase):
                 self.assertEqual((caught.exception.code, caught.exception.node), ("upgrade_pending", self.node.address))
 
     def test_create_outlasts_the_timeout_of_the_client(self):
-        def an_hour_later(handler):
-            hours.append(1)
-            listed(n1=40)(handler)
-
-        hours, monotonic = [], ringkv.time.monotonic
-        kv = self.client(problem(503, "unavailable", "aborted", True), cut, CREATED, an_hour_later, an_hour_later, listed())
-        with mock.patch.object(ringkv.time, "monotonic", lambda: monotonic() + 3600 * len(hours)):
+        kv = self.client(problem(503, "unavailable", "aborted", True), cut, CREATED, listed(n1=40), listed(n1=80), listed())
+        with an_hour_passes_after(ringkv, "_list_indexes"):
             self.assertEqual(kv.create_index("x", "p/", ["/n"]), ringkv.IndexStatus("x", "p/", ["/n"], 7, {}, 0))
         self.assertEqual(self.calls, [("create index", "committed")])
 
     def test_timeout_ends_the_wait_of_a_create(self):
-        with self.assertRaisesRegex(ringkv.UnavailableError, "The build goes on") as caught:
-            self.client(CREATED, listed(n1=40)).create_index("x", "p/", ["/n"], timeout=1)
+        with an_hour_passes_after(ringkv, "_list_indexes"), self.assertRaisesRegex(ringkv.UnavailableError, "The build goes on") as caught:
+            self.client(CREATED, listed(n1=40), listed()).create_index("x", "p/", ["/n"], timeout=PATIENCE)
         self.assertEqual((caught.exception.code, self.calls), ("index_building", [("create index", "committed")]))
 
     def test_close_ends_the_wait_of_a_create(self):
