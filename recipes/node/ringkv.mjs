@@ -1,4 +1,4 @@
-// A small client of ringkv for Node 18 or later: retries, failover, paging and following a journal. Copy it into your project.
+// A small client of ringkv for Node 18 or later: retries, failover, paging, queries and following a journal. Copy it into your project.
 
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 const ATTEMPT_MS = 5000; // after this, a node counts as frozen and the next one is asked
 const POLL_MS = 250; // between two listings at the end of a journal
 const OPTIONAL = /^\/(else|protocol|timeout|(then|else)\/\d+\/(ttl|content_type))$/; // JSON Pointers into a transaction
+const OPTIONAL_IN_QUERY = ["reverse", "keys_only", "cursor", "timeout"]; // without these, a query selects the same records
 
 // The position before entry 1. A follower that begins there throws "trimmed" if that entry is gone.
 export const START = "start";
@@ -19,6 +20,8 @@ export class RingkvError extends Error {
 }
 
 const invalid = (message) => new RingkvError("invalid_request", message);
+const unrepresentable = (where, loss) => invalid(`${where} is ${loss}, which JSON cannot represent: convert it, or leave it out`);
+const kindOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
 
 export class Client {
   #nodes;
@@ -52,8 +55,7 @@ export class Client {
   // Yields the items of a range, such as {prefix: "acct/"}, at most limit. It reads page by page, so it is not a snapshot.
   // With a delimiter, the keys that are equal up to it become one {key, folded: true}.
   async *list({ limit = Infinity, ...range } = {}) {
-    if (limit !== Infinity && !/^\d+$/.test(limit)) throw invalid(`limit is ${limit}: want a whole number, 0 or more`);
-    let left = Number(limit);
+    let left = parseLimit(limit);
     if (left === 0) return;
     const query = Object.fromEntries(Object.entries(range).filter(([, value]) => value !== undefined));
     const snapshot = query.consistency === "snapshot";
@@ -66,6 +68,26 @@ export class Client {
         yield item;
         if (--left === 0) return;
       }
+    }
+  }
+
+  // Yields the records that a query selects from an index, in its order, at most limit. It reads page by page, and waits for a build.
+  // options are the members of POST /v1/indexes/NAME/query, such as {equal: ["s7"], end: new Date()}. A BigInt keeps all its digits.
+  async *query(name, options = {}) {
+    if (typeof name !== "string" || !/^[A-Za-z][\w.-]{0,63}$/.test(name)) { // another name could lead to another path
+      throw invalid(`index name ${name}: want 1 to 64 letters, digits, "-", "_" or ".", of which the first is a letter`);
+    }
+    if (kindOf(options) !== "Object") throw invalid(`the options are of type ${kindOf(options)}: want an object, such as {equal: ["s7"]}`);
+    const { limit = Infinity, ...selection } = options;
+    const members = encodeQuery(selection);
+    for (let left = parseLimit(limit); left > 0; ) {
+      members.set("limit", Math.min(left, 1000));
+      const body = Array.from(members, ([member, json]) => `${JSON.stringify(member)}:${json}`);
+      const page = await this.#request(`/v1/indexes/${name}/query`, `{${body}}`);
+      yield* page.items;
+      if (!page.next_cursor) return; // a short or empty page need not be the last
+      members.set("cursor", JSON.stringify(page.next_cursor));
+      left -= page.items.length;
     }
   }
 
@@ -172,6 +194,11 @@ function parse(position) {
   return { number, version };
 }
 
+function parseLimit(limit) {
+  if (limit !== Infinity && !/^\d+$/.test(limit)) throw invalid(`limit is ${limit}: want a whole number, 0 or more`);
+  return Number(limit);
+}
+
 // Returns the items and the folded keys of a page, in the order of the listing.
 function withFolded({ items, prefixes = [], prefixes_b64 = [] }, reverse) {
   const folded = [...prefixes.map((key) => ({ key, folded: true })), ...prefixes_b64.map((key_b64) => ({ key_b64, folded: true }))];
@@ -187,10 +214,23 @@ function encode(request) {
   return JSON.stringify(request, function (name, value) {
     const pointer = pointers.has(this) ? `${pointers.get(this)}/${name}` : "";
     const loss = value === undefined && OPTIONAL.test(pointer) ? "" : lossOf(this[name], value);
-    if (loss) throw invalid(`${pointer || "the request"} is ${loss}, which JSON cannot represent: convert it, or leave it out`);
+    if (loss) throw unrepresentable(pointer || "the request", loss);
     if (typeof value === "object") pointers.set(value, pointer);
     return value;
   });
+}
+
+// Maps each member of a query to its JSON text. Like encode, it refuses an undefined member whose absence would widen the query.
+function encodeQuery(query) {
+  const encodeValue = (value, pointer) => {
+    if (typeof value === "bigint") return String(value);
+    if (Array.isArray(value)) return `[${Array.from(value, (element, i) => encodeValue(element, `${pointer}/${i}`))}]`;
+    const loss = lossOf(value, value?.toJSON ? value.toJSON() : value);
+    if (loss) throw unrepresentable(pointer, loss);
+    return JSON.stringify(value);
+  };
+  const given = Object.entries(query).filter(([member, value]) => value !== undefined || !OPTIONAL_IN_QUERY.includes(member));
+  return new Map(given.map(([member, value]) => [member, encodeValue(value, `/${member}`)]));
 }
 
 // Names what JSON would lose of a value; "" if nothing. converted is the value after its toJSON.
@@ -199,7 +239,7 @@ function lossOf(given, converted) {
   if (ArrayBuffer.isView(given)) return "binary data";
   if (converted === undefined || (typeof converted === "number" && !Number.isFinite(converted))) return String(converted);
   if (converted instanceof Number) return lossOf(null, converted.valueOf());
-  const kind = Object.prototype.toString.call(converted).slice("[object ".length, -1);
+  const kind = kindOf(converted);
   return ["Null", "Boolean", "Number", "String", "Array", "Object"].includes(kind) ? "" : `of type ${kind}`;
 }
 

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import { Client, START } from "./ringkv.mjs";
@@ -198,6 +199,40 @@ test("list takes all its options", async (t) => {
   assert.equal(await list({ consistency: "snapshot" }, { items: [] }), "/v1/kv?consistency=snapshot&limit=1000");
   await assert.rejects(list({ consistency: "snapshot" }), { code: "invalid_request" });
   await assert.rejects(list({ limit: -1 }), { code: "invalid_request" });
+});
+
+// Returns the keys that a query yields from a node with these answers, and the bodies of its requests.
+async function queried(t, answers, options, name = "x") {
+  const bodies = [];
+  const recorded = (answer) => async (response) => bodies.push(await text(response.req)) && answer(response);
+  const { kv } = await scripted(t, answers.map(recorded));
+  const keys = [];
+  for await (const item of kv.query(name, options)) keys.push(item.key);
+  return { keys, bodies };
+}
+
+const page = (keys, next_cursor) => say(200, { items: keys.map((key) => ({ key })), next_cursor });
+
+test("a query goes on after a build, a lost answer, and short and empty pages", async (t) => {
+  const answers = [problem(503, "index_building", "", true), page([], "a"), page(["1"], "b"), cut, page(["2", "3"], "c")];
+  const { keys, bodies } = await queried(t, answers, { limit: 3, cursor: undefined, reverse: undefined });
+  assert.deepEqual(keys, ["1", "2", "3"]);
+  const [first, second, third] = ['{"limit":3}', '{"limit":3,"cursor":"a"}', '{"limit":2,"cursor":"b"}'];
+  assert.deepEqual(bodies, [first, first, second, third, third]);
+  assert.deepEqual(await queried(t, [page(["1"])]), { keys: ["1"], bodies: ['{"limit":1000}'] });
+  assert.deepEqual(await queried(t, [page(["1"])], { limit: 0 }), { keys: [], bodies: [] });
+});
+
+test("a query refuses what would widen or change it", async (t) => {
+  const refuses = (options, message, name) => assert.rejects(queried(t, [page([])], options, name), { code: "invalid_request", message });
+  for (const value of [undefined, NaN, new Date(NaN), Buffer.from("a"), new Set(), () => {}]) {
+    for (const member of ["equal", "start", "end", "misfits"]) await refuses({ [member]: value }, new RegExp(`^/${member} is `));
+    await refuses({ equal: ["a", value] }, /^\/equal\/1 is /);
+  }
+  await refuses({ equal: Array(1) }, /^\/equal\/0 is undefined/);
+  await refuses({ limit: -1 }, /^limit is -1/);
+  for (const options of [7, new Date(), ["s7"], null]) await refuses(options, /^the options are of type/);
+  for (const name of [null, "", "..", "a/b", "a?b", "a".repeat(65)]) await refuses({}, /^index name/, name);
 });
 
 test("the client refuses options that would have no effect", () => {
