@@ -138,7 +138,7 @@ func checkImport(file, imp string) error {
 func checkOurs(pkg, dep string) error {
 	exact, isExact := exactImports[pkg]
 	if withinAny(pkg, examples) {
-		exact, isExact = []string{"api/client"}, !within(dep, pkg) // an example may have packages of its own
+		exact, isExact = []string{"api", "api/client"}, !within(dep, pkg) // an example may have packages of its own
 	}
 	if isExact && !slices.Contains(exact, dep) {
 		return errNotListed
