@@ -5,11 +5,11 @@
 # draws the page's two pictures into DIR. The page has the medians. All parts take about two hours, and need Linux, root, the package
 # redis-server, and a machine on which nothing else runs.
 #
-# Parts: etcd postgres nodes orders hotkeys redis latency indexes indexkeys consumers python standby partition
+# Parts: etcd postgres nodes orders hotkeys redis latency indexes consumers python standby partition
 set -euo pipefail
 
 readonly rounds=5
-readonly all_parts=(etcd postgres nodes orders hotkeys redis latency indexes indexkeys consumers python standby partition)
+readonly all_parts=(etcd postgres nodes orders hotkeys redis latency indexes consumers python standby partition)
 
 compare() { scripts/compare-etcd.sh "$@" --rounds "$rounds"; }
 measure() { go test ./internal/test/measure -v -timeout 0 "$@"; }
@@ -20,7 +20,6 @@ part_nodes() { compare scale --seconds 2 --nodes 3,6,9 --plot "$dir/scale.svg"; 
 part_orders() { compare orders --seconds 2 --plot "$dir/orders.svg"; }
 part_hotkeys() { compare hotkeys --seconds 4 --rows hot,idempotent-hot,order,idempotent-order; }
 part_redis() { scripts/compare-redis.sh --rounds "$rounds" --requests 15000; }
-part_indexkeys() { go test ./recipes/parcels -v -timeout 0 -count 1 -run TestCostOfIndexes -parcels 1000000; } # it has five rounds
 part_standby() { measure -count "$rounds" -run 'TestStandby$' -standby-keys 1000000; }
 
 part_indexes() {

@@ -1,7 +1,6 @@
 package systemtest
 
 import (
-	"cmp"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -62,19 +61,16 @@ func (m *manualCluster) runGo(t *testing.T, code []string) {
 	imports := ""
 	for _, pkg := range []string{"context", "errors", "fmt", "log", "strings", "testing", "time",
 		"github.com/ringkv/ringkv/api", "github.com/ringkv/ringkv/api/client", "github.com/ringkv/ringkv/api/client/clienttest",
-		"github.com/ringkv/ringkv/api/client/otelringkv", "github.com/ringkv/ringkv/recipes/parcels/internal/index"} {
+		"github.com/ringkv/ringkv/api/client/otelringkv"} {
 		if regexp.MustCompile(`\b` + path.Base(pkg) + `\.[A-Z]`).MatchString(goExamples + decls) {
 			imports += fmt.Sprintf("%q;", pkg)
 		}
 	}
 	file, source := filepath.Join(m.dir, "page_test.go"), m.adapt(fmt.Sprintf(goExamples, imports, names, decls))
-	// The overlay shows the file in the directory of the recipe, whose internal package it may then import.
-	const shownAs = "recipes/parcels/page_test.go"
-	overlay := fmt.Appendf(nil, `{"Replace": {%q: %q}}`, shownAs, file)
-	if err := cmp.Or(os.WriteFile(file, []byte(source), 0o600), os.WriteFile(file+".json", overlay, 0o600)); err != nil {
+	if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, exitCode := m.shell(t, "go test -count=1 -vet=off -v -overlay '"+file+".json' "+shownAs, nil)
+	out, exitCode := m.shell(t, "go test -count=1 -vet=off -v '"+file+"'", nil)
 	if exitCode != 0 {
 		t.Errorf("the Go code failed:\n%s\n%s", out, source)
 	}

@@ -157,7 +157,7 @@ func startManualCluster(t *testing.T) *manualCluster {
 		t.Fatal(err)
 	}
 	m.env = append(os.Environ(), "PATH="+filepath.Dir(fleet.Binary(t))+":"+bin+":"+os.Getenv("PATH"), "GOBIN="+bin, "CURL_HOME="+bin,
-		"RINGKV_NODES="+strings.Join(nodes, ","), "PYTHONPATH="+python+":"+python+"/../../recipes/parcels", "PYTHONDONTWRITEBYTECODE=1",
+		"RINGKV_NODES="+strings.Join(nodes, ","), "PYTHONPATH="+python, "PYTHONDONTWRITEBYTECODE=1",
 		"FAKETTY=1") // redis-cli then prints as in a terminal
 	return m
 }
