@@ -1,18 +1,17 @@
 // Parcels that are found by number, by depot and state, and by customer. Scans arrive late and twice, and deadlines escalate.
 //
+//	go run ./recipes/parcels create-indexes                               # once, with an admin token if the cluster is secured
 //	go run ./recipes/parcels create DE1 c7 HAM 2027-03-03T18:00:00Z       # for customer c7, at depot HAM, with a deadline
 //	go run ./recipes/parcels scan DE1 s1 sorted BRE 2027-03-01T09:00:00Z  # scan s1 says sorted, loaded or delivered
 //	go run ./recipes/parcels show DE1
-//	go run ./recipes/parcels depot BRE sorted         # the parcel that has waited longest comes first
-//	go run ./recipes/parcels customer c7              # the newest comes first
-//	go run ./recipes/parcels notify                   # notifies of each event until Ctrl-C; several may run
-//	go run ./recipes/parcels sweep 90                 # escalates, and removes delivered parcels after 90 days; several may run
-//	go run ./recipes/parcels fill parcels-by-depot    # corrects an index while the others run; "check" only reads
+//	go run ./recipes/parcels depot BRE sorted  # the parcel that has waited longest comes first
+//	go run ./recipes/parcels customer c7       # the newest comes first
+//	go run ./recipes/parcels notify            # notifies of each event until Ctrl-C; several may run
+//	go run ./recipes/parcels sweep 90          # escalates, and removes delivered parcels after 90 days; several may run
 //
-// docs/index-keys.md explains the indexes, and how to add one to parcelTable in parcel.go. Retention waits for "notify", which must see
-// each event.
+// Retention waits for "notify", which must see each event. Searches and sweeps report a damaged record by its key, and go on.
 //
-// A command exits with 3 if it is refused, or if an index is wrong. After any other error, run it again.
+// A command exits with 3 if it is refused, if an index is missing, or if it has met a damaged record. After any other error, run it again.
 package main
 
 import (
@@ -29,11 +28,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/recipes/parcels/internal/index"
 )
 
-const usage = `usage: parcels create NUMBER CUSTOMER DEPOT DEADLINE | scan NUMBER ID STATE DEPOT TIME | show NUMBER | depot DEPOT STATE |
-	customer CUSTOMER | notify | sweep DAYS | fill INDEX | check INDEX`
+const usage = `usage: parcels create-indexes | create NUMBER CUSTOMER DEPOT DEADLINE | scan NUMBER ID STATE DEPOT TIME | show NUMBER |
+	depot DEPOT STATE | customer CUSTOMER | notify | sweep DAYS`
 
 func main() {
 	cfg, err := client.ConfigFromEnv()
@@ -44,8 +42,9 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	err = run(context.Background(), newCarrier(c), os.Stdout, os.Args[1:])
-	if errors.Is(err, errRefused) || errors.Is(err, client.ErrInvalid) || errors.Is(err, client.ErrConditionFailed) {
+	err = run(context.Background(), carrier{c}, os.Stdout, os.Args[1:])
+	final := []error{errRefused, client.ErrInvalid, client.ErrConditionFailed, client.ErrIndexNotFound, client.ErrIndexExists}
+	if slices.ContainsFunc(final, func(target error) bool { return errors.Is(err, target) }) {
 		log.Print(err)
 		os.Exit(3)
 	}
@@ -59,8 +58,15 @@ func run(ctx context.Context, s carrier, out io.Writer, args []string) error {
 		return fmt.Errorf("%w: an argument is empty, or not in UTF-8", errRefused)
 	}
 	is := func(command string, arguments int) bool { return len(args) == 1+arguments && args[0] == command }
-	show := func(p *parcel) error { return json.NewEncoder(out).Encode(p) }
+	show := func(item client.Item) error {
+		if _, err := decode(item.Key, item.Value); err != nil {
+			return err
+		}
+		return json.NewEncoder(out).Encode(json.RawMessage(item.Value))
+	}
 	switch {
+	case is("create-indexes", 0):
+		return s.createIndexes(ctx)
 	case is("create", 4):
 		deadline, err := parseTime(args[4])
 		if err != nil {
@@ -74,17 +80,22 @@ func run(ctx context.Context, s carrier, out io.Writer, args []string) error {
 		}
 		return s.scan(ctx, args[1], args[2], args[3], args[4], at)
 	case is("show", 1):
-		return showParcel(ctx, s, args[1], show)
+		item, err := s.c.Get(ctx, records+tag(args[1]))
+		if errors.Is(err, client.ErrNotFound) {
+			return fmt.Errorf("%w: there is no parcel %q", errRefused, args[1])
+		}
+		if err != nil {
+			return err
+		}
+		return show(item)
 	case is("depot", 2):
-		return s.each(ctx, client.ListOptions{Prefix: index.Key("parcels-by-depot", args[1], args[2])}, show)
+		return s.each(ctx, "parcels-by-depot", client.QueryOptions{Equal: []any{args[1], args[2]}}, show)
 	case is("customer", 1):
-		return s.each(ctx, client.ListOptions{Prefix: index.Key("parcels-by-customer", args[1]), Reverse: true}, show)
+		return s.each(ctx, "parcels-by-customer", client.QueryOptions{Equal: []any{args[1]}, Reverse: true}, show)
 	case is("notify", 0):
 		return notify(ctx, s, out)
 	case is("sweep", 1):
 		return sweepForEver(ctx, s, args[1])
-	case is("fill", 1), is("check", 1):
-		return fill(ctx, s, out, args[1], args[0] == "check")
 	}
 	return fmt.Errorf("%w: %s", errRefused, usage)
 }
@@ -97,25 +108,10 @@ func parseTime(text string) (time.Time, error) {
 	return t.Truncate(time.Second), nil
 }
 
-func showParcel(ctx context.Context, s carrier, number string, show func(*parcel) error) error {
-	var found *parcel
-	err := s.change(ctx, number, func(_ *client.Tx, p *parcel) error {
-		if p == nil {
-			return fmt.Errorf("%w: there is no parcel %q", errRefused, number)
-		}
-		found = p
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return show(found)
-}
-
 // notify handles events until ctx ends. A line may be printed twice, so its receiver drops duplicates by the number and the id.
 // The count is part of the transaction, and so is exact.
 func notify(ctx context.Context, s carrier, out io.Writer) error {
-	group := client.Group{Journals: journals, Positions: positions}
+	group := client.Group{Journals: journals, Positions: positions, MaxLag: time.Minute} // health warns if an event waits longer
 	return s.c.Consume(ctx, group, func(_ context.Context, tx *client.Tx, entry client.GroupEntry) error {
 		var e event
 		if err := json.Unmarshal(entry.Value, &e); err != nil {
@@ -134,20 +130,13 @@ func sweepForEver(ctx context.Context, s carrier, retention string) error {
 		return fmt.Errorf("%w: the retention is %q: give 0 to 65535 days", errRefused, retention)
 	}
 	for ; ctx.Err() == nil; time.Sleep(time.Second) {
-		if err := s.sweep(ctx, time.Now(), time.Duration(days)*24*time.Hour); err != nil {
+		err := s.sweep(ctx, time.Now(), time.Duration(days)*24*time.Hour)
+		if errors.Is(err, client.ErrIndexNotFound) {
+			return err
+		}
+		if err != nil {
 			log.Print(err)
 		}
 	}
 	return ctx.Err()
-}
-
-func fill(ctx context.Context, s carrier, out io.Writer, name string, checkOnly bool) error {
-	if err := s.parcels.Fill(ctx, s.c, name, checkOnly); err != nil {
-		return err
-	}
-	keys, err := s.c.Count(ctx, index.Key(name))
-	if err == nil {
-		fmt.Fprintf(out, "%s matches the parcels; keys: %d\n", name, keys)
-	}
-	return err
 }

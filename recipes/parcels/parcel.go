@@ -2,20 +2,23 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/recipes/parcels/internal/index"
 )
 
 // errRefused is returned when the arguments or the state of the parcel forbid a request. It has changed nothing.
 var errRefused = errors.New("refused")
 
-// The folders beside the records.
 const (
+	records   = "parcels/"
 	journals  = "parcel-events/"
 	notices   = "parcel-notices/{all}/" // hot counters that change together need one tag
 	positions = "parcel-notifier/"      // of the consumer group
@@ -29,7 +32,7 @@ const (
 // parcel is a record. Its times are whole seconds in UTC, which Python reads too.
 type parcel struct {
 	Number    string    `json:"number"`
-	Customer  string    `json:"customer"` // an id: names do not belong in keys
+	Customer  string    `json:"customer"` // an id: names do not belong in indexes
 	Depot     string    `json:"depot"`
 	State     string    `json:"state"`
 	Since     time.Time `json:"since"` // the time of the scan that has set the depot and the state
@@ -40,23 +43,22 @@ type parcel struct {
 	Scans     []string  `json:"scans"` // the ids of all its scans
 }
 
-// parcelTable must have the same indexes and keys as PARCELS in parcels.py.
-func parcelTable() index.Table[parcel] {
-	return index.Table[parcel]{Prefix: "parcels/", Indexes: []string{"parcels-by-depot", "parcels-by-customer", "parcels-by-timer"}, Keys: indexKeys}
+// tag ends the keys of a parcel's record and journal, and keeps them in one partition. So each change is one log entry.
+func tag(number string) string { return "{" + url.QueryEscape(number) + "}" }
+
+func decode(key string, value []byte) (*parcel, error) {
+	var p parcel
+	if err := json.Unmarshal(value, &p); err != nil {
+		return nil, damaged(key, err.Error())
+	}
+	if key != records+tag(p.Number) {
+		return nil, damaged(key, fmt.Sprintf("its number is %q", p.Number))
+	}
+	return &p, nil
 }
 
-func indexKeys(p *parcel) []string {
-	tag := index.Tag(p.Number)
-	keys := []string{
-		index.Key("parcels-by-depot", p.Depot, p.State, p.Since) + tag,
-		index.Key("parcels-by-customer", p.Customer, p.Created) + tag,
-	}
-	if p.State == delivered {
-		keys = append(keys, index.Key("parcels-by-timer", "remove", p.Updated)+tag)
-	} else if !p.Escalated {
-		keys = append(keys, index.Key("parcels-by-timer", "escalate", p.Deadline)+tag)
-	}
-	return keys
+func damaged(key, reason string) error {
+	return fmt.Errorf("%w: correct or delete the damaged record %s: %s", errRefused, key, reason)
 }
 
 // event is an entry of a parcel's journal.
@@ -69,141 +71,141 @@ type event struct {
 }
 
 // carrier changes and finds parcels.
-type carrier struct {
-	c       *client.Client
-	parcels index.Table[parcel]
-}
+type carrier struct{ c *client.Client }
 
-func newCarrier(c *client.Client) carrier {
-	return carrier{c, parcelTable()}
-}
-
-// change calls fn in a transaction with the stored parcel, or with nil if there is none.
-func (s carrier) change(ctx context.Context, number string, fn func(*client.Tx, *parcel) error) error {
-	return s.c.Txn(ctx, func(tx *client.Tx) error {
-		p, err := s.parcels.Get(ctx, tx, number)
-		if err != nil {
+// createIndexes returns when the indexes have all parcels. It may run again. parcels.py has the same definitions.
+func (s carrier) createIndexes(ctx context.Context) error {
+	for name, fields := range map[string][]api.IndexField{
+		"parcels-by-depot":    {{Field: "/depot"}, {Field: "/state"}, {Field: "/since", Type: "time"}},
+		"parcels-by-customer": {{Field: "/customer"}, {Field: "/created", Type: "time"}},
+		"parcels-by-deadline": {{Field: "/state"}, {Field: "/escalated", Type: "boolean"}, {Field: "/deadline", Type: "time"}},
+		"parcels-by-update":   {{Field: "/state"}, {Field: "/updated", Type: "time"}},
+	} {
+		if err := s.c.CreateIndex(ctx, api.Index{Name: name, Prefix: records, Fields: fields}); err != nil {
 			return err
 		}
-		return fn(tx, p)
-	})
+	}
+	return nil
 }
 
-// save stores a parcel, and the event that has changed it. All their keys share a tag, so the commit is one log entry.
-func (s carrier) save(ctx context.Context, tx *client.Tx, p *parcel, e event) error {
-	p.Updated = now()
-	if err := s.parcels.Save(ctx, tx, p.Number, p); err != nil {
-		return err
+// read returns a parcel, or nil if there is none.
+func read(ctx context.Context, tx *client.Tx, number string) (*parcel, error) {
+	value, err := tx.Get(ctx, records+tag(number))
+	if value == nil {
+		return nil, err
 	}
-	e.Number = p.Number
-	tx.AppendJSON(journals+index.Tag(p.Number), e, client.Stamp("at"))
-	return nil
+	return decode(records+tag(number), value)
 }
 
 func now() time.Time { return time.Now().UTC().Truncate(time.Second) }
 
 // create registers a parcel once, however often it is called.
 func (s carrier) create(ctx context.Context, number, customer, depot string, deadline time.Time) error {
-	return s.change(ctx, number, func(tx *client.Tx, p *parcel) error {
-		switch {
+	return s.c.Txn(ctx, func(tx *client.Tx) error {
+		switch p, err := read(ctx, tx, number); {
+		case err != nil:
+			return err
 		case p != nil && p.Customer != customer:
 			return fmt.Errorf("%w: parcel %q belongs to another customer: use another number", errRefused, number)
 		case p != nil:
 			return nil
 		}
 		at := now()
-		p = &parcel{Number: number, Customer: customer, Depot: depot, State: created, Since: at, Created: at, Deadline: deadline, Scans: []string{}}
-		return s.save(ctx, tx, p, event{ID: created, Kind: created, Depot: depot, Time: at})
+		tx.PutJSON(records+tag(number), parcel{
+			Number: number, Customer: customer, Depot: depot, State: created,
+			Since: at, Created: at, Updated: at, Deadline: deadline, Scans: []string{},
+		})
+		tx.AppendJSON(journals+tag(number), event{Number: number, ID: created, Kind: created, Depot: depot, Time: at}, client.Stamp("at"))
+		return nil
 	})
 }
 
 // scan records a scan once. Scans arrive in any order: the latest by the handheld's clock sets the state, but a delivery is final.
+// It writes a patch, because a put of the struct would drop the fields that only newer programs know.
 func (s carrier) scan(ctx context.Context, number, id, state, depot string, at time.Time) error {
 	if !slices.Contains([]string{"sorted", "loaded", delivered}, state) {
 		return fmt.Errorf("%w: the state is %q: use sorted, loaded or delivered", errRefused, state)
 	}
-	return s.change(ctx, number, func(tx *client.Tx, p *parcel) error {
+	return s.c.Txn(ctx, func(tx *client.Tx) error {
+		p, err := read(ctx, tx, number)
 		switch {
+		case err != nil:
+			return err
 		case p == nil:
 			return fmt.Errorf("%w: there is no parcel %q", errRefused, number)
 		case slices.Contains(p.Scans, id):
 			return nil
 		}
-		p.Scans = append(p.Scans, id)
+		patch := map[string]any{"scans": append(p.Scans, id), "updated": now()}
 		if p.State != delivered && (state == delivered || p.State == created || at.After(p.Since)) {
-			p.State = state
-			p.Depot = depot
-			p.Since = at
+			patch["state"] = state
+			patch["depot"] = depot
+			patch["since"] = at
 		}
-		return s.save(ctx, tx, p, event{ID: "scan " + id, Kind: state, Depot: depot, Time: at})
+		tx.Patch(records+tag(number), patch)
+		tx.AppendJSON(journals+tag(number), event{Number: number, ID: "scan " + id, Kind: state, Depot: depot, Time: at}, client.Stamp("at"))
+		return nil
 	})
 }
 
-// each calls fn for the parcels that opts selects, page by page, until fn fails.
-func (s carrier) each(ctx context.Context, opts client.ListOptions, fn func(*parcel) error) error {
-	opts.Limit = 50
-	for {
-		page, next, err := s.parcels.Page(ctx, s.c, opts)
+// each calls fn for the records of a query. It goes on if fn fails, so that one damaged record hides no other, and returns all failures.
+func (s carrier) each(ctx context.Context, index string, opts client.QueryOptions, fn func(client.Item) error) error {
+	var failures []error
+	for item, err := range s.c.Query(ctx, index, opts) {
+		if errors.Is(err, client.ErrIndexNotFound) {
+			return fmt.Errorf(`an index is missing: run "parcels create-indexes" with an admin token: %w`, err)
+		}
 		if err != nil {
 			return err
 		}
-		for _, p := range page {
-			if err := fn(p); err != nil {
-				return err
-			}
-		}
-		switch {
-		case next == "":
-			return nil
-		case opts.Reverse:
-			opts.End = next
-		default:
-			opts.Start = next
+		if err := fn(item); err != nil {
+			failures = append(failures, err)
 		}
 	}
+	return errors.Join(failures...)
 }
 
-// sweep escalates the overdue parcels, and removes delivered ones whose last event is older than retention. If one change fails, it goes on.
+// sweep escalates the overdue parcels, and removes delivered ones whose last event is older than retention.
 func (s carrier) sweep(ctx context.Context, at time.Time, retention time.Duration) error {
 	var failures []error
-	fire := func(timer string, due time.Time, fn func(ctx context.Context, number string, due time.Time) error) error {
-		opts := client.ListOptions{Prefix: index.Key("parcels-by-timer", timer), End: index.Key("parcels-by-timer", timer, due)}
-		return s.each(ctx, opts, func(p *parcel) error {
-			if err := fn(ctx, p.Number, due); err != nil {
-				failures = append(failures, err)
-			}
-			return nil
-		})
+	escalate := func(item client.Item) error { return s.escalate(ctx, item) }
+	for _, state := range []string{created, "sorted", "loaded"} { // a query has no "not delivered", so each other state gets its own
+		failures = append(failures, s.each(ctx, "parcels-by-deadline", client.QueryOptions{Equal: []any{state, false}, End: at}, escalate))
 	}
-	escalateErr := fire("escalate", at, s.escalate)
-	removeErr := fire("remove", at.Add(-retention), s.remove)
-	return errors.Join(append(failures, escalateErr, removeErr)...)
+	due := at.Add(-retention)
+	remove := func(item client.Item) error { return s.remove(ctx, item, due) }
+	failures = append(failures, s.each(ctx, "parcels-by-update", client.QueryOptions{Equal: []any{delivered}, End: due}, remove))
+	// Those queries cannot find a record whose field has another type, such as a deadline of "soon".
+	for _, index := range []string{"parcels-by-deadline", "parcels-by-update"} {
+		report := func(item client.Item) error { return damaged(item.Key, "it does not fit "+index) }
+		failures = append(failures, s.each(ctx, index, client.QueryOptions{Misfits: true}, report))
+	}
+	return errors.Join(failures...)
 }
 
-// escalate reads the parcel again, because a scan or another sweeper may have changed it since the page was read.
-func (s carrier) escalate(ctx context.Context, number string, due time.Time) error {
-	return s.change(ctx, number, func(tx *client.Tx, p *parcel) error {
-		if p == nil || p.State == delivered || p.Escalated || !p.Deadline.Before(due) {
-			return nil
-		}
-		p.Escalated = true
-		return s.save(ctx, tx, p, event{ID: "escalated", Kind: "escalated", Depot: p.Depot, Time: p.Deadline})
-	})
+// escalate does nothing if a scan or another sweeper has changed the record since the query. If it is still due, the next sweep finds it.
+func (s carrier) escalate(ctx context.Context, item client.Item) error {
+	p, err := decode(item.Key, item.Value)
+	if err != nil {
+		return err
+	}
+	e := event{Number: p.Number, ID: "escalated", Kind: "escalated", Depot: p.Depot, Time: p.Deadline}
+	_, err = s.c.Transact(ctx, client.NewTxn().
+		IfVersion(item.Key, item.Version).
+		Patch(item.Key, map[string]any{"escalated": true, "updated": now()}).
+		AppendJSON(journals+tag(p.Number), e, client.Stamp("at")).
+		Else())
+	return err
 }
 
-// remove deletes the journal first, so that the parcel's timer stays until both are gone. The journal stays until the group has handled
+// remove deletes the journal first, so that sweeps find the parcel until both are gone. The journal stays until the group has handled
 // it, and a late scan creates it again. In both cases a later sweep removes the parcel.
-func (s carrier) remove(ctx context.Context, number string, due time.Time) error {
-	journal := journals + index.Tag(number)
+func (s carrier) remove(ctx context.Context, item client.Item, due time.Time) error {
+	journal := journals + strings.TrimPrefix(item.Key, records)
 	opts := client.DeleteJournalOptions{OlderThan: due, Stamp: "at", Positions: []string{positions}}
 	if _, err := s.c.DeleteJournal(ctx, journal, opts); err != nil {
 		return err
 	}
-	return s.change(ctx, number, func(tx *client.Tx, p *parcel) error {
-		counter, err := tx.Get(ctx, journal)
-		if err != nil || counter != nil || p == nil || p.State != delivered || !p.Updated.Before(due) {
-			return err
-		}
-		return s.parcels.Save(ctx, tx, number, nil)
-	})
+	_, err := s.c.Transact(ctx, client.NewTxn().IfVersion(item.Key, item.Version).IfAbsent(journal).Delete(item.Key).Else())
+	return err
 }

@@ -1,35 +1,36 @@
 """Parcels that are found by number, by depot and state, and by customer. Scans arrive late and twice, and deadlines escalate.
 
+    python3 parcels.py create-indexes                               # once, with an admin token if the cluster is secured
     python3 parcels.py create DE1 c7 HAM 2027-03-03T18:00:00Z       # for customer c7, at depot HAM, with a deadline
     python3 parcels.py scan DE1 s1 sorted BRE 2027-03-01T09:00:00Z  # scan s1 says sorted, loaded or delivered
     python3 parcels.py show DE1
-    python3 parcels.py depot BRE sorted         # the parcel that has waited longest comes first
-    python3 parcels.py customer c7              # the newest comes first
-    python3 parcels.py notify                   # notifies of each event until Ctrl-C; several may run
-    python3 parcels.py sweep 90                 # escalates, and removes delivered parcels after 90 days; several may run
-    python3 parcels.py fill parcels-by-depot    # corrects an index while the others run; "check" only reads
+    python3 parcels.py depot BRE sorted  # the parcel that has waited longest comes first
+    python3 parcels.py customer c7       # the newest comes first
+    python3 parcels.py notify            # notifies of each event until Ctrl-C; several may run
+    python3 parcels.py sweep 90          # escalates, and removes delivered parcels after 90 days; several may run
 
-docs/index-keys.md explains how to add an index to PARCELS. Retention waits for "notify", which must see each event.
+Retention waits for "notify", which must see each event. Searches and sweeps report a damaged record by its key, and go on.
 
-A command exits with 3 if it is refused, or if an index is wrong. After any other error, run it again.
+A command exits with 3 if it is refused, if an index is missing, or if it has met a damaged record. After any other error, run it again.
 """
 
-import functools
-import json
 import re
 import sys
 import time
 from datetime import datetime, timedelta, timezone
-from typing import Callable, Dict, Iterator, List, Tuple
+from typing import Any, Callable, Dict, Tuple, Union
+from urllib.parse import quote_plus
 
-import index
 import ringkv
 
-# The folders beside the records.
+RECORDS = "parcels/"
 JOURNALS = "parcel-events/"
 NOTICES = "parcel-notices/{all}/"  # hot counters that change together need one tag
 POSITIONS = "parcel-notifier/"  # of the consumer group
+MAX_LAG = 60  # health warns if an event waits for more seconds than this
 
+Parcel = Dict[str, Any]
+FIELDS = dict(number=str, customer=str, depot=str, state=str, since=str, created=str, updated=str, deadline=str, escalated=bool, scans=list)
 TIME = "%Y-%m-%dT%H:%M:%SZ"  # whole seconds in UTC, which Go reads too
 
 
@@ -46,54 +47,65 @@ def parse_time(text: str) -> datetime:
     raise Refused(f"the time is {text!r}: write it in UTC, as in 2027-03-01T09:00:00Z")
 
 
-def index_keys(p: index.Record) -> List[str]:
-    tag = index.tag(p["number"])
-    keys = [
-        index.key("parcels-by-depot", p["depot"], p["state"], parse_time(p["since"])) + tag,
-        index.key("parcels-by-customer", p["customer"], parse_time(p["created"])) + tag,
-    ]
-    if p["state"] == "delivered":
-        keys.append(index.key("parcels-by-timer", "remove", parse_time(p["updated"])) + tag)
-    elif not p["escalated"]:
-        keys.append(index.key("parcels-by-timer", "escalate", parse_time(p["deadline"])) + tag)
-    return keys
-
-
-# It must have the same indexes and keys as parcelTable in parcel.go.
-PARCELS = index.Table("parcels/", ["parcels-by-depot", "parcels-by-customer", "parcels-by-timer"], index_keys)
-
-
-def save(tx: ringkv.Tx, p: index.Record, *, id: str, kind: str, depot: str, at: str) -> None:
-    """Stores a parcel, and the event that has changed it. All their keys share a tag, so the commit is one log entry.
-
-    id is the event's business id: unique within the parcel, and the same if a scan is sent again.
-    """
-    number = p["number"]
-    PARCELS.save(tx, number, {**p, "updated": now()})
-    tx.append(JOURNALS + index.tag(number), {"number": number, "id": id, "kind": kind, "depot": depot, "time": at}, stamp="at")
+def stored_time(text: str) -> datetime:
+    """Also reads a time with an offset or a fraction, which other programs may write."""
+    return datetime.strptime(re.sub(r"\.\d+", "", text), "%Y-%m-%dT%H:%M:%S%z")
 
 
 def now() -> str:
     return datetime.now(timezone.utc).strftime(TIME)
 
 
-def existing(tx: ringkv.Tx, number: str) -> index.Record:
-    p = PARCELS.get(tx, number)
-    if p is None:
+def tag(number: str) -> str:
+    """Ends the keys of a parcel's record and journal, and keeps them in one partition. So each change is one log entry."""
+    return "{" + quote_plus(number) + "}"
+
+
+def damaged(key: str, reason: object) -> Refused:
+    return Refused(f"correct or delete the damaged record {key}: {reason}")
+
+
+def decode(item: ringkv.Item) -> Parcel:
+    try:
+        p: Parcel = item.json()
+        for field, kind in FIELDS.items():
+            if not isinstance(p, dict) or not isinstance(p.get(field), kind):
+                raise ValueError(f"it has no {field} of the type {kind.__name__}")
+        for field in ("since", "created", "updated", "deadline"):
+            stored_time(p[field])
+        if item.key != RECORDS + tag(p["number"]):
+            raise ValueError(f"its number is {p['number']!r}")
+        return p
+    except (ValueError, RecursionError) as e:
+        raise damaged(item.key, e) from None
+
+
+def existing(reader: Union[ringkv.Client, ringkv.Tx], number: str) -> ringkv.Item:
+    item = reader.get(RECORDS + tag(number))
+    if item is None:
         raise Refused(f"there is no parcel {number!r}")
-    return p
+    return item
+
+
+def create_indexes(kv: ringkv.Client) -> None:
+    """Returns when the indexes have all parcels. It may run again. parcel.go has the same definitions."""
+    kv.create_index("parcels-by-depot", RECORDS, ["/depot", "/state", "/since:time"])
+    kv.create_index("parcels-by-customer", RECORDS, ["/customer", "/created:time"])
+    kv.create_index("parcels-by-deadline", RECORDS, ["/state", "/escalated:boolean", "/deadline:time"])
+    kv.create_index("parcels-by-update", RECORDS, ["/state", "/updated:time"])
 
 
 def create(tx: ringkv.Tx, number: str, customer: str, depot: str, deadline: str) -> None:
-    """Registers a parcel once, however often it is called. customer is an id: names do not belong in keys."""
+    """Registers a parcel once, however often it is called. customer is an id: names do not belong in indexes."""
     parse_time(deadline)
-    p = PARCELS.get(tx, number)
-    if p is None:
+    item = tx.get(RECORDS + tag(number))
+    if item is None:
         at = now()
         p = dict(number=number, customer=customer, depot=depot, state="created", since=at, created=at, updated=at, deadline=deadline,
                  escalated=False, scans=[])
-        save(tx, p, id="created", kind="created", depot=depot, at=at)
-    elif p["customer"] != customer:
+        tx.put_json(RECORDS + tag(number), p)
+        tx.append(JOURNALS + tag(number), dict(number=number, id="created", kind="created", depot=depot, time=at), stamp="at")
+    elif decode(item)["customer"] != customer:
         raise Refused(f"parcel {number!r} belongs to another customer: use another number")
 
 
@@ -101,65 +113,61 @@ def scan(tx: ringkv.Tx, number: str, id: str, state: str, depot: str, at: str) -
     """Records a scan once. Scans arrive in any order: the latest by the handheld's clock sets the state, but a delivery is final."""
     if state not in ("sorted", "loaded", "delivered"):
         raise Refused(f"the state is {state!r}: use sorted, loaded or delivered")
-    p = existing(tx, number)
-    later = parse_time(at) > parse_time(p["since"])
+    p = decode(existing(tx, number))
+    later = parse_time(at) > stored_time(p["since"])
     if id in p["scans"]:
         return
-    p["scans"].append(id)
+    patch: Parcel = {"scans": [*p["scans"], id], "updated": now()}
     if p["state"] != "delivered" and (state == "delivered" or p["state"] == "created" or later):
-        p.update(state=state, depot=depot, since=at)
-    save(tx, p, id="scan " + id, kind=state, depot=depot, at=at)
+        patch.update(state=state, depot=depot, since=at)
+    tx.patch(RECORDS + tag(number), patch)  # the fields of other programs keep their bytes
+    tx.append(JOURNALS + tag(number), dict(number=number, id="scan " + id, kind=state, depot=depot, time=at), stamp="at")
 
 
-def each(kv: ringkv.Client, prefix: str, *, end: str = "", reverse: bool = False) -> Iterator[index.Record]:
-    """Yields the parcels of the index keys with a prefix, page by page."""
-    start = ""
-    while True:
-        page = PARCELS.page(kv, prefix, start=start, end=end, reverse=reverse)
-        yield from page.records
-        if not page.next:
-            return
-        if reverse:
-            end = page.next
-        else:
-            start = page.next
+def escalate(kv: ringkv.Client, item: ringkv.Item) -> None:
+    """Does nothing if a scan or another sweeper has changed the record since the query. If it is still due, the next sweep finds it."""
+    p = decode(item)
+    event = dict(number=p["number"], id="escalated", kind="escalated", depot=p["depot"], time=p["deadline"])
+    txn = kv.txn().if_version(item.key, item.version)
+    txn.patch(item.key, {"escalated": True, "updated": now()})
+    txn.append(JOURNALS + tag(p["number"]), event, stamp="at")
+    txn.otherwise().commit()
 
 
-def escalate(kv: ringkv.Client, number: str, due: datetime) -> None:
-    """Reads the parcel again, because a scan or another sweeper may have changed it since the page was read."""
-
-    def change(tx: ringkv.Tx) -> None:
-        p = PARCELS.get(tx, number)
-        if p and p["state"] != "delivered" and not p["escalated"] and parse_time(p["deadline"]) < due:
-            save(tx, {**p, "escalated": True}, id="escalated", kind="escalated", depot=p["depot"], at=p["deadline"])
-
-    kv.run_transaction(change)
-
-
-def remove(kv: ringkv.Client, number: str, due: datetime) -> None:
-    """Deletes the journal first, so that the parcel's timer stays until both are gone.
+def remove(kv: ringkv.Client, item: ringkv.Item, due: datetime) -> None:
+    """Deletes the journal first, so that sweeps find the parcel until both are gone.
 
     The journal stays until the group has handled it, and a late scan creates it again. In both cases a later sweep removes the parcel.
     """
-    journal = JOURNALS + index.tag(number)
-
-    def change(tx: ringkv.Tx) -> None:
-        p = PARCELS.get(tx, number)
-        if not tx.get(journal) and p and p["state"] == "delivered" and parse_time(p["updated"]) < due:
-            PARCELS.delete(tx, number)
-
+    journal = JOURNALS + item.key.removeprefix(RECORDS)
     kv.delete_journal(journal, older_than=due, stamp="at", positions=[POSITIONS])
-    kv.run_transaction(change)
+    kv.txn().if_version(item.key, item.version).if_absent(journal).delete(item.key).otherwise().commit()
+
+
+def each(kv: ringkv.Client, index: str, fn: Callable[[ringkv.Item], None], **query: Any) -> int:
+    """Calls fn for the records of a query. It goes on if fn fails, so that one damaged record hides no other, and counts the failures."""
+    failures = 0
+    try:
+        for item in kv.query(index, **query):
+            try:
+                fn(item)
+            except (Refused, ringkv.Error) as e:
+                print(e, file=sys.stderr)
+                failures += 1
+    except ringkv.IndexNotFoundError as e:
+        raise Refused(f'an index is missing: run "parcels.py create-indexes" with an admin token: {e}') from None
+    return failures
 
 
 def sweep(kv: ringkv.Client, at: datetime, retention: timedelta) -> None:
-    """Escalates the overdue parcels, and removes delivered ones whose last event is older than retention. If one change fails, it goes on."""
-    for timer, due, fire in (("escalate", at, escalate), ("remove", at - retention, remove)):
-        for p in each(kv, index.key("parcels-by-timer", timer), end=index.key("parcels-by-timer", timer, due)):
-            try:
-                fire(kv, p["number"], due)
-            except ringkv.Error as e:
-                print(e, file=sys.stderr)
+    """Escalates the overdue parcels, and removes delivered ones whose last event is older than retention."""
+    for state in ("created", "sorted", "loaded"):  # a query has no "not delivered", so each other state gets its own
+        each(kv, "parcels-by-deadline", lambda item: escalate(kv, item), equal=[state, False], end=at)
+    due = at - retention
+    each(kv, "parcels-by-update", lambda item: remove(kv, item, due), equal=["delivered"], end=due)
+    # Those queries cannot find a record whose field has another type, such as a deadline of "soon".
+    for index in ("parcels-by-deadline", "parcels-by-update"):
+        each(kv, index, lambda item: print(damaged(item.key, f"it does not fit {index}"), file=sys.stderr), misfits=True)
 
 
 def sweep_for_ever(kv: ringkv.Client, days: str) -> None:
@@ -181,36 +189,32 @@ def notify(tx: ringkv.Tx, entry: ringkv.GroupEntry) -> None:
     print(f"{event['number']}\t{event['id']}\t{event['kind']}\n", end="", flush=True)  # one write, because threads share the output
 
 
-def fill(kv: ringkv.Client, name: str, check_only: bool = False) -> None:
-    PARCELS.fill(kv, name, check_only=check_only)
-    print(f"{name} matches the parcels; keys: {kv.count(index.key(name))}")
+def show(item: ringkv.Item) -> None:
+    decode(item)
+    print(re.sub("[\r\n]", "", item.text))
 
 
-def show(p: index.Record) -> None:
-    print(json.dumps(p, ensure_ascii=False, separators=(",", ":")))
+def search(kv: ringkv.Client, index: str, **query: Any) -> None:
+    if each(kv, index, show, **query):
+        raise Refused("the result lacks the damaged records")
 
 
 def run(kv: ringkv.Client, command: str = "", *args: str) -> None:
-    def show_all(prefix: str, reverse: bool = False) -> None:
-        for p in each(kv, prefix, reverse=reverse):
-            show(p)
-
     commands: Dict[Tuple[str, int], Callable[[], None]] = {
+        ("create-indexes", 0): lambda: create_indexes(kv),
         ("create", 4): lambda: kv.run_transaction(lambda tx: create(tx, *args)),
         ("scan", 5): lambda: kv.run_transaction(lambda tx: scan(tx, *args)),
-        ("show", 1): lambda: show(kv.run_transaction(lambda tx: existing(tx, *args))),
-        ("depot", 2): lambda: show_all(index.key("parcels-by-depot", *args)),
-        ("customer", 1): lambda: show_all(index.key("parcels-by-customer", *args), reverse=True),
-        ("notify", 0): functools.partial(kv.consume, journals=JOURNALS, positions=POSITIONS, handle=notify),
+        ("show", 1): lambda: show(existing(kv, *args)),
+        ("depot", 2): lambda: search(kv, "parcels-by-depot", equal=args),
+        ("customer", 1): lambda: search(kv, "parcels-by-customer", equal=args, reverse=True),
+        ("notify", 0): lambda: kv.consume(journals=JOURNALS, positions=POSITIONS, handle=notify, max_lag=MAX_LAG),
         ("sweep", 1): lambda: sweep_for_ever(kv, *args),
-        ("fill", 1): lambda: fill(kv, args[0]),
-        ("check", 1): lambda: fill(kv, args[0], check_only=True),
     }
     if not all(arg and not re.search("[\ud800-\udfff]", arg) for arg in args):
         raise Refused("an argument is empty, or not in UTF-8")
     if (command, len(args)) not in commands:
-        raise Refused("usage: parcels.py create NUMBER CUSTOMER DEPOT DEADLINE | scan NUMBER ID STATE DEPOT TIME | show NUMBER | "
-                      "depot DEPOT STATE | customer CUSTOMER | notify | sweep DAYS | fill INDEX | check INDEX")
+        raise Refused("usage: parcels.py create-indexes | create NUMBER CUSTOMER DEPOT DEADLINE | scan NUMBER ID STATE DEPOT TIME | "
+                      "show NUMBER | depot DEPOT STATE | customer CUSTOMER | notify | sweep DAYS")
     commands[command, len(args)]()
 
 

@@ -1,6 +1,7 @@
 package systemtest
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -36,6 +38,9 @@ func testParcels(t *testing.T) {
 	if err := os.WriteFile(r.dir+"parcels.py", []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
+	for _, program := range parcelPrograms {
+		r.eventually(program+" creates the indexes", func() bool { return r.run(nil, program, "create-indexes").Wait() == nil })
+	}
 	commands := [][]string{{"parcels", "notify"}, {"parcels.py", "sweep", "0"}, {"parcels.py", "notify"}, {"parcels", "sweep", "0"}}
 	var workers []*program
 	for _, command := range commands {
@@ -44,6 +49,7 @@ func testParcels(t *testing.T) {
 	var (
 		handhelds sync.WaitGroup
 		begun     atomic.Int64
+		carried   sync.Map // the n of each parcel that has all its scans
 		stop      atomic.Bool
 	)
 	defer handhelds.Wait()
@@ -51,7 +57,9 @@ func testParcels(t *testing.T) {
 	for range 3 {
 		handhelds.Go(func() {
 			for !stop.Load() {
-				r.carryParcel(int(begun.Add(1)))
+				n := int(begun.Add(1))
+				r.carryParcel(n)
+				carried.Store(n, true)
 			}
 		})
 	}
@@ -64,11 +72,14 @@ func testParcels(t *testing.T) {
 		workers[round] = r.run(nil, command[0], command[1:]...)
 		r.Start(i)
 		r.Ready(i)
-		r.checkParcelIndexes(parcelPrograms[round%2])
+		r.checkParcelSearches(parcelPrograms[round%2], &carried)
 	}
 	stop.Store(true)
 	handhelds.Wait()
 	r.auditParcels(int(begun.Load()))
+	for _, program := range parcelPrograms {
+		r.checkParcelSearches(program, &carried)
+	}
 }
 
 // parcelNumber contains what would break the tag of a key, or hide a journal from its group.
@@ -98,18 +109,51 @@ func (r *recipes) carryParcel(n int) {
 	}
 }
 
-// checkParcelIndexes checks, beside the writers, the keys that both languages have written.
-func (r *recipes) checkParcelIndexes(program string) {
-	for _, name := range []string{"parcels-by-depot", "parcels-by-customer", "parcels-by-timer"} {
-		r.eventually("the check of "+name+" ends", func() bool {
-			p := r.run(nil, program, "check", name)
-			err := p.Wait()
-			if p.ProcessState.ExitCode() == 3 {
-				r.T.Errorf("%s finds %s wrong", program, name)
-			}
-			return err == nil || r.T.Failed()
-		})
+// checkParcelSearches requires, beside the writers, that both searches find each undelivered parcel that has all its scans exactly once.
+func (r *recipes) checkParcelSearches(program string, carried *sync.Map) {
+	var want []string
+	for n := range carried.Range {
+		if n := n.(int); n%3 != 0 {
+			want = append(want, parcelNumber(n))
+		}
 	}
+	for _, query := range [][]string{{"depot", "Köln/Süd", "loaded"}, {"customer", "c/{7}"}} {
+		found := map[string]int{}
+		for _, number := range r.parcelNumbers(program, query...) {
+			found[number]++
+		}
+		for _, number := range want {
+			if found[number] != 1 {
+				r.T.Errorf("%s %s finds %q %d times", program, query[0], number, found[number])
+			}
+		}
+	}
+}
+
+// checkParcelIndexes requires that each index has exactly the parcels that are left, and no misfit.
+func (r *recipes) checkParcelIndexes(left []string) {
+	want := slices.Sorted(slices.Values(left))
+	for _, name := range []string{"parcels-by-depot", "parcels-by-customer", "parcels-by-deadline", "parcels-by-update"} {
+		if got := r.indexedParcels(name, client.QueryOptions{}); !slices.Equal(got, want) {
+			r.T.Errorf("%s has %q, want %q", name, got, want)
+		}
+		if got := r.indexedParcels(name, client.QueryOptions{Misfits: true}); len(got) > 0 {
+			r.T.Errorf("%s has the misfits %q", name, got)
+		}
+	}
+}
+
+// indexedParcels returns the sorted numbers of the parcels that a query selects.
+func (r *recipes) indexedParcels(index string, opts client.QueryOptions) (numbers []string) {
+	for item, err := range r.c.Query(r.T.Context(), index, opts) {
+		var p struct{ Number string }
+		if err := cmp.Or(err, item.JSON(&p)); err != nil {
+			r.T.Error(err)
+		}
+		numbers = append(numbers, p.Number)
+	}
+	slices.Sort(numbers)
+	return numbers
 }
 
 func (r *recipes) auditParcels(parcels int) {
@@ -127,15 +171,18 @@ func (r *recipes) auditParcels(parcels int) {
 	r.T.Logf("%d parcels, with the events %v", parcels, notices)
 	events := 3*len(left) + int(notices["escalated"])
 	for prefix, want := range map[string]int{
-		"parcels/": len(left), "parcel-notifier/{": len(left), "parcel-events/": len(left) + events, "index/": 3*len(left) - int(notices["escalated"]),
+		"parcels/": len(left), "parcel-notifier/{": len(left), "parcel-events/": len(left) + events, "index/": 0,
 	} {
 		r.eventually(fmt.Sprintf("%s has %d keys", prefix, want), func() bool { return len(r.values(prefix)) == want })
 	}
 	for kind, want := range notices {
 		r.eventually(fmt.Sprintf("%d events %s are notified", want, kind), func() bool { return r.number("parcel-notices/{all}/"+kind) == want })
 	}
+	r.checkParcelIndexes(left)
+	if got := r.indexedParcels("parcels-by-deadline", client.QueryOptions{Equal: []any{"loaded", true}}); len(got) != int(notices["escalated"]) {
+		r.T.Errorf("%q are escalated, want %d parcels", got, notices["escalated"])
+	}
 	for _, program := range parcelPrograms {
-		r.checkParcelIndexes(program)
 		if got := r.parcelNumbers(program, "depot", "Köln/Süd", "loaded"); !slices.Equal(got, left) {
 			r.T.Errorf("%s finds %q at the depot, want %q", program, got, left)
 		}
