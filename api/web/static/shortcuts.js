@@ -43,3 +43,11 @@ function setOff(value) {
     localStorage.setItem(KEY, off ? 'off' : 'on');
   } catch { /* then it lasts until the page is closed */ }
 }
+
+// walk moves the focus in the list with the arrow keys.
+export function walk(event) {
+  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key], links = [...event.currentTarget.querySelectorAll('a')], at = links.indexOf(document.activeElement);
+  if (!step || at < 0) return;
+  event.preventDefault();
+  links[at + step]?.focus();
+}

@@ -8,6 +8,7 @@ import { numberIn } from '../journal.js';
 import { listing, read, reload } from '../listing.js';
 import { isAdmin, mayRead, mayWrite, rights } from '../rights.js';
 import { change, link, route } from '../route.js';
+import { walk } from '../shortcuts.js';
 import { empty } from '../states.js';
 import { bytes, plural, span } from '../text.js';
 import { otherToken } from '../token.js';
@@ -66,12 +67,4 @@ function row(r, prefix, open) {
   return h('tr', { key: `${r.folder ? 'd' : 'k'}${r.key}`, class: r.key === open ? 'sel' : null }, h('td', { class: 'mono' }, h('a', { href: to, title: showKey(r.key), 'aria-current': r.key === open ? 'true' : null }, r.folder ? h('b', {}, name) : name)),
     r.folder ? [h('td'), h('td'), h('td')] : [h('td', { class: 'num' }, r.size != null ? bytes(r.size) : '–'), h('td', { class: 'num' }, String(r.version)),
       h('td', { class: `num ${r.expires ? '' : 'muted'}` }, r.expires ? `in ${span((r.expires - Date.now()) / 1000)}` : 'never')]);
-}
-
-// walk moves the focus in the list with the arrow keys.
-function walk(event) {
-  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key], links = [...event.currentTarget.querySelectorAll('a')], at = links.indexOf(document.activeElement);
-  if (!step || at < 0) return;
-  event.preventDefault();
-  links[at + step]?.focus();
 }
