@@ -32,7 +32,9 @@ export function patch(parent, described) {
     let node = child.props?.key != null ? keyed.get(child.props.key)?.shift() : at;
     if (node && node.from?.props?.key !== child.props?.key) node = null;
     if (!node || !fits(node, child)) node = create(child, parent);
-    if (node !== at) parent.insertBefore(node, at);
+    if (node.contains(document.activeElement)) { // to move it would take the focus
+      while (parent.childNodes[i] !== node) parent.childNodes[i].remove();
+    } else if (node !== at) parent.insertBefore(node, at);
     update(node, child);
   });
   while (parent.childNodes.length > children.length) parent.lastChild.remove();
