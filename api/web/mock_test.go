@@ -21,6 +21,9 @@ type mock struct {
 	silent  bool     // answers nothing
 	gateway int      // if not 0, a gateway answers changes with this status
 	changes []string // requests that change the cluster
+
+	// queries answers the queries of indexes. If it is nil, they get somePage.
+	queries http.HandlerFunc
 }
 
 // scene is a state of the cluster.
@@ -33,6 +36,8 @@ type scene struct {
 	moves      []map[string]any
 	stats      map[string]any
 	hot        map[string]any
+	indexes    []api.IndexStatus
+	upgrading  bool       // below the feature level of indexes
 	self       *api.Token // nil without access control
 	old        bool       // a build without the endpoints for people
 }
@@ -52,7 +57,7 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		m.file(w, name)
 		return
 	}
-	if s.old && s.isNew(r.URL.Path) {
+	if s.old && (s.isNew(r.URL.Path) || r.URL.Path == api.PathIndexes) {
 		refuse(w, http.StatusNotFound, "no_route", "no such route")
 		return
 	}
@@ -77,6 +82,8 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer(w, s.hot)
 	case "/v1/admin/plan":
 		m.plan(w, r, &s)
+	case api.PathIndexes:
+		s.listIndexes(w)
 	case api.PathSelf:
 		if s.self == nil {
 			refuse(w, http.StatusServiceUnavailable, "not_ready", "this cluster has no access control")
@@ -89,7 +96,7 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (m *mock) rest(w http.ResponseWriter, r *http.Request) {
-	if m.keys.serve(w, r) {
+	if m.keys.serve(w, r) || m.query(w, r) {
 		return
 	}
 	m.mu.Lock()

@@ -18,6 +18,7 @@ func scenes() map[string]func() scene {
 	return map[string]func() scene{
 		"ok": func() scene { return newScene(6, 3, 64) }, "three": func() scene { return newScene(3, 0, 64) },
 		"trouble": trouble, "outage": outage, "big": big, "joining": joining, "old": oldBuild, "guest": guest, "groups": groups,
+		"indexes": indexes,
 	}
 }
 

@@ -52,6 +52,14 @@ var visits = []visit{
 	{"journal", "ok", "keys?prefix=ledger/{7}/", "Entries 60 to", nil, ""},
 	{"journal-entry", "ok", "keys?prefix=ledger/{7}/&key=ledger/{7}/0000000000000000059", "Show in the journal", nil, ""},
 	{"watch", "ok", "watch?prefix=order/", "0c81r5k2", nil, ""}, {"watch-none", "ok", "watch?prefix=none/", "No change under none/ yet", nil, ""},
+	{"indexes", "indexes", "indexes", "1,000+", nil, ""},
+	{"indexes-none", "ok", "indexes", "There are no indexes.", nil, ""},
+	{"indexes-now", "indexes", "now", "has stalled on n3", nil, ""},
+	{"query", "indexes", "indexes?index=stock", "records so far", nil, ""},
+	{"query-record", "indexes", "indexes?index=stock&key=stock/sku-8841", "Indented for reading", nil, ""},
+	{"query-range", "indexes", "indexes?index=stock", "records so far", nil, ""},
+	{"query-long", "indexes", "indexes?index=" + longIndexName(0), "records so far", nil, ""},
+	{"misfits", "indexes", "indexes?index=stock&misfits=1", "records so far", nil, ""},
 	{"shortcuts", "ok", "now", "All is well.", nil, "?"},
 }
 
@@ -84,6 +92,11 @@ func TestLooks(t *testing.T) {
 				orders(m.keys)
 			}
 			tab.UntilText(v.until)
+			if v.name == "query-range" {
+				fill(tab, `[aria-label="/name test"]`, "is null")
+				fill(tab, `[aria-label="/in_stock value"]`, "318")
+				fill(tab, `[aria-label="/checked test"]`, "is in a range")
+			}
 			for _, name := range v.click {
 				tab.Click(name)
 				tab.Until("a dialog with the focus", `document.querySelector("dialog[open]")?.contains(document.activeElement)`)
@@ -170,7 +183,7 @@ const faults = `(() => {
 
 var (
 	serveFlag = flag.String("serve", "", "address on which TestServe serves the dashboard")
-	sceneFlag = flag.String("scene", "ok", "state of the invented cluster that TestServe shows: ok, three, trouble, outage, big, joining, old, guest or groups")
+	sceneFlag = flag.String("scene", "ok", "state of the invented cluster that TestServe shows: ok, three, trouble, outage, big, joining, old, guest, groups or indexes")
 )
 
 // TestServe serves the dashboard with an invented cluster until it is interrupted, for work on the page.

@@ -16,7 +16,7 @@ const PROBLEM_TYPE = '/ringkv/ringkv/'; // is in the type of a node's problem; t
 const TIMEOUT = 12_000; // ms; a node itself gives up after 10 s
 
 // send returns the response if its status is below 400, and else throws a Problem.
-export async function send(method, path, { headers, body, signal, timeout = TIMEOUT } = {}) {
+export async function send(method, path, { headers, body, signal, timeout = TIMEOUT, reads = method === 'GET' } = {}) {
   const limit = timeout ? AbortSignal.timeout(timeout) : null;
   const signals = [limit, signal].filter(Boolean);
   let response;
@@ -25,12 +25,12 @@ export async function send(method, path, { headers, body, signal, timeout = TIME
     response = await fetch(url, { method, headers, body, signal: AbortSignal.any(signals), cache: 'no-store' });
   } catch (err) {
     if (signal?.aborted) throw err;
-    throw new Problem(0, method === 'GET' ? null : { detail: 'The node did not answer. It may have made the change: check before you retry.' });
+    throw new Problem(0, reads ? null : { detail: 'The node did not answer. It may have made the change: check before you retry.' });
   }
   if (response.ok || response.status === 304) return response;
   const { status } = response, answer = await response.json().catch(() => null);
   if (String(answer?.type).includes(PROBLEM_TYPE)) throw new Problem(status, answer);
-  const inDoubt = method !== 'GET' && (status === 408 || status >= 500);
+  const inDoubt = !reads && (status === 408 || status >= 500);
   throw new Problem(status, inDoubt ? { detail: `A proxy answered with status ${status}. The node may have made the change: check before you retry.` } : null);
 }
 

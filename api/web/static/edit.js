@@ -8,13 +8,16 @@ import { indent } from './json.js';
 import { mixesEnds, withEndsOf } from './lineends.js';
 import { reload } from './listing.js';
 import { confirm } from './members.js';
-import { redraw, go, route } from './route.js';
+import { again } from './query.js';
+import { change, redraw, go, route } from './route.js';
 
 const headers = version => version ? { 'If-Match': `"${version}"` } : { 'If-None-Match': '*' }; // version "": the key must not exist
 
+const relist = () => route.view === 'indexes' ? again() : reload();
+
 function shown(key) {
   load(key);
-  reload();
+  relist();
 }
 
 // A draft is what an editor holds: the text, and when the key expires. That is "keep", "never", or a unit of SECONDS with an amount.
@@ -30,7 +33,7 @@ const store = (item, draft, version) => send('PUT', keyPath(item.key) + expiryQu
 export const deleteKey = item => confirm({
   title: `Delete ${showKey(item.key)}?`, text: `This can’t be undone. The key is deleted only if it is still at version ${item.version}, the one shown.`, yes: 'Delete', danger: true,
   act: () => send('DELETE', keyPath(item.key), { headers: headers(item.version) }),
-  done: () => { go('keys', { prefix: route.params.get('prefix') }); reload(); },
+  done: () => { change({ key: '' }); relist(); },
 });
 
 // changeValue opens the editor. draft is what was typed before.

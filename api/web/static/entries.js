@@ -54,9 +54,9 @@ const table = memo((entries, open, here) => {
     h('tbody', {}, entries.map((e, i) => [i > 0 && gap(entries[i - 1].number - 1n, e.number + 1n, width + 2), row(e, i)]))));
 });
 
-const heading = (name, right) => h('th', { scope: 'col', class: right ? 'num' : null }, name);
+export const heading = (name, right) => h('th', { scope: 'col', class: right ? 'num' : null }, name);
 
-const shown = text => showBytes(toBytes(text.slice(0, CELL))) + (text.length > CELL ? '…' : '');
+export const shown = text => showBytes(toBytes(text.slice(0, CELL))) + (text.length > CELL ? '…' : '');
 
 // member shows a string without its quotes, and other JSON as it is stored.
 function member(json = '', right) {
@@ -65,7 +65,7 @@ function member(json = '', right) {
 }
 
 // whole shows the start of a value that has no columns. text is null if the value is binary.
-function whole(value, text, colspan) {
+export function whole(value, text, colspan) {
   const start = text == null ? showBytes(value.subarray(0, CELL)) + (value.length > CELL ? '…' : '') : shown(text);
   return h('td', { class: 'whole', colspan, title: start }, start);
 }

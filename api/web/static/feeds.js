@@ -15,6 +15,7 @@ export const feeds = {
   ring: feed('/v1/ring', 5),
   stats: feed('/v1/cluster/stats?minutes=15', 10),
   hot: feed('/v1/cluster/hot', 10),
+  indexes: feed('/v1/indexes', 5),
 };
 
 // contact says when the page began to ask, when the node last answered, and the Problem of the last request if that failed.

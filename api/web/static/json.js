@@ -1,6 +1,6 @@
 // JSON, indented or split into members for reading. That changes white space only: numbers keep all their digits.
 
-const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 
 function isJSON(text) {
   try {
@@ -12,15 +12,17 @@ function isJSON(text) {
 }
 
 // membersOf returns the JSON text of each member of an object by its name. It returns null for other text, and if a name occurs twice.
-export function membersOf(text) {
+// With arrays, it takes an array for an object whose names are the positions.
+export function membersOf(text, arrays) {
   const tokens = isJSON(text) ? text.match(TOKEN) : [], members = new Map();
-  if (tokens[0] !== '{') return null;
+  const array = arrays && tokens[0] === '[';
+  if (tokens[0] !== '{' && !array) return null;
   let depth = 0, begin = 1; // of the member's name
   for (const [i, token] of tokens.entries()) {
-    if (depth === 1 && (token === ',' || token === '}') && i > begin) {
-      const name = JSON.parse(tokens[begin]);
+    if (depth === 1 && ',}]'.includes(token) && i > begin) {
+      const name = array ? String(members.size) : JSON.parse(tokens[begin]);
       if (members.has(name)) return null;
-      members.set(name, tokens.slice(begin + 2, i).join(''));
+      members.set(name, tokens.slice(array ? begin : begin + 2, i).join(''));
       begin = i + 1;
     }
     if (token === '{' || token === '[') depth++;

@@ -7,12 +7,13 @@ import { onChange, redraw, route } from './route.js';
 import { listen } from './shortcuts.js';
 import { drawDialog } from './dialog.js';
 import { hot } from './views/hot.js';
+import { indexes } from './views/indexes.js';
 import { keys } from './views/keys.js';
 import { now } from './views/now.js';
 import { ring } from './views/ring.js';
 import { watch } from './views/watch.js';
 
-const views = { now, ring, hot, keys, watch };
+const views = { now, ring, hot, keys, watch, indexes };
 const page = document.getElementById('page');
 let shown = '';
 

@@ -1,4 +1,5 @@
 // What the caller may do. Without access control, everything.
+import { escapeKey, keyOf } from './bytes.js';
 import { getJSON } from './client.js';
 import { redraw } from './route.js';
 
@@ -17,7 +18,7 @@ export async function loadRights() {
 
 export const isAdmin = () => !rights.self || rights.self.admin;
 
-const within = (prefixes, key) => isAdmin() || (prefixes || []).some(p => key.startsWith(p));
+const within = (prefixes, key) => isAdmin() || (prefixes || []).some(p => escapeKey(key).startsWith(escapeKey(keyOf({ key: p }))));
 
 export const mayRead = key => within(rights.self?.read, key);
 export const mayWrite = key => within(rights.self?.write, key);

@@ -1,6 +1,6 @@
 // Which view is open, as the part of the address after "#": #keys?prefix=stock/ for example. Links and the back button work.
 
-const VIEWS = ['now', 'ring', 'hot', 'keys', 'watch'];
+const VIEWS = ['now', 'ring', 'hot', 'keys', 'watch', 'indexes'];
 
 // route has the name of the view and its parameters.
 export const route = { view: 'now', params: new URLSearchParams() };

@@ -1,4 +1,4 @@
-// Keys: 1 to 5 open the views, "/" goes to the search field, Space pauses a watch, "?" lists them all.
+// Keys: 1 to 6 open the views, "/" goes to the search field, Space pauses a watch, "?" lists them all.
 import { h } from './dom.js';
 import { openDialog } from './dialog.js';
 import { go, route } from './route.js';
@@ -9,7 +9,7 @@ try {
   off = localStorage.getItem(KEY) === 'off';
 } catch { /* the browser stores nothing for this page */ }
 
-const LIST = [['1 to 5', 'the views'], ['/', 'search'], ['Space', 'pause the watch'], ['Arrows', 'move in lists and on the ring'], ['Esc', 'close'], ['?', 'this list']];
+const LIST = [['1 to 6', 'the views'], ['/', 'search'], ['Space', 'pause the watch'], ['Arrows', 'move in lists and on the ring'], ['Esc', 'close'], ['?', 'this list']];
 
 export function listen(views) {
   const names = Object.keys(views);

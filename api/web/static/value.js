@@ -21,7 +21,7 @@ export function drawValue(key) {
   const modes = [item.collection?.rows && 'Table', item.lines && 'JSON', item.text != null && 'Text', 'Hex'].filter(Boolean), mode = modes.includes(open.mode) ? open.mode : modes[0];
   const choose = m => () => { open.mode = m; redraw(); };
   return h('section', { key, class: 'value', 'aria-label': 'Value' }, h('div', { class: 'head' }, title, item.text != null && h('button', { class: 'btn', onclick: event => copy(item.text, event.currentTarget, event.currentTarget.closest('.value').querySelector('.code')) }, 'Copy'),
-    h('a', { class: 'btn back', href: link('keys', { ...Object.fromEntries(route.params), key: '' }) }, 'Close')), facts(item),
+    h('a', { class: 'btn back', href: link(route.view, { ...Object.fromEntries(route.params), key: '' }) }, 'Close')), facts(item),
     h('div', { class: 'seg', role: 'group', 'aria-label': 'Shown as' }, modes.map(m => h('button', { class: 'btn', 'aria-pressed': String(m === mode), onclick: choose(m) }, m))),
     h('p', { class: 'muted small hint' }, hint(item, mode)), mode === 'Table' ? table(item.collection) : h('pre', { class: 'code', tabindex: 0 }, body(item, mode)), actions(item));
 }
