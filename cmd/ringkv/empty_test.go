@@ -116,8 +116,10 @@ var emptyFlags = map[string]struct {
 	},
 
 	// Commands that read.
-	"get":             {args: "k", refused: "stale json prefix" + clientFlags, absent: credentialFlags}, // --prefix= is a second argument here
-	"list":            {refused: "limit reverse snapshot values json" + clientFlags, absent: "prefix start end delimiter" + credentialFlags},
+	"get": {args: "k", refused: "stale json prefix" + clientFlags, absent: credentialFlags}, // --prefix= is a second argument here
+	"list": {
+		refused: "limit reverse snapshot values json column" + clientFlags, absent: "prefix start end delimiter" + credentialFlags,
+	},
 	"count":           {refused: "json" + clientFlags, absent: "prefix" + credentialFlags},
 	"du":              {refused: "limit json node", absent: "prefix" + credentialFlags},
 	"export":          {refused: "snapshot node", absent: "prefix" + credentialFlags},
@@ -146,7 +148,7 @@ var emptyFlags = map[string]struct {
 	"index list":      {refused: "json" + clientFlags, absent: credentialFlags},
 	"query": {
 		args: "x", value: "equal",
-		refused: "equal-null start end misfits limit reverse values json" + clientFlags, absent: credentialFlags,
+		refused: "equal-null start end misfits limit reverse values json column" + clientFlags, absent: credentialFlags,
 	},
 
 	"serve": {
@@ -328,6 +330,8 @@ func TestEmptyPartsAndForgottenValues(t *testing.T) {
 		"txn --put k=v --idempotency-key --json":                    "the flag --json",
 		"restore ARCHIVE --at latest --prefix a --into --overwrite": "the flag --overwrite",
 		"token create x --write --monitor":                          "the flag --monitor",
+		"query x --equal --column /total":                           "--equal has no value, but is followed by the flag --column",
+		"import CSV --prefix --encoding utf-8":                      "--prefix has no value, but is followed by the flag --encoding",
 		"delete k --if-match":                                       "--if-match",
 	} {
 		if got := n.runLine(line); got.code != cli.ExitUsage || got.requests != "" || !strings.Contains(got.stderr, want) {

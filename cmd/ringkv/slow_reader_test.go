@@ -69,8 +69,9 @@ func serveSlowKeys(t *testing.T, pageTime *time.Duration) (addr string, httpClie
 	}
 	defer c.Close()
 	_, err = c.Import(t.Context(), func(yield func(client.Item, error) bool) {
+		value := []byte(`["` + strings.Repeat("v", slowValueBytes-len(`[""]`)) + `"]`)
 		for i := range slowKeys {
-			if !yield(client.Item{Key: fmt.Sprintf("k/%04d", i), Value: bytes.Repeat([]byte("v"), slowValueBytes)}, nil) {
+			if !yield(client.Item{Key: fmt.Sprintf("k/%04d", i), Value: value}, nil) {
 				return
 			}
 		}
@@ -122,7 +123,7 @@ func TestSlowReaderGetsAllOutput(t *testing.T) {
 		for args, lines := range map[string]int{
 			"list": slowKeys, "list --values --timeout 2s": slowKeys, "list --values --snapshot": slowKeys, "get --prefix k/": slowKeys,
 			"export": slowKeys + 1, "export --snapshot": slowKeys + 1, "watch --initial --values": slowKeys + 2,
-			"count": 1, "du": 3, "backup -": 0,
+			"list --snapshot --column /0": slowKeys + 1, "count": 1, "du": 3, "backup -": 0,
 		} {
 			want := run(args, &slowReader{})
 			if got := strings.Count(want, "\n"); lines > 0 && got != lines {

@@ -65,6 +65,7 @@ var emptyAdvice = map[string]string{
 
 	"index create --prefix": "it would index every key. Give a prefix, or use --all-keys",
 	"index create --field":  "give a JSON Pointer, such as /created:time",
+	"query --column":        "give a JSON Pointer, such as /total",
 	"query --start":         "the range would have no lower bound. Give one, or leave the flag out",
 	"query --end":           "the range would have no upper bound. Give one, or leave the flag out",
 }
@@ -84,6 +85,15 @@ func refuseEmpty(cmd *cobra.Command) {
 			f.Value = checkedValue{f.Value, "--" + f.Name, check}
 		}
 	})
+	if checkArgs := cmd.Args; checkArgs != nil {
+		// In "--equal $unset --column /total", the forgotten value is the cause of the surplus argument, so it is reported first.
+		cmd.Args = func(cmd *cobra.Command, args []string) error {
+			if check.refusal != nil {
+				return UsageError(cmd, check.refusal)
+			}
+			return checkArgs(cmd, args)
+		}
+	}
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
 		if err := cmp.Or(check.refusal, check.arguments(args)); err != nil {
 			return UsageError(cmd, err)

@@ -21,8 +21,8 @@ import (
 
 func (a *app) listCommand() *cobra.Command {
 	var (
-		opts   client.ListOptions
-		values bool
+		opts client.ListOptions
+		form listingForm
 	)
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "list [PREFIX]",
@@ -31,8 +31,7 @@ func (a *app) listCommand() *cobra.Command {
 		Long: `List keys in byte order, one per line. A key that is not printable text is
 quoted as in Go.
 
-With --values, the value follows after a tab, quoted in the same way. With
---json, each line is a JSON object.
+` + formsHelp + `
 
 With --delimiter /, all keys of a folder below PREFIX become one line, which
 ends in / and has no value. In JSON it is {"prefix":"…"}.
@@ -43,15 +42,16 @@ and possibly some later ones. It may show only a part of a transaction. With
 writes to its keys by 200 ms. For a slow reader, the snapshot is buffered in
 TMPDIR.`,
 		Example: cli.Examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
-			"ringkv list user/ --delimiter /", "ringkv list --start b --end d --json"),
+			"ringkv list user/ --delimiter /", "ringkv list --start b --end d --json",
+			"ringkv list order/ --snapshot --column /seller --column /total > orders.csv"),
 		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.Prefix = strings.Join(args, "")
-			if err := a.checkList(&opts); err != nil {
+			if err := cmp.Or(a.checkForm(&form), a.checkList(&opts, &form)); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			opts.KeysOnly = !values && !a.AsJSON
-			return a.list(cmd, opts)
+			opts.KeysOnly = a.printsOnlyKeys(&form)
+			return a.list(cmd, opts, &form)
 		},
 	})
 	cmd.Flags().Lookup("timeout").Usage = cli.ListingTimeout
@@ -61,19 +61,20 @@ TMPDIR.`,
 	cmd.Flags().IntVar(&opts.Limit, "limit", 0, "maximum number of keys; 0: no limit")
 	cmd.Flags().BoolVar(&opts.Reverse, "reverse", false, "list the last key first")
 	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "list all keys as of one point in time")
-	cmd.Flags().BoolVar(&values, "values", false, "also print the values")
-	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines, with values and versions")
+	a.formFlags(cmd, &form)
 	a.AcceptPrefix(cmd, true)
 	return cmd
 }
 
 // checkList validates the flags of list. Bounds that are probably mistaken get only a note, since scripts rely on the exit code 0.
-func (a *app) checkList(o *client.ListOptions) error {
+func (a *app) checkList(o *client.ListOptions, form *listingForm) error {
 	switch {
 	case o.Limit < 0:
 		return fmt.Errorf("--limit %d: want 0 or more", o.Limit)
 	case o.Snapshot && o.Delimiter != "":
 		return errors.New("want either --snapshot or --delimiter")
+	case form.isCSV() && o.Delimiter != "":
+		return errors.New("--column needs values, and the folders of --delimiter have none: leave one out")
 	case o.End != "" && o.Start > o.End:
 		a.Note("--start %q sorts after --end %q: the lower bound is --start, even with --reverse", o.Start, o.End)
 	}
@@ -94,9 +95,9 @@ func (a *app) noteBound(flag, bound, prefix string, excludesAll bool) {
 	a.Note("%s %q excludes %s key with the prefix: a bound is a whole key, as in %[1]s %[4]q", flag, bound, excluded, prefix+bound)
 }
 
-func (a *app) list(cmd *cobra.Command, opts client.ListOptions) error {
+func (a *app) list(cmd *cobra.Command, opts client.ListOptions, form *listingForm) error {
 	return a.printListing(cmd, opts.Snapshot, func(ctx context.Context, c *client.Client, out io.Writer) error {
-		return a.printItems(c.List(ctx, opts), opts.KeysOnly, out)
+		return a.printItems(c.List(ctx, opts), form, out)
 	})
 }
 
@@ -118,7 +119,10 @@ func (a *app) printListing(cmd *cobra.Command, snapshot bool, fill func(context.
 	return write(a.Stdout)
 }
 
-func (a *app) printItems(items iter.Seq2[client.Item, error], keysOnly bool, out io.Writer) error {
+func (a *app) printItems(items iter.Seq2[client.Item, error], form *listingForm, out io.Writer) error {
+	if form.isCSV() {
+		return a.printCSV(items, form, out)
+	}
 	for item, err := range items {
 		if err != nil {
 			return err
@@ -130,7 +134,7 @@ func (a *app) printItems(items iter.Seq2[client.Item, error], keysOnly bool, out
 		case a.AsJSON:
 			it := api.Item{Key: []byte(item.Key), Value: item.Value, Version: item.Version, TTL: item.TTL}
 			line = it.AppendJSON(nil)
-		case keysOnly, item.Folded:
+		case !form.values, item.Folded:
 			line = cli.AppendPlain(nil, item.Key)
 		default:
 			line = cli.AppendPlain(append(cli.AppendPlain(nil, item.Key), '\t'), string(item.Value))

@@ -33,7 +33,9 @@ includes those.
 
 The result includes all writes that were acknowledged before the command
 started. It may show only a part of a transaction. A record whose fields change
-meanwhile may appear twice, or not at all.`
+meanwhile may appear twice, or not at all.
+
+` + formsHelp
 
 // selection is the flags of query that have values of fields, as text.
 type selection struct {
@@ -43,23 +45,24 @@ type selection struct {
 
 func (a *app) queryCommand() *cobra.Command {
 	var (
-		opts   client.QueryOptions
-		s      selection
-		values bool
+		opts client.QueryOptions
+		s    selection
+		form listingForm
 	)
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "query NAME",
 		Short: "List records by the fields of an index",
 		Long:  queryLong,
 		Example: cli.Examples("ringkv query by-seller --equal s7 --start 100 --values",
-			"ringkv query due --end 2027-01-01T00:00:00Z --reverse --limit 50", "ringkv query due --equal-null", "ringkv query due --misfits"),
+			"ringkv query due --end 2027-01-01T00:00:00Z --reverse --limit 50", "ringkv query due --equal-null", "ringkv query due --misfits",
+			"ringkv query by-seller --equal s7 --column /total --column /due > s7.csv"),
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := s.check(args[0], &opts); err != nil {
+			if err := cmp.Or(s.check(args[0], &opts), a.checkForm(&form)); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			opts.KeysOnly = !values && !a.AsJSON
-			return a.query(cmd, args[0], &s, opts)
+			opts.KeysOnly = a.printsOnlyKeys(&form)
+			return a.query(cmd, args[0], &s, opts, &form)
 		},
 	})
 	cmd.Flags().Lookup("timeout").Usage = "time limit; without this flag, only each page has one"
@@ -71,8 +74,7 @@ func (a *app) queryCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&opts.Misfits, "misfits", false, "list the records whose fields do not fit their types")
 	cmd.Flags().IntVar(&opts.Limit, "limit", 0, "maximum number of records; 0: no limit")
 	cmd.Flags().BoolVar(&opts.Reverse, "reverse", false, "list the last record first")
-	cmd.Flags().BoolVar(&values, "values", false, "also print the values")
-	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines, with values and versions")
+	a.formFlags(cmd, &form)
 	return cmd
 }
 
@@ -102,7 +104,7 @@ func (s *selection) check(name string, opts *client.QueryOptions) error {
 	return fieldindex.CheckName(name)
 }
 
-func (a *app) query(cmd *cobra.Command, name string, s *selection, opts client.QueryOptions) error {
+func (a *app) query(cmd *cobra.Command, name string, s *selection, opts client.QueryOptions, form *listingForm) error {
 	if !cmd.Flags().Changed("timeout") {
 		opts.Timeout = cli.DefaultTimeout
 	}
@@ -116,7 +118,7 @@ func (a *app) query(cmd *cobra.Command, name string, s *selection, opts client.Q
 				return cli.UsageError(cmd, err)
 			}
 		}
-		return a.printItems(c.Query(ctx, name, opts), opts.KeysOnly, out)
+		return a.printItems(c.Query(ctx, name, opts), form, out)
 	})
 }
 
