@@ -15,6 +15,9 @@ type csvReader struct {
 	in   *bufio.Reader
 	line int // of the next byte
 	left int // how many more bytes the record may have
+
+	// escaped says that a cell of the last record is quoted as in the output of "ringkv list --values".
+	escaped bool
 }
 
 // dialect is how a table is written.
@@ -45,6 +48,7 @@ func (c *csvReader) read() (cells []string, line int, err error) {
 		_, _ = c.in.Discard(len(mark))
 	}
 	c.left = maxLineBytes
+	c.escaped = false
 	for len(cells) < maxCells {
 		cell, last, err := c.cell(c.padded || c.spaceAfter && len(cells) > 0)
 		if err != nil {
@@ -67,6 +71,7 @@ func (c *csvReader) cell(skipSpaces bool) (cell string, last bool, err error) {
 		if cell, err = c.quoted(); err != nil {
 			return "", true, err
 		}
+		c.escaped = c.escaped || c.comma == '\t' && hasGoEscapes(cell)
 		if b, err = c.nextAfter(c.spaceAfter); err != nil {
 			return cell, true, ignoreEOF(err)
 		}

@@ -132,6 +132,13 @@ func TestFiles(t *testing.T) {
 		{name: "other encoding after an empty line", text: "\r\n\xdcbersicht\r\n" + table, err: "line 2: \"\\xdcbersicht\" is not UTF-8"},
 		{name: "many empty lines", text: strings.Repeat("\n", 1<<16) + table, err: "begins with 64 KiB of white space"},
 		{name: "key like a separator line", text: "key,value\nsep=,\n", notes: "line 2: not imported: the name of the separator"},
+		{name: "listed line break", text: "key\tvalue\na\t\"x\\ny\"\nb\t\"\"\n", want: `"a"="x\\ny"` + "\n" + `"b"=""`, notes: "2: backslashes"},
+		{name: "listed binary key", text: "key\tvalue\n\"\\xff\"\t1\n", want: `"\\xff"="1"`, notes: "line 2: backslashes are imported"},
+		{name: "listed quote", text: "key\tvalue\na\t\"\\\"\"\nb\t5\"\n", want: `"a"="\\\"\nb\t5"`, notes: "line 2: backslashes are imported"},
+		{name: "listing below a comma", text: "key,value\na\t2,50\n", want: `"a\t2"="50"`, notes: "line 2: the key contains a tab"},
+		{name: "backslash without quotes", text: "key\tvalue\na\tC:\\new\n", want: `"a"="C:\\new"`},
+		{name: "backslash in quoted JSON", text: "key\tvalue\na\t\"[\"\"\\n\"\"]\"\n", want: `"a"="[\"\\n\"]"`},
+		{name: "backslash between commas", text: "key,value\na,\"C:\\new\"\n", want: `"a"="C:\\new"`},
 		{name: "workbook", text: "PK\x03\x04...", err: "perhaps a spreadsheet: save it as CSV"},
 
 		{name: "lines", text: `{"key_b64":"/w==","value_b64":"AP8=","ttl_ms":1500,"content_type":"image/png"}` + "\n\n" + `{"key":"b","value":"","ttl":"1h"}`,

@@ -85,8 +85,8 @@ func noHeader(begin []byte, w wanted) error {
 	if end := bytes.IndexAny(first, "\r\n"); end >= 0 {
 		first = first[:end]
 	}
-	return fmt.Errorf("this is no JSON, and as CSV it lacks a first line that names the columns %s and %s; it begins with %.80q. "+
-		"Name two of its columns with --key-column and --value-column, or add the line key,value at the top", w.keyName, w.valueName, first)
+	const text = "this is no JSON, and as CSV it lacks a first line that names the columns %s and %s; it begins with %.80q. %s"
+	return fmt.Errorf(text, w.keyName, w.valueName, first, headerAdvice(string(first)))
 }
 
 // headerRows is how many records are searched for the header. Some tables have a title above it.
@@ -186,6 +186,7 @@ func (r *Reader) readTable(text *bufio.Reader, yield func(Row) bool) error {
 			} else if skip {
 				continue
 			}
+			r.noteListing(&row, &records)
 		}
 		if !yield(row) {
 			return errStopped
@@ -218,6 +219,9 @@ func (r *Reader) noteHeader(t *table) {
 	}
 	if len(ignored) > 0 {
 		r.note("not imported: the columns %s", strings.Join(ignored, ", "))
+	}
+	if isReportHeader(t.names) {
+		r.note("%s", reportNote)
 	}
 	if t.spaceAfter {
 		r.note("spaces next to separators are not imported, because the header has them too: to keep some, put the cell in quotes")

@@ -51,6 +51,9 @@ If the key and the value have other names in a CSV or JSON file, give these with
 
 Values are stored as they are written: 01067 and 0,5 stay text.
 
+The output of "ringkv list --values" and of --column is not for import, which
+would store its escapes and apostrophes. To copy keys, use "ringkv export".
+
 The whole file is checked first. If a row cannot be imported, the command prints
 its line and writes nothing, unless --skip-bad is given. It also reports the
 other lines and columns that it skips. Standard input is first copied to a file
