@@ -21,8 +21,8 @@
 #
 # etcd takes no part in these tables, which docs/benchmarks.md explains:
 #
-#   shop         transfers, orders and carts beside PostgreSQL, over plain HTTP and through the Go SDK;
-#                --rows spread,order,hot,few,cart; --nodes 3; --clients 64
+#   shop         transfers, orders, carts and indexes beside PostgreSQL, over plain HTTP and through the Go SDK;
+#                --rows spread,order,hot,few,cart,search,state; --nodes 3; --clients 64
 #   neighbors    the carts of two shops, each alone and both together; --clients 32, for each shop
 #   outage       carts while each node in turn fails for --seconds; --rows kill,freeze
 #   crowds       callers that share a client; --rows sdk-few,sdk-cart,python-few,python-cart; --clients 2000

@@ -31,6 +31,12 @@ func postEach(ctx context.Context, c *cluster, draw func(*worker) []api.TxnOp, l
 
 // postThrough is postEach with a transport of newTransport for each client.
 func postThrough(ctx context.Context, c *cluster, newTransport func() transport, draw func(*worker) []api.TxnOp, l load) (*result, error) {
+	l.step = func(ctx context.Context, w *worker) error { return post(ctx, w.store, draw(w)) }
+	return l.runPlain(ctx, c, newTransport)
+}
+
+// runPlain runs l with a plain HTTP store for each client.
+func (l *load) runPlain(ctx context.Context, c *cluster, newTransport func() transport) (*result, error) {
 	stores := make([]store, l.clients)
 	for i := range stores {
 		s := &httpStore{addrs: c.addrs(), transport: newTransport()}
@@ -38,7 +44,6 @@ func postThrough(ctx context.Context, c *cluster, newTransport func() transport,
 		stores[i] = s
 	}
 	defer closeAll(stores)
-	l.step = func(ctx context.Context, w *worker) error { return post(ctx, w.store, draw(w)) }
 	return l.run(ctx, c, stores)
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -60,6 +61,8 @@ type worker struct {
 	store store
 	rand  *rand.Rand
 	text  []byte // values are parts of it
+
+	answer bytes.Buffer // is reused by steps that read long answers
 
 	done     []operation
 	failed   int

@@ -159,11 +159,15 @@ func (p *postgres) totals(context.Context, *trade) (found totals, err error) {
 }
 
 func (p *postgres) serve(ctx context.Context, tr *trade, c crowd) (*result, error) {
-	l := c.load
+	return p.runScript(ctx, c.load, pgbenchScript(tr), fmt.Sprint("--define=stocks=", tr.stocks), fmt.Sprint("--define=wallets=", wallets))
+}
+
+// runScript measures a script of pgbench, with further flags.
+func (p *postgres) runScript(ctx context.Context, l load, script string, flags ...string) (*result, error) {
 	cmd := p.command("pgbench", "--no-vacuum", "--protocol=prepared", "--file=-", "--log", "--log-prefix=requests",
-		fmt.Sprint("--client=", l.clients), fmt.Sprint("--jobs=", min(l.clients, runtime.NumCPU())),
-		"--time=3600", fmt.Sprint("--define=stocks=", tr.stocks), fmt.Sprint("--define=wallets=", wallets))
-	cmd.Stdin = strings.NewReader(pgbenchScript(tr))
+		fmt.Sprint("--client=", l.clients), fmt.Sprint("--jobs=", min(l.clients, runtime.NumCPU())), "--time=3600")
+	cmd.Args = append(cmd.Args, flags...)
+	cmd.Stdin = strings.NewReader(script)
 	connected := func(ctx context.Context) error { // each connection starts a process, which would use up the warm-up
 		return p.await(ctx, p.nodes[0], fmt.Sprintf("SELECT count(*) >= %d FROM pg_stat_activity WHERE application_name = 'pgbench'", l.clients))
 	}

@@ -18,7 +18,13 @@ const (
 	rowPython = "python"
 	rowKill   = "kill"
 	rowFreeze = "freeze"
-	shopRows  = "spread,order,hot,few,cart,sdk-few,sdk-cart,python-few,python-cart,txn-hot,txn-few,kill,freeze," + hotkeyRows
+	shopRows  = "spread,order,hot,few,cart,search,state,sdk-few,sdk-cart,python-few,python-cart,txn-hot,txn-few,kill,freeze," + hotkeyRows
+)
+
+// The ways in which the clients of the table shop reach ringkv.
+const (
+	plainHTTP = "plain HTTP"
+	goSDK     = "Go SDK"
 )
 
 // largeCrowd is the highest number of callers by default.
@@ -71,15 +77,15 @@ func (cfg *config) measureShop(ctx context.Context, t *table, shops []shop, sh s
 	var crowds []crowd
 	for _, n := range counts {
 		crowds = append(crowds,
-			crowd{fmt.Sprintf("%s, %d clients, plain HTTP", sh, n), cfg.turn(n), byHTTP},
-			crowd{fmt.Sprintf("%s, %d clients, Go SDK", sh, n), cfg.turn(n), cfg.bySDK})
+			crowd{fmt.Sprintf("%s, %d clients, %s", sh, n, plainHTTP), cfg.turn(n), byHTTP},
+			crowd{fmt.Sprintf("%s, %d clients, %s", sh, n, goSDK), cfg.turn(n), cfg.bySDK})
 	}
 	for _, tr := range cfg.wanted(&spreadTransfer, &spreadOrder, &hotOrder, &fewTransfer, &cart) {
 		if err := cfg.measureTrade(ctx, t, shops, tr, crowds); err != nil {
 			return err
 		}
 	}
-	return nil
+	return cfg.measureSales(ctx, t, shops, sh)
 }
 
 // crowdsTable shows how the calls of a crowd end that shares one client of the Go SDK or of Python.

@@ -96,3 +96,21 @@ func TestCompareToBest(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckChanges(t *testing.T) {
+	const hit = 95_163 // by 100,000 draws among a million
+	for name, test := range map[string]struct {
+		changed, unknown int
+		ok               bool
+	}{
+		"the mean":                {hit, 0, true},
+		"unknown ones as well":    {hit + 4000, 5000, true},
+		"none":                    {0, 0, false},
+		"one in twenty lost":      {hit - hit/20, 5000, false},
+		"more than all the draws": {100_001, 0, false},
+	} {
+		if err := checkChanges(test.changed, outcomes{committed: 100_000, unknown: test.unknown}); (err == nil) != test.ok {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
