@@ -188,7 +188,7 @@ func (r *journalReader) list(ctx context.Context) (entries []Entry, more bool, e
 	keys := entryRange(r.c.space.full(r.key), r.at.Number)
 	opts := ListOptions{Prefix: keys.Prefix, Start: keys.Start, End: keys.End, PageSize: r.pageSize}
 	for cursor := ""; ; {
-		page, err := fetch[api.ListPage](ctx, r.c, getCall("list", opts.target(0, cursor)))
+		page, err := fetchPage(ctx, r.c, getCall("list", opts.target(0, cursor)))
 		if err != nil {
 			return nil, false, err
 		}

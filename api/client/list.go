@@ -86,11 +86,11 @@ func (c *Client) listPage(ctx context.Context, opts *ListOptions, target string)
 	if opts.Snapshot { // the node may look for a moment until its own timeout, and another node would begin anew
 		cl.minTimeout = c.cfg.WriteTimeout
 	}
-	page, err := fetch[api.ListPage](ctx, c, cl)
+	page, err := fetchPage(ctx, c, cl)
 	if err != nil {
 		return nil, "", err
 	}
-	items, err := opts.listed(&page, c.space)
+	items, err := opts.listed(&page.ListPage, c.space)
 	return items, page.NextCursor, err
 }
 

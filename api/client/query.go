@@ -92,7 +92,7 @@ func (c *Client) QueryPage(ctx context.Context, index string, opts QueryOptions)
 	}
 	cl := queryCall(index, body)
 	cl.waitsOut, cl.minTimeout = api.CodeIndexBuilding, min(opts.Timeout, api.MaxTimeout)
-	page, err := fetch[api.QueryPage](ctx, c, cl)
+	page, err := fetchPage(ctx, c, cl)
 	if err != nil {
 		return nil, "", explainOlderNode(err)
 	}
@@ -119,7 +119,7 @@ func isQueryPath(path string) bool {
 
 // records returns the items of a page under the caller's names. It refuses an index that reaches beyond s: its pages would have gaps, and
 // its cursors would contain other keys.
-func (s keySpace) records(index string, page *api.QueryPage) ([]Item, error) {
+func (s keySpace) records(index string, page *page) ([]Item, error) {
 	binary, err := base64.StdEncoding.DecodeString(page.PrefixB64)
 	if err != nil {
 		return nil, malformed(err)
@@ -128,7 +128,7 @@ func (s keySpace) records(index string, page *api.QueryPage) ([]Item, error) {
 		const text = "%w: the index %s reaches beyond the client's prefix: use the client that WithPrefix was called on"
 		return nil, fmt.Errorf(text, ErrInvalid, index)
 	}
-	return new(ListOptions).listed(&api.ListPage{Items: page.Items}, s)
+	return new(ListOptions).listed(&page.ListPage, s)
 }
 
 // encode returns the body of the request for a page.

@@ -113,6 +113,7 @@ var exactImports = map[string][]string{
 	"api/client": {
 		"internal/routine", "api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency",
 		"internal/mediatype", "internal/jsondoc", "internal/timetext", "internal/groupkeys", "internal/fieldindex", "api",
+		"api/internal/strictjson",
 	},
 }
 

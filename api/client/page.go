@@ -1,0 +1,113 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/strictjson"
+)
+
+// page is a page of a listing or of a query. It has the members of both api.ListPage and api.QueryPage.
+type page struct {
+	api.ListPage
+	Prefix    string `json:"prefix"`
+	PrefixB64 string `json:"prefix_b64"`
+}
+
+// fetchPage is fetch for a page.
+func fetchPage(ctx context.Context, c *Client, cl *call) (_ page, err error) {
+	ctx, o := c.observe(ctx, cl.op, cl.key)
+	defer o.end(&err)
+	resp, err := c.do(ctx, cl)
+	if err != nil {
+		return page{}, err
+	}
+	p, err := decodePage(resp.body)
+	if err != nil {
+		return page{}, &Error{Op: cl.op, Key: cl.key, Err: malformed(err)}
+	}
+	return p, nil
+}
+
+// decodePage has the result of json.Unmarshal. That passes over each item four times, and would take more than half as much CPU time as
+// the nodes need for the page. So it decodes only the pages that scanPage refuses: those with folders or binary data, or from newer nodes.
+func decodePage(body []byte) (page, error) {
+	if p, err := scanPage(body); err == nil {
+		return p, nil
+	}
+	var p page
+	err := json.Unmarshal(body, &p)
+	return p, err
+}
+
+var (
+	pageMembers     = [...]string{"items", "next_cursor", "prefix"}
+	pageItemMembers = [...]string{"key", "value", "version", "ttl_ms", "size"}
+)
+
+var errNoKey = errors.New("an item has no key")
+
+// scanPage decodes a page that has only pageMembers and pageItemMembers. The result shares no memory with body.
+func scanPage(body []byte) (p page, err error) {
+	s := strictjson.New(body)
+	_, err = s.Object(pageMembers[:], func(name string) error {
+		if name == "items" {
+			p.Items = []api.Item{}
+			return s.Array(func(i int) error {
+				p.Items = append(p.Items, api.Item{})
+				return scanItem(s, &p.Items[i])
+			})
+		}
+		text, err := s.Text()
+		if name == "prefix" {
+			p.Prefix = string(text.Bytes())
+		} else {
+			p.NextCursor = string(text.Bytes())
+		}
+		return err
+	})
+	if err != nil {
+		return page{}, err
+	}
+	return p, s.End()
+}
+
+func scanItem(s *strictjson.Scanner, it *api.Item) error {
+	_, err := s.Object(pageItemMembers[:], func(name string) (err error) {
+		var n int64
+		switch name {
+		case "key":
+			it.Key, err = scanText(s)
+		case "value":
+			it.Value, err = scanText(s)
+		case "version":
+			n, err = s.Int(1, math.MaxInt64)
+			it.Version = api.Version(n)
+		case "ttl_ms":
+			n, err = s.Int(1, api.MaxTTL.Milliseconds())
+			it.TTL = time.Duration(n) * time.Millisecond
+		case "size":
+			n, err = s.Int(0, math.MaxInt32)
+			it.Size = new(int(n))
+		}
+		return err
+	})
+	if err == nil && len(it.Key) == 0 {
+		return errNoKey
+	}
+	return err
+}
+
+// scanText returns a copy, so that a caller who keeps one value does not keep its whole page in memory.
+func scanText(s *strictjson.Scanner) ([]byte, error) {
+	text, err := s.Text()
+	if err != nil {
+		return nil, err
+	}
+	return bytes.Clone(text.Bytes()), nil
+}
