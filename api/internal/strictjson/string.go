@@ -26,16 +26,19 @@ func (t Text) Head(n int) []byte {
 		return t.raw[:n:n]
 	}
 	b := make([]byte, 0, min(n+utf8.UTFMax, t.size))
-	for s := (Scanner{text: t.raw}); len(b) < n; {
-		if s.text[s.pos] == '\\' {
+	for at := 0; len(b) < n; {
+		switch c := t.raw[at]; {
+		case c != '\\':
+			b = append(b, c)
+			at++
+		case t.raw[at+1] == '"':
+			b = append(b, '"')
+			at += 2
+		default:
+			s := Scanner{text: t.raw, pos: at}
 			b, _ = s.escape(b) // Scanner.Text has checked it
-			continue
+			at = s.pos
 		}
-		plain := s.text[s.pos:min(s.pos+n-len(b), len(s.text))]
-		if end := bytes.IndexByte(plain, '\\'); end >= 0 {
-			plain = plain[:end]
-		}
-		b, s.pos = append(b, plain...), s.pos+len(plain)
 	}
 	return b[:n]
 }
