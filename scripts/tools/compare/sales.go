@@ -21,6 +21,9 @@ const (
 	sellers    = 1000
 	salesAPage = 50
 	firstState = "paid"
+
+	// pageStarts is the number of sales at which a full page begins.
+	pageStarts = sales - salesAPage*sellers
 )
 
 // laterStates are the states that a change draws from. One change in four of a sale that was changed before leaves it as it is.
@@ -34,9 +37,9 @@ func saleSeller(i int) string { return fmt.Sprint("s", i%sellers) }
 // salesShop is a shop with three indexes of its sales: by seller, state and time, by customer and total, and by state and deadline.
 type salesShop interface {
 	shop
-	// storeSales creates the indexes and all sales, and waits for the background work that follows.
+	// storeSales creates the indexes and all sales. It returns when the background work has ended, and the page cache has the data.
 	storeSales(ctx context.Context) error
-	// serveSales repeats the request of a row. A page begins at a random sale of the older half, so it is full.
+	// serveSales repeats the request of a row. A page begins at a random one of the first pageStarts sales.
 	serveSales(ctx context.Context, row string, l load, sdk bool) (*result, error)
 	// pageAt returns the numbers of the sales on the page that begins at sale i.
 	pageAt(ctx context.Context, i int) ([]int, error)
@@ -79,7 +82,7 @@ func storeAndCheckSales(ctx context.Context, s salesShop) error {
 	if err := s.storeSales(ctx); err != nil {
 		return err
 	}
-	const first = sales/2 - 1
+	const first = pageStarts - 1
 	var want []int
 	for i := range salesAPage {
 		want = append(want, first+i*sellers)

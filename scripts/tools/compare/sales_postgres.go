@@ -47,7 +47,7 @@ func (p *postgres) changedSales(context.Context) (int, error) {
 
 func (p *postgres) serveSales(ctx context.Context, row string, l load, _ bool) (*result, error) {
 	if row == rowSalesPage {
-		return p.runScript(ctx, l, fmt.Sprintf("\\set sale random(0, %d)\n", sales/2-1)+selectPage("*", ":sale"))
+		return p.runScript(ctx, l, fmt.Sprintf("\\set sale random(0, %d)\n", pageStarts-1)+selectPage("*", ":sale"))
 	}
 	const change = "\\set sale random(0, %d)\n\\set state random(1, %d)\nUPDATE sales SET state = ('{%s}'::text[])[:state] WHERE id = :sale;"
 	return p.runScript(ctx, l, fmt.Sprintf(change, sales-1, len(laterStates), strings.Join(laterStates, ",")))

@@ -2,14 +2,17 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -67,11 +70,21 @@ func (s ringkvShop) storeSales(ctx context.Context) error {
 	if errors.Is(err, client.ErrUpgradePending) {
 		return errNoIndexes
 	}
-	var nodes sync.WaitGroup
-	for _, pid := range s.pids() {
-		nodes.Go(func() { sizetest.AwaitQuiet(pid, 2*time.Second) })
+	for _, n := range s.nodes {
+		sizetest.AwaitQuiet(n.process.Process.Pid, 2*time.Second)
+		err = cmp.Or(err, n.cacheTables())
 	}
-	nodes.Wait()
+	return err
+}
+
+// cacheTables reads the files of a node's engine. The engine writes them past the page cache, whereas PostgreSQL leaves its data there.
+func (n *node) cacheTables() error {
+	files, err := filepath.Glob(filepath.Join(n.dir, n.engine, "*.sst"))
+	for _, file := range files {
+		if _, err := os.ReadFile(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
 	return err
 }
 
@@ -117,7 +130,7 @@ func (s ringkvShop) serveSales(ctx context.Context, row string, l load, sdk bool
 }
 
 func pageBySDK(ctx context.Context, w *worker) error {
-	items, err := queryPageAt(ctx, w.store.(sdkStore).client, w.rand.IntN(sales/2))
+	items, err := queryPageAt(ctx, w.store.(sdkStore).client, w.rand.IntN(pageStarts))
 	if err != nil {
 		return err
 	}
@@ -128,7 +141,7 @@ func pageBySDK(ctx context.Context, w *worker) error {
 func pageByHTTP(ctx context.Context, w *worker) error {
 	ctx, cancel := context.WithTimeout(ctx, buyerPatience)
 	defer cancel()
-	i := w.rand.IntN(sales / 2)
+	i := w.rand.IntN(pageStarts)
 	query := fmt.Appendf(nil, `{"equal":[%q,%q],"start":%q,"limit":%d}`, saleSeller(i), firstState, saleCreated(i).Format(time.RFC3339), salesAPage)
 	resp, err := w.store.(*httpStore).send(ctx, http.MethodPost, api.PathIndexes+"/by-seller/"+api.IndexQueryPath, query)
 	if err != nil {
