@@ -15,6 +15,9 @@ const (
 	// spareEntries is how many entries of the index a node reads beyond a page's limit, for keys that have expired or that its
 	// followers have yet to delete.
 	spareEntries = 16
+	// spareOrderedEntries is spareEntries for an Order. Its items are scattered over the tables, so a spare one costs the read of a block.
+	// With 16, a page of 50 takes about a tenth more CPU time. If they do not suffice, the page needs a second round of RPCs.
+	spareOrderedEntries = 4
 	// maxEntries is for pages with folders, and for the rest of a page that came out short. It takes a millisecond or two to skip.
 	maxEntries = 16 << 10
 	// maxShortEntries keeps the first page of a long listing small, since the others cost less for each item.
@@ -29,6 +32,8 @@ func (l *List) entries() int {
 		return 0
 	case l.Delimiter != "":
 		return maxEntries
+	case l.order != nil:
+		return min(l.Limit+spareOrderedEntries, maxEntries)
 	case l.Short:
 		return min(l.Limit, maxShortEntries) + spareEntries
 	}
