@@ -32,7 +32,8 @@ type postgres struct {
 
 func (*postgres) name() string { return "PostgreSQL" }
 
-// start leaves all settings at their defaults, except for replication, addresses and the number of connections. Call stop even if it fails.
+// start leaves all settings at their defaults, except for replication, addresses, the number of connections and the shared buffers. With
+// the default of 128 MB, a page among a million orders would take half as long again. Call stop even if start fails.
 func (p *postgres) start(ctx context.Context, dir string, clients int) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -59,7 +60,7 @@ func (p *postgres) start(ctx context.Context, dir string, clients int) error {
 		data := filepath.Join(p.dir, name)
 		n := &node{name: name, addr: addr, dir: data, log: data + ".log", owner: owner, forks: true, command: []string{
 			filepath.Join(p.bin, "postgres"), "-D", data, "-h", host, "-p", port, "-k", "", "-N", strconv.Itoa(max(100, clients+10)),
-			"-c", "synchronous_standby_names=ANY 1 (*)",
+			"-c", "synchronous_standby_names=ANY 1 (*)", "-c", "shared_buffers=1GB",
 		}}
 		create := p.command("pg_basebackup", "-D", data, "--write-recovery-conf", "--checkpoint=fast")
 		if i == 0 {
