@@ -212,6 +212,30 @@ func failedQuery(t *testing.T, m *mock, tab *browser.Tab) {
 	tab.UntilText("The index was dropped. Run the query again.")
 }
 
+// A name that is repeated beside the path of a field does not make the field null.
+func repeatedName(t *testing.T, m *mock, tab *browser.Tab) {
+	answerQueries(t, m, tab, func(w http.ResponseWriter, _ api.IndexQuery) {
+		answer(w, object{"items": []object{{"key": "a", "value": `{"price":{"tax":1,"tax":2,"amount":8990}}`}}})
+	})
+	m.set(func(m *mock) {
+		m.scene = indexes()
+		m.scene.indexes[2].Fields = []api.IndexField{{Field: "/price/amount", Type: "number"}}
+	})
+	refreshFeeds(tab)
+	untilRecords(tab, "a")
+	if row := browser.Eval[string](tab, `document.querySelector(".entries tbody tr").innerText`); !strings.Contains(row, "8990") {
+		t.Errorf("the row %q lacks the field's value", row)
+	}
+}
+
+func recordAfterQuery(_ *testing.T, m *mock, tab *browser.Tab) {
+	const shows = `document.querySelector(".record .code")?.innerText.trim() === %q`
+	tab.Until("the record", fmt.Sprintf(shows, "3"))
+	m.keys.set("stock/low", "99")
+	tab.Click("Run the query")
+	tab.Until("the changed record", fmt.Sprintf(shows, "99"))
+}
+
 // While somebody types, the build ends and the warning above the view goes away.
 func refreshWhileTyping(t *testing.T, m *mock, tab *browser.Tab) {
 	tab.UntilText("has stalled")

@@ -43,6 +43,8 @@ func TestUse(t *testing.T) {
 		{"a query follows empty pages", "indexes", "indexes?index=stock", emptyPages},
 		{"a query that is answered late", "indexes", "indexes?index=stock", lateAnswer},
 		{"a query that fails", "indexes", "indexes?index=stock", failedQuery},
+		{"a repeated name hides no field", "indexes", "indexes?index=stock", repeatedName},
+		{"a query reads the open record again", "indexes", "indexes?index=stock&key=stock/low", recordAfterQuery},
 		{"a refresh leaves the form alone", "indexes", "now", refreshWhileTyping},
 		{"long keys keep their ends", "ok", "now", longKeys},
 		{"markup stays text", "ok", "keys", markupStaysText},

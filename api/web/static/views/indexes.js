@@ -4,6 +4,7 @@ import { drawForm, request } from '../conditions.js';
 import { h } from '../dom.js';
 import { heading, shown, whole } from '../entries.js';
 import { feeds } from '../feeds.js';
+import { open } from '../item.js';
 import { membersOf } from '../json.js';
 import { more, result, run } from '../query.js';
 import { mayRead } from '../rights.js';
@@ -56,7 +57,10 @@ function query(x) {
       h('button', { class: 'btn', onclick: otherToken }, 'Use another token'));
   }
   const id = x.name + definition(x), misfits = route.params.has('misfits'), key = route.params.get('key');
-  const submit = () => run(x.name, misfits ? ['"misfits":true'] : request(form), item => rowOf(item, x.fields, misfits));
+  const submit = () => {
+    open.key = ''; // a record that was read earlier could contradict its row
+    run(x.name, misfits ? ['"misfits":true'] : request(form), item => rowOf(item, x.fields, misfits));
+  };
   if (form.id !== id) form = { id, conditions: structuredClone(x.fields) };
   if (form.misfits !== misfits) submit(); // also for a new form
   form.misfits = misfits;
@@ -73,9 +77,13 @@ function rowOf(item, fields, misfits) {
   return { key: keyOf(item), cells: [cells, h('td', { class: 'num muted' }, bytes(value.length))] };
 }
 
+// fieldIn stops at an object that repeats a name, and returns that.
 function fieldIn(top, pointer) {
   const [first, ...rest] = pointer.split('/').slice(1).map(name => name.replaceAll('~1', '/').replaceAll('~0', '~'));
-  return rest.reduce((json, name) => membersOf(json, true)?.get(name), top.get(first));
+  return rest.reduce((json, name) => {
+    const members = membersOf(json, true);
+    return !members && json?.[0] === '{' ? json : members?.get(name);
+  }, top.get(first));
 }
 
 function cell(json = 'null', quoted) {
@@ -83,9 +91,9 @@ function cell(json = 'null', quoted) {
   return h('td', { class: json === 'null' && 'muted', title: text }, text);
 }
 
-function results(x, open) {
+function results(x, chosen) {
   const { rows, cursor, call, error } = result, here = Object.fromEntries(route.params);
-  const row = ({ key, cells }) => h('tr', { class: key === open && 'sel' },
+  const row = ({ key, cells }) => h('tr', { class: key === chosen && 'sel' },
     h('th', { scope: 'row' }, h('a', { href: link('indexes', { ...here, key }), title: showKey(key) }, showKey(key))), cells);
   const count = rows.length ? `${plural(rows.length, 'record')}${cursor ? ' so far' : ''}` : !error && 'No record matches.';
   return h('section', { 'aria-label': 'Records' }, rows.length > 0 && h('div', { class: 'sideways', tabindex: 0 },
