@@ -51,6 +51,8 @@ func TestCSVCells(t *testing.T) {
 		{name: "formula as a key", key: "=k", field: `"\u003d1"`, row: "'=k,'=1"},
 		{name: "key like a negative number", key: "-1", field: "-1", row: "'-1,-1"},
 		{name: "NUL", key: "k\x00", field: `"a\u0000b"`, row: "k\x00,a\x00b"},
+		{name: "formula after NUL", key: "\x00=1", field: `"\u0000\u0000=1"`, row: "'\x00=1,'\x00\x00=1"},
+		{name: "formula after a space", key: " =1", field: `"\u0000 =1"`, row: "\" =1\",\"\x00 =1\""},
 		{name: "surrogate pair", key: "k", field: `"\ud83d\ude00"`, row: "k,😀"},
 		{name: "lone surrogate", key: "k", field: `"=\ud83d"`, row: `k,"""=\ud83d"""`, warning: `a text in "k" contains half of a surrogate`},
 		{name: "binary key", key: "k\xff", field: "1", row: `"""k\xff""",1`, warning: `the key "k\xff" is not UTF-8`},

@@ -22,7 +22,7 @@ const (
 	// formulaStarts has the characters with which a text would be a formula in a spreadsheet.
 	formulaStarts = "=+-@\t\r"
 	// quotedCharacters has the characters that put a cell in quotes. RFC 4180 does not ask for the semicolon and the tab, but
-	// spreadsheets can split at them too, and the rest of the text could then be a formula.
+	// spreadsheets can split at them as well as at commas, and the rest of the text could then be a formula.
 	quotedCharacters = ",\"\r\n;\t"
 )
 
@@ -159,10 +159,12 @@ func (r *csvReport) fieldText(key string, token []byte) string {
 
 // appendTextCell appends a text so that no spreadsheet runs it as a formula. An empty text is quoted, which tells it from null.
 func appendTextCell(row []byte, text string) []byte {
-	if text != "" && strings.IndexByte(formulaStarts, text[0]) >= 0 {
+	start := strings.TrimLeft(text, "\x00") // LibreOffice drops NULs before it looks for a formula
+	if start != "" && strings.IndexByte(formulaStarts, start[0]) >= 0 {
 		text = "'" + text
 	}
-	if text != "" && !strings.ContainsAny(text, quotedCharacters) {
+	padded := strings.HasPrefix(start, " ") // without quotes, a reader may trim the spaces before a formula
+	if text != "" && !padded && !strings.ContainsAny(text, quotedCharacters) {
 		return append(row, text...)
 	}
 	row = append(row, '"')

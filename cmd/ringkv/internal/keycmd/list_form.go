@@ -3,6 +3,7 @@ package keycmd
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -48,6 +49,9 @@ func (a *app) checkForm(form *listingForm) error {
 		return errors.New("--column prints fields as CSV, and --values prints whole values: leave one out")
 	}
 	for _, pointer := range form.pointers {
+		if strings.HasPrefix(pointer, "--") {
+			return fmt.Errorf("--column has no value, but is followed by the flag %s: give a JSON Pointer, such as /total", plain(pointer))
+		}
 		path, err := jsondoc.ParsePath(pointer)
 		if err != nil {
 			return fmt.Errorf("--column: %w", err)
