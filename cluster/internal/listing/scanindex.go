@@ -32,6 +32,8 @@ func (l *List) entries() int {
 		return 0
 	case l.Delimiter != "":
 		return maxEntries
+	case l.order != nil && ring.HasTag(l.Prefix): // One partition has all entries, so Limit ends its scan. No second round follows.
+		return maxEntries
 	case l.order != nil:
 		return min(l.Limit+spareOrderedEntries, maxEntries)
 	case l.Short:
