@@ -415,6 +415,26 @@ func TestOneDamagedParcelStopsNoOtherEscalation(t *testing.T) {
 	})
 }
 
+// An absent field makes no misfit, but it hides its record from the queries for deadlines and retention.
+func TestSweepReportsParcelsThatLackAField(t *testing.T) {
+	inBothLanguages(t, func(t *testing.T, d *depot) {
+		g := d.inGo()
+		g.do("create-indexes")
+		states := map[string]string{"state": created, "escalated": "sorted", "deadline": "loaded", "updated": delivered}
+		for field, state := range states {
+			g.do("create " + field + " c7 HAM 2001-01-01T00:00:00Z")
+			d.write(client.NewTxn().Patch(records+tag(field), map[string]any{"state": state}))
+			d.write(client.NewTxn().Patch(records+tag(field), map[string]any{field: nil}))
+		}
+		report := fmt.Sprint(d.trySweep(time.Now(), time.Hour))
+		for field := range states {
+			if strings.Count(report, records+tag(field)) != 1 {
+				t.Errorf("the sweep does not report the parcel without %q once: %s", field, report)
+			}
+		}
+	})
+}
+
 func TestOneDamagedParcelHidesNoOther(t *testing.T) {
 	inBothLanguages(t, func(t *testing.T, d *depot) {
 		d.inGo().do("create-indexes", "create A c7 HAM 2999-01-01T00:00:00Z", "create B c7 HAM 2999-01-01T00:00:00Z",

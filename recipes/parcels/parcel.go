@@ -22,9 +22,7 @@ const (
 	journals  = "parcel-events/"
 	notices   = "parcel-notices/{all}/" // hot counters that change together need one tag
 	positions = "parcel-notifier/"      // of the consumer group
-)
 
-const (
 	created   = "created"
 	delivered = "delivered"
 )
@@ -167,19 +165,21 @@ func (s carrier) each(ctx context.Context, index string, opts client.QueryOption
 
 // sweep escalates the overdue parcels, and removes delivered ones whose last event is older than retention.
 func (s carrier) sweep(ctx context.Context, at time.Time, retention time.Duration) error {
+	// No range includes a field that is absent or has another type, such as a deadline of "soon". nil selects those records.
+	report := func(index string, equal ...any) error {
+		unfit := func(item client.Item) error { return damaged(item.Key, "it lacks a valid field of "+index) }
+		return s.each(ctx, index, client.QueryOptions{Equal: equal}, unfit)
+	}
 	var failures []error
 	escalate := func(item client.Item) error { return s.escalate(ctx, item) }
 	for _, state := range []string{created, "sorted", "loaded"} { // a query has no "not delivered", so each other state gets its own
 		failures = append(failures, s.each(ctx, "parcels-by-deadline", client.QueryOptions{Equal: []any{state, false}, End: at}, escalate))
+		failures = append(failures, report("parcels-by-deadline", state, nil), report("parcels-by-deadline", state, false, nil))
 	}
 	due := at.Add(-retention)
 	remove := func(item client.Item) error { return s.remove(ctx, item, due) }
 	failures = append(failures, s.each(ctx, "parcels-by-update", client.QueryOptions{Equal: []any{delivered}, End: due}, remove))
-	// Those queries cannot find a record whose field has another type, such as a deadline of "soon".
-	for _, index := range []string{"parcels-by-deadline", "parcels-by-update"} {
-		report := func(item client.Item) error { return damaged(item.Key, "it does not fit "+index) }
-		failures = append(failures, s.each(ctx, index, client.QueryOptions{Misfits: true}, report))
-	}
+	failures = append(failures, report("parcels-by-update", nil), report("parcels-by-update", delivered, nil))
 	return errors.Join(failures...)
 }
 

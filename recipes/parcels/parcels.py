@@ -18,7 +18,7 @@ import re
 import sys
 import time
 from datetime import datetime, timedelta, timezone
-from typing import Any, Callable, Dict, Tuple, Union
+from typing import Any, Callable, Dict, List, Tuple, Union
 from urllib.parse import quote_plus
 
 import ringkv
@@ -135,10 +135,8 @@ def escalate(kv: ringkv.Client, item: ringkv.Item) -> None:
 
 
 def remove(kv: ringkv.Client, item: ringkv.Item, due: datetime) -> None:
-    """Deletes the journal first, so that sweeps find the parcel until both are gone.
-
-    The journal stays until the group has handled it, and a late scan creates it again. In both cases a later sweep removes the parcel.
-    """
+    """Deletes the journal first, so that sweeps find the parcel until both are gone."""
+    # The journal stays until the group has handled it, and a late scan creates it again. In both cases a later sweep removes the parcel.
     journal = JOURNALS + item.key.removeprefix(RECORDS)
     kv.delete_journal(journal, older_than=due, stamp="at", positions=[POSITIONS])
     kv.txn().if_version(item.key, item.version).if_absent(journal).delete(item.key).otherwise().commit()
@@ -161,13 +159,15 @@ def each(kv: ringkv.Client, index: str, fn: Callable[[ringkv.Item], None], **que
 
 def sweep(kv: ringkv.Client, at: datetime, retention: timedelta) -> None:
     """Escalates the overdue parcels, and removes delivered ones whose last event is older than retention."""
+    # No range includes a field that is absent or has another type, such as a deadline of "soon". None selects those records.
+    unfit: List[Tuple[str, List[Any]]] = [("parcels-by-update", [None]), ("parcels-by-update", ["delivered", None])]
     for state in ("created", "sorted", "loaded"):  # a query has no "not delivered", so each other state gets its own
         each(kv, "parcels-by-deadline", lambda item: escalate(kv, item), equal=[state, False], end=at)
+        unfit += [("parcels-by-deadline", [state, None]), ("parcels-by-deadline", [state, False, None])]
     due = at - retention
     each(kv, "parcels-by-update", lambda item: remove(kv, item, due), equal=["delivered"], end=due)
-    # Those queries cannot find a record whose field has another type, such as a deadline of "soon".
-    for index in ("parcels-by-deadline", "parcels-by-update"):
-        each(kv, index, lambda item: print(damaged(item.key, f"it does not fit {index}"), file=sys.stderr), misfits=True)
+    for index, equal in unfit:
+        each(kv, index, lambda item: print(damaged(item.key, f"it lacks a valid field of {index}"), file=sys.stderr), equal=equal)
 
 
 def sweep_for_ever(kv: ringkv.Client, days: str) -> None:
