@@ -5,7 +5,7 @@
 #
 # Compares ringkv to etcd and PostgreSQL on this machine (Linux) and prints tables in Markdown. One program, scripts/tools/compare,
 # measures all: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
-# Beside each load on ringkv, a second client sends one put a second.
+# Only PostgreSQL gets 1 GB of shared buffers. Beside each load on ringkv, a second client sends one put a second.
 #
 #   goals        the loads for which ringkv has a goal, each with the wanted ratio
 #   operations   put, get and transaction; put with a million keys (default)

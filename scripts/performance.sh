@@ -2,7 +2,7 @@
 # Usage: scripts/performance.sh DIR [PART...]
 #
 # Measures this checkout for docs/performance.md, with five rounds of each load. It writes the output of each part to DIR/PART.txt, and
-# draws the page's two pictures into DIR. The page has the medians. All parts take about two hours, and need Linux, root, the package
+# draws the page's two pictures into DIR. The page has the medians. All parts take over two hours, and need Linux, root, the package
 # redis-server, and a machine on which nothing else runs.
 #
 # Parts: etcd postgres nodes orders hotkeys redis latency indexes consumers python standby partition

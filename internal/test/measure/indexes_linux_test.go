@@ -33,36 +33,13 @@ var (
 )
 
 const (
-	orderSellers = 1000
 	orderCallers = 64
 	orderPage    = 50
 )
 
-func orderIndexes() []api.Index {
-	seller, state := api.IndexField{Field: "/seller"}, api.IndexField{Field: "/state"}
-	return []api.Index{
-		{Name: "by-seller", Prefix: "orders/", Fields: []api.IndexField{seller, state, {Field: "/created", Type: "time"}}},
-		{Name: "by-customer", Prefix: "orders/", Fields: []api.IndexField{{Field: "/customer"}, {Field: "/total", Type: "number"}}},
-		{Name: "by-due", Prefix: "orders/", Fields: []api.IndexField{state, {Field: "/due", Type: "time"}}},
-	}
-}
-
 // orderKey returns keys in random order.
 func orderKey(prefix string, i int) string {
 	return fmt.Sprintf("%s%016x", prefix, sizetest.Scatter(i))
-}
-
-func orderSeller(i int) string { return fmt.Sprint("s", i%orderSellers) }
-
-func orderCreated(i int) time.Time { return time.Date(2027, 1, 1, 0, 0, i, 0, time.UTC) }
-
-// orderValue returns a record of about 250 bytes. Another delay moves one of its three entries.
-func orderValue(i int, delay time.Duration) []byte {
-	const format = `{"number":"DE%010d","seller":%q,"customer":"c%d","state":"paid","total":%d.%02d,"created":%q,"due":%q,` +
-		`"items":[{"article":"a%d","count":1},{"article":"a%d","count":2}],"note":"%x"}`
-	created, random := orderCreated(i), sizetest.Scatter(i)
-	return fmt.Appendf(nil, format, i, orderSeller(i), random%100_000, random%500, random%100, created.Format(time.RFC3339),
-		created.Add(48*time.Hour+delay).Format(time.RFC3339), random%9973, random%7919, random>>40)
 }
 
 // shop is a cluster with orders.
@@ -83,7 +60,7 @@ func (s *shop) must(err error) {
 func (s *shop) load(orders int) {
 	_, err := s.c.Import(s.T.Context(), func(yield func(client.Item, error) bool) {
 		for i := s.stored; i < orders; i++ {
-			if !yield(client.Item{Key: orderKey("orders/", i), Value: orderValue(i, 0)}, nil) {
+			if !yield(client.Item{Key: orderKey("orders/", i), Value: sizetest.OrderValue(i, 0)}, nil) {
 				return
 			}
 		}
@@ -162,7 +139,7 @@ func TestIndexCosts(t *testing.T) {
 	indexed, released := &shop{Fleet: fleet.New(t, 3)}, &shop{Fleet: fleet.New(t, 3)}
 	released.Use(fleet.BuildOf(t, release.V080), 0, 1, 2)
 	indexed.c, released.c = indexed.StartAll(), released.StartAll()
-	for _, x := range orderIndexes() {
+	for _, x := range sizetest.OrderIndexes("orders/") {
 		indexed.must(indexed.c.CreateIndex(t.Context(), x))
 	}
 	indexed.load(*indexRecords)
@@ -174,23 +151,24 @@ func TestIndexCosts(t *testing.T) {
 	create := func(s *shop, prefix string) func() error {
 		return func() error {
 			i := int(numbers.Add(1))
-			_, err := s.c.Put(t.Context(), orderKey(prefix, i), orderValue(i, 0))
+			_, err := s.c.Put(t.Context(), orderKey(prefix, i), sizetest.OrderValue(i, 0))
 			return err
 		}
 	}
 	overwrite := func(s *shop) func() error {
 		return func() error {
 			i := rng.IntN(s.stored)
-			_, err := s.c.Put(t.Context(), orderKey("orders/", i), orderValue(i, time.Duration(numbers.Add(1))*time.Second))
+			_, err := s.c.Put(t.Context(), orderKey("orders/", i), sizetest.OrderValue(i, time.Duration(numbers.Add(1))*time.Second))
 			return err
 		}
 	}
 	page := func() error {
 		i := rng.IntN(indexed.stored / 2)
-		o := client.QueryOptions{Equal: []any{orderSeller(i), "paid"}, Start: orderCreated(i), Limit: orderPage}
+		o := client.QueryOptions{Equal: []any{sizetest.OrderSeller(i), sizetest.OrderState}, Start: sizetest.OrderCreated(i)}
+		o.Limit = orderPage
 		items, _, err := indexed.c.QueryPage(t.Context(), "by-seller", o)
 		if err == nil && len(items) != orderPage {
-			return fmt.Errorf("a page has %d orders: give -index-records at least %d", len(items), 2*orderPage*orderSellers)
+			return fmt.Errorf("a page has %d orders: give -index-records at least %d", len(items), 2*orderPage*sizetest.OrderSellers)
 		}
 		return err
 	}
@@ -287,7 +265,7 @@ type besidePuts struct {
 
 // build creates an index and drops it again. The CPU time that it returns is that of the build and its compactions alone.
 func (s *shop) build() besidePuts {
-	x := orderIndexes()[0]
+	x := sizetest.OrderIndexes("orders/")[0]
 	alone := s.besidePuts(func() { s.Pause(10 * time.Second) })
 	b := s.besidePuts(func() { s.must(s.c.CreateIndex(s.T.Context(), x)) })
 	b.cpu -= alone.cpu / time.Duration(alone.puts) * time.Duration(b.puts)
@@ -308,7 +286,7 @@ func (s *shop) besidePuts(run func()) (b besidePuts) {
 			due, i := began.Add(time.Duration(b.puts)*time.Second/buildPutsASecond), rng.IntN(s.stored)
 			time.Sleep(time.Until(due))
 			puts.Go(func() error {
-				_, err := s.c.Put(s.T.Context(), orderKey("orders/", i), orderValue(i, time.Since(began)))
+				_, err := s.c.Put(s.T.Context(), orderKey("orders/", i), sizetest.OrderValue(i, time.Since(began)))
 				mu.Lock()
 				defer mu.Unlock()
 				b.longest = max(b.longest, time.Since(due))

@@ -7,6 +7,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
 )
 
 // The rows of the table shop that use indexes. They share a million stored orders. The code calls these sales, because the trades have
@@ -17,22 +19,19 @@ const (
 )
 
 const (
-	sales      = 1_000_000
-	sellers    = 1000
-	salesAPage = 50
-	firstState = "paid"
+	sales        = 1_000_000
+	sellers      = sizetest.OrderSellers
+	salesPerPage = 50
+	firstState   = sizetest.OrderState
 
-	// pageStarts is the number of sales at which a full page begins.
-	pageStarts = sales - salesAPage*sellers
+	// A page that begins at one of the first pageStarts sales is full.
+	pageStarts = sales - salesPerPage*sellers
+
+	salesWarmup = 20 * time.Second
 )
 
-// laterStates are the states that a change draws from. One change in four of a sale that was changed before leaves it as it is.
+// laterStates are the states that a change draws from. For a sale that has one of them, one draw in four changes nothing.
 var laterStates = []string{"packed", "shipped", "delivered", "returned"}
-
-// saleCreated returns the time of sale i. sales.sql has the same rule, and the same seller for each sale.
-func saleCreated(i int) time.Time { return time.Date(2027, 1, 1, 0, 0, i, 0, time.UTC) }
-
-func saleSeller(i int) string { return fmt.Sprint("s", i%sellers) }
 
 // salesShop is a shop with three indexes of its sales: by seller, state and time, by customer and total, and by state and deadline.
 type salesShop interface {
@@ -40,7 +39,7 @@ type salesShop interface {
 	// storeSales creates the indexes and all sales. It returns when the background work has ended, and the page cache has the data.
 	storeSales(ctx context.Context) error
 	// serveSales repeats the request of a row. A page begins at a random one of the first pageStarts sales.
-	serveSales(ctx context.Context, row string, l load, sdk bool) (*result, error)
+	serveSales(ctx context.Context, cfg *config, row, way string, l load) (*result, error)
 	// pageAt returns the numbers of the sales on the page that begins at sale i.
 	pageAt(ctx context.Context, i int) ([]int, error)
 	// changedSales counts the sales that have left firstState.
@@ -67,8 +66,14 @@ func (cfg *config) measureSales(ctx context.Context, t *table, shops []shop, sh 
 			indexed = append(indexed, s)
 		}
 	}
-	if _, err := cfg.measureSalesRow(ctx, t, indexed, rowSalesPage, fmt.Sprint("page of 50 among a million orders, ", sh)); err != nil {
+	pages, err := cfg.measureSalesRow(ctx, t, indexed, rowSalesPage, fmt.Sprint("page of 50 among a million orders, ", sh))
+	if err != nil {
 		return err
+	}
+	for i, o := range pages {
+		if o.committed == 0 || o.refused+o.unknown > 0 {
+			return fmt.Errorf("%s: the pages have the outcomes %+v, want only full ones", indexed[i].name(), o)
+		}
 	}
 	books, err := cfg.measureSalesRow(ctx, t, indexed, rowStateChange, fmt.Sprint("order that changes state, ", sh))
 	for i := 0; i < len(books) && err == nil; i++ {
@@ -84,7 +89,7 @@ func storeAndCheckSales(ctx context.Context, s salesShop) error {
 	}
 	const first = pageStarts - 1
 	var want []int
-	for i := range salesAPage {
+	for i := range salesPerPage {
 		want = append(want, first+i*sellers)
 	}
 	got, err := s.pageAt(ctx, first)
@@ -94,23 +99,30 @@ func storeAndCheckSales(ctx context.Context, s salesShop) error {
 	return err
 }
 
-// measureSalesRow returns the outcomes at each shop, or none if -rows lacks the row.
+// measureSalesRow returns the outcomes at each shop, or none if -rows lacks the row. A long turn that is not measured comes first. It
+// fills the caches, and lets PostgreSQL log many of the full pages that follow a checkpoint.
 func (cfg *config) measureSalesRow(ctx context.Context, t *table, shops []shop, row, what string) ([]outcomes, error) {
 	if !cfg.wants(row) {
 		return nil, nil
 	}
 	books := make([]outcomes, len(shops))
+	serve := func(i int, way string, l load) (*result, error) {
+		r, err := shops[i].(salesShop).serveSales(ctx, cfg, row, way, l)
+		if err == nil {
+			books[i].add(r.outcomes)
+		}
+		return r, err
+	}
+	for i, s := range shops {
+		if _, err := serve(i, plainHTTP, load{clients: clients, duration: salesWarmup, noMemory: true}); err != nil {
+			return nil, fmt.Errorf("%s, %s: %w", s.name(), what, err)
+		}
+	}
 	for round := range cfg.rounds {
 		for _, n := range cfg.clientCounts(clients) {
 			for _, way := range []string{plainHTTP, goSDK} {
-				err := alternate(t, fmt.Sprintf("%s, %d clients, %s", what, n, way), round, shops, func(i int) (*result, error) {
-					r, err := shops[i].(salesShop).serveSales(ctx, row, cfg.turn(n), way == goSDK)
-					if err == nil {
-						books[i].add(r.outcomes)
-					}
-					return r, err
-				})
-				if err != nil {
+				measure := func(i int) (*result, error) { return serve(i, way, cfg.turn(n)) }
+				if err := alternate(t, fmt.Sprintf("%s, %d clients, %s", what, n, way), round, shops, measure); err != nil {
 					return nil, err
 				}
 			}
@@ -132,11 +144,12 @@ func auditChanges(ctx context.Context, s salesShop, o outcomes) error {
 }
 
 // checkChanges compares the number of changed sales with the number of different ones that so many random draws hit. pgbench does not
-// report what it has drawn. The square root of the mean exceeds the standard deviation, so chance alone does not fail the check.
+// report what it has drawn. The variance is below the number of draws that repeat a sale, so the margin is over six standard deviations.
 func checkChanges(changed int, o outcomes) error {
 	hit := func(draws int) float64 { return -sales * math.Expm1(-float64(draws)/sales) }
 	low, high := hit(o.committed), hit(o.committed+o.unknown)
-	if margin := 6 * math.Sqrt(high); float64(changed) < low-margin || float64(changed) > high+margin {
+	margin := 6 * math.Sqrt(float64(o.committed+o.unknown)-high+1)
+	if changed == 0 || float64(changed) < low-margin || float64(changed) > high+margin {
 		return fmt.Errorf("%d orders have changed, but the outcomes %+v give about %.0f", changed, o, low)
 	}
 	return nil

@@ -25,7 +25,7 @@ func (p *postgres) storeSales(ctx context.Context) error {
 func selectPage(columns, sale string) string {
 	const format = "SELECT %s FROM sales WHERE seller = 's' || %[2]s %% %d AND state = '%s' " +
 		"AND created >= sale_created(%[2]s) ORDER BY created LIMIT %[5]d;"
-	return fmt.Sprintf(format, columns, sale, sellers, firstState, salesAPage)
+	return fmt.Sprintf(format, columns, sale, sellers, firstState, salesPerPage)
 }
 
 func (p *postgres) pageAt(_ context.Context, i int) (numbers []int, err error) {
@@ -45,7 +45,7 @@ func (p *postgres) changedSales(context.Context) (int, error) {
 	return strconv.Atoi(answer)
 }
 
-func (p *postgres) serveSales(ctx context.Context, row string, l load, _ bool) (*result, error) {
+func (p *postgres) serveSales(ctx context.Context, _ *config, row, _ string, l load) (*result, error) {
 	if row == rowSalesPage {
 		return p.runScript(ctx, l, fmt.Sprintf("\\set sale random(0, %d)\n", pageStarts-1)+selectPage("*", ":sale"))
 	}

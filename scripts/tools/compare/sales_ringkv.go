@@ -24,24 +24,6 @@ const salesPrefix = "sales/"
 
 func saleKey(i int) string { return salesPrefix + strconv.Itoa(i) }
 
-// saleValue returns a record of about 250 bytes.
-func saleValue(i int) []byte {
-	const format = `{"number":"DE%010d","seller":%q,"customer":"c%d","state":%q,"total":%d.%02d,"created":%q,"due":%q,` +
-		`"items":[{"article":"a%d","count":1},{"article":"a%d","count":2}],"note":"%x"}`
-	created, random := saleCreated(i), sizetest.Scatter(i)
-	return fmt.Appendf(nil, format, i, saleSeller(i), random%100_000, firstState, random%500, random%100, created.Format(time.RFC3339),
-		created.Add(48*time.Hour).Format(time.RFC3339), random%9973, random%7919, random>>40)
-}
-
-func salesIndexes() []api.Index {
-	state := api.IndexField{Field: "/state"}
-	return []api.Index{
-		{Name: "by-seller", Prefix: salesPrefix, Fields: []api.IndexField{{Field: "/seller"}, state, {Field: "/created", Type: "time"}}},
-		{Name: "by-customer", Prefix: salesPrefix, Fields: []api.IndexField{{Field: "/customer"}, {Field: "/total", Type: "number"}}},
-		{Name: "by-due", Prefix: salesPrefix, Fields: []api.IndexField{state, {Field: "/due", Type: "time"}}},
-	}
-}
-
 func (s ringkvShop) withClient(fn func(c *client.Client) error) error {
 	c, err := client.New(client.Config{Nodes: s.addrs()})
 	if err != nil {
@@ -53,14 +35,14 @@ func (s ringkvShop) withClient(fn func(c *client.Client) error) error {
 
 func (s ringkvShop) storeSales(ctx context.Context) error {
 	err := s.withClient(func(c *client.Client) error {
-		for _, x := range salesIndexes() {
+		for _, x := range sizetest.OrderIndexes(salesPrefix) {
 			if err := c.CreateIndex(ctx, x); err != nil {
 				return err
 			}
 		}
 		_, err := c.Import(ctx, func(yield func(client.Item, error) bool) {
 			for i := range sales {
-				if !yield(client.Item{Key: saleKey(i), Value: saleValue(i)}, nil) {
+				if !yield(client.Item{Key: saleKey(i), Value: sizetest.OrderValue(i, 0)}, nil) {
 					return
 				}
 			}
@@ -89,7 +71,7 @@ func (n *node) cacheTables() error {
 }
 
 func queryPageAt(ctx context.Context, c *client.Client, i int) ([]client.Item, error) {
-	o := client.QueryOptions{Equal: []any{saleSeller(i), firstState}, Start: saleCreated(i), Limit: salesAPage}
+	o := client.QueryOptions{Equal: []any{sizetest.OrderSeller(i), firstState}, Start: sizetest.OrderCreated(i), Limit: salesPerPage}
 	items, _, err := c.QueryPage(ctx, "by-seller", o)
 	return items, err
 }
@@ -121,11 +103,15 @@ func (s ringkvShop) changedSales(ctx context.Context) (changed int, err error) {
 	return changed, err
 }
 
-func (s ringkvShop) serveSales(ctx context.Context, row string, l load, sdk bool) (*result, error) {
-	if sdk {
-		return new(config).runSDK(ctx, s.cluster, l, 1, map[string]step{rowSalesPage: pageBySDK, rowStateChange: changeBySDK}[row])
+func (s ringkvShop) serveSales(ctx context.Context, cfg *config, row, way string, l load) (*result, error) {
+	bySDK, byHTTP := changeBySDK, changeByHTTP
+	if row == rowSalesPage {
+		bySDK, byHTTP = pageBySDK, pageByHTTP
 	}
-	l.step = map[string]step{rowSalesPage: pageByHTTP, rowStateChange: changeByHTTP}[row]
+	if way == goSDK {
+		return cfg.runSDK(ctx, s.cluster, l, 1, bySDK)
+	}
+	l.step = byHTTP
 	return l.runPlain(ctx, s.cluster, func() transport { return directTransport{} })
 }
 
@@ -142,7 +128,8 @@ func pageByHTTP(ctx context.Context, w *worker) error {
 	ctx, cancel := context.WithTimeout(ctx, buyerPatience)
 	defer cancel()
 	i := w.rand.IntN(pageStarts)
-	query := fmt.Appendf(nil, `{"equal":[%q,%q],"start":%q,"limit":%d}`, saleSeller(i), firstState, saleCreated(i).Format(time.RFC3339), salesAPage)
+	start := sizetest.OrderCreated(i).Format(time.RFC3339)
+	query := fmt.Appendf(nil, `{"equal":[%q,%q],"start":%q,"limit":%d}`, sizetest.OrderSeller(i), firstState, start, salesPerPage)
 	resp, err := w.store.(*httpStore).send(ctx, http.MethodPost, api.PathIndexes+"/by-seller/"+api.IndexQueryPath, query)
 	if err != nil {
 		return err
@@ -156,8 +143,8 @@ func pageByHTTP(ctx context.Context, w *worker) error {
 }
 
 func requireFullPage(items int) error {
-	if items != salesAPage {
-		return fmt.Errorf("a page has %d orders, want %d", items, salesAPage)
+	if items != salesPerPage {
+		return fmt.Errorf("a page has %d orders, want %d", items, salesPerPage)
 	}
 	return nil
 }

@@ -106,7 +106,7 @@ func TestCheckChanges(t *testing.T) {
 		"the mean":                {hit, 0, true},
 		"unknown ones as well":    {hit + 4000, 5000, true},
 		"none":                    {0, 0, false},
-		"one in twenty lost":      {hit - hit/20, 5000, false},
+		"one in a hundred lost":   {hit - hit/100, 5000, false},
 		"more than all the draws": {100_001, 0, false},
 	} {
 		if err := checkChanges(test.changed, outcomes{committed: 100_000, unknown: test.unknown}); (err == nil) != test.ok {
