@@ -152,7 +152,7 @@ const queryCursorVersion = 0x81
 //	version u8, flags u8, index ID u64, low, high, position (each: uvarint length, bytes), CRC32C u32 of all before
 //
 // The numbers are big-endian, and the flags are those of a listing's cursor. Forgery is harmless, because every page checks the permission
-// for the whole index.
+// for the whole index, and stays within the range of a query that is repeated beside the cursor.
 type queryCursor struct {
 	index             fieldindex.ID
 	low, high         []byte // the positions that the query selects
@@ -202,13 +202,14 @@ func (c *queryCursor) apply(x *fieldindex.Index, q *api.IndexQuery) error {
 	return nil
 }
 
-// rest returns the positions that are left to read.
+// rest returns the positions that are left to read. They never exceed the range of the query, even if the position was edited.
 func (c *queryCursor) rest() (low, high []byte) {
 	switch {
 	case len(c.position) == 0:
-		return c.low, c.high
-	case c.reverse:
+	case c.reverse && bytes.Compare(c.position, c.high) < 0:
 		return c.low, c.position
+	case !c.reverse && bytes.Compare(c.position, c.low) > 0:
+		return c.position, c.high
 	}
-	return c.position, c.high
+	return c.low, c.high
 }
