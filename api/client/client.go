@@ -179,14 +179,24 @@ func (c *Client) change(ctx context.Context, op, method, target string, body []b
 }
 
 // fetch sends cl and decodes the JSON of the response. Errors: *Error.
-func fetch[T any](ctx context.Context, c *Client, cl *call) (v T, err error) {
+func fetch[T any](ctx context.Context, c *Client, cl *call) (T, error) {
+	return fetchWith(ctx, c, cl, unmarshal[T])
+}
+
+func unmarshal[T any](body []byte) (v T, err error) {
+	err = json.Unmarshal(body, &v)
+	return v, err
+}
+
+// fetchWith is fetch with another decoder.
+func fetchWith[T any](ctx context.Context, c *Client, cl *call, decode func(body []byte) (T, error)) (v T, err error) {
 	ctx, o := c.observe(ctx, cl.op, cl.key)
 	defer o.end(&err)
 	resp, err := c.do(ctx, cl)
 	if err != nil {
 		return v, err
 	}
-	if err := json.Unmarshal(resp.body, &v); err != nil {
+	if v, err = decode(resp.body); err != nil {
 		return v, &Error{Op: cl.op, Key: cl.key, Err: malformed(err)}
 	}
 	return v, nil

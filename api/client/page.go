@@ -3,7 +3,6 @@ package client
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"math"
 	"time"
@@ -12,37 +11,25 @@ import (
 	"github.com/ringkv/ringkv/api/internal/strictjson"
 )
 
-// page is a page of a listing or of a query. It has the members of both api.ListPage and api.QueryPage.
-type page struct {
+// itemPage is a page of a listing or of a query. It has the members of both api.ListPage and api.QueryPage.
+type itemPage struct {
 	api.ListPage
 	Prefix    string `json:"prefix"`
 	PrefixB64 string `json:"prefix_b64"`
 }
 
 // fetchPage is fetch for a page.
-func fetchPage(ctx context.Context, c *Client, cl *call) (_ page, err error) {
-	ctx, o := c.observe(ctx, cl.op, cl.key)
-	defer o.end(&err)
-	resp, err := c.do(ctx, cl)
-	if err != nil {
-		return page{}, err
-	}
-	p, err := decodePage(resp.body)
-	if err != nil {
-		return page{}, &Error{Op: cl.op, Key: cl.key, Err: malformed(err)}
-	}
-	return p, nil
+func fetchPage(ctx context.Context, c *Client, cl *call) (itemPage, error) {
+	return fetchWith(ctx, c, cl, decodePage)
 }
 
-// decodePage has the result of json.Unmarshal. That passes over each item four times, and would take more than half as much CPU time as
-// the nodes need for the page. So it decodes only the pages that scanPage refuses: those with folders or binary data, or from newer nodes.
-func decodePage(body []byte) (page, error) {
+// decodePage returns what json.Unmarshal would. It tries scanPage first, which needs less than half the CPU time. Pages with folders,
+// binary data or unknown members fall back to json.Unmarshal.
+func decodePage(body []byte) (itemPage, error) {
 	if p, err := scanPage(body); err == nil {
 		return p, nil
 	}
-	var p page
-	err := json.Unmarshal(body, &p)
-	return p, err
+	return unmarshal[itemPage](body)
 }
 
 var (
@@ -53,7 +40,7 @@ var (
 var errNoKey = errors.New("an item has no key")
 
 // scanPage decodes a page that has only pageMembers and pageItemMembers. The result shares no memory with body.
-func scanPage(body []byte) (p page, err error) {
+func scanPage(body []byte) (p itemPage, err error) {
 	s := strictjson.New(body)
 	_, err = s.Object(pageMembers[:], func(name string) error {
 		if name == "items" {
@@ -72,7 +59,7 @@ func scanPage(body []byte) (p page, err error) {
 		return err
 	})
 	if err != nil {
-		return page{}, err
+		return itemPage{}, err
 	}
 	return p, s.End()
 }

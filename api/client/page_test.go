@@ -24,7 +24,7 @@ func usualPage(t testing.TB) []byte {
 
 func TestUsualPageIsScannedIntoItsOwnMemory(t *testing.T) {
 	body := usualPage(t)
-	var want page
+	var want itemPage
 	if err := json.Unmarshal(body, &want); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func FuzzDecodePage(f *testing.F) {
 		f.Add([]byte(body))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		var want page
+		var want itemPage
 		wantErr := json.Unmarshal(body, &want)
 		got, err := decodePage(body)
 		if (err == nil) != (wantErr == nil) || err == nil && !reflect.DeepEqual(got, want) {

@@ -119,7 +119,7 @@ func isQueryPath(path string) bool {
 
 // records returns the items of a page under the caller's names. It refuses an index that reaches beyond s: its pages would have gaps, and
 // its cursors would contain other keys.
-func (s keySpace) records(index string, page *page) ([]Item, error) {
+func (s keySpace) records(index string, page *itemPage) ([]Item, error) {
 	binary, err := base64.StdEncoding.DecodeString(page.PrefixB64)
 	if err != nil {
 		return nil, malformed(err)

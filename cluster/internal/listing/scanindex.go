@@ -16,7 +16,7 @@ const (
 	// followers have yet to delete.
 	spareEntries = 16
 	// spareOrderedEntries is spareEntries for an Order. Its items are scattered over the tables, so a spare one costs the read of a block.
-	// With 16, a page of 50 takes about a tenth more CPU time. If they do not suffice, the page needs a second round of RPCs.
+	// With 16, a page of 50 takes about a tenth more CPU time. If four do not suffice, the page needs a second round of RPCs.
 	spareOrderedEntries = 4
 	// maxEntries is for pages with folders, and for the rest of a page that came out short. It takes a millisecond or two to skip.
 	maxEntries = 16 << 10
