@@ -43,8 +43,8 @@ type csvReport struct {
 
 // printCSV prints a header and a row for each item. An error leaves whole rows. If it comes before the first row, not even the header is
 // printed, because a header alone is the report of no keys.
-func (a *app) printCSV(items iter.Seq2[client.Item, error], form *listingForm, out io.Writer) error {
-	r := &csvReport{pointers: form.pointers, paths: form.paths, lineEnd: "\r\n", warn: a.Warn}
+func (a *app) printCSV(items iter.Seq2[client.Item, error], wanted *listingOutput, out io.Writer) error {
+	r := &csvReport{pointers: wanted.pointers, paths: wanted.paths, lineEnd: "\r\n", warn: a.Warn}
 	r.found = make([]jsondoc.Found, len(r.paths))
 	r.seen = make([]bool, len(r.paths))
 	if output.IsTerminal(a.Stdout) {

@@ -44,7 +44,7 @@ Exit code 3 if a key does not exist.`,
 				return cli.UsageError(cmd, errors.New("--stale is only for single keys: leave it out with --prefix"))
 			}
 			if isPrefix {
-				return a.list(cmd, client.ListOptions{Prefix: args[0]}, &listingForm{values: true})
+				return a.list(cmd, client.ListOptions{Prefix: args[0]}, &listingOutput{values: true})
 			}
 			if stale {
 				opts = append(opts, client.Stale())

@@ -21,8 +21,8 @@ import (
 
 func (a *app) listCommand() *cobra.Command {
 	var (
-		opts client.ListOptions
-		form listingForm
+		opts   client.ListOptions
+		wanted listingOutput
 	)
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "list [PREFIX]",
@@ -31,7 +31,7 @@ func (a *app) listCommand() *cobra.Command {
 		Long: `List keys in byte order, one per line. A key that is not printable text is
 quoted as in Go.
 
-` + formsHelp + `
+` + outputHelp + `
 
 With --delimiter /, all keys of a folder below PREFIX become one line, which
 ends in / and has no value. In JSON it is {"prefix":"…"}.
@@ -47,11 +47,11 @@ TMPDIR.`,
 		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.Prefix = strings.Join(args, "")
-			if err := cmp.Or(a.checkForm(&form), a.checkList(&opts, &form)); err != nil {
+			if err := cmp.Or(a.checkOutput(&wanted), a.checkList(&opts, &wanted)); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			opts.KeysOnly = a.printsOnlyKeys(&form)
-			return a.list(cmd, opts, &form)
+			opts.KeysOnly = a.printsOnlyKeys(&wanted)
+			return a.list(cmd, opts, &wanted)
 		},
 	})
 	cmd.Flags().Lookup("timeout").Usage = cli.ListingTimeout
@@ -61,19 +61,19 @@ TMPDIR.`,
 	cmd.Flags().IntVar(&opts.Limit, "limit", 0, "maximum number of keys; 0: no limit")
 	cmd.Flags().BoolVar(&opts.Reverse, "reverse", false, "list the last key first")
 	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "list all keys as of one point in time")
-	a.formFlags(cmd, &form)
+	a.outputFlags(cmd, &wanted)
 	a.AcceptPrefix(cmd, true)
 	return cmd
 }
 
 // checkList validates the flags of list. Bounds that are probably mistaken get only a note, since scripts rely on the exit code 0.
-func (a *app) checkList(o *client.ListOptions, form *listingForm) error {
+func (a *app) checkList(o *client.ListOptions, wanted *listingOutput) error {
 	switch {
 	case o.Limit < 0:
 		return fmt.Errorf("--limit %d: want 0 or more", o.Limit)
 	case o.Snapshot && o.Delimiter != "":
 		return errors.New("want either --snapshot or --delimiter")
-	case form.isCSV() && o.Delimiter != "":
+	case wanted.isCSV() && o.Delimiter != "":
 		return errors.New("--column needs values, and the folders of --delimiter have none: leave one out")
 	case o.End != "" && o.Start > o.End:
 		a.Note("--start %q sorts after --end %q: the lower bound is --start, even with --reverse", o.Start, o.End)
@@ -95,9 +95,9 @@ func (a *app) noteBound(flag, bound, prefix string, excludesAll bool) {
 	a.Note("%s %q excludes %s key with the prefix: a bound is a whole key, as in %[1]s %[4]q", flag, bound, excluded, prefix+bound)
 }
 
-func (a *app) list(cmd *cobra.Command, opts client.ListOptions, form *listingForm) error {
+func (a *app) list(cmd *cobra.Command, opts client.ListOptions, wanted *listingOutput) error {
 	return a.printListing(cmd, opts.Snapshot, func(ctx context.Context, c *client.Client, out io.Writer) error {
-		return a.printItems(c.List(ctx, opts), form, out)
+		return a.printItems(c.List(ctx, opts), wanted, out)
 	})
 }
 
@@ -119,9 +119,9 @@ func (a *app) printListing(cmd *cobra.Command, snapshot bool, fill func(context.
 	return write(a.Stdout)
 }
 
-func (a *app) printItems(items iter.Seq2[client.Item, error], form *listingForm, out io.Writer) error {
-	if form.isCSV() {
-		return a.printCSV(items, form, out)
+func (a *app) printItems(items iter.Seq2[client.Item, error], wanted *listingOutput, out io.Writer) error {
+	if wanted.isCSV() {
+		return a.printCSV(items, wanted, out)
 	}
 	for item, err := range items {
 		if err != nil {
@@ -134,7 +134,7 @@ func (a *app) printItems(items iter.Seq2[client.Item, error], form *listingForm,
 		case a.AsJSON:
 			it := api.Item{Key: []byte(item.Key), Value: item.Value, Version: item.Version, TTL: item.TTL}
 			line = it.AppendJSON(nil)
-		case !form.values, item.Folded:
+		case !wanted.values, item.Folded:
 			line = cli.AppendPlain(nil, item.Key)
 		default:
 			line = cli.AppendPlain(append(cli.AppendPlain(nil, item.Key), '\t'), string(item.Value))

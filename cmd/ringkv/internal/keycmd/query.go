@@ -35,7 +35,7 @@ The result includes all writes that were acknowledged before the command
 started. It may show only a part of a transaction. A record whose fields change
 meanwhile may appear twice, or not at all.
 
-` + formsHelp
+` + outputHelp
 
 // selection is the flags of query that have values of fields, as text.
 type selection struct {
@@ -45,9 +45,9 @@ type selection struct {
 
 func (a *app) queryCommand() *cobra.Command {
 	var (
-		opts client.QueryOptions
-		s    selection
-		form listingForm
+		opts   client.QueryOptions
+		s      selection
+		wanted listingOutput
 	)
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "query NAME",
@@ -58,11 +58,11 @@ func (a *app) queryCommand() *cobra.Command {
 			"ringkv query by-seller --equal s7 --column /total --column /due > s7.csv"),
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cmp.Or(s.check(args[0], &opts), a.checkForm(&form)); err != nil {
+			if err := cmp.Or(s.check(args[0], &opts), a.checkOutput(&wanted)); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			opts.KeysOnly = a.printsOnlyKeys(&form)
-			return a.query(cmd, args[0], &s, opts, &form)
+			opts.KeysOnly = a.printsOnlyKeys(&wanted)
+			return a.query(cmd, args[0], &s, opts, &wanted)
 		},
 	})
 	cmd.Flags().Lookup("timeout").Usage = "time limit; without this flag, only each page has one"
@@ -74,7 +74,7 @@ func (a *app) queryCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&opts.Misfits, "misfits", false, "list the records whose fields do not fit their types")
 	cmd.Flags().IntVar(&opts.Limit, "limit", 0, "maximum number of records; 0: no limit")
 	cmd.Flags().BoolVar(&opts.Reverse, "reverse", false, "list the last record first")
-	a.formFlags(cmd, &form)
+	a.outputFlags(cmd, &wanted)
 	return cmd
 }
 
@@ -104,7 +104,7 @@ func (s *selection) check(name string, opts *client.QueryOptions) error {
 	return fieldindex.CheckName(name)
 }
 
-func (a *app) query(cmd *cobra.Command, name string, s *selection, opts client.QueryOptions, form *listingForm) error {
+func (a *app) query(cmd *cobra.Command, name string, s *selection, opts client.QueryOptions, wanted *listingOutput) error {
 	if !cmd.Flags().Changed("timeout") {
 		opts.Timeout = cli.DefaultTimeout
 	}
@@ -118,7 +118,7 @@ func (a *app) query(cmd *cobra.Command, name string, s *selection, opts client.Q
 				return cli.UsageError(cmd, err)
 			}
 		}
-		return a.printItems(c.Query(ctx, name, opts), form, out)
+		return a.printItems(c.Query(ctx, name, opts), wanted, out)
 	})
 }
 
