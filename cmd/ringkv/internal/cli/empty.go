@@ -57,6 +57,7 @@ var emptyAdvice = map[string]string{
 	"--ca":              "the command would trust other authorities, or use no TLS. Name the file, or leave the flag out",
 	"--dir":             "the data would be deleted at the end. Name a directory, or leave the flag out",
 	"--at":              `an archive has many restore points. Give latest, or a time that "ringkv archive status" shows`,
+	"--column":          "give a JSON Pointer, such as /total",
 	"--into":            "the keys would be written under their own names. Give another prefix, or leave the flag out",
 	"--workload":        "the workload put would run. Name a workload, or leave the flag out",
 	"delete --prefix":   "it would delete every key. Give the prefix of the keys to delete",
@@ -65,7 +66,6 @@ var emptyAdvice = map[string]string{
 
 	"index create --prefix": "it would index every key. Give a prefix, or use --all-keys",
 	"index create --field":  "give a JSON Pointer, such as /created:time",
-	"query --column":        "give a JSON Pointer, such as /total",
 	"query --start":         "the range would have no lower bound. Give one, or leave the flag out",
 	"query --end":           "the range would have no upper bound. Give one, or leave the flag out",
 }

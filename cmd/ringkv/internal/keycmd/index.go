@@ -77,11 +77,11 @@ func describeIndex(x *api.Index) string {
 	return records + " by " + strings.Join(fields, ", ")
 }
 
-// listedIndex returns the definition with a name, or nil if the node does not list it.
-func listedIndex(ctx context.Context, c *client.Client, name string) (x *api.Index, _ error) {
+// listedIndex returns the index with a name, or nil if the node does not list it.
+func listedIndex(ctx context.Context, c *client.Client, name string) (x *api.IndexStatus, _ error) {
 	all, err := c.Indexes(ctx)
 	if i := slices.IndexFunc(all, func(s api.IndexStatus) bool { return s.Name == name }); i >= 0 {
-		x = &all[i].Index
+		x = &all[i]
 	}
 	return x, err
 }
@@ -115,5 +115,5 @@ func (a *app) dropIndex(ctx context.Context, c *client.Client, name string) erro
 		a.Note(`there was no index %s; "ringkv index list" shows the indexes`, name)
 		return nil
 	}
-	return a.Printf("dropped %s, which ordered %s\n", name, describeIndex(x))
+	return a.Printf("dropped %s, which ordered %s\n", name, describeIndex(&x.Index))
 }

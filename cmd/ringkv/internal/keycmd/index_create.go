@@ -169,7 +169,7 @@ func (a *app) warnOfMisfits(s *api.IndexStatus) {
 	if s.Misfits >= fieldindex.MaxMisfits {
 		records = "at least " + records
 	}
-	const warning = `in %s, a field does not fit its type, or the value is no JSON. Such fields count as null. ` +
+	const warning = `in %s, a field does not fit its type, or the value is no JSON. Such fields count as null, so no range includes them. ` +
 		`"ringkv query %s --misfits --values" lists these records`
 	a.Warn(fmt.Sprintf(warning, records, s.Name))
 }
@@ -186,6 +186,9 @@ func (a *app) warnOfTypos(ctx context.Context, c *client.Client, x *api.Index) {
 			return
 		}
 		records++
+		if records == 1 {
+			a.warnOfTimesAsText(x, item.Value)
+		}
 		absent = slices.DeleteFunc(absent, func(f api.IndexField) bool {
 			_, err := jsondoc.Lookup(item.Value, []byte(f.Field))
 			return err == nil
@@ -200,5 +203,17 @@ func (a *app) warnOfTypos(ctx context.Context, c *client.Client, x *api.Index) {
 	}
 	for _, f := range absent {
 		a.Warn(fmt.Sprintf("the field %s is absent from the first %s: check its spelling", plain(f.Field), cli.Counted(records, "record")))
+	}
+}
+
+// warnOfTimesAsText tells of a forgotten :time. As text, two spellings of one instant differ, so ranges would be almost right.
+func (a *app) warnOfTimesAsText(x *api.Index, record []byte) {
+	for _, f := range x.Fields {
+		value, _ := jsondoc.Lookup(record, []byte(f.Field))
+		if _, err := time.Parse(`"`+time.RFC3339+`"`, string(value)); err == nil && f.Type == string(fieldindex.Text) {
+			const warning = "the first record has a time in %s, but the index compares that field as text. " +
+				"For ranges of times, drop the index, and create it with --field %[1]s:time"
+			a.Warn(fmt.Sprintf(warning, plain(f.Field)))
+		}
 	}
 }

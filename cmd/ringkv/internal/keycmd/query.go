@@ -110,20 +110,23 @@ func (a *app) query(cmd *cobra.Command, name string, s *selection, opts client.Q
 	}
 	return a.printListing(cmd, false, func(ctx context.Context, c *client.Client, out io.Writer) error {
 		if !s.isEmpty() {
-			x, err := definitionOf(ctx, c, name, opts)
+			x, err := findIndex(ctx, c, name, opts)
 			if err != nil {
 				return err
 			}
-			if err := a.convertSelection(s, x, &opts); err != nil {
+			if err := a.convertSelection(s, &x.Index, &opts); err != nil {
 				return cli.UsageError(cmd, err)
+			}
+			if wanted.isCSV() && x.Misfits > 0 { // a report may lack them, and its reader would trust its sums
+				a.warnOfMisfits(x)
 			}
 		}
 		return a.printItems(c.Query(ctx, name, opts), wanted, out)
 	})
 }
 
-// definitionOf returns the index with a name. If the node does not list it, a query tells whether it is absent or forbidden.
-func definitionOf(ctx context.Context, c *client.Client, name string, opts client.QueryOptions) (*api.Index, error) {
+// findIndex returns the index with a name. If the node does not list it, a query tells whether it is absent or forbidden.
+func findIndex(ctx context.Context, c *client.Client, name string, opts client.QueryOptions) (*api.IndexStatus, error) {
 	x, err := listedIndex(ctx, c, name)
 	if x != nil || err != nil {
 		return x, err
