@@ -91,7 +91,7 @@ class Error(Exception):
     _refusal = False  # a node has refused one attempt of _many, and another may succeed
     _reason = ""  # why a follower has stopped, without the advice to its caller
     _where = ""  # A node has refused this part of the request, such as "/cursor".
-    _committed = False  # The write of the call has taken effect, and a later step has failed.
+    _committed = False  # create_index sets it if only its wait has failed, so that the hook does not report the write as aborted.
 
 
 class UnavailableError(Error):
@@ -245,7 +245,12 @@ def _document(document: Document, what: str) -> Any:
 
 
 def _json_copy(document: Any, what: str) -> Any:
-    """A copy of any JSON value."""
+    """A copy of any JSON value. A datetime becomes a string that fits an index's type time."""
+
+    def convert(value: Any) -> str:
+        if not isinstance(value, datetime):
+            raise TypeError(f"{what} contains a value of type {type(value).__name__}, which is not JSON serializable: pass a str or an int")
+        return _rfc3339(value, "a time in " + what)
 
     def unique(members: List[Tuple[str, Any]]) -> Dict[str, Any]:
         if len(dict(members)) < len(members):
@@ -253,9 +258,21 @@ def _json_copy(document: Any, what: str) -> Any:
         return dict(members)
 
     try:
-        return json.loads(json.dumps(document, ensure_ascii=False, allow_nan=False).encode(), object_pairs_hook=unique)
+        return json.loads(json.dumps(document, ensure_ascii=False, allow_nan=False, default=convert).encode(), object_pairs_hook=unique)
     except ValueError as e:
         raise InvalidRequestError(f"{what} cannot be written as JSON: {e}") from None
+
+
+def _rfc3339(value: datetime, what: str) -> str:
+    offset = value.utcoffset()
+    if offset is None:
+        raise InvalidRequestError(f"{what} is a datetime without a time zone: pass one such as datetime.now(timezone.utc)")
+    if offset % timedelta(minutes=1):  # An offset of RFC 3339 has no seconds.
+        try:
+            value = value.astimezone(timezone.utc)
+        except OverflowError:
+            raise InvalidRequestError(f"{what} is {value}, which in UTC is not within the years 1 to 9999") from None
+    return value.isoformat()
 
 
 def _utf8(data: Data, what: str) -> str:
@@ -2133,7 +2150,7 @@ class _Operations:
         return self._do("put", key, _bytes(value, "value"), fields)
 
     def put_json(self: Ops, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False) -> Ops:
-        """Stores a dict, a list or any other value as JSON, with the content type application/json."""
+        """Stores a dict, a list or any other value as JSON, with the content type application/json. A datetime needs a time zone."""
         text = json.dumps(_json_copy(value, "value"), ensure_ascii=False, separators=(",", ":"))
         return self.put(key, text, ttl=ttl, keep_ttl=keep_ttl, content_type="application/json")
 
@@ -4765,6 +4782,10 @@ class _Creation:
         if not isinstance(fields, (list, tuple)):
             raise TypeError(f'fields is of type {type(fields).__name__}: pass a list, such as ["/seller", "/created:time"]')
         body = json.dumps({**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]})
+        for field in fields:
+            if ":" in field and _parse_field(field)["field"] == field:
+                warning = "%s: %r is a text field with a colon in its name. The types are %s. If you mean that name, add :text"
+                logging.getLogger("ringkv").warning(warning, self._op, field, ", ".join(_FIELD_TYPES))
         request = _Request(self._op, "PUT", self._target, body.encode(), {"Content-Type": "application/json"}, write=True)
         self._client._creations.add(self)
         try:
@@ -4926,15 +4947,7 @@ def _time_operand(value: datetime, what: str) -> str:
     In JSON a time is a string, so a field of type text would compare its spelling, and silently select a wrong range. Zeros at the end
     of the fraction leave the instant unchanged, but make the string too long to bound a text.
     """
-    offset = value.utcoffset()
-    if offset is None:
-        raise InvalidRequestError(f"{what} is a datetime without a time zone: pass one such as datetime.now(timezone.utc)")
-    if offset % timedelta(minutes=1):  # An offset of RFC 3339 has no seconds.
-        try:
-            value = value.astimezone(timezone.utc)
-        except OverflowError:
-            raise InvalidRequestError(f"{what} is {value}, which in UTC is not within the years 1 to 9999") from None
-    text = value.isoformat()
+    text = _rfc3339(value, what)
     clock, zone = text[: -len("+00:00")], text[-len("+00:00") :]
     return json.dumps((clock if "." in clock else clock + ".").ljust(_LONGEST_TEXT_BOUND, "0") + zone)
 
@@ -5033,8 +5046,9 @@ class _Query:
 
     def _no_time_field(self, what: str, field: int, refusal: InvalidRequestError) -> InvalidRequestError:
         error = InvalidRequestError(
-            f'{self._op}: {what} is a datetime, so field {field + 1} of the index must have the type time, as in "/created:time". '
-            '"ringkv index list" shows the fields. Pass a value of the type of that field, or create another index'
+            f"{self._op}: {what} is a datetime, so field {field + 1} of the index must have the type time. A query cannot skip a field: "
+            'equal needs a value for each field before the time. "ringkv index list" shows the fields. A field is text unless it was '
+            'created as in "/created:time"'
         )
         error.code, error.node = refusal.code, refusal.node
         return error
@@ -5488,7 +5502,10 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Deletes ephemeral keys, ends consume and waits for locks or builds, and closes idle connections. Watches and held locks stay."""
+        """Deletes ephemeral keys, closes idle connections, and stops consume and all waiting for locks and builds.
+
+        Watches and held locks stay.
+        """
         for creation in list(self._creations):
             creation.closed.set()
         for worker in list(self._workers):

@@ -176,11 +176,24 @@ class TestQueries(IndexTest):
         for start in ("2027-01-01T05:50:00Z", "2027-01-01T07:50:00+02:00"):
             self.assertEqual(keys(self.own.query(self.name, start=start)), "2")
 
+    def test_stored_datetime_fits_a_time_field(self):
+        self.create("/at:time")
+        self.own.txn().put_json("1", {"at": ELEVEN.astimezone(zone(hours=2))}).put_json("2", {}).commit()
+        self.own.patch("2", {"at": ELEVEN.astimezone(zone(seconds=-30))})
+        self.assertEqual(keys(self.own.query(self.name, equal=[ELEVEN])), "1 2")
+        with self.assertRaisesRegex(ringkv.InvalidRequestError, "without a time zone"):
+            self.own.patch("2", {"at": datetime(2027, 1, 1)})
+        with self.assertRaisesRegex(TypeError, "of type Decimal.*pass a str or an int"):
+            self.own.patch("2", {"total": Decimal("1.5")})
+
 
 class TestDefinitions(IndexTest):
     def test_create_list_and_drop(self):
         self.own.put_many({"1": '{"n":1}', "2": '{"n":"2"}'})
-        created = self.create("/n:number", "/dc:time:text", "/dc:title", "/a:text")
+        with self.assertLogs("ringkv") as logs:
+            created = self.create("/n:number", "/dc:time:text", "/dc:title", "/a:text")
+        self.assertEqual(len(logs.output), 1)
+        self.assertIn("'/dc:title' is a text field with a colon in its name", logs.output[0])
         fields = ["/n:number", "/dc:time:text", "/dc:title", "/a"]
         self.assertEqual((created.prefix, created.fields, created.misfits, created.ready), (self.at, fields, 1, True))
         self.assertEqual(self.kv.create_index(created.name, created.prefix, created.fields).fields, fields)

@@ -102,7 +102,10 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Deletes ephemeral keys, ends consume and waits for locks or builds, and closes idle connections. Watches and held locks stay."""
+        """Deletes ephemeral keys, closes idle connections, and stops consume and all waiting for locks and builds.
+
+        Watches and held locks stay.
+        """
         for creation in list(self._creations):
             creation.closed.set()
         for worker in list(self._workers):

@@ -7,7 +7,7 @@ import json
 import math
 import re
 import urllib.parse
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from typing import Any, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union
 
 from ._errors import Error, InvalidRequestError, OutcomeUnknownError
@@ -67,7 +67,12 @@ def _document(document: Document, what: str) -> Any:
 
 
 def _json_copy(document: Any, what: str) -> Any:
-    """A copy of any JSON value."""
+    """A copy of any JSON value. A datetime becomes a string that fits an index's type time."""
+
+    def convert(value: Any) -> str:
+        if not isinstance(value, datetime):
+            raise TypeError(f"{what} contains a value of type {type(value).__name__}, which is not JSON serializable: pass a str or an int")
+        return _rfc3339(value, "a time in " + what)
 
     def unique(members: List[Tuple[str, Any]]) -> Dict[str, Any]:
         if len(dict(members)) < len(members):
@@ -75,9 +80,21 @@ def _json_copy(document: Any, what: str) -> Any:
         return dict(members)
 
     try:
-        return json.loads(json.dumps(document, ensure_ascii=False, allow_nan=False).encode(), object_pairs_hook=unique)
+        return json.loads(json.dumps(document, ensure_ascii=False, allow_nan=False, default=convert).encode(), object_pairs_hook=unique)
     except ValueError as e:
         raise InvalidRequestError(f"{what} cannot be written as JSON: {e}") from None
+
+
+def _rfc3339(value: datetime, what: str) -> str:
+    offset = value.utcoffset()
+    if offset is None:
+        raise InvalidRequestError(f"{what} is a datetime without a time zone: pass one such as datetime.now(timezone.utc)")
+    if offset % timedelta(minutes=1):  # An offset of RFC 3339 has no seconds.
+        try:
+            value = value.astimezone(timezone.utc)
+        except OverflowError:
+            raise InvalidRequestError(f"{what} is {value}, which in UTC is not within the years 1 to 9999") from None
+    return value.isoformat()
 
 
 def _utf8(data: Data, what: str) -> str:

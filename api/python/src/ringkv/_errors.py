@@ -22,7 +22,7 @@ class Error(Exception):
     _refusal = False  # a node has refused one attempt of _many, and another may succeed
     _reason = ""  # why a follower has stopped, without the advice to its caller
     _where = ""  # A node has refused this part of the request, such as "/cursor".
-    _committed = False  # The write of the call has taken effect, and a later step has failed.
+    _committed = False  # create_index sets it if only its wait has failed, so that the hook does not report the write as aborted.
 
 
 class UnavailableError(Error):

@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 import math
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import datetime
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Dict, List, Optional, Sequence, Tuple, Union
 
-from ._encoding import Seconds, _from_json, _quoted
+from ._encoding import Seconds, _from_json, _quoted, _rfc3339
 from ._errors import IndexNotFoundError, InvalidRequestError
 from ._hook import _hooked
 from ._indexes import _index_target, _request_page
@@ -45,15 +45,7 @@ def _time_operand(value: datetime, what: str) -> str:
     In JSON a time is a string, so a field of type text would compare its spelling, and silently select a wrong range. Zeros at the end
     of the fraction leave the instant unchanged, but make the string too long to bound a text.
     """
-    offset = value.utcoffset()
-    if offset is None:
-        raise InvalidRequestError(f"{what} is a datetime without a time zone: pass one such as datetime.now(timezone.utc)")
-    if offset % timedelta(minutes=1):  # An offset of RFC 3339 has no seconds.
-        try:
-            value = value.astimezone(timezone.utc)
-        except OverflowError:
-            raise InvalidRequestError(f"{what} is {value}, which in UTC is not within the years 1 to 9999") from None
-    text = value.isoformat()
+    text = _rfc3339(value, what)
     clock, zone = text[: -len("+00:00")], text[-len("+00:00") :]
     return json.dumps((clock if "." in clock else clock + ".").ljust(_LONGEST_TEXT_BOUND, "0") + zone)
 
@@ -152,8 +144,9 @@ class _Query:
 
     def _no_time_field(self, what: str, field: int, refusal: InvalidRequestError) -> InvalidRequestError:
         error = InvalidRequestError(
-            f'{self._op}: {what} is a datetime, so field {field + 1} of the index must have the type time, as in "/created:time". '
-            '"ringkv index list" shows the fields. Pass a value of the type of that field, or create another index'
+            f"{self._op}: {what} is a datetime, so field {field + 1} of the index must have the type time. A query cannot skip a field: "
+            'equal needs a value for each field before the time. "ringkv index list" shows the fields. A field is text unless it was '
+            'created as in "/created:time"'
         )
         error.code, error.node = refusal.code, refusal.node
         return error

@@ -149,7 +149,7 @@ class _Operations:
         return self._do("put", key, _bytes(value, "value"), fields)
 
     def put_json(self: Ops, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False) -> Ops:
-        """Stores a dict, a list or any other value as JSON, with the content type application/json."""
+        """Stores a dict, a list or any other value as JSON, with the content type application/json. A datetime needs a time zone."""
         text = json.dumps(_json_copy(value, "value"), ensure_ascii=False, separators=(",", ":"))
         return self.put(key, text, ttl=ttl, keep_ttl=keep_ttl, content_type="application/json")
 
