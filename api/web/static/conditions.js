@@ -4,7 +4,8 @@ import { shown } from './entries.js';
 import { result } from './query.js';
 import { redraw } from './route.js';
 
-const FIXED = { 'is null': 'null', 'is empty': '""', 'is true': 'true', 'is false': 'false' }, RANGE = 'is in a range';
+const FIXED = { 'is null': 'null', 'is empty': '""', 'is true': 'true', 'is false': 'false' };
+const RANGE = 'is in a range';
 const TESTS = { text: ['is empty', RANGE], boolean: ['is true', 'is false'] };
 
 // json quotes what is no number, so that the node names the field in its error.
@@ -16,7 +17,8 @@ function json(c, text) {
 // equalOf returns the JSON of the leading fields that have one value.
 function equalOf(conditions) {
   const values = conditions.map(c => c.test !== RANGE && (FIXED[c.test] || json(c, c.equal)));
-  return values.slice(0, [...values, ''].findIndex(value => !value));
+  const end = values.findIndex(value => !value);
+  return end < 0 ? values : values.slice(0, end);
 }
 
 export function request({ conditions, reverse }) {

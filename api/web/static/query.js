@@ -19,7 +19,8 @@ export async function more() {
   result.error = null;
   redraw();
   try {
-    const body = `{${[...result.cursor ? [`"cursor":"${result.cursor}"`] : result.members, '"limit":50']}}`;
+    const members = result.cursor ? `"cursor":"${result.cursor}"` : result.members;
+    const body = `{${members},"limit":50}`;
     const page = await (await send('POST', `/v1/indexes/${result.name}/query`, { body, reads: true })).json();
     if (call !== result.call) return;
     result.rows = [...result.rows, ...page.items.map(result.toRow)];

@@ -62,7 +62,8 @@ function query(x) {
     run(x.name, misfits ? ['"misfits":true'] : request(form), item => rowOf(item, x.fields, misfits));
   };
   if (form.id !== id) form = { id, conditions: structuredClone(x.fields) };
-  if (form.misfits !== misfits) submit(); // also for a new form
+  // A new form, or a switch to or from the misfits, runs its query at once.
+  if (form.misfits !== misfits) submit();
   form.misfits = misfits;
   return [misfits ? h('p', { class: 'quiet' }, 'A misfit is no JSON, or has a field that does not fit its type.') : drawForm(form, submit),
     h('div', { class: `keys journal${key ? ' open' : ''}` }, results(x, key),
