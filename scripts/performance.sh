@@ -15,12 +15,16 @@ compare() { scripts/compare-etcd.sh "$@" --rounds "$rounds"; }
 measure() { go test ./internal/test/measure -v -timeout 0 "$@"; }
 
 part_etcd() { compare goals --seconds 4 --rows put,get,transfer,add,write16,event; }
-part_postgres() { compare shop --seconds 4; }
 part_nodes() { compare scale --seconds 2 --nodes 3,6,9 --plot "$dir/scale.svg"; }
 part_orders() { compare orders --seconds 2 --plot "$dir/orders.svg"; }
 part_hotkeys() { compare hotkeys --seconds 4 --rows hot,idempotent-hot,order,idempotent-order; }
 part_redis() { scripts/compare-redis.sh --rounds "$rounds" --requests 15000; }
 part_standby() { measure -count "$rounds" -run 'TestStandby$' -standby-keys 1000000; }
+
+part_postgres() {
+	compare shop --seconds 4
+	scripts/compare-etcd.sh shop --rows state --partitions 64 --rounds 3 --seconds 30
+}
 
 part_indexes() {
 	measure -count 1 -run TestIndexCosts -index-records 1000000 -index-rounds "$rounds"
