@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -88,7 +89,7 @@ func refuseEmpty(cmd *cobra.Command) {
 	if checkArgs := cmd.Args; checkArgs != nil {
 		// In "--equal $unset --column /total", the forgotten value is the cause of the surplus argument, so it is reported first.
 		cmd.Args = func(cmd *cobra.Command, args []string) error {
-			if check.refusal != nil {
+			if errors.Is(check.refusal, errFlagAsValue) {
 				return UsageError(cmd, check.refusal)
 			}
 			return checkArgs(cmd, args)
@@ -110,13 +111,16 @@ type emptyCheck struct {
 	refusal  error    // of the first flag that was refused
 }
 
+// errFlagAsValue is returned when a flag has taken the next flag as its value.
+var errFlagAsValue = errors.New("has no value, but is followed by the flag")
+
 // flag checks one value of a flag. If an empty variable has no quotes, the next flag becomes the value, and has no effect itself:
 // "import FILE --prefix $p --dry-run" would write.
 func (c *emptyCheck) flag(flag, value string) error {
 	next, _, _ := strings.Cut(value, "=")
 	switch {
 	case strings.HasPrefix(next, "--") && c.cmd.Flags().Lookup(next[2:]) != nil:
-		return fmt.Errorf("%s has no value, but is followed by the flag %s: give it one, or leave it out", flag, next)
+		return fmt.Errorf("%s %w %s: give it one, or leave it out", flag, errFlagAsValue, next)
 	case value != "" || slices.Contains(c.harmless, flag):
 		return nil
 	}
