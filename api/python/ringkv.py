@@ -4782,10 +4782,10 @@ class _Creation:
         if not isinstance(fields, (list, tuple)):
             raise TypeError(f'fields is of type {type(fields).__name__}: pass a list, such as ["/seller", "/created:time"]')
         body = json.dumps({**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]})
-        for field in fields:
-            if ":" in field and _parse_field(field)["field"] == field:
+        for short in fields:
+            if ":" in short and _parse_field(short)["field"] == short:
                 warning = "%s: %r is a text field with a colon in its name. The types are %s. If you mean that name, add :text"
-                logging.getLogger("ringkv").warning(warning, self._op, field, ", ".join(_FIELD_TYPES))
+                logging.getLogger("ringkv").warning(warning, self._op, short, ", ".join(_FIELD_TYPES))
         request = _Request(self._op, "PUT", self._target, body.encode(), {"Content-Type": "application/json"}, write=True)
         self._client._creations.add(self)
         try:
