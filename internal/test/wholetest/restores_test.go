@@ -31,10 +31,15 @@ func (w *world) backupOfKeys(keys int) (file []byte, empty *node) {
 	defer stream.Close()
 	file, err = io.ReadAll(stream)
 	w.must(err)
-	empty = w.addNode()
-	w.start(empty)
-	w.must(w.await(func() error { return w.checkReady(empty) }))
-	return file, empty
+	return file, w.emptyCluster()
+}
+
+// emptyCluster starts a new cluster, and returns its only node.
+func (w *world) emptyCluster() *node {
+	n := w.addNode()
+	w.start(n)
+	w.must(w.await(func() error { return w.checkReady(n) }))
+	return n
 }
 
 func restoreScript(t *testing.T, partitions int, play func(*world)) {
@@ -74,9 +79,13 @@ func TestUndoAtEveryStepOfARestore(t *testing.T) {
 	restoreScript(t, 4, func(w *world) {
 		w.addToken(w.nodes[0])
 		file, n := w.backupOfKeys(10)
-		for delay := 2 * w.shape.fsync; !w.failed(); delay += w.shape.fsync / 2 {
+		for delay := time.Duration(0); !w.failed(); delay += w.shape.fsync / 2 {
 			undone, ctx := make(chan error, 1), w.within(time.Minute)
-			time.AfterFunc(delay, func() { undone <- n.admin.GiveUpRestore(ctx) })
+			begun := false
+			time.AfterFunc(delay, func() {
+				begun = n.process.node.Load().Restoring()
+				undone <- n.admin.GiveUpRestore(ctx)
+			})
 			_, restoreErr := n.admin.Restore(ctx, bytes.NewReader(file))
 			undoErr := <-undone
 			w.event("the restore: %v; the undo after %v: %v", restoreErr, delay, undoErr)
@@ -88,10 +97,15 @@ func TestUndoAtEveryStepOfARestore(t *testing.T) {
 					w.must(err)
 					found++
 				}
-				if found != 10 || len(tokens) != 1 || !errors.Is(undoErr, api.ErrNotEmpty) {
+				tooEarly := !begun && undoErr == nil // an undo before the first step of the restore finds nothing to do
+				if found != 10 || len(tokens) != 1 || !tooEarly && !errors.Is(undoErr, api.ErrNotEmpty) {
 					w.fail("%d keys and %d tokens are restored, and the undo says %v", found, len(tokens), undoErr)
 				}
-				return
+				if !tooEarly {
+					return
+				}
+				n = w.emptyCluster()
+				continue
 			}
 			if err := errors.Join(undoErr, w.checkEmpty(n)); err != nil {
 				w.fail("after the undo: %v", err)
