@@ -10,7 +10,6 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -233,12 +232,13 @@ func runHere(t *testing.T, s shape, play func(*world)) {
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	scratch := scratchDir(t)
 	defer os.RemoveAll(scratch)
-	path := filepath.Join(os.TempDir(), fmt.Sprintf("ringkv-whole-%d-%d.log", s.seed, os.Getpid()))
-	file, err := os.Create(path)
+	// Scripts share their seed and their process, so only a random name keeps the next one from replacing the trace of a failure.
+	file, err := os.CreateTemp("", fmt.Sprintf("ringkv-whole-%d-*.log", s.seed)) //nolint:usetesting // the trace outlives the test
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
+	path := file.Name()
 	fmt.Printf("seed %d: %+v\ntrace with the history and the logs of the nodes: %s\n", s.seed, s, path)
 	tr := newTrace(file)
 	defer watchClock(tr, s.nodes)()
