@@ -30,7 +30,6 @@ const (
 // TestCSVOfAMillionRowsStreams measures the peak memory of the real command. Its node generates the records.
 func TestCSVOfAMillionRowsStreams(t *testing.T) {
 	tier.Long(t)
-	tier.NoRace(t)
 	t.Parallel()
 	for _, command := range []string{"list", "list --snapshot", "query all"} {
 		t.Run(command, func(t *testing.T) {
