@@ -57,6 +57,8 @@ func newCluster(n int, listen func(http.Handler) *httptest.Server) *Cluster {
 	}
 	c := &Cluster{topology: t, store: newStore(t)}
 	c.server = newServer(c.store)
+	t.mu.Lock() // a node serves as soon as it listens, so ServeHTTP has to wait here until the cluster is complete
+	defer t.mu.Unlock()
 	for i := range n {
 		node := &Node{Name: "n" + strconv.Itoa(i+1), cluster: c}
 		node.Server = listen(node)
