@@ -172,7 +172,7 @@ func familyCPU(pids []int) (cpuTimes, error) {
 }
 
 // profile has each node profile its CPU for d, if profiles are wanted. The function that it returns waits for the files.
-// Loads that run together share one profile, because a node refuses a second one.
+// Loads that run together share one profile, because a node refuses a second one. It ends after api.MaxProfileSeconds at the latest.
 func (c *cluster) profile(ctx context.Context, d time.Duration) (wait func()) {
 	var wg sync.WaitGroup
 	if c.profiles == "" || c.profiling.Swap(true) {
@@ -181,7 +181,7 @@ func (c *cluster) profile(ctx context.Context, d time.Duration) (wait func()) {
 	second := time.Since(began).Seconds()
 	for _, n := range c.nodes {
 		wg.Go(func() {
-			path := fmt.Sprintf("%s?%s=%.0f", api.PathProfile, api.QuerySeconds, d.Seconds())
+			path := fmt.Sprintf("%s?%s=%.0f", api.PathProfile, api.QuerySeconds, min(d.Seconds(), api.MaxProfileSeconds))
 			if err := n.download(ctx, path, filepath.Join(c.profiles, fmt.Sprintf("%04.0fs-%s.pprof", second, n.name))); err != nil {
 				say("no profile:", err.Error())
 			}
