@@ -176,6 +176,24 @@ func (l *levels) get(
 	return newest, nil
 }
 
+// mayHaveBelow reports whether the Bloom filter of a table on a deeper level has key. It ignores the filters that it cannot read.
+func (l *levels) mayHaveBelow(level int, key []byte) bool {
+	for _, tables := range l.tables[level+1:] {
+		rest := from(tables, key)
+		if len(rest) == 0 || bytes.Compare(key, rest[0].firstKey()) < 0 {
+			continue
+		}
+		var err error
+		c := newCursor(rest[:1], false, &err)
+		mayHave := c.useTable(0) && c.index.mayHave(y.Hash(key))
+		c.release()
+		if mayHave {
+			return true
+		}
+	}
+	return false
+}
+
 // from returns the tables of a level after 0 that do not end before key.
 func from(level []*tableFile, key []byte) []*tableFile {
 	return level[sort.Search(len(level), func(i int) bool { return bytes.Compare(level[i].lastKey(), key) >= 0 }):]

@@ -228,7 +228,7 @@ func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size i
 		hidden := newer <= s.readers.first(commit) || m.sweep && s.superseded(key, commit)
 		newer = commit
 		switch deleted := value.Meta&metaDelete != 0; {
-		case hidden, deleted && !s.needsDeletion(key, commit):
+		case hidden, deleted && !m.keepsDeletion(s, key, commit):
 			continue
 		case deleted || copied:
 			b.addStale(it.Key(), value)
@@ -238,6 +238,12 @@ func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size i
 		copied = true
 	}
 	return size
+}
+
+// keepsDeletion reports whether the merge copies a tombstone. Keeping one is always safe, so it is enough that the Bloom filter of a deeper
+// table has the key. That saves the read of a block for each tombstone. A sweep reads, and so drops those that a filter has kept in error.
+func (m *merger) keepsDeletion(s *step, key []byte, commit uint64) bool {
+	return !m.sweep && s.levels.mayHaveBelow(m.level, key) || s.needsDeletion(key, commit)
 }
 
 // needsDeletion reports whether the step must keep a tombstone. For example, commit 5 has put the key, commit 9 has deleted it, and level 2

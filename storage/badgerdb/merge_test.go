@@ -96,6 +96,32 @@ func TestDeletionStaysWhileNeeded(t *testing.T) {
 	}
 }
 
+// A merge trusts the Bloom filters of deeper tables, so it keeps a few deletions that hide nothing. They do not stay for ever.
+func TestDeletionsThatAFilterKeepsGoLater(t *testing.T) {
+	const keys = 2000
+	for name, later := range map[string]merge{"sweep": {level: 5, sweep: true}, "merge into the last level": {level: 6}} {
+		t.Run(name, func(t *testing.T) {
+			var stored, needless []version
+			for i := range keys {
+				stored = append(stored, version{2 * i, 1, "a"})
+				needless = append(needless, version{2*i + 1, 2, ""})
+			}
+			tr := newTree(t)
+			addTable(t, tr, 6, stored...)
+			must(t, newMerger(tr, 5, addTable(t, tr, 4, needless...)).run())
+			if kept := entries(t, tr) - keys; kept == 0 || kept > keys/10 {
+				t.Fatalf("the merge has kept %d of %d deletions, want about 4 %%", kept, keys)
+			}
+			m := newMerger(tr, later.level, tr.current.tables[5]...)
+			m.sweep = later.sweep
+			must(t, m.run())
+			if n := entries(t, tr); n != keys {
+				t.Errorf("%d entries are left, want the %d values", n, keys)
+			}
+		})
+	}
+}
+
 // Badger can leave an old version on level 0 that is older than a deletion in another table. The key stays deleted after every step,
 // whichever table is merged first.
 func TestOldVersionAboveItsDeletion(t *testing.T) {
