@@ -59,7 +59,7 @@ func (s ringkvShop) storeSales(ctx context.Context) error {
 	return err
 }
 
-// cacheTables reads the files of a node's engine. The engine writes them past the page cache, whereas PostgreSQL leaves its data there.
+// cacheTables reads the files of a node's engine. Some machines evict idle pages from the page cache although memory is free.
 func (n *node) cacheTables() error {
 	files, err := filepath.Glob(filepath.Join(n.dir, n.engine, "*.sst"))
 	for _, file := range files {
