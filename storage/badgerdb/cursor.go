@@ -22,7 +22,7 @@ type cursor struct {
 	reverse    bool
 	background bool // its reads leave the page cache as it is
 	err        *error
-	findErr    error // what err points to during find
+	findErr    error // what err points to during find and passesFilter
 
 	index    indexReader
 	buffer   []byte // unverified bytes of the table of index
@@ -255,6 +255,22 @@ func (c *cursor) find(run []*tableFile, versioned []byte, hash uint32, skipFilte
 		c.Seek(versioned)
 	}
 	return c.valid && y.SameKey(c.key, versioned), c.findErr
+}
+
+// passesFilter reports whether the Bloom filter in a run of one table has a key, or cannot be read. It marks the table if that is damaged.
+func passesFilter(run []*tableFile, key []byte) bool {
+	c := newCursor(run, false, nil)
+	defer c.release()
+	c.err = &c.findErr
+	if !c.useTable(0) {
+		return true
+	}
+	mayHave := c.index.mayHave(y.Hash(key))
+	if c.index.err != nil {
+		c.fail(c.index.err)
+		return true
+	}
+	return mayHave
 }
 
 // iterator returns the versions in several runs in order. It ends as soon as one of them meets damage, since the others would go on with

@@ -377,6 +377,36 @@ func testFlippedFilterDropsNoDeletion(t *testing.T, kind rot.Kind) {
 	}
 }
 
+// The merge keeps the deletions without any other read of the damaged table, since the next level has their keys too.
+func TestMergeReportsADamagedFilterBelowIt(t *testing.T) {
+	const first, keys, deletions = 100_000, 40_000, 200
+	versions := func(n int, commit uint64, value string) (list []version) {
+		for i := range n {
+			list = append(list, version{first + i, commit, value})
+		}
+		return list
+	}
+	tr := newTree(t)
+	addTable(t, tr, 6, versions(keys, 1, "a")...)
+	damaged := addTable(t, tr, 5, versions(keys, 2, "b")...)
+	upper := addTable(t, tr, 3, versions(deletions, 3, "")...)
+	x := &damaged.index
+	start, _ := x.page(x.pageOf(x.filter) + 1) // only pages that hold nothing but the filter
+	end, _ := x.page(x.pageOf(x.filter + int(x.filterBits/8)))
+	file, err := os.OpenFile(damaged.path, os.O_RDWR, 0)
+	must(t, err)
+	_, err = file.WriteAt(make([]byte, end-start), int64(x.at+start))
+	must(t, errors.Join(err, file.Close()))
+	tr.pages.drop(damaged.id, len(x.sums))
+	must(t, newMerger(tr, 4, upper).run())
+	if kept := tr.current.tables[4][0].keys; kept != deletions {
+		t.Errorf("the merge has kept %d deletions, want %d", kept, deletions)
+	}
+	if !damaged.damaged.Load() || len(tr.damageFound) == 0 {
+		t.Errorf("the table is marked: %t; %d reports of damage", damaged.damaged.Load(), len(tr.damageFound))
+	}
+}
+
 // FuzzBlock gives a block the right checksum. Impossible lengths must still not cause a panic.
 func FuzzBlock(f *testing.F) {
 	entry := "\x00\x00\x0a\x00ab" + strings.Repeat("\xff", timestampBytes) + "\x00\x00\x00value"

@@ -176,18 +176,11 @@ func (l *levels) get(
 	return newest, nil
 }
 
-// mayHaveBelow reports whether the Bloom filter of a table on a deeper level has key. It ignores the filters that it cannot read.
+// mayHaveBelow reports whether the Bloom filter of a table on a deeper level has key. A filter that cannot be read may have any key.
 func (l *levels) mayHaveBelow(level int, key []byte) bool {
 	for _, tables := range l.tables[level+1:] {
 		rest := from(tables, key)
-		if len(rest) == 0 || bytes.Compare(key, rest[0].firstKey()) < 0 {
-			continue
-		}
-		var err error
-		c := newCursor(rest[:1], false, &err)
-		mayHave := c.useTable(0) && c.index.mayHave(y.Hash(key))
-		c.release()
-		if mayHave {
+		if len(rest) > 0 && bytes.Compare(key, rest[0].firstKey()) >= 0 && passesFilter(rest[:1], key) {
 			return true
 		}
 	}

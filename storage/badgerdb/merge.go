@@ -241,7 +241,7 @@ func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size i
 }
 
 // keepsDeletion reports whether the merge copies a tombstone. Keeping one is always safe, so it is enough that the Bloom filter of a deeper
-// table has the key. That saves the read of a block for each tombstone. A sweep reads, and so drops those that a filter has kept in error.
+// table has the key. That saves the read of a block for each tombstone. A sweep reads, so no false positive makes it keep one.
 func (m *merger) keepsDeletion(s *step, key []byte, commit uint64) bool {
 	return !m.sweep && s.levels.mayHaveBelow(m.level, key) || s.needsDeletion(key, commit)
 }

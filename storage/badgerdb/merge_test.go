@@ -96,7 +96,7 @@ func TestDeletionStaysWhileNeeded(t *testing.T) {
 	}
 }
 
-// A merge trusts the Bloom filters of deeper tables, so it keeps a few deletions that hide nothing. They do not stay for ever.
+// A merge trusts the Bloom filters of deeper tables, so it keeps a few deletions that hide nothing. A later rewrite can drop them.
 func TestDeletionsThatAFilterKeepsGoLater(t *testing.T) {
 	const keys = 2000
 	for name, later := range map[string]merge{"sweep": {level: 5, sweep: true}, "merge into the last level": {level: 6}} {

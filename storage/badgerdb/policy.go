@@ -47,7 +47,7 @@ const (
 type merge struct {
 	tables []*tableFile
 	level  int
-	sweep  bool // it also drops versions that other tables hide, which takes a read for each key
+	sweep  bool // it also drops versions that other tables hide, and keeps no needless deletion; that takes a read for each key
 	// partial lets it end early, and leave the rest of its one table on the level above.
 	partial bool
 }
