@@ -10,6 +10,7 @@ package badgerdb
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -238,7 +239,12 @@ func (e *Engine) Compact() error {
 	if err := e.usable(); err != nil {
 		return err
 	}
-	if err := e.compactor.compactAll(); err != nil {
+	defer e.compactor.pacer.hurry()()
+	all := new(fullMerge)
+	all.mustRewrite = func(t *tableFile) (bool, error) { // an earlier merge has kept versions for a view, which may be closed now
+		return t.id <= all.lastID && t.staleBytes > 0, nil
+	}
+	if err := e.compactor.compactAll(context.Background(), all); err != nil {
 		return fmt.Errorf("compact: %w", err)
 	}
 	return nil

@@ -46,9 +46,12 @@ func writeFile(fs fileSystem, path string, content []byte) error {
 	return nil
 }
 
+// temporarySuffix ends the name under which replaceFile writes. A crash can leave such a file.
+const temporarySuffix = ".tmp"
+
 // replaceFile writes a file durably. A crash or an error leaves the old or the new content.
 func replaceFile(fs fileSystem, path string, content []byte) error {
-	tmp := path + ".tmp"
+	tmp := path + temporarySuffix
 	if err := removeIfThere(fs, tmp); err != nil {
 		return err
 	}

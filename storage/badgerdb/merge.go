@@ -184,6 +184,7 @@ func (m *merger) write(s *step) (written []*tableFile, err error) {
 			return written, err
 		}
 		if t != nil {
+			t.merged = true
 			written = append(written, t)
 		}
 	}

@@ -1,6 +1,7 @@
 package badgerdb
 
 import (
+	"context"
 	"errors"
 	"runtime"
 	"sync"
@@ -27,13 +28,14 @@ const (
 
 var errStopped = errors.New("the engine is closed")
 
-// pacer shares the processors between merges and requests. Only the goroutine that merges calls begin, resume and advance.
+// pacer shares the processors between merges and requests. Only the goroutine that merges calls begin, endWith, resume and advance.
 type pacer struct {
 	stopped  chan struct{} // closed by stop
 	hurrying atomic.Int32  // callers of hurry
 
 	sliceBegan time.Time
 	sliceRead  int
+	canceled   func() error // see endWith; nil if only stop ends the merge
 
 	mu      sync.Mutex // guards the fields below
 	paid    sync.Cond  // is signaled when the debt falls
@@ -99,7 +101,16 @@ func (p *pacer) advance(read int) error {
 	}
 	p.sliceRead = 0
 	p.resume()
+	if p.canceled != nil && p.canceled() != nil {
+		return p.canceled()
+	}
 	return p.err()
+}
+
+// endWith makes advance return the cause of ctx once that has ended, until the returned function is called.
+func (p *pacer) endWith(ctx context.Context) (detach func()) {
+	p.canceled = func() error { return context.Cause(ctx) }
+	return func() { p.canceled = nil }
 }
 
 // restAfter returns how long a merge rests after it has worked for some time. Rests end before commits have to wait.

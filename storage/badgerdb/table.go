@@ -37,6 +37,8 @@ type tableFile struct {
 	level int    // tree.installing guards it
 	store *store // nil for a private copy
 	data  []byte // of a private copy
+	// merged says that a merge of this process has written the table, so its staleBytes count all tombstones and hidden versions.
+	merged bool
 
 	indexing sync.Mutex  // held while index is loaded
 	indexed  atomic.Bool // index is valid, and changes no more

@@ -1,0 +1,173 @@
+package badgerdb
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/internal/routine"
+)
+
+// vacuumPoll is how often Vacuum looks whether the reads that it waits for have ended.
+const vacuumPoll = 100 * time.Millisecond
+
+// VacuumProgress says how far a Vacuum is.
+type VacuumProgress struct {
+	// Percent is the share of the tables that it has merged or examined.
+	Percent int
+	// WaitsForViews says that a view from before the call is open, and may still read what is to be erased.
+	WaitsForViews bool
+	// WaitsForFiles says that a replaced table is still on the disk, because a scan reads it or its removal has failed.
+	WaitsForFiles bool
+}
+
+// Vacuum is Compact for erasure. When it returns nil, no file of the engine has a value that a commit before the call has deleted or
+// overwritten, nor a key that has been absent since then. That does not hold if ForgetLost was called meanwhile, because older versions
+// may have come back.
+//
+// Vacuum rests as other compactions do, and stops when ctx ends. The next call skips what is done, but reads it again. report must not
+// block. Vacuum may run concurrently with everything but Close. It fails if keys are lost, or if the disk has less than about 100 MiB free.
+func (e *Engine) Vacuum(ctx context.Context, report func(VacuumProgress)) error {
+	if err := e.usable(); err != nil {
+		return err
+	}
+	v := vacuum{tree: e.tree, pacer: e.compactor.pacer, commit: e.tree.lastCommit(), report: report}
+	v.all = fullMerge{mustRewrite: v.mustRewrite, onStep: v.reportStep}
+	err := v.awaitViews(ctx)
+	if err == nil {
+		err = e.compactor.compactAll(ctx, &v.all)
+	}
+	if err == nil {
+		err = v.awaitRemovals(ctx)
+	}
+	if err == nil {
+		err = v.replaceLists()
+	}
+	if err != nil {
+		return fmt.Errorf("vacuum the tables: %w", err)
+	}
+	return nil
+}
+
+// vacuum is one call of Vacuum.
+type vacuum struct {
+	tree   *tree
+	pacer  *pacer
+	commit uint64 // the last one before the call
+	all    fullMerge
+
+	report     func(VacuumProgress)
+	totalBytes int64 // of the tables at the first step
+}
+
+// awaitViews returns when no view reads a commit before v.commit. From then on, merges drop all that this commit hides.
+func (v *vacuum) awaitViews(ctx context.Context) error {
+	for v.tree.readers().oldest() < v.commit {
+		v.report(VacuumProgress{WaitsForViews: true})
+		if !routine.Sleep(ctx, vacuumPoll) {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+func (v *vacuum) reportStep(bytesLeft int64) {
+	v.totalBytes = max(v.totalBytes, bytesLeft, 1)
+	v.report(VacuumProgress{Percent: int(100 * (v.totalBytes - bytesLeft) / v.totalBytes)})
+}
+
+// mustRewrite reports whether a table of the last level has something to erase. By now no other level has a version up to v.commit.
+//
+// Merges count the tombstones and the hidden versions that they keep. Older builds and salvages may not, so all other tables are read.
+// A merge that ran after the other levels were emptied keeps such an entry only for a lost range or a failed read.
+func (v *vacuum) mustRewrite(t *tableFile) (bool, error) {
+	if t.merged && t.staleBytes == 0 {
+		return false, nil
+	}
+	found, err := v.findGarbage(t)
+	if found && t.id > v.all.levelID {
+		return false, corrupt(t.path, 0, "a merge has kept a deleted key, because a table is damaged or keys are lost")
+	}
+	return found, err
+}
+
+// findGarbage reports whether a table has a tombstone up to v.commit, or a version that a newer one up to v.commit hides.
+func (v *vacuum) findGarbage(t *tableFile) (found bool, err error) {
+	c := newCursor([]*tableFile{t}, false, &err)
+	defer c.release()
+	c.background = true
+	v.pacer.resume()
+	var previous []byte // the last key with a version up to v.commit
+	for c.Rewind(); c.Valid(); c.Next() {
+		if key := y.ParseKey(c.key); y.ParseTs(c.key) <= v.commit {
+			if c.value.Meta&metaDelete != 0 || bytes.Equal(key, previous) {
+				return true, nil
+			}
+			previous = append(previous[:0], key...)
+		}
+		if err := v.pacer.advance(len(c.key) + len(c.value.Value)); err != nil {
+			return false, err
+		}
+	}
+	return false, err
+}
+
+// awaitRemovals returns when the files of all tables that were replaced so far are gone.
+func (v *vacuum) awaitRemovals(ctx context.Context) error {
+	left, err := v.unlistedTables()
+	for err == nil && len(left) > 0 {
+		v.report(VacuumProgress{Percent: 100, WaitsForFiles: true})
+		if !routine.Sleep(ctx, vacuumPoll) {
+			return context.Cause(ctx)
+		}
+		var still []uint64
+		still, err = v.unlistedTables()
+		left = slices.DeleteFunc(left, func(id uint64) bool { return !slices.Contains(still, id) })
+	}
+	return err
+}
+
+// unlistedTables returns the tables in the directory that the manifest does not list: replaced ones, and those that are being written.
+func (v *vacuum) unlistedTables() ([]uint64, error) {
+	files, err := listFiles(v.tree.fs, v.tree.dir)
+	if err != nil {
+		return nil, err
+	}
+	l, err := v.tree.acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer l.release()
+	listed := make(map[uint64]bool)
+	for _, t := range l.all() {
+		listed[t.id] = true
+	}
+	return slices.DeleteFunc(files.tables, func(id uint64) bool { return listed[id] }), nil
+}
+
+// replaceLists erases the keys in the files beside the tables. The manifest's records have the first and the last key of replaced tables,
+// and LOST has the bounds of its ranges. The new manifest comes last, because its sync of the directory makes all removals durable.
+func (v *vacuum) replaceLists() error {
+	if err := v.removeLostList(); err != nil {
+		return err
+	}
+	return v.tree.refreshManifest()
+}
+
+// removeLostList removes what a failed write of the file LOST has left. It fails if keys are lost.
+func (v *vacuum) removeLostList() error {
+	t := v.tree
+	t.recording.Lock()
+	defer t.recording.Unlock()
+	if lost := t.currentLosses(); len(lost) > 0 {
+		return lost[0].err()
+	}
+	path := filepath.Join(t.dir, lostName)
+	return errors.Join(removeIfThere(t.fs, path), removeIfThere(t.fs, path+temporarySuffix))
+}
