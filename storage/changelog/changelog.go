@@ -47,7 +47,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Log stores the recent changes of a node's partitions. Write and Publish must be called from one goroutine, all other methods
+// Log stores the recent changes of a node's partitions. Write, Publish and Seal must be called from one goroutine, all other methods
 // may be called from any.
 type Log struct {
 	dir  string
@@ -56,14 +56,18 @@ type Log struct {
 	names  *Log // has the keys of older changes; nil in that log itself
 	filled chan struct{}
 
-	// Used only by Write and Publish.
+	// Used only by Write, Publish and Seal.
 	active  *segment // nil if the next write must create one
 	next    uint64   // number of the next segment
 	buf     []byte
 	staged  []stagedRecord
 	failing bool // the last write failed
 
+	// naming is held while names are copied or dropped. It is locked before mu.
+	naming sync.Mutex
+
 	mu         sync.RWMutex // guards the fields below
+	sealed     uint64       // the number of the first file after the last Seal; 0 if there was none since Open
 	partitions map[ring.PartitionID]*partitionRecords
 	segments   []*segment // oldest first, the active one last
 	bytes      int64

@@ -82,8 +82,10 @@ func (l *Log) CheckNames(p ring.PartitionID, after uint64) error {
 func (l *Log) Filled() <-chan struct{} { return l.filled }
 
 // KeepNames copies the names from the files that the log would lose if it were cut to maxBytes, or to half its limit. It also removes old
-// names. After an error the next call tries again. KeepNames and DropNames must be called from one goroutine; writers do not wait for them.
+// names. After an error the next call tries again. Writers do not wait for it.
 func (l *Log) KeepNames(now time.Time, maxBytes int64) error {
+	l.naming.Lock()
+	defer l.naming.Unlock()
 	l.names.dropWhile(func(s *segment) bool { return s.age(now) > namesTime+namesFileTime })
 	for {
 		s := l.nextUnnamed(now, min(maxBytes, l.opts.MaxBytes/2))
@@ -94,7 +96,8 @@ func (l *Log) KeepNames(now time.Time, maxBytes int64) error {
 		l.release([]recordRef{{seg: s}})
 		if err == nil {
 			done := change.Batch{Partition: namedFiles, From: s.number, Through: s.number + 1}
-			err = l.names.writeNames(now, append(l.stillNeeded(records), done))
+			l.separateNames(s)
+			err = l.names.writeNames(now, s.number, append(l.stillNeeded(records), done))
 		}
 		if err != nil {
 			return fmt.Errorf("keep the names of the changes in %s: %w", s.path, err)
@@ -104,7 +107,11 @@ func (l *Log) KeepNames(now time.Time, maxBytes int64) error {
 }
 
 // DropNames removes all names that KeepNames has copied, to free their space.
-func (l *Log) DropNames() { l.names.dropWhile(func(*segment) bool { return true }) }
+func (l *Log) DropNames() {
+	l.naming.Lock()
+	defer l.naming.Unlock()
+	l.names.dropWhile(func(*segment) bool { return true })
+}
 
 // age is that of a file of names. One from the future counts too, or a wrong clock could keep it for ever.
 func (s *segment) age(now time.Time) time.Duration {
@@ -212,8 +219,8 @@ func (l *Log) stillNeeded(records []change.Batch) (needed []change.Batch) {
 	return needed
 }
 
-// writeNames writes and publishes records of names. After an error the log is as before.
-func (l *Log) writeNames(now time.Time, records []change.Batch) error {
+// writeNames writes and publishes the records of names from the file with the number source. After an error the log is as before.
+func (l *Log) writeNames(now time.Time, source uint64, records []change.Batch) error {
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
 		return err
 	}
@@ -221,7 +228,12 @@ func (l *Log) writeNames(now time.Time, records []change.Batch) error {
 		l.active = nil
 	}
 	l.next = max(l.next, uint64(max(now.Unix(), 0)))
-	if err := l.stage(records); err != nil {
+	was := l.active
+	err := l.stage(records)
+	if l.active != nil && l.active != was {
+		l.active.source = source
+	}
+	if err != nil {
 		l.staged = nil
 		return err
 	}

@@ -21,9 +21,11 @@ type segment struct {
 	readers int
 	removed bool
 
-	// Used only by KeepNames.
+	// Log.naming guards these.
 	closedBy time.Time // when it first saw that the file is not written any more
 	named    bool      // its keys were copied
+	// source, in a file of names, is the number of the first file of changes that was copied into it. It is 0 for a file that Open found.
+	source uint64
 }
 
 const segmentSuffix = ".changes"

@@ -8,6 +8,8 @@ type mover struct {
 	cursor int64  // offset in the oldest segment up to which entries were moved
 	end    uint32 // the pass ends before this segment
 	next   uint32 // the next pass starts when this segment exists
+	// retired is the segment that StartSegment has started last. The live entries of all older ones are moved, whatever that costs.
+	retired uint32
 }
 
 // minSegments is the number of segments up to which Reclaim does not move entries, unless the log is nearly dead.
@@ -41,9 +43,28 @@ func (l *Log) Reclaim(maxBytes int) (more bool, err error) {
 	return true, nil
 }
 
-// shouldMove reports whether to move the live entries of the oldest segment: a whole pass must free at least as many bytes as
-// it writes.
+// StartSegment starts a new segment, and has Reclaim delete all earlier ones. Once Retiring is false, no file has an entry that was
+// compacted or replaced before the call. Every error is final.
+func (l *Log) StartSegment() error {
+	if l.err != nil {
+		return l.err
+	}
+	if err := l.rotate(); err != nil {
+		return l.fail(err)
+	}
+	l.mover.retired = l.active().info.number
+	return nil
+}
+
+// Retiring reports whether Reclaim has yet to delete a segment from before the last StartSegment. It is true after a failure.
+func (l *Log) Retiring() bool { return l.err != nil || l.segments[0].info.number < l.mover.retired }
+
+// shouldMove reports whether to move the live entries of the oldest segment. Unless that is retired, a whole pass must free at least as
+// many bytes as it writes.
 func (l *Log) shouldMove() bool {
+	if l.Retiring() {
+		return true
+	}
 	var used int64
 	for _, s := range l.segments {
 		used += s.end
@@ -78,8 +99,12 @@ func (l *Log) trim() (bool, error) {
 			return false, err
 		}
 	}
+	retiring := l.Retiring()
 	l.segments = append([]*segment(nil), l.segments[n:]...)
 	l.mover.advance(l.segments[0].info.number, l.active().info.number)
+	if retiring { // otherwise a power cut could bring the files back, until the next start
+		return true, l.fs.SyncDir(l.dir)
+	}
 	return true, nil
 }
 
