@@ -3,6 +3,7 @@ package storage
 import (
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -22,6 +23,9 @@ const (
 // No key expires in a standby: the source may have renewed it, and its expiries arrive as deletions.
 func (p *Partition) expire(b engine.Batch, c *command.Command) (command.Result, error) {
 	if p.Standby() {
+		if h := &p.meta.ExpiryThreshold; len(h.Key) > 0 && c.Level >= feature.Vacuums {
+			*h = layout.ExpiryThreshold{At: h.At + 1} // the key is from before the standby began, and all loaded keys expire later
+		}
 		if first, err := p.firstExpiry(b); err == nil { // the bound only decides what a leader proposes, so damage may leave it low
 			p.nextExpiry = first
 		}

@@ -3,6 +3,7 @@ package worker
 import (
 	"time"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -22,7 +23,11 @@ const (
 func (l *leader) expire() {
 	r := &l.proposed.expire
 	if r.pending == 0 && ((l.ticks+int(l.g.id))%expireEvery == 0 || r.more) && l.hasDue() && !l.expiryDelayed() {
-		l.proposeRound(r, expireCommand(l.g.clockNow()))
+		c := expireCommand(l.g.clockNow())
+		if l.g.part.Standby() { // hasDue has checked the level
+			c.Level = feature.Vacuums
+		}
+		l.proposeRound(r, c)
 	}
 }
 
@@ -44,9 +49,13 @@ func (l *leader) expiryDelayed() bool {
 	return l.g.host.now < d.until && l.g.overdue() < usualExpiry+d.length
 }
 
-// hasDue reports whether this node may propose an expire command for g that finds keys.
+// hasDue reports whether this node may propose an expire command for g that finds keys, or that takes a key out of the threshold. The
+// threshold names the last key of an entry that has reached its limit. It would keep that name for ever if no other key expired.
 func (l *leader) hasDue() bool {
 	next, ok := l.g.part.NextExpiry()
+	if h := l.g.part.Meta().ExpiryThreshold; len(h.Key) > 0 && (!l.g.part.Standby() || l.g.level() >= feature.Vacuums) {
+		next, ok = h.At+1, true
+	}
 	now := l.g.clockNow()
 	return ok && now >= expireSlack && next <= now-expireSlack && l.g.rep.Serving()
 }

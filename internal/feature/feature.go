@@ -98,6 +98,7 @@ const (
 	CatchUpReports  Level = 17 // a node tells its peers if it has not caught up since its start
 	PendingZones    Level = 17 // the cluster state notes that the placement ignores zones until every node has one
 	FieldIndexes    Level = 17 // the cluster orders records by fields of their values; an older build would leave the entries stale
+	Vacuums         Level = 17 // the members erase deleted data on request; an expire entry takes the key out of a standby's threshold
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.
