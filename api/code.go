@@ -47,6 +47,7 @@ const (
 	CodeGiveUpRefused   Code = "give_up_refused"
 	CodeReplicasRefused Code = "replicas_refused"
 	CodeRegroupRefused  Code = "regroup_refused"
+	CodeVacuumRefused   Code = "vacuum_refused"
 	CodeChangeUnderWay  Code = "change_under_way"
 
 	CodeUpgradePending Code = "upgrade_pending"
@@ -104,6 +105,7 @@ var codeTable = [...]codeInfo{
 	{CodeNameTaken, http.StatusConflict, "Name taken", false, Aborted, ErrNameTaken},
 	{CodeReplicasRefused, http.StatusConflict, "Number of replicas not changed", false, Aborted, ErrReplicasRefused},
 	{CodeRegroupRefused, http.StatusConflict, "Cluster not regrouped", false, Aborted, ErrRegroupRefused},
+	{CodeVacuumRefused, http.StatusConflict, "Vacuum not started", false, Aborted, ErrVacuumRefused},
 	{CodeGiveUpRefused, http.StatusConflict, "Loss of keys not accepted", false, Aborted, ErrGiveUpRefused},
 	{CodeChangeUnderWay, http.StatusConflict, "Another change under way", false, Aborted, ErrChangeUnderWay},
 	{CodeOldBuilds, http.StatusConflict, "Old builds", false, Aborted, ErrOldBuilds},

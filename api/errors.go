@@ -55,6 +55,8 @@ var (
 	ErrReplicasRefused = errors.New("the number of replicas cannot be changed now")
 	// ErrRegroupRefused is returned if a regroup would stall or fill a disk. The error says why, and what helps.
 	ErrRegroupRefused = errors.New("the cluster cannot be regrouped now")
+	// ErrVacuumRefused is returned if a vacuum could not succeed now, for example while a node is down. The error says why, and what helps.
+	ErrVacuumRefused = errors.New("the cluster cannot be vacuumed now")
 	// ErrGiveUpRefused is returned if lost keys cannot be given up now. The error says why, and what helps.
 	ErrGiveUpRefused = errors.New("the loss of keys cannot be accepted now")
 	// ErrChangeUnderWay is returned for a regroup or a higher number of replicas while replicas move.

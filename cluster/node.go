@@ -33,6 +33,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/reports"
 	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
+	"github.com/ringkv/ringkv/cluster/internal/vacuum"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/scrub"
@@ -118,6 +119,7 @@ type Node struct {
 	consumers   *reports.Groups
 	restores    *backups.Restorer
 	standby     *backups.Standby
+	vacuums     *vacuum.Vacuums
 	hub         *watch.Hub
 	readiness   *upkeep.Readiness
 

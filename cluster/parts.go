@@ -77,6 +77,7 @@ func (n *Node) buildParts() (err error) {
 	n.archives = backups.NewArchives(n.backupConfig())
 	n.restores = backups.NewRestorer(n.backupConfig())
 	n.standby = backups.NewStandby(n.restores)
+	n.buildVacuums()
 	n.readiness = upkeep.NewReadiness(upkeep.ReadinessConfig{
 		Process: n.proc, Router: n.router, Executor: n.executor, Engine: n.engine, Incarnation: n.incarnation,
 		ReadState: n.clusterState.ReadState, AppliedIndex: n.watches.AppliedIndex, NotMember: n.joiner.NotMember,
@@ -138,6 +139,7 @@ func (n *Node) buildMonitor() {
 		View:           n.engine.View,
 		MetadataBehind: n.tokens.Behind,
 		Archives:       n.archiveLags,
+		Vacuums:        n.vacuumHealth,
 		ConsumerGroups: n.consumers.List,
 		Indexes:        n.indexes.Statuses,
 		Standby:        n.standbyHealth,

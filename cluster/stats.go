@@ -147,6 +147,7 @@ func (n *Node) Metrics(ctx context.Context) []metric.Sample {
 	all := append(st.Metrics(), n.traffic.Gate.Metrics()...)
 	all = append(all, consumers.Metrics(n.consumers.List())...)
 	all = append(all, n.indexes.Metrics(ctx)...)
+	all = append(all, n.vacuums.Metrics()...)
 	return append(all, metric.Flag("ringkv_key_index_complete", err == nil && index.Phase == layout.IndexComplete,
 		"1 if the node's index of keys is complete. Otherwise listings read each partition."),
 		metric.Counter("ringkv_peer_frames_sent_total", n.peers.Stats().FramesSent,

@@ -20,6 +20,22 @@ func ReadTxn(r engine.Reader, id ring.PartitionID, t command.TxnID) (command.Txn
 	return s, nil
 }
 
+// ScanTxns calls visit for each transaction record in state YES or COMMITTED. Only these contain keys and values.
+func ScanTxns(r engine.Reader, id ring.PartitionID, visit func(command.TxnID, command.TxnState)) error {
+	start, end := layout.BucketRange(id, layout.BucketTxn)
+	return r.Scan(start, end, false, func(k, value []byte) (bool, error) {
+		t, err := layout.SplitTxnKey(k)
+		if err != nil {
+			return false, err
+		}
+		rec, _, err := decodeTxnRecord(t, value)
+		if err == nil && rec.state != command.TxnNo {
+			visit(t, rec.state)
+		}
+		return true, err
+	})
+}
+
 func readTxn(r engine.Reader, id ring.PartitionID, t command.TxnID) (command.TxnStatus, error) {
 	n, i, err := readIncarnation(r, id, t)
 	if err != nil {

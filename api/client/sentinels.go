@@ -104,6 +104,8 @@ var (
 	ErrReplicasRefused = api.ErrReplicasRefused
 	// ErrRegroupRefused is returned by Regroup when that would stall or fill a disk, for example while a node is down.
 	ErrRegroupRefused = api.ErrRegroupRefused
+	// ErrVacuumRefused is returned by StartVacuum when the vacuum could not succeed, for example while a node is down.
+	ErrVacuumRefused = api.ErrVacuumRefused
 	// ErrGiveUpRefused is returned by GiveUpLoss when nothing was given up, for example because a replica does not answer.
 	ErrGiveUpRefused = api.ErrGiveUpRefused
 	// ErrChangeUnderWay is returned by Regroup, and by SetReplicas for a higher number, while replicas move.

@@ -33,6 +33,7 @@ type capabilities struct {
 	peers        portPeers
 	groups       groupStore
 	indexes      indexStore
+	vacuums      vacuumStore
 	storeMetrics metricSource
 
 	// Of the Transactor.
@@ -66,6 +67,7 @@ func (s *Server) findCapabilities() capabilities {
 	c.peers, _ = s.store.(portPeers)
 	c.groups, _ = s.store.(groupStore)
 	c.indexes, _ = s.store.(indexStore)
+	c.vacuums, _ = s.store.(vacuumStore)
 	c.storeMetrics, _ = s.store.(metricSource)
 	c.reader, _ = s.txns.(itemReader)
 	c.reserver, _ = s.txns.(itemReserver)
@@ -92,6 +94,7 @@ var (
 	_ portPeers           = node{}
 	_ groupStore          = node{}
 	_ indexStore          = node{}
+	_ vacuumStore         = node{}
 	_ metricSource        = node{}
 	_ itemReader          = (*service.Service)(nil)
 	_ itemReserver        = (*service.Service)(nil)

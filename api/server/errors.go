@@ -69,6 +69,7 @@ var nodeSentinels = [...]struct {
 	{cluster.ErrNotEmpty, api.ErrNotEmpty, false},
 	{cluster.ErrReplicasRefused, api.ErrReplicasRefused, false},
 	{cluster.ErrRegroupRefused, api.ErrRegroupRefused, false},
+	{cluster.ErrVacuumRefused, api.ErrVacuumRefused, false},
 	{cluster.ErrGiveUpRefused, api.ErrGiveUpRefused, false},
 	{cluster.ErrChangeUnderWay, api.ErrChangeUnderWay, false},
 	{cluster.ErrUnknownOutcome, api.ErrUnknownOutcome, false}, // before the causes that it may wrap

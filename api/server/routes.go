@@ -78,6 +78,10 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 	secured := func(handle timedFunc) echo.HandlerFunc {
 		return timed(only(tokens.tokens != nil && s.cfg.Authenticate != nil, errNoTokens, handle))
 	}
+	vacuums := &vacuumHandler{s.cfg, s.optional.vacuums}
+	vacuuming := func(handle timedFunc) echo.HandlerFunc {
+		return timed(only(vacuums.store != nil, errNoVacuums, handle))
+	}
 	const member = api.PathNodes + "/{id}/"
 	return []route{
 		{"GET HEAD", api.PathCluster, rightAny, timed(cluster.cluster)},
@@ -93,6 +97,9 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 		{"POST", member + api.NodeRemove, rightAdmin, timed(changeNode(s.store.RemoveNode))},
 		{"PUT", api.PathReplicas, rightAdmin, admin.setReplicas},
 		{"POST", api.PathRegroup, rightAdmin, timed(admin.regroup)},
+		{"GET", api.PathVacuum, rightMonitor, vacuuming(vacuums.list)},
+		{"POST", api.PathVacuum, rightAdmin, vacuums.start},
+		{"DELETE", api.PathVacuum, rightAdmin, vacuuming(vacuums.cancel)},
 		{"POST DELETE", api.PathUpgrade + "/" + api.UpgradeHold, rightAdmin, timed(admin.hold)},
 		{"POST", api.PathUpgrade + "/" + api.UpgradeFinish, rightAdmin, timed(admin.finish)},
 		{"GET", api.PathTokens, rightAdmin, secured(tokens.list)},

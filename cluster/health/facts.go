@@ -24,7 +24,8 @@ type Facts struct {
 	Partitions []Partition
 	Metadata   Partition // the group that stores members and placement
 	Archives   []Archive
-	Standby    Standby // counts only if the Figures of some node say that the cluster is one
+	Vacuums    []Vacuum // the oldest first
+	Standby    Standby  // counts only if the Figures of some node say that the cluster is one
 	// ZonesPending says that the placement ignores zones until every node has one.
 	ZonesPending bool
 	// ConsumerGroups are the monitored ones, by their positions.

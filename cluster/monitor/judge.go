@@ -131,6 +131,9 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 		f.Standby.State = status.State
 		f.Standby.HalfLoaded = status.Applying.Cursor != ""
 	}
+	if m.cfg.Vacuums != nil {
+		f.Vacuums = m.cfg.Vacuums()
+	}
 	if m.cfg.ConsumerGroups != nil {
 		f.ConsumerGroups = m.cfg.ConsumerGroups()
 	}

@@ -69,6 +69,7 @@ type Config struct {
 	Lacks func() map[ring.PartitionID]int64
 
 	Archives          func() []health.Archive
+	Vacuums           func() []health.Vacuum
 	ConsumerGroups    func() []consumers.Group
 	Standby           func() health.Standby // without Keys
 	CertificateExpiry func() time.Time      // of HTTPS; nil: the node has no certificate that expires

@@ -75,7 +75,10 @@ const (
 	NumberQuery   Number = 50 // unused partition, ID of a field index, page of several partitions → items; since level 17
 	NumberIndexes Number = 51 // unused partition, question of package indexes → report, both JSON; since level 17
 
-	maxNumber = NumberIndexes
+	NumberVacuumTask     Number = 52 // unused partition, a task of package vacuum → its state, both JSON; since level 17
+	NumberVacuumProgress Number = 53 // nothing → how far the leader of the metadata group is with a vacuum, as JSON; since level 17
+
+	maxNumber = NumberVacuumProgress
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

@@ -89,6 +89,14 @@ func (t *Service) openSnapshot(p ring.PartitionID, v engine.View) *outgoingSnaps
 	return s
 }
 
+// Sending reports whether this node keeps a view for another node to fetch.
+func (t *Service) Sending() bool {
+	for range t.outgoing.Range {
+		return true
+	}
+	return false
+}
+
 // closeSnapshot returns once the view is closed.
 func (t *Service) closeSnapshot(s *outgoingSnapshot) {
 	t.outgoing.Delete(s.id)

@@ -187,6 +187,12 @@ func (x *fieldIndexer) busy() bool {
 	return x.work > 0 && (len(x.tasks) > 0 || x.set.Version != 0 && x.batch.FieldIndexes().Clearing())
 }
 
+// pending reports whether entries are still to be written or deleted, in this tick or a later one.
+func (x *fieldIndexer) pending() bool {
+	keeper := x.batch.FieldIndexes()
+	return x.set.Version != 0 && (keeper.Clearing() || len(keeper.Pending(false)) > 0 || len(keeper.Pending(true)) > 0)
+}
+
 // step takes one step if the tick has work left.
 func (x *fieldIndexer) step() error {
 	if !x.busy() {

@@ -77,9 +77,14 @@ func (s *replicaSet) forgetUnused(keys engine.KeyRange) {
 	if !s.lost(keys) {
 		return
 	}
-	if err := s.cfg.Losses.ForgetLost(keys); err != nil {
+	if err := s.forgetLost(keys); err != nil {
 		s.cfg.Logger.Warn("a lost range of keys without a replica is not forgotten", "err", err)
 	}
+}
+
+func (s *replicaSet) forgetLost(keys engine.KeyRange) error {
+	s.rewinds++
+	return s.cfg.Losses.ForgetLost(keys)
 }
 
 func (s *replicaSet) hasLoss(p ring.PartitionID) bool { return s.lost(layout.PartitionRange(p)) }
@@ -141,5 +146,5 @@ func (s *replicaSet) mustRestart(x *wipe, p ring.PartitionID, stepErr error) (bo
 	if err := s.syncEngine(); err != nil {
 		return false, err
 	}
-	return true, s.cfg.Losses.ForgetLost(layout.PartitionRange(p))
+	return true, s.forgetLost(layout.PartitionRange(p))
 }

@@ -54,6 +54,7 @@ func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) (err
 	g.halt()
 	g.durable, g.syncedTo = 0, 0 // the log must not be compacted beyond the snapshot
 	g.restore = &install{file: s}
+	w.replicas.rewinds++
 	w.cfg.Logger.Info("restoring replica", "partition", p, "index", m.Applied)
 	return nil
 }

@@ -309,3 +309,6 @@ func (v *backupView) status(txns []participantTxn) ([]byte, error) {
 	}
 	return json.Marshal(out)
 }
+
+// Open returns how many views this node keeps for backups.
+func (b *Views) Open() int { return b.open.Len() }

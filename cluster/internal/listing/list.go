@@ -302,3 +302,6 @@ func merge(parts []Page, l List) Page {
 	page.cut(&l)
 	return page
 }
+
+// OpenViews returns how many views this node keeps for snapshots of ranges.
+func (r *Lister) OpenViews() int { return r.views.Len() }

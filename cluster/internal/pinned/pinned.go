@@ -118,6 +118,13 @@ func (r *Registry[V]) checkMemory() error {
 	return nil
 }
 
+// Len returns the number of open views.
+func (r *Registry[V]) Len() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.open)
+}
+
 // Use calls read with an open view. Reads of one view take turns, and ctx limits the wait for that.
 func (r *Registry[V]) Use(ctx context.Context, id uint64, read func(V) error) error {
 	e, err := r.find(id)

@@ -27,6 +27,7 @@ var wallClocks = map[string]string{
 	"storage/changelog/names.go":          "how long the names of changed keys stay; without them an archive copies more",
 	"internal/backup/archive/cursor.go":   "a file's name, in a cursor",
 	"internal/backup/archive/report.go":   "the identity of an archive, for a warning and a metric",
+	"cluster/internal/vacuum/vacuums.go":  "a metric",
 	"cluster/transfer/partial.go":         "a file's name",
 	"cluster/internal/tokens/tokens.go":   "the expiry of an access token on a node without a majority",
 	"txn/service/coordinate.go":           "the age of a transaction: who waits for whom",

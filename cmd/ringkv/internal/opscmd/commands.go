@@ -1,5 +1,5 @@
 // Package opscmd owns the commands with which operators inspect and change a running cluster: status, top, doctor, healthcheck, ring,
-// plan, drain, remove, replicas, regroup, lost, upgrade, secret, ca and token.
+// plan, drain, remove, replicas, regroup, vacuum, lost, upgrade, secret, ca and token.
 //
 // It uses package serve only for the defaults and values of a node's settings.
 package opscmd
@@ -17,7 +17,7 @@ type app struct{ *cli.App }
 func AddCommands(root *cobra.Command, shared *cli.App) {
 	a := &app{shared}
 	cli.AddTo(root, cli.GroupCluster, a.secretCommand(), a.caCommand(), a.tokenCommand(), a.lostCommand(), a.drainCommand(),
-		a.removeCommand(), a.replicasCommand(), a.regroupCommand(), a.upgradeCommand())
+		a.removeCommand(), a.replicasCommand(), a.regroupCommand(), a.vacuumCommand(), a.upgradeCommand())
 	cli.AddTo(root, cli.GroupLook, a.statusCommand(), a.topCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(),
 		a.healthcheckCommand())
 }

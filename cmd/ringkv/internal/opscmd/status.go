@@ -24,10 +24,10 @@ func (a *app) statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the nodes of the cluster",
 		Long: `Show the nodes of the cluster, as one node sees them. Below them follows the
-cluster's health: its archives, its monitored consumer groups, its indexes, its
-problems, their effect on clients, and what to do. Health is omitted if the
-token lacks the permission "monitor". With --json, health is in the members
-"health" and "indexes", and nodes that have left are included.
+cluster's health: its archives, its last vacuum, its monitored consumer groups,
+its indexes, its problems, their effect on clients, and what to do. Health is
+omitted if the token lacks the permission "monitor". With --json, health is in
+the members "health" and "indexes", and nodes that have left are included.
 
 The exit code is 0 if a node answers, even in an outage. With --check, it is 1
 in an outage or if the health is unknown. Warnings do not change the exit code.
@@ -73,7 +73,7 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 	health, healthErr := c.Health(ctx)
 	if healthErr == nil {
 		all.Health, all.Indexes = &health, a.statusOfIndexes(ctx, c, &health)
-		text += archivesText(&health) + groupsText(&health) + indexesText(&health, all.Indexes)
+		text += archivesText(&health) + vacuumText(&health) + groupsText(&health) + indexesText(&health, all.Indexes)
 		text += denialsText(&health) + noteText(&health) + "\n" + healthText(&health)
 	}
 	if err := a.PrintResult(all, "%s", text); err != nil {
@@ -103,6 +103,9 @@ func archivesText(h *api.Health) string {
 	writeFolded(&b, head, summary)
 	return b.String()
 }
+
+// vacuumText has the starts of the recent vacuums, if there are any.
+func vacuumText(h *api.Health) string { return checkText(h, "vacuum", "vacuum: ") }
 
 // groupsText counts the monitored consumer groups, if there are any.
 func groupsText(h *api.Health) string { return checkText(h, "consumer_groups", "consumer groups: ") }

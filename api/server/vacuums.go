@@ -1,0 +1,94 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster"
+)
+
+// vacuumStore is a Store that can erase deleted data from its files.
+type vacuumStore interface {
+	StartVacuum(ctx context.Context, r api.VacuumRequest) (api.Vacuum, error)
+	// ListVacuums returns a slice that is not nil.
+	ListVacuums(ctx context.Context) ([]api.Vacuum, error)
+	CancelVacuums(ctx context.Context) error
+}
+
+const (
+	needsVacuums  = "a vacuum" // feature.Vacuums
+	maxVacuumBody = 1 << 10    // bytes
+)
+
+var errNoVacuums = fmt.Errorf("%w: this node's store has no files to vacuum", api.ErrNoRoute)
+
+// vacuumHandler answers the requests for api.PathVacuum.
+type vacuumHandler struct {
+	cfg   *Config
+	store vacuumStore // may be nil
+}
+
+func (h *vacuumHandler) start(c echo.Context) error {
+	r := c.Request()
+	if err := noQuery(r); err != nil {
+		return err
+	}
+	req, err := decodeBody(r, maxVacuumBody, decodeVacuumRequest)
+	if err != nil {
+		return err
+	}
+	if h.store == nil {
+		return errNoVacuums
+	}
+	ctx, cancel := h.cfg.withTimeout(r)
+	defer cancel()
+	started, err := h.store.StartVacuum(ctx, req)
+	return reply(c, &started, err)
+}
+
+func decodeVacuumRequest(body []byte) (api.VacuumRequest, error) {
+	if len(bytes.TrimSpace(body)) == 0 {
+		return api.VacuumRequest{}, nil
+	}
+	return decodeObject[api.VacuumRequest](body)
+}
+
+func (h *vacuumHandler) list(ctx context.Context, c echo.Context) error {
+	all, err := h.store.ListVacuums(ctx)
+	return reply(c, &api.VacuumList{Vacuums: all}, err)
+}
+
+func (h *vacuumHandler) cancel(ctx context.Context, c echo.Context) error {
+	return reply(c, nil, h.store.CancelVacuums(ctx))
+}
+
+func (n node) StartVacuum(ctx context.Context, r api.VacuumRequest) (api.Vacuum, error) {
+	v, resumed, err := n.Vacuums().Start(ctx, r.Now)
+	started := wireVacuum(&v)
+	started.Resumed = resumed
+	return started, nodeErrorOf(needsVacuums, err)
+}
+
+func (n node) ListVacuums(ctx context.Context) ([]api.Vacuum, error) {
+	all, err := n.Vacuums().List(ctx)
+	return convert(all, wireVacuum), nodeErrorOf(needsVacuums, err)
+}
+
+func (n node) CancelVacuums(ctx context.Context) error {
+	return nodeErrorOf(needsVacuums, n.Vacuums().Cancel(ctx))
+}
+
+func wireVacuum(v *cluster.Vacuum) api.Vacuum {
+	out := api.Vacuum{
+		Number: v.Number, Attempt: v.Attempt, Now: v.Now, State: api.VacuumState(v.State), Started: v.Started, Ended: v.Ended,
+		WaitLeftMs: v.WaitLeft().Milliseconds(), Progress: v.Progress, Cause: v.Cause, Standby: v.Standby != nil,
+	}
+	if v.Standby != nil && v.Standby.Cursor != "" {
+		out.RestorePoint = &api.StandbyPoint{Cursor: v.Standby.Cursor, Time: v.Standby.Time}
+	}
+	return out
+}

@@ -1,0 +1,137 @@
+package vacuum
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/storage/badgerdb"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// errRewound is returned when a repair may have written older data again, behind the place that the vacuum has reached.
+var errRewound = errors.New("has repaired damaged data meanwhile")
+
+// seal is what a member knows of the last time that it sealed its change log.
+type seal struct {
+	id      uint64 // request.Seal
+	rewinds uint64 // worker.Inventory.Rewinds
+}
+
+// seal starts a new file of the change log once the indexes are applied, and reports how far the old files reach.
+func (r *run) seal(ctx context.Context) (result, error) {
+	inv, err := r.untilWorker(ctx, func(w *worker.Worker, inv *worker.Inventory) string {
+		waiting := r.behind(w, inv)
+		if waiting == "" {
+			r.Changes.Seal()
+			r.sealed.Store(&seal{r.Seal, inv.Rewinds})
+		}
+		return waiting
+	})
+	return result{Applied: applied(&inv)}, err
+}
+
+// sync waits until this node needs no entry up to the indexes any more.
+func (r *run) sync(ctx context.Context) error {
+	_, err := r.untilWorker(ctx, func(_ *worker.Worker, inv *worker.Inventory) string {
+		for _, g := range inv.Replicas {
+			if g.Dispensable < r.Indexes[g.Partition] {
+				return "waits until all replicas of " + partitionName(g.Partition) + " have stored the cut"
+			}
+		}
+		return ""
+	})
+	return err
+}
+
+// cut deletes the files of both logs that have entries up to the indexes. From then on no repair can go back behind those.
+func (r *run) cut(ctx context.Context) error {
+	inv, err := r.untilWorker(ctx, func(w *worker.Worker, _ *worker.Inventory) string {
+		if !w.CutLog(r.Indexes) {
+			return "waits until all replicas have stored the cut"
+		}
+		return ""
+	})
+	switch sealed := r.sealed.Load(); {
+	case err != nil:
+		return err
+	case sealed == nil || sealed.id != r.Seal:
+		return errors.New("has restarted meanwhile")
+	case sealed.rewinds != inv.Rewinds:
+		return errRewound
+	}
+	if err := r.Changes.DropSealed(); err != nil {
+		return fmt.Errorf("cannot cut its change log: %w", err)
+	}
+	_, err = r.untilWorker(ctx, func(_ *worker.Worker, inv *worker.Inventory) string {
+		if inv.Retiring {
+			return "deletes the old segments of its raft log"
+		}
+		return ""
+	})
+	return err
+}
+
+// compact erases all from the tables that the engine has deleted or overwritten by now.
+func (r *run) compact(ctx context.Context) error {
+	var syncErr error
+	before, err := r.untilWorker(ctx, func(w *worker.Worker, inv *worker.Inventory) string {
+		waiting := r.untidy(w, inv)
+		if waiting == "" {
+			syncErr = w.Sync() // the tables must have all deletions, and the memtables none
+		}
+		return waiting
+	})
+	if err != nil {
+		return err
+	}
+	if syncErr == nil {
+		err = r.Tables.Vacuum(ctx, r.report)
+	}
+	if err = errors.Join(syncErr, err); err != nil {
+		return fmt.Errorf("cannot compact its tables: %w", err)
+	}
+	after, err := r.inventory(ctx)
+	if err == nil && after.Rewinds != before.Rewinds {
+		return errRewound
+	}
+	return err
+}
+
+// untidy returns what compact waits for until the engine has deleted all that this node derives from deleted keys, or has left of former
+// replicas.
+func (r *run) untidy(w *worker.Worker, inv *worker.Inventory) string {
+	if waiting := r.behind(w, inv); waiting != "" {
+		return waiting
+	}
+	if inv.Indexing {
+		return "waits until it has built its indexes"
+	}
+	v := r.View()
+	defer v.Close()
+	stored, err := layout.Partitions(v)
+	if err != nil {
+		return "waits for the repair of damaged data"
+	}
+	return r.leftover(stored)
+}
+
+func (r *run) report(p badgerdb.VacuumProgress) {
+	switch {
+	case p.WaitsForViews:
+		r.say("waits for the older view of " + r.readers())
+	case p.WaitsForFiles:
+		r.say("waits until replaced tables are deleted, which " + r.readers() + " may still read")
+	default:
+		r.say(fmt.Sprintf("is at %d %%", p.Percent))
+	}
+}
+
+func (r *run) readers() string {
+	if names := r.Readers(); len(names) > 0 {
+		return strings.Join(names, " or ")
+	}
+	return "a request, the scrub or a comparison of replicas"
+}
