@@ -1,10 +1,9 @@
 package vacuum
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/ring"
@@ -102,5 +101,6 @@ func placementOf(s *meta.State) uint64 {
 			b = binary.AppendUvarint(b, uint64(id))
 		}
 	}
-	return max(xxhash.Sum64(b), 1)
+	sum := sha256.Sum256(b)
+	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }

@@ -216,7 +216,9 @@ func (v *Vacuums) Metrics() []metric.Sample {
 			full = x.Started.Unix()
 		}
 	}
-	const name = "ringkv_vacuum_last_start_seconds"
-	const help = "Start of the last completed vacuum in Unix time; 0 before the first. full: without --now; any: with or without it."
-	return []metric.Sample{metric.Gauge(name, full, help, "form", "full"), metric.Gauge(name, either, help, "form", "any")}
+	sample := func(form string, start int64) metric.Sample {
+		return metric.Gauge("ringkv_vacuum_last_start_seconds", start,
+			"Start of the last completed vacuum in Unix time; 0 before the first. full: without --now; any: with or without it.", "form", form)
+	}
+	return []metric.Sample{sample("full", full), sample("any", either)}
 }
