@@ -100,6 +100,7 @@ func TestCodesKeepTheirMeaning(t *testing.T) {
 		"overloaded": 503, "not_ready": 503, "unknown_outcome": 504, "disk_full": 507,
 		"txn_not_found": 404, "idempotency_in_flight": 409, "idempotency_key_reused": 422,
 		"lock_held": 423, "lock_lost": 410, "lock_not_found": 404,
+		"vacuum_refused":   409,
 		"replicas_refused": 409, "regroup_refused": 409, "give_up_refused": 409, "other_history": 409, "would_repeat": 409,
 		"change_under_way": 409,
 		"node_not_found":   404, "last_node": 409, "name_taken": 409, "forbidden": 403, "unauthorized": 401, "old_builds": 409, "upgrade_pending": 409, "not_empty": 409, "restoring": 503, "cursor_too_old": 410, "too_many_requests": 429,

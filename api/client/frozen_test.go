@@ -266,6 +266,14 @@ var steps = map[string]step{
 		_, err := c.Regroup(ctx)
 		return expect(err, api.ErrRegroupRefused)
 	}},
+	"StartVacuum": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.StartVacuum(ctx, api.VacuumRequest{})
+		return expect(err, api.ErrNoRoute)
+	}},
+	"Vacuums": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(errorOf(c.Vacuums(ctx)), api.ErrNoRoute)
+	}},
+	"CancelVacuums": {call: func(ctx context.Context, c *client.Client) error { return expect(c.CancelVacuums(ctx), api.ErrNoRoute) }},
 	"HoldUpgrade":   {call: func(ctx context.Context, c *client.Client) error { return c.HoldUpgrade(ctx, true) }},
 	"FinishUpgrade": {call: func(ctx context.Context, c *client.Client) error { return c.FinishUpgrade(ctx) }},
 	"CreateToken": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {

@@ -1748,6 +1748,109 @@ paths:
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
 
+  /v1/admin/vacuum:
+    get:
+      operationId: listVacuums
+      tags: [cluster]
+      summary: Show the recent vacuums
+      description: |
+        Lists the last vacuum and the last completed one, both with `now` and without, unless a later one covers them. The oldest is first.
+        A vacuum is done when the list has a completed one with the same or a higher `number`, and without `now` unless it had that
+        itself. A node that lags may not know the newest one yet.
+      responses:
+        "200":
+          description: The vacuums.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [vacuums]
+                properties:
+                  vacuums: {type: array, items: {$ref: "#/components/schemas/Vacuum"}}
+              example:
+                vacuums:
+                  - {number: 6, attempt: 1, now: false, state: completed, started: "2026-03-01T02:00:00Z", ended: "2026-03-02T02:09:12Z"}
+                  - {number: 7, attempt: 1, now: false, state: running, started: "2026-03-08T02:00:00Z", wait_left_ms: 81000000}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    post:
+      operationId: startVacuum
+      tags: [cluster]
+      summary: Erase deleted data from the files of all members
+      description: |
+        Starts a vacuum, and responds once that is recorded. The cluster carries it out in the background, and `GET` shows the result.
+        Without `now`, the request resumes the vacuum that runs or has failed, which keeps its start. So the request can be retried.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                now:
+                  type: boolean
+                  description: Skips the wait for stored responses and transaction records, which may then keep deleted data.
+            example: {now: false}
+      responses:
+        "200":
+          description: The vacuum that runs.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Vacuum"}
+              example: {number: 7, attempt: 1, now: false, state: running, started: "2026-03-08T02:00:00Z"}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "409":
+          description: >-
+            `vacuum_refused`: the vacuum could not succeed now, and `detail` names the cause and the remedy. `upgrade_pending`: the
+            upgrade is not finished.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#vacuum_refused
+                title: Vacuum not started
+                status: 409
+                detail: 'the cluster cannot be vacuumed now: n3 is down; start it, or run "ringkv remove n3" if it is lost for good'
+                code: vacuum_refused
+                retryable: false
+                outcome: aborted
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+    delete:
+      operationId: cancelVacuums
+      tags: [cluster]
+      summary: Give up the vacuums that run or have failed
+      description: The members stop within seconds. What they have erased stays erased. The request can be retried.
+      responses:
+        "204": {description: No vacuum is unfinished.}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: "`upgrade_pending`: the upgrade is not finished."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: a vacuum is possible once the upgrade of the cluster is finished
+                code: upgrade_pending
+                retryable: false
+                outcome: aborted
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+
   /v1/admin/lost:
     get:
       operationId: listLosses
@@ -3422,6 +3525,25 @@ components:
       properties:
         cursor: {type: string}
         time: {type: string, format: date-time}
+    Vacuum:
+      type: object
+      description: Once it is completed, no member's data directory has what was deleted, overwritten or expired before `started`.
+      required: [number, attempt, now, state, started]
+      properties:
+        number: {type: integer, description: Later vacuums have higher ones.}
+        attempt: {type: integer, description: "1, and one more each time that it is resumed after a failure."}
+        now: {type: boolean, description: Stored responses and transaction records may keep deleted data.}
+        state: {type: string, enum: [running, failed, canceled, completed]}
+        started: {type: string, format: date-time}
+        ended: {type: string, format: date-time}
+        resumed: {type: boolean, description: Only in the response to a POST that has found this vacuum unfinished.}
+        wait_left_ms: {type: integer, description: About how much longer it waits for stored responses to expire.}
+        progress: {type: string, description: "What it does now, for people."}
+        cause: {type: string, description: "Why it has failed, and what helps."}
+        standby:
+          type: boolean
+          description: The cluster was a standby at the start, so the vacuum erases what the source had deleted up to `restore_point`.
+        restore_point: {$ref: "#/components/schemas/StandbyPoint"}
     Suspension:
       type: object
       required: [id]
@@ -3717,7 +3839,7 @@ components:
                 type: string
                 description: >-
                   leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes, archives,
-                  indexes and consumer_groups while there are any. One that can't be made is missing. partitions is a note, present while
+                  indexes, vacuum and consumer_groups while there are any. One that can't be made is missing. partitions is a note, present while
                   there are too few partitions for the nodes. denied_requests is a note too, present for an hour after a request got
                   401 or 403.
               state: {type: string, enum: [ok, warning, outage]}
@@ -4291,6 +4413,7 @@ components:
             - forbidden
             - replicas_refused
             - regroup_refused
+            - vacuum_refused
             - give_up_refused
             - change_under_way
             - old_builds

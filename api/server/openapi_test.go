@@ -139,6 +139,8 @@ func TestExamples(t *testing.T) {
 		"GET /v1/admin/lost":                func() any { return new(api.Losses) },
 		"DELETE /v1/admin/lost/{id}":        func() any { return new(api.Loss) },
 		"POST /v1/admin/regroup":            func() any { return new(api.Plan) },
+		"GET /v1/admin/vacuum":              func() any { return new(api.VacuumList) },
+		"POST /v1/admin/vacuum":             func() any { return new(api.Vacuum) },
 		"PUT /v1/admin/replicas":            func() any { return new(api.Replication) },
 		"GET /v1/admin/diagnostics":         func() any { return new(api.Diagnostics) },
 		"GET /v1/cluster/health":            func() any { return new(api.Health) },

@@ -70,6 +70,20 @@ func TestRegroupRoute(t *testing.T) {
 	})
 }
 
+func TestVacuumRoutes(t *testing.T) {
+	askNode(t, []nodeCall{
+		{"GET", api.PathVacuum, "", 200, `{"vacuums":[]}`},
+		{"DELETE", api.PathVacuum, "", 204, ""},
+		{"POST", api.PathVacuum, `{"dry_run":true}`, 400, "dry_run"},
+		{"POST", api.PathVacuum, `{"now":"yes"}`, 400, "now"},
+		{"POST", api.PathVacuum + "?now=true", "", 400, "query parameter"},
+		{"GET", api.PathVacuum, "", 200, `{"vacuums":[]}`},
+		{"POST", api.PathVacuum, "", 200, `"number":1,"attempt":1,"now":false,"state":"running"`},
+		{"POST", api.PathVacuum, `{"now":true}`, 200, `"number":2,"attempt":1,"now":true,"state":"running"`},
+		{"GET", api.PathVacuum, "", 200, `"number":2,"attempt":1,"now":true`},
+	})
+}
+
 func TestNodeRoutesTakeNames(t *testing.T) {
 	askNode(t, []nodeCall{
 		{"DELETE", api.PathNodes + "/n1/drain", "", 200, `"id":"1","name":"n1"`},

@@ -132,10 +132,12 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 		},
 		monitors: {
 			"GET " + api.PathMoves, "GET " + api.PathProblems, "GET " + api.PathStats, "GET " + api.PathHot, "POST " + api.PathPlan, "GET /metrics",
+			"GET " + api.PathVacuum,
 		},
 		archivers: {"POST /v1/admin/backup", "POST /v1/admin/changes", "PUT /v1/admin/archives/{name}"},
 		admins: {
 			"POST /v1/admin/nodes/{id}/drain", "DELETE /v1/admin/nodes/{id}/drain", "POST /v1/admin/nodes/{id}/remove", "PUT " + api.PathReplicas,
+			"POST " + api.PathVacuum, "DELETE " + api.PathVacuum,
 			"POST " + api.PathRegroup, "PUT /v1/indexes/{name}", "DELETE /v1/indexes/{name}",
 			"POST /v1/admin/upgrade/hold", "DELETE /v1/admin/upgrade/hold", "POST /v1/admin/upgrade/finish",
 			"GET /v1/admin/lost", "DELETE /v1/admin/lost/{id}", "GET /v1/auth/tokens", "POST /v1/auth/tokens", "DELETE /v1/auth/tokens/{id}",

@@ -65,6 +65,8 @@ var asked = []struct {
 	{command: "replicas", args: "replicas"},
 	{command: "replicas", args: "replicas 9", code: cli.ExitError},
 	{command: "regroup", args: "regroup", code: cli.ExitError},
+	{command: "vacuum", args: "vacuum", code: cli.ExitError},
+	{command: "vacuum", args: "vacuum --cancel", code: cli.ExitError},
 	{command: "upgrade", args: "upgrade"},
 	{command: "upgrade hold", args: "upgrade hold"},
 	{command: "upgrade finish", args: "upgrade finish"},

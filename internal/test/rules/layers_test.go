@@ -33,7 +33,8 @@ var layers = []string{
 	"cluster/internal/query", "cluster/internal/indexes",
 	"cluster/internal/reports", "cluster/internal/backups", "cluster/history", "cluster/internal/control", "cluster/selfcheck",
 	"cluster/health", "cluster/internal/replicacount", "cluster/monitor", "cluster/internal/balancer", "cluster/internal/local",
-	"cluster/internal/membership", "cluster/internal/lostkeys", "cluster/internal/upkeep", "cluster", "txn/service",
+	"cluster/internal/membership", "cluster/internal/lostkeys", "cluster/internal/upkeep", "cluster/internal/vacuum",
+	"cluster", "txn/service",
 
 	// The wire types, the SDK, and the servers.
 	"api/internal/idempotency", "api/internal/jsontext", "api/internal/strictjson", "api",
