@@ -9,7 +9,7 @@ set -euo pipefail
 step() { printf '%4ds  %s\n' "$SECONDS" "$*"; }
 die() {
 	echo "FAIL: $*" >&2
-	journalctl -u ringkv -u ringkv-archive -u ringkv-standby --no-pager 2>/dev/null | tail -20 >&2
+	journalctl -u ringkv -u ringkv-archive -u ringkv-standby -u ringkv-vacuum --no-pager 2>/dev/null | tail -20 >&2
 	exit 1
 }
 
@@ -121,6 +121,15 @@ inside() {
 	rm /var/lib/ringkv/test.backup
 	step "backed up by a unit with a token for backups"
 
+	systemd-analyze verify ringkv-vacuum.timer ringkv-vacuum.service || die "systemd-analyze finds faults in the vacuum's units"
+	ringkv put person erase-this-value >/dev/null || die "put person"
+	ringkv delete person >/dev/null || die "delete person"
+	grep -rq erase-this-value /var/lib/ringkv || die "the deleted value is in no file"
+	systemctl enable --quiet --now ringkv-vacuum.timer || die "the vacuum's timer does not start"
+	systemctl start --wait ringkv-vacuum.service || die "the vacuum fails"
+	grep -r erase-this-value /var/lib/ringkv && die "the vacuum has left the deleted value"
+	step "vacuumed by the service of the weekly timer"
+
 	systemd-analyze verify ringkv-archive.service || die "systemd-analyze finds faults in the archiver's unit"
 	echo 'ARCHIVE_FLAGS=--interval 200ms' >>/etc/ringkv/archive.env
 	systemctl enable --quiet --now ringkv-archive || die "the archiver does not start"
@@ -152,6 +161,7 @@ inside() {
 	dpkg --remove ringkv >/tmp/dpkg.log 2>&1 </dev/null || die "dpkg --remove: $(cat /tmp/dpkg.log)"
 	[ "$(main_pid)" = 0 ] || die "the node runs after the removal"
 	systemctl is-active --quiet ringkv-archive && die "the archiver runs after the removal"
+	systemctl is-active --quiet ringkv-vacuum.timer && die "the vacuum's timer runs after the removal"
 	install_package 1.0.1
 	systemctl start ringkv
 	reads second 2
