@@ -39,9 +39,9 @@ const (
 	keyName          marker = "name of a key"
 	oldResponse      marker = "response that was stored a day ago"
 
-	// These two must stay. So they show that the search can read the files of the new nodes.
-	keptValue   marker = "value that nobody deletes"
-	newResponse marker = "response that was stored just now"
+	// These two must stay. So they show that the search can read the files.
+	keptValue marker = "value that nobody deletes"
+	lastValue marker = "value that was written after the vacuum"
 )
 
 // writtenMarkers returns the markers to erase that are written as keys or values.
@@ -65,8 +65,8 @@ func (m marker) isIn(data []byte) bool {
 
 // TestErasure follows the guide, and then finds the erased data in no file of a node, of the archive or of the standby.
 //
-// It cannot wait for a day, so its cluster begins with an idempotency record that is about to expire. TestErasureAfterADay in
-// internal/test/wholetest has the real wait, in virtual time.
+// It cannot wait for a day, so its cluster begins with an idempotency record that is about to expire. The tests in
+// internal/test/wholetest/erasure_test.go have the real wait, in virtual time.
 func TestErasure(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
@@ -77,20 +77,19 @@ func TestErasure(t *testing.T) {
 			e.write()
 			e.delete()
 			e.wantCopies()
-			e.awaitExpiry()
-			e.emptyEachNode()
-			e.replaceStandby() // while the archive still has the values
+			e.vacuumNow()
+			e.vacuum()
+			e.vacuumStandby() // while the archive still has the values
 			e.expireArchive()
 			e.wantOtherData(e.Fleet)
 		})
 	}
 }
 
-// erasure is a cluster with an archive and a standby. The last node of the fleet is the spare.
+// erasure is a cluster with an archive and a standby.
 type erasure struct {
 	*fleet.Fleet
 	client   *client.Client
-	old      []*fleet.Node
 	others   []string // keys that must stay, one in each partition
 	archiver *fleet.Archiver
 	standby  *fleet.Fleet
@@ -99,9 +98,9 @@ type erasure struct {
 
 func startErasure(t *testing.T, nodes, replicas int) *erasure {
 	const partitions = 8
-	f := fleet.New(t, nodes+1)
+	f := fleet.New(t, nodes)
 	f.Extra = []string{"--partitions", fmt.Sprint(partitions), "--replicas", fmt.Sprint(replicas)}
-	e := &erasure{Fleet: f, client: f.Client(), old: f.Nodes[:nodes], others: fleet.KeysWithPrefix(t, "other/", partitions)}
+	e := &erasure{Fleet: f, client: f.Client(), others: fleet.KeysWithPrefix(t, "other/", partitions)}
 	t.Cleanup(func() { _ = e.client.Close() })
 	for i := range nodes {
 		e.join(i)
@@ -139,12 +138,8 @@ func (e *erasure) startStandby() {
 // storeResponse leaves a marker in no key, but in the response for an idempotency key.
 func storeResponse(f *fleet.Fleet, m marker) {
 	f.Ringkv("put", "read/once", m.text())
-	readOnce(f, m)
+	f.Ringkv("txn", "--get", "read/once", "--add", "read/count=1", "--idempotency-key", fmt.Sprintf("%x", m), "--json")
 	f.Ringkv("delete", "read/once")
-}
-
-func readOnce(f *fleet.Fleet, m marker) string {
-	return f.Ringkv("txn", "--get", "read/once", "--add", "read/count=1", "--idempotency-key", fmt.Sprintf("%x", m), "--json")
 }
 
 // backupWithOldResponse returns a backup as it would be taken 10 s before the response with oldResponse expires.
@@ -199,10 +194,9 @@ func (e *erasure) write() {
 	if out := e.Ringkv(twoPhase...); !strings.Contains(out, "2pc") {
 		e.T.Fatalf("the commit did not have two phases: %s", out)
 	}
-	storeResponse(e.Fleet, newResponse)
 
 	// A compaction may or may not drop a version right after its delete. So only now is it certain that the tables have them all.
-	e.awaitIn("the tables", writtenMarkers(), e.oldDirs(datadir.Engine)...)
+	e.awaitIn("the tables", writtenMarkers(), e.dirs(datadir.Engine)...)
 	e.awaitIn("the archive", writtenMarkers(), e.archiver.Dir)
 	e.awaitIn("the standby", writtenMarkers(), e.standby.Nodes[0].Dir)
 }
@@ -218,47 +212,26 @@ func (e *erasure) delete() {
 
 // wantCopies shows that the deletes have erased nothing.
 func (e *erasure) wantCopies() {
-	e.awaitIn("the raft logs", erasedMarkers(), e.oldDirs(datadir.RaftLog)...)
-	e.awaitIn("the change logs", writtenMarkers(), e.oldDirs(datadir.Changes)...)
-	e.awaitIn("the tables", []marker{newResponse}, e.oldDirs(datadir.Engine)...)
-	if out := readOnce(e.Fleet, newResponse); !newResponse.isIn([]byte(out)) {
-		e.T.Errorf("the stored response lacks the deleted value: %s", out)
-	}
+	e.awaitIn("the raft logs", erasedMarkers(), e.dirs(datadir.RaftLog)...)
+	e.awaitIn("the change logs", writtenMarkers(), e.dirs(datadir.Changes)...)
 }
 
-var unpurgedKeys = regexp.MustCompile(`(?m)^ringkv_partition_unpurged_keys\S* [1-9]`)
-
-// awaitExpiry stands for step 2. A backup has the idempotency records, but not the expired keys that are still to be purged.
-func (e *erasure) awaitExpiry() {
-	e.Eventually("the key and the old response expire", func() bool {
-		_, records, err := decodeBackup(takeBackup(e.Fleet))
-		if err != nil {
-			e.T.Fatal(err)
+// vacuumNow shows that --now erases the values that no transaction has written or read.
+func (e *erasure) vacuumNow() {
+	if out := e.Ringkv("vacuum", "--now"); !strings.Contains(out, "may remain in the stored responses") {
+		e.T.Errorf("vacuum --now does not say what may remain: %s", out)
+	}
+	for _, node := range e.Nodes {
+		for m, path := range e.search([]marker{plainValue, longValue, overwrittenValue, expiredValue}, node.Dir) {
+			e.T.Errorf("after vacuum --now, the %s is in %s", m, path)
 		}
-		return !expiredValue.isIn(records) && !oldResponse.isIn(records)
-	})
-	for _, node := range e.old {
-		e.Eventually("the expired key is purged", func() bool { return !unpurgedKeys.MatchString(node.Metrics()) })
 	}
-	e.archiver.AwaitMoment(e.client)
 }
 
-// emptyEachNode is step 3.
-func (e *erasure) emptyEachNode() {
-	spare := e.Nodes[len(e.old)]
-	e.join(len(e.old))
-	for i, node := range e.old {
-		e.shell(e.commandOfGuide("ringkv remove "), "name="+node.Name)
-		<-node.Exited()
-		e.shell(e.commandOfGuide("rm -r "), "dir="+node.Dir)
-		node.Join = spare.Gossip
-		e.join(i)
-	}
-	e.Ringkv("remove", spare.Name)
-	<-spare.Exited()
-
-	// The new response has come along, which is why step 2 waits.
-	e.awaitIn("the new tables", []marker{keptValue, newResponse}, e.oldDirs(datadir.Engine)...)
+// vacuum is step 2.
+func (e *erasure) vacuum() {
+	e.shell(e.commandOfGuide("ringkv vacuum"))
+	e.awaitIn("the tables", []marker{keptValue}, e.dirs(datadir.Engine)...)
 	for _, node := range e.Nodes {
 		e.wantErased(node.Dir)
 		for _, m := range erasedMarkers() {
@@ -267,9 +240,33 @@ func (e *erasure) emptyEachNode() {
 			}
 		}
 	}
+	if out := e.Ringkv("status"); !completedVacuum.MatchString(out) {
+		e.T.Errorf("status does not show the vacuum: %s", out)
+	}
+	e.archiver.AwaitMoment(e.client)
+	if log := e.archiver.Log.String(); strings.Contains(log, "no longer has the changes") {
+		e.T.Errorf("the archive has a gap:\n%s", log)
+	}
 }
 
-// expireArchive is step 4, with seconds in place of days.
+var completedVacuum = regexp.MustCompile(`(?m)^vacuum: started \S+Z, completed$`)
+
+// vacuumStandby is step 2 on the standby. It then promotes the standby in order to read its keys.
+func (e *erasure) vacuumStandby() {
+	e.Ringkv("put", "last", lastValue.text())
+	dir := e.standby.Nodes[0].Dir
+	e.awaitIn("the standby", []marker{lastValue}, dir)
+	if out := e.standby.Ringkv("vacuum"); !strings.Contains(out, "up to the restore point") {
+		e.T.Errorf("the vacuum of the standby names no restore point: %s", out)
+	}
+	e.awaitIn("the standby's tables", []marker{keptValue}, datadir.Engine(dir))
+	e.wantErased(dir)
+	e.follower.End(syscall.SIGTERM)
+	e.archiver.Must(e.standby, "standby", "promote", e.archiver.Target, "--yes")
+	e.wantOtherData(e.standby)
+}
+
+// expireArchive is step 3, with seconds in place of days.
 func (e *erasure) expireArchive() {
 	e.archiver.End(syscall.SIGTERM)
 	e.archiver.Flags = append(e.archiver.Flags, "--keep", "0s", "--full-every", "1s")
@@ -278,19 +275,6 @@ func (e *erasure) expireArchive() {
 	e.archiver.End(syscall.SIGTERM)
 	e.awaitIn("the archive", []marker{keptValue}, e.archiver.Dir)
 	e.wantErased(e.archiver.Dir)
-}
-
-// replaceStandby is step 5. It promotes the new standby in order to read its keys.
-func (e *erasure) replaceStandby() {
-	old, follower := e.standby.Nodes[0], e.follower
-	e.startStandby()
-	follower.End(syscall.SIGTERM)
-	old.Kill()
-	e.awaitIn("the old standby", writtenMarkers(), old.Dir)
-	e.archiver.Must(e.standby, "standby", "promote", e.archiver.Target, "--yes")
-	e.wantOtherData(e.standby)
-	e.awaitIn("the new standby", []marker{keptValue}, datadir.Engine(e.standby.Nodes[0].Dir))
-	e.wantErased(e.standby.Nodes[0].Dir)
 }
 
 func (e *erasure) wantOtherData(f *fleet.Fleet) {
@@ -315,18 +299,18 @@ func (e *erasure) commandOfGuide(start string) string {
 	return ""
 }
 
-// shell runs a line with further variables, and requires that it succeeds.
-func (e *erasure) shell(line string, variables ...string) {
+// shell runs a line, and requires that it succeeds.
+func (e *erasure) shell(line string) {
 	env := append(e.Command(e.T.Context(), e.Nodes).Env, "PATH="+filepath.Dir(fleet.Binary(e.T))+":"+os.Getenv("PATH"))
-	m := manualCluster{dir: e.T.TempDir(), env: append(env, variables...)}
+	m := manualCluster{dir: e.T.TempDir(), env: env}
 	if out, exitCode := m.shell(e.T, line, nil); exitCode != 0 {
 		e.T.Fatalf("$ %s ended with %d, and printed\n%s", line, exitCode, out)
 	}
 }
 
-// oldDirs returns a part of the data directory of each node but the spare.
-func (e *erasure) oldDirs(part func(string) string) (dirs []string) {
-	for _, node := range e.old {
+// dirs returns a part of the data directory of each node.
+func (e *erasure) dirs(part func(string) string) (dirs []string) {
+	for _, node := range e.Nodes {
 		dirs = append(dirs, part(node.Dir))
 	}
 	return dirs
