@@ -5,11 +5,11 @@
 # draws the page's two pictures into DIR. The page has the medians. All parts take over two hours, and need Linux, root, the package
 # redis-server, and a machine on which nothing else runs.
 #
-# Parts: etcd postgres nodes orders hotkeys redis latency indexes consumers python standby partition
+# Parts: etcd postgres nodes orders hotkeys redis latency indexes consumers python standby partition vacuum
 set -euo pipefail
 
 readonly rounds=5
-readonly all_parts=(etcd postgres nodes orders hotkeys redis latency indexes consumers python standby partition)
+readonly all_parts=(etcd postgres nodes orders hotkeys redis latency indexes consumers python standby partition vacuum)
 
 compare() { scripts/compare-etcd.sh "$@" --rounds "$rounds"; }
 measure() { go test ./internal/test/measure -v -timeout 0 "$@"; }
@@ -54,6 +54,10 @@ part_partition() {
 		jobs+=,backup,scrub,comparison,copy
 	done
 	measure -count 1 -run TestLargePartition -partition-mb 3000 -partition-jobs "${jobs#,}"
+}
+
+part_vacuum() {
+	measure -count "$rounds" -run TestVacuumAtSize -vacuum-mb 3000
 }
 
 if [[ ${1:--} == -* ]]; then

@@ -21,6 +21,7 @@ const overwriterCount = 16
 type overwriters struct {
 	c    *client.Client
 	keys int
+	skip int // keys between two that they overwrite
 
 	perSecond atomic.Int64 // puts of all together; 0: as many as they can
 	puts      atomic.Int64 // that were acknowledged
@@ -42,7 +43,8 @@ func (o *overwriters) run(ctx context.Context) {
 		writers.Go(func() {
 			for ctx.Err() == nil {
 				began := time.Now()
-				o.put(context.WithoutCancel(ctx), rand.N(o.keys/overwriterCount)*overwriterCount+w)
+				stride := o.skip + 1
+				o.put(context.WithoutCancel(ctx), (rand.N(o.keys/stride/overwriterCount)*overwriterCount+w)*stride)
 				if rate := o.perSecond.Load(); rate > 0 {
 					time.Sleep(overwriterCount*time.Second/time.Duration(rate) - time.Since(began))
 				}

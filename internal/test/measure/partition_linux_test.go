@@ -35,8 +35,9 @@ const lightPuts = 100
 // largePartition is three nodes with one partition, each in a cgroup of -cgroup-mib.
 type largePartition struct {
 	*fleet.Fleet
-	c       *client.Client
-	writers *overwriters
+	megabytes int // of values
+	c         *client.Client
+	writers   *overwriters
 
 	usualCPU   [3]float64 // of each node beside lightPuts, in cores
 	peakDisk   [3]int64   // since the job began
@@ -56,7 +57,7 @@ func TestLargePartition(t *testing.T) {
 	for range 3 {
 		cgroups = append(cgroups, sizetest.NewCgroup(t, *cgroupMiB<<20))
 	}
-	p := &largePartition{Fleet: fleet.New(t, 3)}
+	p := &largePartition{Fleet: fleet.New(t, 3), megabytes: *partitionMB}
 	for i, cgroup := range cgroups {
 		p.Use(cgroup.Confine(t, fleet.Binary(t)), i)
 		p.start(i, "0")
@@ -105,7 +106,7 @@ func (p *largePartition) restart(node int, scrubInterval string) {
 }
 
 func (p *largePartition) load() {
-	keys, began := *partitionMB*(1e6/sizeValueBytes), time.Now()
+	keys, began := p.megabytes*(1e6/sizeValueBytes), time.Now()
 	_, err := p.c.Import(p.T.Context(), func(yield func(client.Item, error) bool) {
 		for i := 0; i < keys && yield(client.Item{Key: largeKey(i), Value: sizetest.Value(i, sizeValueBytes)}, nil); i++ {
 		}
@@ -153,14 +154,14 @@ func (p *largePartition) measure(name string, counted []int, job func()) {
 	text := fmt.Sprintf("%s: %v beside %.0f puts a second; slowest put %v, %d failed; memory of a node %d MB; extra disk", name,
 		took.Round(time.Second), float64(p.writers.puts.Load()-puts)/took.Seconds(), slowest.Round(time.Millisecond), failed, p.peakMemory/1e6)
 	for i, n := range p.Nodes {
-		text += fmt.Sprintf(" %s %.1f GB", n.Name, float64(p.peakDisk[i]-disk[i])/1e9)
+		text += fmt.Sprintf(" %s %.2f GB", n.Name, float64(p.peakDisk[i]-disk[i])/1e9)
 	}
 	cpu := 0.0
 	for _, i := range counted {
 		cpu += after[i] - before[i] - p.usualCPU[i]*took.Seconds()
 	}
 	if len(counted) > 0 {
-		text += fmt.Sprintf("; %.2f s of CPU for each GB", cpu*1000/float64(*partitionMB))
+		text += fmt.Sprintf("; %.2f s of CPU for each GB", cpu*1000/float64(p.megabytes))
 	}
 	p.T.Log(text)
 }
