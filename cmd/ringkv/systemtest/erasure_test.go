@@ -201,13 +201,13 @@ func (e *erasure) write() {
 	e.awaitIn("the standby", writtenMarkers(), e.standby.Nodes[0].Dir)
 }
 
-// delete is step 1.
+// delete is step 1. It avoids "ringkv touch" and "ringkv journal delete", whose responses the cluster would store for a day.
 func (e *erasure) delete() {
 	e.shell(e.commandOfGuide("ringkv delete "))
 	e.Ringkv("delete", "address/{42}")
-	e.Ringkv("journal", "delete", "moves/{42}", "--no-consumers", "--yes")
+	e.Ringkv("delete", "--prefix", "moves/{42}", "--yes")
 	e.Ringkv("put", "comment", "removed")
-	e.Ringkv("touch", "session", "--ttl", "1ms")
+	e.Ringkv("txn", "--touch", "session=1ms")
 }
 
 // wantCopies shows that the deletes have erased nothing.
@@ -249,14 +249,14 @@ func (e *erasure) vacuum() {
 	}
 }
 
-var completedVacuum = regexp.MustCompile(`(?m)^vacuum: started \S+Z, completed$`)
+var completedVacuum = regexp.MustCompile(`(?m)^vacuum: started \S+Z, completed \S+Z$`)
 
 // vacuumStandby is step 2 on the standby. It then promotes the standby in order to read its keys.
 func (e *erasure) vacuumStandby() {
 	e.Ringkv("put", "last", lastValue.text())
 	dir := e.standby.Nodes[0].Dir
 	e.awaitIn("the standby", []marker{lastValue}, dir)
-	if out := e.standby.Ringkv("vacuum"); !strings.Contains(out, "up to the restore point") {
+	if out := e.standby.Ringkv("vacuum"); !strings.Contains(out, "the loaded restore point was") {
 		e.T.Errorf("the vacuum of the standby names no restore point: %s", out)
 	}
 	e.awaitIn("the standby's tables", []marker{keptValue}, datadir.Engine(dir))

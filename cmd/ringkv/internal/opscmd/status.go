@@ -104,7 +104,7 @@ func archivesText(h *api.Health) string {
 	return b.String()
 }
 
-// vacuumText has the starts of the recent vacuums, if there are any.
+// vacuumText has a line for each recent vacuum.
 func vacuumText(h *api.Health) string { return checkText(h, "vacuum", "vacuum: ") }
 
 // groupsText counts the monitored consumer groups, if there are any.
@@ -145,7 +145,9 @@ func noteText(h *api.Health) string { return checkText(h, "partitions", "note: "
 func checkText(h *api.Health, code, head string) string {
 	var b bytes.Buffer
 	if i := slices.IndexFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == code }); i >= 0 {
-		writeFolded(&b, head, h.Checks[i].Summary)
+		for line := range strings.SplitSeq(h.Checks[i].Summary, "\n") {
+			writeFolded(&b, head, line)
+		}
 	}
 	return b.String()
 }

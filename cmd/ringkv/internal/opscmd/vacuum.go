@@ -1,9 +1,11 @@
 package opscmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -46,8 +48,8 @@ disk after a large delete.
 
 The vacuum fails if a node is down or short of disk space, if replicas move or
 are damaged, or if an archive is behind. If it fails or the command is
-interrupted, run the command again: it resumes the vacuum, with the first start.
-With --now, it starts a new one.`,
+interrupted, run the command again. It resumes the vacuum, which keeps its
+original start time. With --now, it starts a new one.`,
 		Example: cli.Examples("ringkv vacuum", "ringkv vacuum --now", "ringkv vacuum --cancel"),
 		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -77,10 +79,17 @@ func explainOldNode(err error) error {
 }
 
 func (a *app) cancelVacuums(ctx context.Context, c *client.Client) error {
+	all, _ := c.Vacuums(ctx) // it serves only the message, and must not prevent the cancellation
 	if err := c.CancelVacuums(ctx); err != nil {
 		return err
 	}
-	return a.Printf("no vacuum runs; the next one gets a new start\n")
+	var text strings.Builder
+	for _, v := range all {
+		if v.State == api.VacuumRunning || v.State == api.VacuumFailed {
+			fmt.Fprintf(&text, "canceled the vacuum that started at %s\n", timeText(v.Started))
+		}
+	}
+	return a.Printf("%s", cmp.Or(text.String(), "no vacuum is running\n"))
 }
 
 // vacuum starts or resumes a vacuum. Unless noWait is set, it waits for the end.
@@ -94,7 +103,7 @@ func (a *app) vacuum(ctx context.Context, c *client.Client, r api.VacuumRequest,
 		return err
 	}
 	if started.Resumed {
-		a.Note("resuming the vacuum that started at %s; for later deletes, run the command again when it is done", timeText(started.Started))
+		a.Note("resuming the vacuum that started at %s; later deletes need another one", timeText(started.Started))
 	}
 	if noWait {
 		return a.Printf("the vacuum that started at %s is running\n", timeText(started.Started))
@@ -108,14 +117,18 @@ func (a *app) vacuum(ctx context.Context, c *client.Client, r api.VacuumRequest,
 	if err != nil {
 		return err
 	}
-	return a.Printf("%s", erasedText(&done))
+	text := erasedText(&done)
+	if started.Resumed && done.Number == started.Number {
+		text += "this vacuum had started before the command; run the command again to erase what was deleted since then\n"
+	}
+	return a.Printf("%s", text)
 }
 
 // awaitVacuum shows the progress until a vacuum has completed that covers the started one, and returns it. While the vacuum only waits,
 // the cluster may be down.
 func (a *app) awaitVacuum(ctx context.Context, c *client.Client, started *api.Vacuum) (api.Vacuum, error) {
 	show := a.vacuumProgress()
-	defer show("", false)
+	defer show("")
 	giveUpAt := time.Now().Add(vacuumSilence)
 	for {
 		all, err := c.Vacuums(ctx)
@@ -129,20 +142,20 @@ func (a *app) awaitVacuum(ctx context.Context, c *client.Client, started *api.Va
 		case err != nil && time.Now().After(giveUpAt):
 			return v, fmt.Errorf("the vacuum is not complete; run the command again to resume it: %w", err)
 		case err != nil:
-			show(err.Error(), false)
+			show(err.Error())
 		case v.State == api.VacuumCompleted:
 			return v, nil
 		case v.State == api.VacuumFailed:
-			return v, fmt.Errorf("the vacuum has failed: %s. Then run the command again", output.Escape(v.Cause))
+			return v, fmt.Errorf("the vacuum has failed: %s. Run the command again when that is resolved", output.Escape(v.Cause))
 		case v.State == api.VacuumCanceled:
 			return v, errors.New(`the vacuum was canceled by "ringkv vacuum --cancel"`)
 		case v.WaitLeftMs > 0:
 			left := time.Duration(v.WaitLeftMs) * time.Millisecond
 			giveUpAt, pause = time.Now().Add(left+vacuumSilence), min(left, vacuumWaitInterval)
-			show("waiting for stored responses to expire: "+timeLeftText(left)+" left", left > time.Minute)
+			show("waiting for stored responses to expire: " + timeLeftText(left) + " left")
 		default:
 			giveUpAt = time.Now().Add(vacuumSilence)
-			show(v.Progress, false)
+			show(v.Progress)
 		}
 		routine.Sleep(ctx, pause)
 	}
@@ -162,33 +175,27 @@ func successor(all []api.Vacuum, started *api.Vacuum) api.Vacuum {
 	return *started
 }
 
-// vacuumProgress returns a function that shows a line of progress. Without a terminal it prints each line that differs from the last one,
-// but only one in vacuumLineEvery, or with slow in an hour.
-func (a *app) vacuumProgress() func(line string, slow bool) {
+// vacuumProgress returns a function that shows a line of progress. Without a terminal it prints a line that differs from the last one, but
+// only one in vacuumLineEvery.
+func (a *app) vacuumProgress() func(line string) {
 	if output.IsTerminal(a.Stderr) {
-		show := output.Progress(a.Stderr)
-		return func(line string, _ bool) { show(line) }
+		return output.Progress(a.Stderr)
 	}
 	last, next := "", time.Now().Add(vacuumLineEvery)
-	wasSlow := false
-	return func(line string, slow bool) {
-		if line == "" || line == last || slow == wasSlow && time.Now().Before(next) {
-			return
-		}
-		a.Note("%s", output.Escape(line))
-		last, next, wasSlow = line, time.Now().Add(vacuumLineEvery), slow
-		if slow {
-			next = time.Now().Add(time.Hour)
+	return func(line string) {
+		if line != "" && line != last && !time.Now().Before(next) {
+			a.Note("%s", output.Escape(line))
+			last, next = line, time.Now().Add(vacuumLineEvery)
 		}
 	}
 }
 
-// timeLeftText returns a duration as "23h59m", or in seconds if it is short.
+// timeLeftText rounds up to hours or minutes, so that a wait of a day prints few lines.
 func timeLeftText(left time.Duration) string {
-	if left < time.Minute {
-		return max(left.Round(time.Second), time.Second).String()
+	if left > time.Hour {
+		return cli.Counted(int(math.Ceil(left.Hours())), "hour")
 	}
-	return strings.TrimSuffix(left.Round(time.Minute).String(), "0s")
+	return cli.Counted(int(math.Ceil(left.Minutes())), "minute")
 }
 
 // timeText rounds down, so that a message claims no more than is true.
@@ -199,8 +206,8 @@ func erasedText(v *api.Vacuum) string {
 	text := "erased what was deleted, overwritten or expired before " + timeText(v.Started) + "\n"
 	switch {
 	case v.RestorePoint != nil:
-		text = fmt.Sprintf("this cluster is a standby: erased what its source had deleted up to the restore point %s of %s\n",
-			output.Escape(v.RestorePoint.Cursor), timeText(v.RestorePoint.Time))
+		text = fmt.Sprintf("this cluster is a standby: erased what its source had deleted before %s\nthe loaded restore point was %s\n",
+			timeText(v.RestorePoint.Time), output.Escape(v.RestorePoint.Cursor))
 	case v.Standby:
 		text = "this cluster is a standby that had not loaded its first restore point: no deletion of its source is known to be erased\n"
 	}
