@@ -91,10 +91,17 @@ func (v *Vacuums) Start(ctx context.Context, now bool) (_ Vacuum, resumed bool, 
 	if err := v.checkLevel(); err != nil {
 		return Vacuum{}, false, err
 	}
-	if r := v.localRecord(); now || r.running(false) == nil { // a node may be down while a vacuum waits
-		if err := v.checkStart(ctx); err != nil {
+	if !now && v.localRecord().running(false) != nil { // a node may be down while a vacuum waits, so ask only the metadata group
+		r, _, err := v.readRecord(ctx)
+		if err != nil {
 			return Vacuum{}, false, err
 		}
+		if s := r.running(false); s != nil {
+			return s.Vacuum, true, nil
+		}
+	}
+	if err := v.checkStart(ctx); err != nil {
+		return Vacuum{}, false, err
 	}
 	fresh := Vacuum{Attempt: 1, Now: now, Started: started, State: Running}
 	if fresh.Standby, err = v.loadedPoint(ctx); err != nil {
