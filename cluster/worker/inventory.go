@@ -12,6 +12,7 @@ import (
 // Inventory is what a vacuum must know of a node's replicas.
 type Inventory struct {
 	Replicas []ReplicaInventory // ascending
+	Standby  bool               // some replica belongs to a standby
 	// Indexing says that the key index or a field index is being built or deleted. Until then it may have entries of deleted keys.
 	Indexing bool
 	// Retiring says that the raft log still has a segment from before the last CutLog.
@@ -40,6 +41,7 @@ func (w *Worker) Inventory() Inventory {
 	w.err = cmp.Or(w.err, w.fields.refresh()) // an installation or a deletion may have ended since the last tick
 	inv := Inventory{Indexing: !w.indexer.complete() || w.fields.pending(), Retiring: w.cfg.Log.Retiring(), Rewinds: w.replicas.rewinds}
 	for _, g := range w.replicas.sorted {
+		inv.Standby = inv.Standby || g.part.Standby()
 		inv.Replicas = append(inv.Replicas, ReplicaInventory{
 			Partition: g.id, Condition: g.rep.Condition(), Installing: g.installing() || g.pins > 0, Serving: g.rep.Serving(),
 			Term: g.rep.Term(), Clock: g.clockNow(), Applied: g.rep.AppliedIndex(), Dispensable: g.dispensable(),

@@ -67,10 +67,7 @@ func each(ctx context.Context, nodes []meta.Node, atOnce int, fn func(context.Co
 }
 
 // checkAll returns an error if a member has an obstacle. It disturbs no task.
-func (c *caller) checkAll(ctx context.Context) error {
-	_, err := c.runAll(ctx, request{})
-	return err
-}
+func (c *caller) checkAll(ctx context.Context) (result, error) { return c.runAll(ctx, request{}) }
 
 // runCurrent is runAll for a task that must see all writes that were acknowledged before the call.
 func (c *caller) runCurrent(ctx context.Context, req request) (result, error) {

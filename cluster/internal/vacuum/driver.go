@@ -114,7 +114,8 @@ func (d *driver) run(ctx context.Context) error {
 		return err
 	}
 	d.caller.board.begin("checking all nodes")
-	return d.caller.checkAll(ctx)
+	_, err := d.caller.checkAll(ctx)
+	return err
 }
 
 // store changes the vacuum in the record, unless that has another attempt by now. It retries until ctx ends. edit may run more than once.

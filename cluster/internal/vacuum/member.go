@@ -55,8 +55,12 @@ func (m *member) answer(ctx context.Context, _ ring.PartitionID, req request) (a
 		return answer{}, router.ErrNotMember
 	}
 	obstacle, err := m.obstacle(ctx, req.Placement)
-	if obstacle != "" || err != nil || req.Task == "" {
-		return answer{Obstacle: obstacle, Result: new(result)}, err
+	if obstacle != "" || err != nil {
+		return answer{Obstacle: obstacle}, err
+	}
+	if req.Task == "" {
+		inv, err := m.inventory(ctx)
+		return answer{Result: &result{Standby: inv.Standby}}, err
 	}
 	a := m.runOf(req).await(ctx)
 	if a.Doing == "" {

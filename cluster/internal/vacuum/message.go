@@ -27,7 +27,7 @@ const (
 // indexes has a raft index for each partition, and for the metadata group.
 type indexes = map[ring.PartitionID]uint64
 
-// request starts a task at a member, or asks how it is. Without a task it asks only for an obstacle. It travels as JSON, like answer.
+// request starts a task at a member, or asks how it is. Without a task it changes nothing there. It travels as JSON, like answer.
 type request struct {
 	Task task `json:"task,omitempty"`
 	// ID is the same in all requests for one run of a task. A request with another ID ends that run.
@@ -51,6 +51,8 @@ type answer struct {
 
 // result is what tasks find. Each number is the highest among the replicas of a partition.
 type result struct {
+	Standby bool `json:"standby,omitempty"` // without a task: some replica belongs to a standby
+
 	Applied indexes `json:"applied,omitempty"` // survey and seal
 	Terms   indexes `json:"terms,omitempty"`   // survey
 	Served  indexes `json:"served,omitempty"`  // survey: the term of a leader that has applied all entries of earlier terms
@@ -60,6 +62,7 @@ type result struct {
 }
 
 func (r *result) merge(other *result) {
+	r.Standby = r.Standby || other.Standby
 	raise(&r.Applied, other.Applied)
 	raise(&r.Terms, other.Terms)
 	raise(&r.Served, other.Served)

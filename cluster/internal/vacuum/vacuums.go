@@ -100,13 +100,11 @@ func (v *Vacuums) Start(ctx context.Context, now bool) (_ Vacuum, resumed bool, 
 			return s.Vacuum, true, nil
 		}
 	}
-	if err := v.checkStart(ctx); err != nil {
+	loaded, err := v.checkStart(ctx)
+	if err != nil {
 		return Vacuum{}, false, err
 	}
-	fresh := Vacuum{Attempt: 1, Now: now, Started: started, State: Running}
-	if fresh.Standby, err = v.loadedPoint(ctx); err != nil {
-		return Vacuum{}, false, err
-	}
+	fresh := Vacuum{Attempt: 1, Now: now, Started: started, State: Running, Standby: loaded}
 	var result Vacuum
 	err = v.change(ctx, func(r *record) bool {
 		result, resumed = r.start(fresh)
@@ -136,16 +134,20 @@ func (v *Vacuums) checkLevel() error {
 	return fmt.Errorf("%w: the build of %s is too old; upgrade all nodes first", ErrRefused, strings.Join(old, ", "))
 }
 
-// checkStart tells the operator at once what would fail the vacuum a day later.
-func (v *Vacuums) checkStart(ctx context.Context) error {
-	err := v.newCaller(v.cfg.Router.State(), startPatience).checkAll(ctx)
+// checkStart tells the operator at once what would fail the vacuum a day later. On a standby it returns the loaded restore point.
+func (v *Vacuums) checkStart(ctx context.Context) (loaded *standby.Point, _ error) {
+	found, err := v.newCaller(v.cfg.Router.State(), startPatience).checkAll(ctx)
 	if err == nil {
 		err = checkArchives(v.cfg.Archives())
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %s", ErrRefused, err.Error())
+		return nil, fmt.Errorf("%w: %s", ErrRefused, err.Error())
 	}
-	return nil
+	// The question for the restore point is a log entry. It would put the cut after the cursors of an idle partition. A standby has none.
+	if found.Standby {
+		return v.loadedPoint(ctx)
+	}
+	return loaded, nil
 }
 
 // loadedPoint returns the last restore point that a standby has loaded completely. It returns nil if the cluster is no standby.
