@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/storage/badgerdb"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -76,6 +77,9 @@ func (r *run) cut(ctx context.Context) error {
 
 // compact erases all from the tables that the engine has deleted or overwritten by now.
 func (r *run) compact(ctx context.Context) error {
+	if err := r.until(ctx, r.formerReplica); err != nil {
+		return err
+	}
 	var syncErr error
 	before, err := r.untilWorker(ctx, func(w *worker.Worker, inv *worker.Inventory) string {
 		waiting := r.untidy(w, inv)
@@ -100,8 +104,22 @@ func (r *run) compact(ctx context.Context) error {
 	return err
 }
 
-// untidy returns what compact waits for until the engine has deleted all that this node derives from deleted keys, or has left of former
-// replicas.
+// formerReplica returns what compact waits for until the engine has no key of a former replica. The search steps over all tombstones of
+// such replicas, so it must not run on the worker's goroutine.
+func (r *run) formerReplica() (waiting string, _ error) {
+	v := r.View()
+	defer v.Close()
+	stored, err := layout.Partitions(v)
+	if errors.Is(err, engine.ErrCorrupt) {
+		return "waits for the repair of damaged data", nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot read its tables: %w", err)
+	}
+	return r.leftover(stored), nil
+}
+
+// untidy returns what compact waits for until the engine has deleted all that this node derives from deleted keys.
 func (r *run) untidy(w *worker.Worker, inv *worker.Inventory) string {
 	if waiting := r.behind(w, inv); waiting != "" {
 		return waiting
@@ -109,13 +127,7 @@ func (r *run) untidy(w *worker.Worker, inv *worker.Inventory) string {
 	if inv.Indexing {
 		return "waits until it has built its indexes"
 	}
-	v := r.View()
-	defer v.Close()
-	stored, err := layout.Partitions(v)
-	if err != nil {
-		return "waits for the repair of damaged data"
-	}
-	return r.leftover(stored)
+	return ""
 }
 
 func (r *run) report(p badgerdb.VacuumProgress) {
