@@ -47,8 +47,8 @@ func (d *driver) awaitRestorePoints(ctx context.Context, after time.Time) error 
 func checkArchives(all []health.Archive) error {
 	for _, a := range all {
 		if !a.Missing && a.Lag > a.MaxLag {
-			return fmt.Errorf(`the archive %s is %v behind, and still needs the change log; check its archiver, or run "ringkv archive forget %s" `+
-				"if it was given up", a.Name, a.Lag.Round(time.Second), cmp.Or(a.Key, a.Name))
+			return fmt.Errorf(`the archive %s is %v behind, and still needs the change log; check its archiver, `+
+				`or run "ringkv archive forget %s" if it was given up`, a.Name, a.Lag.Round(time.Second), cmp.Or(a.Key, a.Name))
 		}
 	}
 	return nil

@@ -29,7 +29,7 @@ const (
 
 var errPlacement = errors.New(`the placement has changed meanwhile; wait until "ringkv status" shows no moves`)
 
-// caller has the members of one placement run tasks. Only its board is safe for concurrent use with use.
+// caller has the members of one placement run tasks. Its methods may run concurrently, but not while the placement is replaced.
 type caller struct {
 	v        *Vacuums
 	patience time.Duration // for which an obstacle may last
@@ -174,9 +174,11 @@ func (b *board) note(member, text string) {
 	if b.notes == nil {
 		b.notes = make(map[string]string)
 	}
-	if b.notes[member] = strings.TrimSpace(member + " " + text); text == "" {
+	if text == "" {
 		delete(b.notes, member)
+		return
 	}
+	b.notes[member] = strings.TrimSpace(member + " " + text)
 }
 
 func (b *board) text() string {

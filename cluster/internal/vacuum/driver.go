@@ -66,7 +66,8 @@ func (v *Vacuums) drive(ctx context.Context, s *stored) {
 	} else {
 		v.cfg.Logger.Info("the vacuum is complete", "started", s.Started, "now", s.Now)
 	}
-	_ = d.store(ctx, func(r *record, s *stored) { r.end(s, time.Now().UTC(), failure) }) // without it, the next driver comes to the same end
+	// If the result is not stored, the next driver continues from the last checkpoint.
+	_ = d.store(ctx, func(r *record, s *stored) { r.end(s, time.Now().UTC(), failure) })
 }
 
 // progress says in a few words what the driver does for a vacuum.
@@ -161,10 +162,12 @@ func (d *driver) wait(ctx context.Context) error {
 		if responses == nil {
 			responses = found.Responses
 		}
-		if left = found.WaitLeft; left == 0 {
+		left = found.WaitLeft
+		if left == 0 {
 			break
 		}
-		if err := d.store(ctx, func(_ *record, s *stored) { s.Responses, s.WaitEnds = responses, time.Now().Add(left).UTC() }); err != nil {
+		ends := time.Now().Add(left).UTC()
+		if err := d.store(ctx, func(_ *record, s *stored) { s.Responses, s.WaitEnds = responses, ends }); err != nil {
 			return err
 		}
 	}

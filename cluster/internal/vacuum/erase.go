@@ -94,7 +94,7 @@ func (r *run) compact(ctx context.Context) error {
 	if syncErr == nil {
 		err = r.Tables.Vacuum(ctx, r.report)
 	}
-	if err = errors.Join(syncErr, err); err != nil {
+	if err := errors.Join(syncErr, err); err != nil {
 		return fmt.Errorf("cannot compact its tables: %w", err)
 	}
 	after, err := r.inventory(ctx)

@@ -73,7 +73,7 @@ func (m *member) placed(s *meta.State) map[ring.PartitionID]bool {
 func (m *member) fileObstacle() string {
 	for _, d := range []struct{ path, remedy string }{
 		{datadir.Damaged(m.DataDir), "the node removes damaged tables once no replica lacks their keys; move other files away yourself"},
-		{datadir.Replaced(m.DataDir), "these are former replicas that differed from the others, so delete them yourself once you do not need them"},
+		{datadir.Replaced(m.DataDir), "these former replicas differed from the others, so delete them yourself once you do not need them"},
 		{datadir.Snapshots(m.DataDir), "these are raft snapshots, so " + awaitMoves + ", and restart the node if they stay"},
 	} {
 		files, err := os.ReadDir(d.path)

@@ -22,7 +22,8 @@ func (r *run) survey(ctx context.Context) (result, error) {
 	inv, err := r.inventory(ctx)
 	found := result{Applied: applied(&inv), Terms: make(indexes), Served: make(indexes)}
 	for _, g := range inv.Replicas {
-		if found.Terms[g.Partition] = g.Term; g.Serving {
+		found.Terms[g.Partition] = g.Term
+		if g.Serving {
 			found.Served[g.Partition] = g.Term
 		}
 	}
@@ -69,7 +70,9 @@ func (r *run) purge(ctx context.Context) error {
 }
 
 // awaitEach calls look for each replica until that has once returned "" for it. Otherwise look says what the task waits for.
-func (r *run) awaitEach(ctx context.Context, all []worker.ReplicaInventory, look func(engine.View, *worker.ReplicaInventory) (string, error)) error {
+func (r *run) awaitEach(
+	ctx context.Context, all []worker.ReplicaInventory, look func(engine.View, *worker.ReplicaInventory) (string, error),
+) error {
 	left := slices.Clone(all)
 	return r.until(ctx, func() (waiting string, _ error) {
 		var still []worker.ReplicaInventory

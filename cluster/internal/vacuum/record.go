@@ -67,8 +67,8 @@ func (v *Vacuum) covers(other *Vacuum) bool { return v.Number >= other.Number &&
 type stored struct {
 	Vacuum
 
-	// Responses has, for each partition with stored responses, the expiry time of the last one to wait for. It is nil before they are known,
-	// and once Waited is set.
+	// Responses has, for each partition with stored responses, the expiry time of the last one to wait for. It is nil before they are
+	// known, and once Waited is set.
 	Responses map[ring.PartitionID]command.Millis `json:"responses,omitempty"`
 	Waited    bool                                `json:"waited,omitempty"`
 

@@ -194,7 +194,8 @@ func (v *Vacuums) List(ctx context.Context) ([]Vacuum, error) {
 	defer cancel()
 	p, err := router.Call(ctx, v.cfg.Router, &v.progressMethod, ring.MetaPartition, router.Options{Repeatable: true}, struct{}{})
 	if err != nil {
-		return nil, fmt.Errorf("%w: the leader of the metadata group, which runs the vacuum, does not answer%s", router.ErrUnavailable, v.whoIsDown())
+		return nil, fmt.Errorf("%w: the leader of the metadata group, which runs the vacuum, does not answer%s",
+			router.ErrUnavailable, v.whoIsDown())
 	}
 	for i := range all {
 		if all[i].Number == p.Number && all[i].State == Running {
