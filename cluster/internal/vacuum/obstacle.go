@@ -1,6 +1,8 @@
 package vacuum
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 const awaitMoves = `wait until "ringkv status" shows no moves`
@@ -25,17 +28,27 @@ func (m *member) obstacle(ctx context.Context, placement uint64) (string, error)
 		return "has another placement than the other nodes; " + awaitMoves, nil
 	case m.DiskUsage() > worker.Normal:
 		return "is short of disk space; free some or enlarge its disk, so that it has more than --min-free-bytes", nil
-	case len(m.Tables.Lost()) > 0:
-		return `has lost a range of keys to a damaged table; wait for the repair, or see "ringkv lost" if it does not come`, nil
 	}
 	inv, err := m.inventory(ctx)
 	if err != nil {
 		return "", err
 	}
-	if obstacle := m.replicaObstacle(s, &inv); obstacle != "" {
-		return obstacle, nil
+	return cmp.Or(m.lossObstacle(&inv), m.replicaObstacle(s, &inv), m.fileObstacle()), nil
+}
+
+// lossObstacle looks for lost ranges. The engine also lists the mark of each damaged or halted replica as one, but replicaObstacle names
+// those.
+func (m *member) lossObstacle(inv *worker.Inventory) string {
+	for _, lost := range m.Tables.Lost() {
+		isMark := slices.ContainsFunc(inv.Replicas, func(r worker.ReplicaInventory) bool {
+			mark := layout.DamageMark(r.Partition)
+			return r.Condition != replica.Healthy && bytes.Equal(lost.Start, mark.Start) && bytes.Equal(lost.End, mark.End)
+		})
+		if !isMark {
+			return `has lost a range of keys to a damaged table; wait for the repair, or see "ringkv lost" if it does not come`
+		}
 	}
-	return m.fileObstacle(), nil
+	return ""
 }
 
 func (m *member) replicaObstacle(s *meta.State, inv *worker.Inventory) string {
