@@ -34,9 +34,9 @@ func (c *compactor) mergeFor(ctx context.Context, all *fullMerge) error {
 	return context.Cause(ctx)
 }
 
-// fullMerge chooses the merges of compactAll. It passes over each level once, so it ends although commits go on. It also yields to the merges
-// that the policy asks for, because the levels must keep their shape during the hours that a large engine takes. Those merges move no
-// version upwards, so they undo nothing.
+// fullMerge chooses the merges of compactAll. It passes over each level once, so it ends although commits go on. It also yields to the
+// merges that the policy asks for, because the levels must keep their shape during the hours that a large engine takes. Those merges move
+// no version upwards, so they undo nothing.
 type fullMerge struct {
 	// mustRewrite reports whether a table of the last level needs a merge of its own.
 	mustRewrite func(*tableFile) (bool, error)
@@ -81,9 +81,13 @@ func (f *fullMerge) next(l *levels, room int64) (merge, bool) {
 
 // yield returns a merge that later commits need. Two may run between two steps of the full merge: one of level 0, and the one that the
 // policy needs most. That alone would neglect level 0, because the full merge overfills the levels that it merges into.
+//
+// Level 0 does not get its own turn while the base level is too large. One merge brings up to 16 times as much into that level as the other
+// takes out. So beside a heavy writer it would grow without a limit, and a pass over it would never end. The policy lets level 0 grow
+// instead, which slows the writer down.
 func (f *fullMerge) yield(l *levels, room int64) (merge, bool) {
 	if f.yielded == 0 {
-		if f.yielded++; f.policy.backlog(l) >= 1 {
+		if f.yielded++; f.policy.backlog(l) >= 1 && !f.policy.baseIsTooLarge(l) {
 			return f.policy.mergeLevelZero(l, room), true
 		}
 	}

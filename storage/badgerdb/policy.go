@@ -123,6 +123,12 @@ func (p *policy) baseLevel(l *levels) int {
 	return base
 }
 
+// baseIsTooLarge reports whether the base level exceeds the highest target size that it can have. The last level has no target.
+func (p *policy) baseIsTooLarge(l *levels) bool {
+	base := p.baseLevel(l)
+	return base < lastLevel && l.plainBytes[base] > p.baseLevelBytes
+}
+
 // mergeLevel takes one table of a level. It goes round the keys, so that it takes the range that has collected versions for longest.
 func (p *policy) mergeLevel(l *levels, level int) merge {
 	tables := l.tables[level]
