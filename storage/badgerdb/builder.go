@@ -85,11 +85,11 @@ func (b *builder) write() (*tableFile, error) {
 	}
 	// Badger would write through a mapping. That takes a page fault for every 4 KiB, and kills the process if the disk is full.
 	if err := writeFile(b.tree.fs, path, *buf); err != nil {
-		return nil, fmt.Errorf("write table: %w", err)
+		return nil, errors.Join(fmt.Errorf("write table: %w", err), b.tree.removeTable(path)) // writeFile may have failed to remove it
 	}
 	t, err := b.tree.writtenTable(id, *buf)
 	if err != nil {
-		return nil, errors.Join(err, b.tree.fs.Remove(path))
+		return nil, errors.Join(err, b.tree.removeTable(path))
 	}
 	t.prefixes = b.prefixes.result()
 	return t, nil

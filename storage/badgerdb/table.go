@@ -65,6 +65,7 @@ type store struct {
 	streak      streak
 	cursors     sync.Pool     // of *cursor
 	damageFound chan struct{} // holds a token after a read or a merge has met a damaged table
+	unremoved   sync.Map      // its keys are the paths for which removeTable has failed
 
 	backgroundBytes atomic.Int64 // see Engine.BackgroundBytes
 	pageCacheProbed sync.Once
@@ -196,11 +197,31 @@ func (t *tableFile) release() {
 	if !t.retired.Load() {
 		return
 	}
-	err := removeIfThere(t.store.fs, t.path)
+	err := t.store.removeTable(t.path)
 	if err != nil {
 		t.store.logger.Warn("a replaced table could not be removed; the next start removes it", "err", err)
 	}
 	t.store.board.Report(jobs.TableRemoval, err)
+}
+
+// removeTable removes the file of a table that nobody uses. If that fails, removeAgain repeats it.
+func (s *store) removeTable(path string) error {
+	err := removeIfThere(s.fs, path)
+	if err != nil {
+		s.unremoved.Store(path, nil)
+	}
+	return err
+}
+
+// removeAgain repeats the removals of tables that have failed, until one fails again.
+func (s *store) removeAgain() error {
+	for path := range s.unremoved.Range {
+		if err := removeIfThere(s.fs, path.(string)); err != nil {
+			return err
+		}
+		s.unremoved.Delete(path)
+	}
+	return nil
 }
 
 func (t *tableFile) size() int64      { return t.fileBytes }

@@ -181,7 +181,7 @@ func (t *tree) replaceLevels(e edit) (*levels, error) {
 func (t *tree) discard(tables []*tableFile) (err error) {
 	for _, unused := range tables {
 		unused.release()
-		err = errors.Join(err, t.fs.Remove(unused.path))
+		err = errors.Join(err, t.removeTable(unused.path))
 	}
 	return err
 }

@@ -14,8 +14,12 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
-// vacuumPoll is how often Vacuum looks whether the reads that it waits for have ended.
-const vacuumPoll = 100 * time.Millisecond
+const (
+	// vacuumPoll is how often Vacuum looks whether the reads that it waits for have ended.
+	vacuumPoll = 100 * time.Millisecond
+	// maxRepeats is how often one Vacuum repeats a merge that has kept a tombstone because a read failed.
+	maxRepeats = 3
+)
 
 // VacuumProgress says how far a Vacuum is.
 type VacuumProgress struct {
@@ -23,23 +27,27 @@ type VacuumProgress struct {
 	Percent int
 	// WaitsForViews says that a view from before the call is open, and may still read what is to be erased.
 	WaitsForViews bool
-	// WaitsForFiles says that a replaced table is still on the disk, because a scan reads it or its removal has failed.
+	// WaitsForFiles says that a replaced table is still on the disk, because a scan reads it.
 	WaitsForFiles bool
 }
 
 // Vacuum is Compact for erasure. When it returns nil, no file of the engine has a value that a commit before the call has deleted or
-// overwritten, nor a key that has been absent since then. That does not hold if ForgetLost was called meanwhile, because older versions
-// may have come back.
+// overwritten, nor a key that was absent at the call and that no later commit writes or deletes. A power cut brings none of them back. That
+// does not hold if ForgetLost was called meanwhile, because older versions may have come back.
 //
 // Vacuum rests as other compactions do, and stops when ctx ends. The next call skips what is done, but reads it again. report must not
-// block. Vacuum may run concurrently with everything but Close. It fails if keys are lost, or if the disk has less than about 100 MiB free.
+// block. Vacuum may run concurrently with everything but Close. It fails if keys are lost, if a file cannot be removed, or if it must merge
+// and the disk has less than about 100 MiB free.
 func (e *Engine) Vacuum(ctx context.Context, report func(VacuumProgress)) error {
 	if err := e.usable(); err != nil {
 		return err
 	}
 	v := vacuum{tree: e.tree, pacer: e.compactor.pacer, commit: e.tree.lastCommit(), report: report}
 	v.all = fullMerge{mustRewrite: v.mustRewrite, onStep: v.reportStep}
-	err := v.awaitViews(ctx)
+	err := v.checkLosses()
+	if err == nil {
+		err = v.awaitViews(ctx)
+	}
 	if err == nil {
 		err = e.compactor.compactAll(ctx, &v.all)
 	}
@@ -61,20 +69,39 @@ type vacuum struct {
 	pacer  *pacer
 	commit uint64 // the last one before the call
 	all    fullMerge
+	// repeats counts the tables that merges have written with garbage after the other levels were emptied.
+	repeats int
 
 	report     func(VacuumProgress)
 	totalBytes int64 // of the tables at the first step
 }
 
+// checkLosses returns an error if keys are lost. Merges keep the tombstones in a lost range, and the file LOST has its bounds.
+func (v *vacuum) checkLosses() error {
+	if lost := v.tree.currentLosses(); len(lost) > 0 {
+		return lost[0].err()
+	}
+	return nil
+}
+
 // awaitViews returns when no view reads a commit before v.commit. From then on, merges drop all that this commit hides.
 func (v *vacuum) awaitViews(ctx context.Context) error {
 	for v.tree.readers().oldest() < v.commit {
-		v.report(VacuumProgress{WaitsForViews: true})
-		if !routine.Sleep(ctx, vacuumPoll) {
-			return context.Cause(ctx)
+		if err := v.pause(ctx, VacuumProgress{WaitsForViews: true}); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// pause reports what the vacuum waits for, and sleeps until it should look again. A failure of the engine ends the wait, because a table
+// that could not be installed stays on the disk.
+func (v *vacuum) pause(ctx context.Context, waiting VacuumProgress) error {
+	v.report(waiting)
+	if !routine.Sleep(ctx, vacuumPoll) {
+		return context.Cause(ctx)
+	}
+	return v.tree.failure()
 }
 
 func (v *vacuum) reportStep(bytesLeft int64) {
@@ -91,10 +118,17 @@ func (v *vacuum) mustRewrite(t *tableFile) (bool, error) {
 		return false, nil
 	}
 	found, err := v.findGarbage(t)
-	if found && t.id > v.all.levelID {
-		return false, corrupt(t.path, 0, "a merge has kept a deleted key, because a table is damaged or keys are lost")
+	if !found || !t.merged || t.id <= v.all.levelID {
+		return found, err
 	}
-	return found, err
+	if err := v.checkLosses(); err != nil {
+		return false, err
+	}
+	v.repeats++
+	if v.repeats > maxRepeats {
+		return false, errors.New("merges keep a deleted key, because reads of other tables fail")
+	}
+	return true, nil
 }
 
 // findGarbage reports whether a table has a tombstone up to v.commit, or a version that a newer one up to v.commit hides.
@@ -122,9 +156,8 @@ func (v *vacuum) findGarbage(t *tableFile) (found bool, err error) {
 func (v *vacuum) awaitRemovals(ctx context.Context) error {
 	left, err := v.unlistedTables()
 	for err == nil && len(left) > 0 {
-		v.report(VacuumProgress{Percent: 100, WaitsForFiles: true})
-		if !routine.Sleep(ctx, vacuumPoll) {
-			return context.Cause(ctx)
+		if err := v.pause(ctx, VacuumProgress{Percent: 100, WaitsForFiles: true}); err != nil {
+			return err
 		}
 		var still []uint64
 		still, err = v.unlistedTables()
@@ -134,7 +167,11 @@ func (v *vacuum) awaitRemovals(ctx context.Context) error {
 }
 
 // unlistedTables returns the tables in the directory that the manifest does not list: replaced ones, and those that are being written.
+// It first repeats the removals that have failed.
 func (v *vacuum) unlistedTables() ([]uint64, error) {
+	if err := v.tree.removeAgain(); err != nil {
+		return nil, err
+	}
 	files, err := listFiles(v.tree.fs, v.tree.dir)
 	if err != nil {
 		return nil, err
@@ -151,10 +188,14 @@ func (v *vacuum) unlistedTables() ([]uint64, error) {
 	return slices.DeleteFunc(files.tables, func(id uint64) bool { return listed[id] }), nil
 }
 
-// replaceLists erases the keys in the files beside the tables. The manifest's records have the first and the last key of replaced tables,
-// and LOST has the bounds of its ranges. The new manifest comes last, because its sync of the directory makes all removals durable.
+// replaceLists erases the keys and values in the files beside the tables. The manifest's records have the first and the last key of
+// replaced tables, and LOST has the bounds of its ranges. A crash may have left LARGE, with a batch that is committed or was never begun.
+// The new manifest comes last, because its sync of the directory makes all removals durable.
 func (v *vacuum) replaceLists() error {
 	if err := v.removeLostList(); err != nil {
+		return err
+	}
+	if err := v.remove(largeName); err != nil {
 		return err
 	}
 	return v.tree.refreshManifest()
@@ -162,12 +203,16 @@ func (v *vacuum) replaceLists() error {
 
 // removeLostList removes what a failed write of the file LOST has left. It fails if keys are lost.
 func (v *vacuum) removeLostList() error {
-	t := v.tree
-	t.recording.Lock()
-	defer t.recording.Unlock()
-	if lost := t.currentLosses(); len(lost) > 0 {
-		return lost[0].err()
+	v.tree.recording.Lock()
+	defer v.tree.recording.Unlock()
+	if err := v.checkLosses(); err != nil {
+		return err
 	}
-	path := filepath.Join(t.dir, lostName)
-	return errors.Join(removeIfThere(t.fs, path), removeIfThere(t.fs, path+temporarySuffix))
+	return v.remove(lostName)
+}
+
+// remove removes a file that replaceFile writes, under both of its names.
+func (v *vacuum) remove(name string) error {
+	path := filepath.Join(v.tree.dir, name)
+	return errors.Join(removeIfThere(v.tree.fs, path), removeIfThere(v.tree.fs, path+temporarySuffix))
 }
