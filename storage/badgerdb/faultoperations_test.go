@@ -31,6 +31,8 @@ func writerOperations() []operation {
 	}, {
 		name: "merge", prepare: commit, run: func(tr *trial) error { return tr.Compact() }, // in several steps
 	}, {
+		name: "Vacuum", prepare: (*trial).hideVersions, run: (*trial).vacuum, erases: "bxy",
+	}, {
 		name: "move", run: (*trial).moveDown,
 		prepare: func(tr *trial) {
 			tr.write(0, lossKeys-1, 'c')
@@ -50,6 +52,21 @@ func writerOperations() []operation {
 		},
 	}}
 }
+
+// hideVersions leaves the values b and x on the last level, and y on level 0. None is live. Those of x are hidden within their table.
+func (tr *trial) hideVersions() {
+	tr.write(26, 29, 'x')
+	old := tr.View()
+	tr.write(26, 28, absent)
+	tr.write(28, 29, 'c')
+	tr.write(2, 4, 'c')
+	tr.must(tr.Compact())
+	old.Close()
+	tr.write(4, 7, 'y')
+	tr.write(4, 7, absent)
+}
+
+func (tr *trial) vacuum() error { return tr.Vacuum(tr.t.Context(), ignoreProgress) }
 
 // moveDown is a Compact that must write no table.
 func (tr *trial) moveDown() error {

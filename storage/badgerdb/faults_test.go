@@ -87,6 +87,7 @@ type operation struct {
 	undo    func(*trial) error    // restores the picture from before run
 	effect  func(picture) picture // of run; nil if callers see none
 	syncs   bool                  // run names the last commit in the state file
+	erases  string                // values that no file has after run
 }
 
 // trial is one life of an engine on a disk, and what the engine has promised so far.
@@ -208,6 +209,30 @@ func (tr *trial) expectSetAside() {
 	}
 }
 
+// expectErased checks that no power cut leaves a file with one of these values, or with a key that is absent.
+func (tr *trial) expectErased(values string) {
+	if values == "" {
+		return
+	}
+	var erased []string
+	for _, value := range values {
+		erased = append(erased, strings.Repeat(string(value), faultValueBytes))
+	}
+	for n, value := range tr.allowed[0].values {
+		if value == absent {
+			erased = append(erased, modelKey(n))
+		}
+	}
+	tr.disk.powerCuts(tr.rng, func(how string, files image) {
+		for name, contents := range files {
+			found := string(readable(tr.t, name, contents))
+			if i := slices.IndexFunc(erased, func(s string) bool { return strings.Contains(found, s) }); i >= 0 {
+				tr.t.Fatalf("%s; %s: %s has %.10s", tr.story, how, name, erased[i])
+			}
+		}
+	})
+}
+
 // look returns what the open engine shows.
 func (tr *trial) look() (p picture) {
 	v, lost := tr.View(), tr.Lost()
@@ -303,6 +328,7 @@ func (tr *trial) end(op *operation, commit uint64, want picture) {
 		tr.synced = commit
 	}
 	tr.cutPower("after it")
+	tr.expectErased(op.erases)
 	if tr.Engine == nil {
 		tr.must(tr.open())
 	}
@@ -330,7 +356,7 @@ func forEachOperation(t *testing.T, test func(*trial, *operation)) {
 		// The others do not touch the manifest, or only as these do.
 		names := []string{
 			"commit", "Close", "refresh", "merge", "move", "Salvage", "Open after a crash", "Open that salvages", "Open that salvages twice",
-			"Salvage of a sector",
+			"Salvage of a sector", "Vacuum",
 		}
 		all := slices.Concat(writerOperations(), lossOperations(), openOperations())
 		all = slices.DeleteFunc(all, func(op operation) bool { return !slices.Contains(names, op.name) })
