@@ -44,7 +44,7 @@ func (l *Log) Reclaim(maxBytes int) (more bool, err error) {
 }
 
 // StartSegment starts a new segment, and has Reclaim delete all earlier ones. Once Retiring is false, no file has an entry that was
-// compacted or replaced before the call. Every error is final.
+// compacted or replaced before the call, even after a power cut. Open forgets the request. Every error is final.
 func (l *Log) StartSegment() error {
 	if l.err != nil {
 		return l.err
