@@ -204,8 +204,17 @@ func TestVacuumGetsANewDriverAtEachStep(t *testing.T) {
 	tier.Long(t)
 	runVacuumScript(t, 3, func(c vacuumScript) {
 		report := func() { c.must("report", c.nodes[0].ReportArchive(c.t.Context(), "a", 0, time.Hour)) }
+		const held = 2 // this node cannot compact
+		release := c.holdView(held)
 		restartDriver := func() {
-			c.restartAfter(c.driver(), func() {})
+			driver := c.driver()
+			if driver == held {
+				release()
+			}
+			c.restartAfter(driver, func() {})
+			if driver == held {
+				release = c.holdView(held)
+			}
 			ready(c.t, c.nodes...)
 		}
 		c.storeResponse(responseMark, time.Minute)
@@ -224,10 +233,11 @@ func TestVacuumGetsANewDriverAtEachStep(t *testing.T) {
 		restartDriver()
 		c.shows(v, "waiting for the archive")
 		c.must("forget", c.nodes[0].ForgetArchive(c.t.Context(), "a"))
-		c.shows(v, "cutting the logs")
+		c.await(v, "the cut", func(v *Vacuum) bool { return !strings.Contains(v.Progress, "archive") })
 		restartDriver()
-		c.shows(v, "1 of 3 nodes done")
+		c.shows(v, "older view")
 		restartDriver()
+		release()
 		c.completes(v)
 		c.wantErased(deletedMark)
 		c.wantErased(responseMark)
