@@ -11,6 +11,9 @@
 //   - Bounded size: 128 MiB in files of 8 MiB, and 24 bytes of memory for each record. Values over 64 KiB are left out; a reader
 //     takes them from the engine while the key has that version. Shrink applies a lower limit to an idle log.
 //   - Names outlast values. With KeepNames, the changed keys can be read for an hour, in at most 64 MiB more. See names.go.
+//   - Erasure on request. Seal ends the active file, and DropSealed durably removes all files up to there, with the names that were
+//     copied from them. Later changes and their names stay, because no file has both. A reader at the last sealed index of its
+//     partition can go on. A reader that lacks a sealed change gets ErrCompacted. Open forgets a Seal.
 //
 // The log is not part of the replicated state, since an LSM tree would rewrite this queue with every compaction. So a new replica
 // begins with an empty log, and a power loss may cut the end of the log. Readers then ask other replicas.
