@@ -113,6 +113,25 @@ func TestVacuumWaitsForArchives(t *testing.T) {
 	})
 }
 
+// A member that restarts forgets which files it has sealed. So all members seal again, and the archive must pass the new cut.
+func TestVacuumOutlastsARestartBeforeTheCut(t *testing.T) {
+	runVacuumScript(t, 3, func(c vacuumScript) {
+		report := func() { c.must("report", c.nodes[0].ReportArchive(c.t.Context(), "a", 0, time.Hour)) }
+		c.putAndDelete(deletedMark)
+		report()
+		v := c.start(withNow)
+		c.shows(v, "waiting for the archive")
+		c.restartAfter(c.bystander(), func() {})
+		for range 2 + 2 {
+			time.Sleep(3 * time.Second)
+			c.shows(v, "waiting for the archive")
+			report()
+		}
+		c.completes(v)
+		c.wantErased(deletedMark)
+	}, func(c *Config) { c.Partitions = 1 })
+}
+
 // cursor returns the present position of a watch.
 func (c vacuumScript) cursor(prefix string) string {
 	c.t.Helper()

@@ -175,26 +175,37 @@ func (d *driver) wait(ctx context.Context) error {
 }
 
 // cutLogs has all members drop their raft logs and change logs up to one index for each partition.
+func (d *driver) cutLogs(ctx context.Context) error {
+	for {
+		found, err := d.sealAndCut(ctx)
+		if err != nil {
+			return err
+		}
+		if !found.Unsealed {
+			return d.store(ctx, func(_ *record, s *stored) { s.CutPlacement = d.caller.placement })
+		}
+	}
+}
+
+// sealAndCut is one try of cutLogs. It returns the result of taskCut.
 //
 // A file of the change log cannot lose its first part. So each member first starts a new file, and the cut is the highest index that any
 // old file has.
-func (d *driver) cutLogs(ctx context.Context) error {
+func (d *driver) sealAndCut(ctx context.Context) (result, error) {
 	d.caller.board.begin("cutting the logs")
-	seal := request{Task: taskSeal, Seal: rand.Uint64()}
-	cut, err := d.caller.runCurrent(ctx, seal)
+	seal := rand.Uint64()
+	sealed, err := d.caller.runCurrent(ctx, request{Task: taskSeal, Seal: seal})
 	if err != nil {
-		return err
+		return result{}, err
 	}
 	if err := d.awaitArchives(ctx); err != nil {
-		return err
+		return result{}, err
 	}
 	d.caller.board.begin("cutting the logs")
-	for _, task := range []task{taskSync, taskCut} {
-		if _, err := d.caller.runAll(ctx, request{Task: task, Indexes: cut.Applied, Seal: seal.Seal}); err != nil {
-			return err
-		}
+	if _, err := d.caller.runAll(ctx, request{Task: taskSync, Indexes: sealed.Applied}); err != nil {
+		return result{}, err
 	}
-	return d.store(ctx, func(_ *record, s *stored) { s.CutPlacement = d.caller.placement })
+	return d.caller.runAll(ctx, request{Task: taskCut, Indexes: sealed.Applied, Seal: seal})
 }
 
 // compactTables has a third of the members work at a time, in an order that every driver repeats. So a new driver asks those that are at

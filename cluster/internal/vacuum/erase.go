@@ -48,7 +48,7 @@ func (r *run) sync(ctx context.Context) error {
 }
 
 // cut deletes the files of both logs that have entries up to the indexes. From then on no repair can go back behind those.
-func (r *run) cut(ctx context.Context) error {
+func (r *run) cut(ctx context.Context) (result, error) {
 	inv, err := r.untilWorker(ctx, func(w *worker.Worker, _ *worker.Inventory) string {
 		if !w.CutLog(r.Indexes) {
 			return "waits until all replicas have stored the cut"
@@ -57,14 +57,14 @@ func (r *run) cut(ctx context.Context) error {
 	})
 	switch sealed := r.sealed.Load(); {
 	case err != nil:
-		return err
+		return result{}, err
 	case sealed == nil || sealed.id != r.Seal:
-		return errors.New("has restarted meanwhile")
+		return result{Unsealed: true}, nil
 	case sealed.rewinds != inv.Rewinds:
-		return errRewound
+		return result{}, errRewound
 	}
 	if err := r.Changes.DropSealed(); err != nil {
-		return fmt.Errorf("cannot cut its change log: %w", err)
+		return result{}, fmt.Errorf("cannot cut its change log: %w", err)
 	}
 	_, err = r.untilWorker(ctx, func(_ *worker.Worker, inv *worker.Inventory) string {
 		if inv.Retiring {
@@ -72,7 +72,7 @@ func (r *run) cut(ctx context.Context) error {
 		}
 		return ""
 	})
-	return err
+	return result{}, err
 }
 
 // compact erases all from the tables that the engine has deleted or overwritten by now.

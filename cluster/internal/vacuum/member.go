@@ -126,7 +126,7 @@ func (r *run) execute(ctx context.Context) (result, error) {
 	case taskSync:
 		return result{}, r.sync(ctx)
 	case taskCut:
-		return result{}, r.cut(ctx)
+		return r.cut(ctx)
 	case taskCompact:
 		return result{}, r.compact(ctx)
 	default:

@@ -51,7 +51,8 @@ type answer struct {
 
 // result is what tasks find. Each number is the highest among the replicas of a partition.
 type result struct {
-	Standby bool `json:"standby,omitempty"` // without a task: some replica belongs to a standby
+	Standby  bool `json:"standby,omitempty"`  // without a task: some replica belongs to a standby
+	Unsealed bool `json:"unsealed,omitempty"` // cut: a member no longer knows the seal, usually after a restart, and has kept its change log
 
 	Applied indexes `json:"applied,omitempty"` // survey and seal
 	Terms   indexes `json:"terms,omitempty"`   // survey
@@ -63,6 +64,7 @@ type result struct {
 
 func (r *result) merge(other *result) {
 	r.Standby = r.Standby || other.Standby
+	r.Unsealed = r.Unsealed || other.Unsealed
 	raise(&r.Applied, other.Applied)
 	raise(&r.Terms, other.Terms)
 	raise(&r.Served, other.Served)
