@@ -31,6 +31,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/machine"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -139,7 +140,7 @@ func (n *Node) buildMonitor() {
 		View:           n.engine.View,
 		MetadataBehind: n.tokens.Behind,
 		Archives:       n.archiveLags,
-		Vacuums:        n.vacuumHealth,
+		Vacuums:        func() []vacuumstatus.Vacuum { return n.vacuums.Known() },
 		ConsumerGroups: n.consumers.List,
 		Indexes:        n.indexes.Statuses,
 		Standby:        n.standbyHealth,

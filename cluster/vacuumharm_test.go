@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -252,7 +253,7 @@ func TestVacuumGetsANewDriverAtEachStep(t *testing.T) {
 		restartDriver()
 		c.shows(v, "waiting for the archive")
 		c.must("forget", c.nodes[0].ForgetArchive(c.t.Context(), "a"))
-		c.await(v, "the cut", func(v *Vacuum) bool { return !strings.Contains(v.Progress, "archive") })
+		c.await(v, "the cut", func(v *vacuumstatus.Vacuum) bool { return !strings.Contains(v.Progress, "archive") })
 		restartDriver()
 		c.shows(v, "older view")
 		restartDriver()

@@ -12,13 +12,14 @@ import (
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/machine"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // wantRefusal expects that no vacuum starts.
 func (c vacuumScript) wantRefusal(cause string) {
 	c.t.Helper()
-	if _, _, err := c.tryStart(withNow); !errors.Is(err, ErrVacuumRefused) || !strings.Contains(err.Error(), cause) {
+	if _, _, err := c.tryStart(withNow); !errors.Is(err, vacuumstatus.ErrRefused) || !strings.Contains(err.Error(), cause) {
 		c.t.Fatalf("start: %v, want a refusal with %q", err, cause)
 	}
 }

@@ -1,15 +1,8 @@
 package cluster
 
 import (
-	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/internal/vacuum"
 )
-
-// Vacuum describes one vacuum.
-type Vacuum = vacuum.Vacuum
-
-// ErrVacuumRefused is returned when a vacuum could not succeed now. Nothing was done.
-var ErrVacuumRefused = vacuum.ErrRefused
 
 // Vacuums starts, lists and cancels vacuums, for the server of this module.
 func (n *Node) Vacuums() *vacuum.Vacuums { return n.vacuums }
@@ -34,15 +27,4 @@ func (n *Node) longReaders() (names []string) {
 		names = append(names, "a raft snapshot")
 	}
 	return names
-}
-
-func (n *Node) vacuumHealth() (all []health.Vacuum) {
-	for _, v := range n.vacuums.Known() {
-		if v.State != vacuum.Canceled {
-			all = append(all, health.Vacuum{
-				Started: v.Started, Now: v.Now, Completed: v.State == vacuum.Completed, Failure: v.Cause, WaitLeft: v.WaitLeft(),
-			})
-		}
-	}
-	return all
 }

@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/cluster/internal/vacuum"
 	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -72,14 +72,14 @@ func apart(roundTrip time.Duration) func(*Config) {
 	}
 }
 
-func (c vacuumScript) tryStart(now bool) (v Vacuum, resumed bool, err error) {
+func (c vacuumScript) tryStart(now bool) (v vacuumstatus.Vacuum, resumed bool, err error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
 	defer cancel()
 	return c.nodes[0].Vacuums().Start(ctx, now)
 }
 
 // start starts a new vacuum.
-func (c vacuumScript) start(now bool) Vacuum {
+func (c vacuumScript) start(now bool) vacuumstatus.Vacuum {
 	c.t.Helper()
 	v, resumed, err := c.tryStart(now)
 	if err != nil || resumed {
@@ -89,7 +89,7 @@ func (c vacuumScript) start(now bool) Vacuum {
 }
 
 // resume repeats the command that has started first.
-func (c vacuumScript) resume(first Vacuum) Vacuum {
+func (c vacuumScript) resume(first vacuumstatus.Vacuum) vacuumstatus.Vacuum {
 	c.t.Helper()
 	v, resumed, err := c.tryStart(withWait)
 	if err != nil || !resumed || v.Number != first.Number || !v.Started.Equal(first.Started) {
@@ -99,37 +99,39 @@ func (c vacuumScript) resume(first Vacuum) Vacuum {
 }
 
 // await returns an attempt of a vacuum once it has a property. That must be within two minutes.
-func (c vacuumScript) await(v Vacuum, what string, has func(*Vacuum) bool) Vacuum {
+func (c vacuumScript) await(v vacuumstatus.Vacuum, what string, has func(*vacuumstatus.Vacuum) bool) vacuumstatus.Vacuum {
 	c.t.Helper()
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		all, err := c.nodes[0].Vacuums().List(c.t.Context())
-		i := slices.IndexFunc(all, func(x Vacuum) bool { return x.Number == v.Number && x.Attempt == v.Attempt })
+		i := slices.IndexFunc(all, func(x vacuumstatus.Vacuum) bool { return x.Number == v.Number && x.Attempt == v.Attempt })
 		if i >= 0 && has(&all[i]) {
 			return all[i]
 		}
-		if i >= 0 && all[i].State != vacuum.Running || time.Since(began) > 2*time.Minute {
+		if i >= 0 && all[i].State != vacuumstatus.Running || time.Since(began) > 2*time.Minute {
 			c.t.Fatalf("after %v, want %s: %+v, %v", time.Since(began), what, all, err)
 		}
 	}
 }
 
-func (c vacuumScript) completes(v Vacuum) Vacuum {
+func (c vacuumScript) completes(v vacuumstatus.Vacuum) vacuumstatus.Vacuum {
 	c.t.Helper()
-	return c.await(v, "its completion", func(v *Vacuum) bool { return v.State == vacuum.Completed })
+	return c.await(v, "its completion", func(v *vacuumstatus.Vacuum) bool { return v.State == vacuumstatus.Completed })
 }
 
-func (c vacuumScript) fails(v Vacuum, cause string) {
+func (c vacuumScript) fails(v vacuumstatus.Vacuum, cause string) {
 	c.t.Helper()
-	c.await(v, "the failure: "+cause, func(v *Vacuum) bool { return v.State == vacuum.Failed && strings.Contains(v.Cause, cause) })
+	c.await(v, "the failure: "+cause, func(v *vacuumstatus.Vacuum) bool {
+		return v.State == vacuumstatus.Failed && strings.Contains(v.Cause, cause)
+	})
 }
 
-func (c vacuumScript) shows(v Vacuum, text string) Vacuum {
+func (c vacuumScript) shows(v vacuumstatus.Vacuum, text string) vacuumstatus.Vacuum {
 	c.t.Helper()
-	return c.await(v, "the progress: "+text, func(v *Vacuum) bool { return strings.Contains(v.Progress, text) })
+	return c.await(v, "the progress: "+text, func(v *vacuumstatus.Vacuum) bool { return strings.Contains(v.Progress, text) })
 }
 
 // waitsFor returns when a vacuum has shown a text, and still shows it after longer than any obstacle may last.
-func (c vacuumScript) waitsFor(v Vacuum, text string) Vacuum {
+func (c vacuumScript) waitsFor(v vacuumstatus.Vacuum, text string) vacuumstatus.Vacuum {
 	c.t.Helper()
 	c.shows(v, text)
 	time.Sleep(12 * time.Second)
@@ -137,9 +139,9 @@ func (c vacuumScript) waitsFor(v Vacuum, text string) Vacuum {
 }
 
 // sleeps returns for how long a vacuum expects to wait for stored responses.
-func (c vacuumScript) sleeps(v Vacuum) time.Duration {
+func (c vacuumScript) sleeps(v vacuumstatus.Vacuum) time.Duration {
 	c.t.Helper()
-	v = c.await(v, "a wait for responses", func(v *Vacuum) bool { return v.WaitLeft() > 0 })
+	v = c.await(v, "a wait for responses", func(v *vacuumstatus.Vacuum) bool { return v.WaitLeft() > 0 })
 	return v.WaitLeft()
 }
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/health"
-	"github.com/ringkv/ringkv/cluster/internal/vacuum"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -43,20 +43,20 @@ func TestVacuumWaitsForStoredResponses(t *testing.T) {
 		c.wantErased(deletedMark)
 		c.wantStored(responseMark)
 		c.sleeps(full)
-		c.wantVacuumReport(startedText(full)+", waits .* more; "+startedText(quick)+" with --now, completed", time.Time{}, quick.Started)
+		c.wantVacuumReport(startedText(full)+", waits .* more\n"+startedText(quick)+" with --now, completed .*", time.Time{}, quick.Started)
 
 		if late := c.completes(full).Ended.Sub(expires); late < 0 || late > 10*time.Second {
 			c.t.Errorf("it has ended %v after the response", late)
 		}
 		c.wantErased(responseMark)
-		c.wantVacuumReport(startedText(full)+", completed; "+startedText(quick)+" with --now, completed", full.Started, quick.Started)
+		c.wantVacuumReport(startedText(full)+", completed .*\n"+startedText(quick)+" with --now, completed .*", full.Started, quick.Started)
 
 		next := c.completes(c.start(withWait))
-		c.wantVacuumReport(startedText(next)+", completed", next.Started, next.Started)
+		c.wantVacuumReport(startedText(next)+", completed .*", next.Started, next.Started)
 	})
 }
 
-func startedText(v Vacuum) string { return "started " + v.Started.Format(time.RFC3339) }
+func startedText(v vacuumstatus.Vacuum) string { return "started " + v.Started.Format(time.RFC3339) }
 
 // wantVacuumReport matches the summary of the health check against a regular expression, and compares the metric of each form.
 func (c vacuumScript) wantVacuumReport(summary string, full, either time.Time) {
@@ -208,7 +208,7 @@ func TestVacuumIsCanceled(t *testing.T) {
 		v := c.start(withWait)
 		c.shows(v, "older view")
 		c.must("cancel", c.nodes[0].Vacuums().Cancel(c.t.Context()))
-		c.await(v, "that it is canceled", func(v *Vacuum) bool { return v.State == vacuum.Canceled })
+		c.await(v, "that it is canceled", func(v *vacuumstatus.Vacuum) bool { return v.State == vacuumstatus.Canceled })
 		time.Sleep(15 * time.Second)
 		release()
 		time.Sleep(time.Second)
@@ -222,7 +222,7 @@ func TestVacuumIsCanceled(t *testing.T) {
 func TestVacuumCommandsAtOnce(t *testing.T) {
 	tier.Long(t)
 	runVacuumScript(t, 3, func(c vacuumScript) {
-		started := make(chan Vacuum)
+		started := make(chan vacuumstatus.Vacuum)
 		for _, n := range c.nodes {
 			go func() {
 				v, _, err := n.Vacuums().Start(c.t.Context(), withWait)
@@ -244,7 +244,7 @@ func TestVacuumWaitsForTheViewOfABackup(t *testing.T) {
 	runVacuumScript(t, 1, func(c vacuumScript) {
 		c.fillWithValues()
 		c.must("put", c.put(0, deletedMark))
-		var v Vacuum
+		var v vacuumstatus.Vacuum
 		file := &pausingWriter{pause: func([]byte) {
 			c.must("delete", c.delete(0, deletedMark))
 			v = c.start(withNow)

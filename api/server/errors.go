@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -69,7 +70,7 @@ var nodeSentinels = [...]struct {
 	{cluster.ErrNotEmpty, api.ErrNotEmpty, false},
 	{cluster.ErrReplicasRefused, api.ErrReplicasRefused, false},
 	{cluster.ErrRegroupRefused, api.ErrRegroupRefused, false},
-	{cluster.ErrVacuumRefused, api.ErrVacuumRefused, false},
+	{vacuumstatus.ErrRefused, api.ErrVacuumRefused, false},
 	{cluster.ErrGiveUpRefused, api.ErrGiveUpRefused, false},
 	{cluster.ErrChangeUnderWay, api.ErrChangeUnderWay, false},
 	{cluster.ErrUnknownOutcome, api.ErrUnknownOutcome, false}, // before the causes that it may wrap

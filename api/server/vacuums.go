@@ -8,7 +8,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 )
 
 // vacuumStore is a Store that can erase deleted data from its files.
@@ -82,7 +82,7 @@ func (n node) CancelVacuums(ctx context.Context) error {
 	return nodeErrorOf(needsVacuums, n.Vacuums().Cancel(ctx))
 }
 
-func wireVacuum(v *cluster.Vacuum) api.Vacuum {
+func wireVacuum(v *vacuumstatus.Vacuum) api.Vacuum {
 	out := api.Vacuum{
 		Number: v.Number, Attempt: v.Attempt, Now: v.Now, State: api.VacuumState(v.State), Started: v.Started, Ended: v.Ended,
 		WaitLeftMs: v.WaitLeft().Milliseconds(), Progress: v.Progress, Cause: v.Cause, Standby: v.Standby != nil,

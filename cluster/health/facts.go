@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 )
 
 // Facts are what one node knows of the cluster and was told by the others.
@@ -24,8 +25,8 @@ type Facts struct {
 	Partitions []Partition
 	Metadata   Partition // the group that stores members and placement
 	Archives   []Archive
-	Vacuums    []Vacuum // the oldest first
-	Standby    Standby  // counts only if the Figures of some node say that the cluster is one
+	Vacuums    []vacuumstatus.Vacuum // the oldest first
+	Standby    Standby               // counts only if the Figures of some node say that the cluster is one
 	// ZonesPending says that the placement ignores zones until every node has one.
 	ZonesPending bool
 	// ConsumerGroups are the monitored ones, by their positions.

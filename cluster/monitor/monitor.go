@@ -33,6 +33,7 @@ import (
 	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -69,7 +70,7 @@ type Config struct {
 	Lacks func() map[ring.PartitionID]int64
 
 	Archives          func() []health.Archive
-	Vacuums           func() []health.Vacuum
+	Vacuums           func() []vacuumstatus.Vacuum
 	ConsumerGroups    func() []consumers.Group
 	Standby           func() health.Standby // without Keys
 	CertificateExpiry func() time.Time      // of HTTPS; nil: the node has no certificate that expires

@@ -4,45 +4,18 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/command"
 )
 
-// Inventory is what a vacuum must know of a node's replicas.
-type Inventory struct {
-	Replicas []ReplicaInventory // ascending
-	Standby  bool               // some replica belongs to a standby
-	// Indexing says that the key index or a field index is being built or deleted. Until then it may have entries of deleted keys.
-	Indexing bool
-	// Retiring says that the raft log still has a segment from before the last CutLog.
-	Retiring bool
-	// Rewinds counts the events since the start that may have brought older data back: a replica was restored from a snapshot, which may
-	// be older than its state, or the engine has forgotten a loss.
-	Rewinds uint64
-}
-
-// ReplicaInventory describes one replica.
-type ReplicaInventory struct {
-	Partition  ring.PartitionID
-	Condition  replica.Condition
-	Installing bool // its state is being replaced, or it keeps its log for that
-	Serving    bool // see replica.Replica.Serving
-	Term       uint64
-	Clock      command.Millis // the estimate of the partition clock
-	Applied    uint64
-	// Dispensable is the index up to which this node needs no entry: the engine has synced its effects, and a leader knows that all
-	// members have it.
-	Dispensable uint64
-}
-
 // Inventory describes the replicas. The next Turn returns its error.
-func (w *Worker) Inventory() Inventory {
+func (w *Worker) Inventory() inventory.Node {
 	w.err = cmp.Or(w.err, w.fields.refresh()) // an installation or a deletion may have ended since the last tick
-	inv := Inventory{Indexing: !w.indexer.complete() || w.fields.pending(), Retiring: w.cfg.Log.Retiring(), Rewinds: w.replicas.rewinds}
+	inv := inventory.Node{Indexing: !w.indexer.complete() || w.fields.pending(), Retiring: w.cfg.Log.Retiring(), Rewinds: w.replicas.rewinds}
 	for _, g := range w.replicas.sorted {
 		inv.Standby = inv.Standby || g.part.Standby()
-		inv.Replicas = append(inv.Replicas, ReplicaInventory{
+		inv.Replicas = append(inv.Replicas, inventory.Replica{
 			Partition: g.id, Condition: g.rep.Condition(), Installing: g.installing() || g.pins > 0, Serving: g.rep.Serving(),
 			Term: g.rep.Term(), Clock: g.clockNow(), Applied: g.rep.AppliedIndex(), Dispensable: g.dispensable(),
 		})

@@ -20,8 +20,8 @@ func (l *Log) Seal() {
 }
 
 // DropSealed removes the files from before the last Seal, and the names that were copied from them. That is durable when it returns. A
-// reader at or after the index that Through had at the Seal can go on, even after a restart. Errors: ErrNotSealed, and those of the file
-// system.
+// reader at or after the index that Through had at the Seal can go on, even after a restart. It fails if Seal was not called since
+// Open.
 func (l *Log) DropSealed() error {
 	l.naming.Lock()
 	defer l.naming.Unlock()
@@ -45,7 +45,7 @@ func (l *Log) dropSealedChanges() (sealed uint64, _ error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.sealed == 0 || l.closed {
-		return 0, ErrNotSealed
+		return 0, errNotSealed
 	}
 	for len(l.segments) > 0 && l.segments[0].number < l.sealed {
 		l.dropOldest()

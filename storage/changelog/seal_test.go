@@ -147,7 +147,7 @@ func TestDropSealedNeedsASealSinceOpen(t *testing.T) {
 	n.work(2, 0)
 	n.seal()
 	n.restart()
-	if err := n.log.DropSealed(); !errors.Is(err, changelog.ErrNotSealed) || !n.hasAll() {
+	if err := n.log.DropSealed(); err == nil || !n.hasAll() {
 		t.Errorf("DropSealed returns %v, or has dropped changes", err)
 	}
 }

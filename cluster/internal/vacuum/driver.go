@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -124,7 +125,7 @@ func (d *driver) store(ctx context.Context, edit func(*record, *stored)) error {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, storeTimeout)
 		err := d.change(attempt, func(r *record) bool {
-			s := r.find(func(s *stored) bool { return s.State == Running && s.attemptID() == d.vacuum.attemptID() })
+			s := r.find(func(s *stored) bool { return s.State == vacuumstatus.Running && s.attemptID() == d.vacuum.attemptID() })
 			if s != nil {
 				edit(r, s)
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -18,12 +19,12 @@ var errRewound = errors.New("has repaired damaged data meanwhile")
 // seal is what a member knows of the last time that it sealed its change log.
 type seal struct {
 	id      uint64 // request.Seal
-	rewinds uint64 // worker.Inventory.Rewinds
+	rewinds uint64 // inventory.Node.Rewinds
 }
 
 // seal starts a new file of the change log once the indexes are applied, and reports how far the old files reach.
 func (r *run) seal(ctx context.Context) (result, error) {
-	inv, err := r.untilWorker(ctx, func(w *worker.Worker, inv *worker.Inventory) string {
+	inv, err := r.untilWorker(ctx, func(w *worker.Worker, inv *inventory.Node) string {
 		waiting := r.behind(w, inv)
 		if waiting == "" {
 			r.Changes.Seal()
@@ -36,7 +37,7 @@ func (r *run) seal(ctx context.Context) (result, error) {
 
 // sync waits until this node needs no entry up to the indexes any more.
 func (r *run) sync(ctx context.Context) error {
-	_, err := r.untilWorker(ctx, func(_ *worker.Worker, inv *worker.Inventory) string {
+	_, err := r.untilWorker(ctx, func(_ *worker.Worker, inv *inventory.Node) string {
 		for _, g := range inv.Replicas {
 			if g.Dispensable < r.Indexes[g.Partition] {
 				return "waits until all replicas of " + partitionName(g.Partition) + " have stored the cut"
@@ -49,7 +50,7 @@ func (r *run) sync(ctx context.Context) error {
 
 // cut deletes the files of both logs that have entries up to the indexes. From then on no repair can go back behind those.
 func (r *run) cut(ctx context.Context) (result, error) {
-	inv, err := r.untilWorker(ctx, func(w *worker.Worker, _ *worker.Inventory) string {
+	inv, err := r.untilWorker(ctx, func(w *worker.Worker, _ *inventory.Node) string {
 		if !w.CutLog(r.Indexes) {
 			return "waits until all replicas have stored the cut"
 		}
@@ -66,7 +67,7 @@ func (r *run) cut(ctx context.Context) (result, error) {
 	if err := r.Changes.DropSealed(); err != nil {
 		return result{}, fmt.Errorf("cannot cut its change log: %w", err)
 	}
-	_, err = r.untilWorker(ctx, func(_ *worker.Worker, inv *worker.Inventory) string {
+	_, err = r.untilWorker(ctx, func(_ *worker.Worker, inv *inventory.Node) string {
 		if inv.Retiring {
 			return "deletes the old segments of its raft log"
 		}
@@ -81,7 +82,7 @@ func (r *run) compact(ctx context.Context) error {
 		return err
 	}
 	var syncErr error
-	before, err := r.untilWorker(ctx, func(w *worker.Worker, inv *worker.Inventory) string {
+	before, err := r.untilWorker(ctx, func(w *worker.Worker, inv *inventory.Node) string {
 		waiting := r.untidy(w, inv)
 		if waiting == "" {
 			syncErr = w.Sync() // the tables must have all deletions, and the memtables none
@@ -120,7 +121,7 @@ func (r *run) formerReplica() (waiting string, _ error) {
 }
 
 // untidy returns what compact waits for until the engine has deleted all that this node derives from deleted keys.
-func (r *run) untidy(w *worker.Worker, inv *worker.Inventory) string {
+func (r *run) untidy(w *worker.Worker, inv *inventory.Node) string {
 	if waiting := r.behind(w, inv); waiting != "" {
 		return waiting
 	}

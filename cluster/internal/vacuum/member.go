@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -153,9 +154,9 @@ func (r *run) until(ctx context.Context, look func() (waiting string, err error)
 }
 
 // untilWorker is until for a look that runs on the worker's goroutine. It returns the inventory of the last one.
-func (r *run) untilWorker(ctx context.Context, look func(*worker.Worker, *worker.Inventory) (waiting string)) (worker.Inventory, error) {
+func (r *run) untilWorker(ctx context.Context, look func(*worker.Worker, *inventory.Node) (waiting string)) (inventory.Node, error) {
 	type seen struct {
-		inventory worker.Inventory
+		inventory inventory.Node
 		waiting   string
 	}
 	var last seen
@@ -169,6 +170,6 @@ func (r *run) untilWorker(ctx context.Context, look func(*worker.Worker, *worker
 	return last.inventory, err
 }
 
-func (m *member) inventory(ctx context.Context) (worker.Inventory, error) {
+func (m *member) inventory(ctx context.Context) (inventory.Node, error) {
 	return executor.Ask(ctx, m.Executor, (*worker.Worker).Inventory)
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -38,9 +39,9 @@ func (m *member) obstacle(ctx context.Context, placement uint64) (string, error)
 
 // lossObstacle looks for lost ranges. The engine also lists the mark of each damaged or halted replica as one, but replicaObstacle names
 // those.
-func (m *member) lossObstacle(inv *worker.Inventory) string {
+func (m *member) lossObstacle(inv *inventory.Node) string {
 	for _, lost := range m.Tables.Lost() {
-		isMark := slices.ContainsFunc(inv.Replicas, func(r worker.ReplicaInventory) bool {
+		isMark := slices.ContainsFunc(inv.Replicas, func(r inventory.Replica) bool {
 			mark := layout.DamageMark(r.Partition)
 			return r.Condition != replica.Healthy && bytes.Equal(lost.Start, mark.Start) && bytes.Equal(lost.End, mark.End)
 		})
@@ -51,7 +52,7 @@ func (m *member) lossObstacle(inv *worker.Inventory) string {
 	return ""
 }
 
-func (m *member) replicaObstacle(s *meta.State, inv *worker.Inventory) string {
+func (m *member) replicaObstacle(s *meta.State, inv *inventory.Node) string {
 	lacking := m.placed(s)
 	for _, r := range inv.Replicas {
 		switch name := partitionName(r.Partition); {

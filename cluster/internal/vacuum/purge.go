@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -30,7 +31,7 @@ func (r *run) survey(ctx context.Context) (result, error) {
 	return found, err
 }
 
-func applied(inv *worker.Inventory) indexes {
+func applied(inv *inventory.Node) indexes {
 	all := make(indexes)
 	for _, g := range inv.Replicas {
 		all[g.Partition] = g.Applied
@@ -39,7 +40,7 @@ func applied(inv *worker.Inventory) indexes {
 }
 
 // behind returns what a task waits for until this node has exactly its replicas, and these have applied the indexes of the request.
-func (r *run) behind(_ *worker.Worker, inv *worker.Inventory) string {
+func (r *run) behind(_ *worker.Worker, inv *inventory.Node) string {
 	if waiting := r.leftover(slices.Sorted(maps.Keys(applied(inv)))); waiting != "" {
 		return waiting
 	}
@@ -71,11 +72,11 @@ func (r *run) purge(ctx context.Context) error {
 
 // awaitEach calls look for each replica until that has once returned "" for it. Otherwise look says what the task waits for.
 func (r *run) awaitEach(
-	ctx context.Context, all []worker.ReplicaInventory, look func(engine.View, *worker.ReplicaInventory) (string, error),
+	ctx context.Context, all []inventory.Replica, look func(engine.View, *inventory.Replica) (string, error),
 ) error {
 	left := slices.Clone(all)
 	return r.until(ctx, func() (waiting string, _ error) {
-		var still []worker.ReplicaInventory
+		var still []inventory.Replica
 		for i := range left {
 			v := r.View()
 			text, err := look(v, &left[i])
@@ -94,9 +95,9 @@ func (r *run) awaitEach(
 
 // awaitTxns waits until the transactions that are prepared now are decided. With committed, it waits until their records are gone, and
 // those of the committed ones too. The first look at a replica finds them, and later ones add none.
-func (r *run) awaitTxns(ctx context.Context, replicas []worker.ReplicaInventory, committed bool) error {
+func (r *run) awaitTxns(ctx context.Context, replicas []inventory.Replica, committed bool) error {
 	awaited := make(map[ring.PartitionID]map[command.TxnID]bool)
-	return r.awaitEach(ctx, replicas, func(v engine.View, g *worker.ReplicaInventory) (waiting string, _ error) {
+	return r.awaitEach(ctx, replicas, func(v engine.View, g *inventory.Replica) (waiting string, _ error) {
 		earlier, known := awaited[g.Partition]
 		still := make(map[command.TxnID]bool)
 		err := storage.ScanTxns(v, g.Partition, func(t command.TxnID, state command.TxnState) {
@@ -115,7 +116,7 @@ func (r *run) awaitTxns(ctx context.Context, replicas []worker.ReplicaInventory,
 
 // expiredItems looks for an item whose deadline is not after the replica's clock, and for the name of such an item in the expiry threshold.
 // The index of expiry times has each item with a TTL until that is purged. No key expires in a standby.
-func (r *run) expiredItems(v engine.View, g *worker.ReplicaInventory) (waiting string, _ error) {
+func (r *run) expiredItems(v engine.View, g *inventory.Replica) (waiting string, _ error) {
 	m, err := layout.ReadMeta(v, g.Partition)
 	if err != nil {
 		return "", err
@@ -148,7 +149,7 @@ func (r *run) responses(ctx context.Context) (result, error) {
 		return result{}, err
 	}
 	found := result{Responses: make(map[ring.PartitionID]command.Millis)}
-	err = r.awaitEach(ctx, inv.Replicas, func(v engine.View, g *worker.ReplicaInventory) (string, error) {
+	err = r.awaitEach(ctx, inv.Replicas, func(v engine.View, g *inventory.Replica) (string, error) {
 		start, end := layout.BucketRange(g.Partition, layout.BucketIdempotencyExpiry)
 		if r.Responses != nil {
 			end = layout.IdempotencyExpiryKey(g.Partition, r.Responses[g.Partition]+1, nil)

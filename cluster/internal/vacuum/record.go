@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/internal/keys"
-	"github.com/ringkv/ringkv/internal/backup/standby"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -19,53 +19,11 @@ import (
 // metaKey is the key of the record in the metadata group.
 const metaKey = "vacuum"
 
-// State is the state of a vacuum. The texts are stored, and the HTTP API has the same ones.
-type State string
-
-// The states. Only Running and Failed are unfinished.
-const (
-	Running   State = "running"
-	Failed    State = "failed"
-	Canceled  State = "canceled"
-	Completed State = "completed"
-)
-
-// Vacuum describes one vacuum. api.Vacuum explains the fields.
-type Vacuum struct {
-	Number  uint64         `json:"number"`
-	Attempt uint32         `json:"attempt"`
-	Now     bool           `json:"now,omitempty"`
-	State   State          `json:"state"`
-	Started time.Time      `json:"started"`
-	Ended   time.Time      `json:"ended,omitzero"`
-	Cause   string         `json:"cause,omitempty"`
-	Standby *standby.Point `json:"standby,omitempty"`
-	// WaitEnds is when the stored responses are expected to be gone. It only says when to look again: the partitions' clocks decide.
-	WaitEnds time.Time `json:"wait_ends,omitzero"`
-	Progress string    `json:"-"`
-}
-
-// WaitLeft returns for how much longer the vacuum expects to wait for stored responses.
-func (v *Vacuum) WaitLeft() time.Duration {
-	if v.State != Running || v.WaitEnds.IsZero() {
-		return 0
-	}
-	return min(max(time.Until(v.WaitEnds), 0), millis(storage.IdempotencyTTL))
-}
-
 func millis(m command.Millis) time.Duration { return time.Duration(m) * time.Millisecond }
-
-// attemptID identifies one attempt among those of all vacuums. A driver stores nothing for another attempt than its own.
-func (v *Vacuum) attemptID() uint64 { return v.Number<<32 | uint64(v.Attempt) }
-
-func (v *Vacuum) unfinished() bool { return v.State == Running || v.State == Failed }
-
-// covers reports whether a completed vacuum has erased all that another one would.
-func (v *Vacuum) covers(other *Vacuum) bool { return v.Number >= other.Number && (!v.Now || other.Now) }
 
 // stored is a vacuum with the checkpoints from which another driver continues.
 type stored struct {
-	Vacuum
+	vacuumstatus.Vacuum
 
 	// Responses has, for each partition with stored responses, the expiry time of the last one to wait for. It is nil before they are
 	// known, and once Waited is set.
@@ -77,6 +35,16 @@ type stored struct {
 	Compacted    []ring.NodeID `json:"compacted,omitempty"` // the members that have compacted their tables since the cut
 }
 
+// attemptID identifies one attempt among those of all vacuums. A driver stores nothing for another attempt than its own.
+func (s *stored) attemptID() uint64 { return s.Number<<32 | uint64(s.Attempt) }
+
+func (s *stored) unfinished() bool {
+	return s.State == vacuumstatus.Running || s.State == vacuumstatus.Failed
+}
+
+// covers reports whether a completed vacuum has erased all that another one would. api.Vacuum.Covers has the same rule.
+func (s *stored) covers(other *stored) bool { return s.Number >= other.Number && (!s.Now || other.Now) }
+
 // record has, for each of the two forms, the last vacuum and the last completed one, unless a later one covers them. The oldest is first.
 type record struct {
 	Vacuums []stored `json:"vacuums"`
@@ -84,7 +52,7 @@ type record struct {
 
 // running returns the running vacuum of a form, or nil.
 func (r record) running(now bool) *stored {
-	return r.find(func(s *stored) bool { return s.State == Running && s.Now == now })
+	return r.find(func(s *stored) bool { return s.State == vacuumstatus.Running && s.Now == now })
 }
 
 func (r record) find(match func(*stored) bool) *stored {
@@ -97,10 +65,10 @@ func (r record) find(match func(*stored) bool) *stored {
 }
 
 // start adds a vacuum, or resumes the unfinished one that waits. It returns the vacuum that runs then.
-func (r *record) start(fresh Vacuum) (_ Vacuum, resumed bool) {
+func (r *record) start(fresh vacuumstatus.Vacuum) (_ vacuumstatus.Vacuum, resumed bool) {
 	if old := r.find(func(s *stored) bool { return !fresh.Now && !s.Now && s.unfinished() }); old != nil {
-		if old.State == Failed {
-			old.State, old.Attempt = Running, old.Attempt+1
+		if old.State == vacuumstatus.Failed {
+			old.State, old.Attempt = vacuumstatus.Running, old.Attempt+1
 			old.Ended, old.Cause = time.Time{}, ""
 		}
 		return old.Vacuum, true
@@ -109,7 +77,7 @@ func (r *record) start(fresh Vacuum) (_ Vacuum, resumed bool) {
 	if n := len(r.Vacuums); n > 0 {
 		fresh.Number = r.Vacuums[n-1].Number + 1
 	}
-	r.Vacuums = slices.DeleteFunc(r.Vacuums, func(s stored) bool { return s.Now == fresh.Now && s.State != Completed })
+	r.Vacuums = slices.DeleteFunc(r.Vacuums, func(s stored) bool { return s.Now == fresh.Now && s.State != vacuumstatus.Completed })
 	r.Vacuums = append(r.Vacuums, stored{Vacuum: fresh})
 	return fresh, false
 }
@@ -119,7 +87,7 @@ func (r *record) cancel(now time.Time) (changed bool) {
 	for i := range r.Vacuums {
 		if s := &r.Vacuums[i]; s.unfinished() {
 			*s = stored{Vacuum: s.Vacuum}
-			s.State, s.Ended, s.Cause = Canceled, now, ""
+			s.State, s.Ended, s.Cause = vacuumstatus.Canceled, now, ""
 			changed = true
 		}
 	}
@@ -131,12 +99,12 @@ func (r *record) cancel(now time.Time) (changed bool) {
 func (r *record) end(s *stored, now time.Time, failure error) {
 	s.Ended, s.CutPlacement, s.Compacted = now, 0, nil
 	if failure != nil {
-		s.State, s.Cause = Failed, failure.Error()
+		s.State, s.Cause = vacuumstatus.Failed, failure.Error()
 		return
 	}
-	s.State = Completed
-	done := s.Vacuum
-	r.Vacuums = slices.DeleteFunc(r.Vacuums, func(other stored) bool { return other.Number != done.Number && done.covers(&other.Vacuum) })
+	s.State = vacuumstatus.Completed
+	done := *s
+	r.Vacuums = slices.DeleteFunc(r.Vacuums, func(other stored) bool { return other.Number != done.Number && done.covers(&other) })
 }
 
 // localRecord returns the record in this node's replica. It is empty if that is unreadable, which health reports by itself.
@@ -164,9 +132,11 @@ func (v *Vacuums) change(ctx context.Context, edit func(*record) bool) error {
 		if err != nil {
 			return fmt.Errorf("encode the vacuums: %w", err)
 		}
-		res, err := v.cfg.Store.WriteMeta(ctx, keys.Write{Key: []byte(metaKey), Value: value, Cond: unchanged})
-		if err != nil || res.Status != command.StatusConditionFailed {
+		switch res, err := v.cfg.Store.WriteMeta(ctx, keys.Write{Key: []byte(metaKey), Value: value, Cond: unchanged}); {
+		case err != nil, res.Status == command.StatusCreated, res.Status == command.StatusReplaced:
 			return err
+		case res.Status != command.StatusConditionFailed:
+			return fmt.Errorf("store the vacuums: unexpected result %v", res.Status)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/backup/standby"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -24,7 +25,7 @@ func play(t *testing.T, events string) (r record) {
 		now := form == "now"
 		switch action {
 		case "start":
-			r.start(Vacuum{Attempt: 1, Now: now, State: Running, Started: at})
+			r.start(vacuumstatus.Vacuum{Attempt: 1, Now: now, State: vacuumstatus.Running, Started: at})
 		case "complete":
 			r.end(r.running(now), at, nil)
 		case "fail":
@@ -76,7 +77,7 @@ func TestRecordTransitions(t *testing.T) {
 func everyField() stored {
 	at := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	return stored{
-		Vacuum:    Vacuum{Number: 7, Attempt: 2, State: Running, Started: at, WaitEnds: at, Standby: &standby.Point{Cursor: "c", Time: at}},
+		Vacuum:    vacuumstatus.Vacuum{Number: 7, Attempt: 2, State: vacuumstatus.Running, Started: at, WaitEnds: at, Standby: &standby.Point{Cursor: "c", Time: at}},
 		Responses: map[ring.PartitionID]command.Millis{3: 4}, Waited: true, CutPlacement: 5, Compacted: []ring.NodeID{6},
 	}
 }
@@ -85,7 +86,7 @@ func everyField() stored {
 func TestResumingKeepsOnlyTheWaits(t *testing.T) {
 	r := record{Vacuums: []stored{everyField()}}
 	r.end(&r.Vacuums[0], time.Now(), errors.New("a cause"))
-	if _, resumed := r.start(Vacuum{Attempt: 1, State: Running}); !resumed {
+	if _, resumed := r.start(vacuumstatus.Vacuum{Attempt: 1, State: vacuumstatus.Running}); !resumed {
 		t.Error("it was not resumed")
 	}
 	want := everyField()
@@ -113,17 +114,17 @@ func TestStoredRecord(t *testing.T) {
 func TestWaitLeft(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
-		state      State
+		state      vacuumstatus.State
 		ends, want time.Duration
 	}{
-		{"waiting", Running, time.Hour, time.Hour},
-		{"overdue", Running, -time.Hour, 0},
-		{"the driver's clock is ahead", Running, 100 * time.Hour, 24 * time.Hour},
-		{"failed", Failed, time.Hour, 0},
-		{"canceled", Canceled, time.Hour, 0},
+		{"waiting", vacuumstatus.Running, time.Hour, time.Hour},
+		{"overdue", vacuumstatus.Running, -time.Hour, 0},
+		{"the driver's clock is ahead", vacuumstatus.Running, 100 * time.Hour, 24 * time.Hour},
+		{"failed", vacuumstatus.Failed, time.Hour, 0},
+		{"canceled", vacuumstatus.Canceled, time.Hour, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			v := Vacuum{State: tt.state, WaitEnds: time.Now().Add(tt.ends)}
+			v := vacuumstatus.Vacuum{State: tt.state, WaitEnds: time.Now().Add(tt.ends)}
 			if got := v.WaitLeft(); got != tt.want {
 				t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 			}

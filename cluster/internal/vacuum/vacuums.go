@@ -23,14 +23,12 @@ import (
 	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
+	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/changelog"
 	"github.com/ringkv/ringkv/storage/engine"
 )
-
-// ErrRefused is returned by Start if the vacuum could not succeed now. The text says why, and what helps. Nothing was done.
-var ErrRefused = errors.New("the cluster cannot be vacuumed now")
 
 const (
 	// startPatience is how long an obstacle may last before Start refuses. A client waits meanwhile.
@@ -86,15 +84,15 @@ func New(cfg Config) *Vacuums {
 // replaces an unfinished vacuum of that form. Without now it resumes an unfinished one instead, which keeps its start.
 //
 // Errors: ErrRefused, router.ErrNotMember, keys.ErrUpgradePending, and those of a write.
-func (v *Vacuums) Start(ctx context.Context, now bool) (_ Vacuum, resumed bool, err error) {
+func (v *Vacuums) Start(ctx context.Context, now bool) (_ vacuumstatus.Vacuum, resumed bool, err error) {
 	started := time.Now().UTC()
 	if err := v.checkLevel(); err != nil {
-		return Vacuum{}, false, err
+		return vacuumstatus.Vacuum{}, false, err
 	}
 	if !now && v.localRecord().running(false) != nil { // a node may be down while a vacuum waits, so ask only the metadata group
 		r, _, err := v.readRecord(ctx)
 		if err != nil {
-			return Vacuum{}, false, err
+			return vacuumstatus.Vacuum{}, false, err
 		}
 		if s := r.running(false); s != nil {
 			return s.Vacuum, true, nil
@@ -102,10 +100,10 @@ func (v *Vacuums) Start(ctx context.Context, now bool) (_ Vacuum, resumed bool, 
 	}
 	loaded, err := v.checkStart(ctx)
 	if err != nil {
-		return Vacuum{}, false, err
+		return vacuumstatus.Vacuum{}, false, err
 	}
-	fresh := Vacuum{Attempt: 1, Now: now, Started: started, State: Running, Standby: loaded}
-	var result Vacuum
+	fresh := vacuumstatus.Vacuum{Attempt: 1, Now: now, Started: started, State: vacuumstatus.Running, Standby: loaded}
+	var result vacuumstatus.Vacuum
 	err = v.change(ctx, func(r *record) bool {
 		result, resumed = r.start(fresh)
 		return true
@@ -131,7 +129,7 @@ func (v *Vacuums) checkLevel() error {
 	if len(old) == 0 {
 		return keys.ErrUpgradePending
 	}
-	return fmt.Errorf("%w: the build of %s is too old; upgrade all nodes first", ErrRefused, strings.Join(old, ", "))
+	return fmt.Errorf("%w: the build of %s is too old; upgrade all nodes first", vacuumstatus.ErrRefused, strings.Join(old, ", "))
 }
 
 // checkStart tells the operator at once what would fail the vacuum a day later. On a standby it returns the loaded restore point.
@@ -141,7 +139,7 @@ func (v *Vacuums) checkStart(ctx context.Context) (loaded *standby.Point, _ erro
 		err = checkArchives(v.cfg.Archives())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s", ErrRefused, err.Error())
+		return nil, fmt.Errorf("%w: %s", vacuumstatus.ErrRefused, err.Error())
 	}
 	// The question for the restore point is a log entry. It would put the cut after the cursors of an idle partition. A standby has none.
 	if found.Standby {
@@ -165,7 +163,7 @@ func (v *Vacuums) loadedPoint(ctx context.Context) (*standby.Point, error) {
 // Cancel gives up the unfinished vacuums. The members stop within seconds, and what they have erased stays erased. Errors:
 // router.ErrNotMember, keys.ErrUpgradePending, and those of a write.
 func (v *Vacuums) Cancel(ctx context.Context) error {
-	if err := v.checkLevel(); errors.Is(err, ErrRefused) {
+	if err := v.checkLevel(); errors.Is(err, vacuumstatus.ErrRefused) {
 		return keys.ErrUpgradePending
 	} else if err != nil {
 		return err
@@ -174,7 +172,7 @@ func (v *Vacuums) Cancel(ctx context.Context) error {
 }
 
 // Known returns the vacuums in this node's replica of the metadata group, the oldest first. Their Progress is not set.
-func (v *Vacuums) Known() (all []Vacuum) {
+func (v *Vacuums) Known() (all []vacuumstatus.Vacuum) {
 	for _, s := range v.localRecord().Vacuums {
 		all = append(all, s.Vacuum)
 	}
@@ -182,12 +180,12 @@ func (v *Vacuums) Known() (all []Vacuum) {
 }
 
 // List is Known with the progress. Errors: router.ErrNotMember; router.ErrUnavailable if a vacuum has work to do and no driver answers.
-func (v *Vacuums) List(ctx context.Context) ([]Vacuum, error) {
+func (v *Vacuums) List(ctx context.Context) ([]vacuumstatus.Vacuum, error) {
 	if !v.cfg.Member() || v.cfg.Router.State() == nil {
 		return nil, router.ErrNotMember
 	}
 	all := v.Known()
-	if !slices.ContainsFunc(all, func(x Vacuum) bool { return x.State == Running && x.WaitLeft() == 0 }) {
+	if !slices.ContainsFunc(all, func(x vacuumstatus.Vacuum) bool { return x.State == vacuumstatus.Running && x.WaitLeft() == 0 }) {
 		return all, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
@@ -198,7 +196,7 @@ func (v *Vacuums) List(ctx context.Context) ([]Vacuum, error) {
 			router.ErrUnavailable, v.whoIsDown())
 	}
 	for i := range all {
-		if all[i].Number == p.Number && all[i].State == Running {
+		if all[i].Number == p.Number && all[i].State == vacuumstatus.Running {
 			all[i].Progress = p.Text
 		}
 	}
@@ -219,10 +217,10 @@ func (v *Vacuums) whoIsDown() (text string) {
 func (v *Vacuums) Metrics() []metric.Sample {
 	var full, either int64
 	for _, x := range v.Known() {
-		if x.State == Completed {
+		if x.State == vacuumstatus.Completed {
 			either = max(either, x.Started.Unix())
 		}
-		if x.State == Completed && !x.Now {
+		if x.State == vacuumstatus.Completed && !x.Now {
 			full = x.Started.Unix()
 		}
 	}

@@ -21,8 +21,9 @@ var layers = []string{
 	// Replication, and the commit protocol.
 	"cluster/wire", "cluster/gossip", "cluster/deadline", "cluster/transport", "cluster/replica", "cluster/meta",
 	"cluster/bootstrap", "cluster/readindex", "cluster/watch", "cluster/worker/lockqueue",
-	"cluster/internal/leaders", "cluster/worker", "cluster/backup/backupfile", "internal/backup/backuplevel", "internal/backup/standby",
-	"cluster/backup", "txn",
+	"cluster/internal/leaders", "cluster/internal/inventory",
+	"cluster/worker", "cluster/backup/backupfile", "internal/backup/backuplevel", "internal/backup/standby",
+	"internal/vacuumstatus", "cluster/backup", "txn",
 	"txn/internal/line", "txn/internal/arbiter", "internal/backup/liverestore",
 
 	// The parts of a node, and the node.
