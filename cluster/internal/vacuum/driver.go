@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/ring"
@@ -69,23 +68,6 @@ func (v *Vacuums) drive(ctx context.Context, s *stored) {
 	}
 	// If the result is not stored, the next driver continues from the last checkpoint.
 	_ = d.store(ctx, func(r *record, s *stored) { r.end(s, time.Now().UTC(), failure) })
-}
-
-// progress says in a few words what the driver does for a vacuum.
-type progress struct {
-	Number uint64 `json:"number"`
-	Text   string `json:"text"`
-}
-
-func (v *Vacuums) answerProgress(context.Context, ring.PartitionID, struct{}) (progress, error) {
-	if !v.leads() {
-		return progress{}, &replica.NotLeaderError{Partition: ring.MetaPartition}
-	}
-	d := v.driver.Load()
-	if d == nil {
-		return progress{}, nil
-	}
-	return progress{d.vacuum.Number, d.caller.board.text()}, nil
 }
 
 // driver takes one vacuum through its steps.

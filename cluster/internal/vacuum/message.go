@@ -81,18 +81,6 @@ func raise[T ~uint64](into *map[ring.PartitionID]T, from map[ring.PartitionID]T)
 	}
 }
 
-// leaderless returns a group for which a survey of all members may lack acknowledged writes. It has them all if a leader served in the
-// highest term: that leader had applied the entries of earlier terms, and it acknowledges its own only after it has applied them.
-func (r *result) leaderless(partitions int) (ring.PartitionID, bool) {
-	served := func(p ring.PartitionID) bool { return r.Served[p] != 0 && r.Served[p] == r.Terms[p] }
-	for p := range ring.PartitionID(partitions) {
-		if !served(p) {
-			return p, true
-		}
-	}
-	return ring.MetaPartition, !served(ring.MetaPartition)
-}
-
 // placementOf returns a number other than 0 that identifies the members and their replicas. A replica that moves away and back gets a new
 // ID, so the number does not return.
 func placementOf(s *meta.State) uint64 {

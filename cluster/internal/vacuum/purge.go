@@ -3,7 +3,6 @@ package vacuum
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -17,40 +16,6 @@ import (
 )
 
 // The tasks in this file only read. The leaders remove expired keys, transaction records and stored responses by themselves.
-
-// survey reports how far the replicas are.
-func (r *run) survey(ctx context.Context) (result, error) {
-	inv, err := r.inventory(ctx)
-	found := result{Applied: applied(&inv), Terms: make(indexes), Served: make(indexes)}
-	for _, g := range inv.Replicas {
-		found.Terms[g.Partition] = g.Term
-		if g.Serving {
-			found.Served[g.Partition] = g.Term
-		}
-	}
-	return found, err
-}
-
-func applied(inv *inventory.Node) indexes {
-	all := make(indexes)
-	for _, g := range inv.Replicas {
-		all[g.Partition] = g.Applied
-	}
-	return all
-}
-
-// behind returns what a task waits for until this node has exactly its replicas, and these have applied the indexes of the request.
-func (r *run) behind(_ *worker.Worker, inv *inventory.Node) string {
-	if waiting := r.leftover(slices.Sorted(maps.Keys(applied(inv)))); waiting != "" {
-		return waiting
-	}
-	for _, g := range inv.Replicas {
-		if g.Installing || g.Applied < r.Indexes[g.Partition] {
-			return "catches up with " + partitionName(g.Partition)
-		}
-	}
-	return ""
-}
 
 // purge waits until the replicas have neither an item that has expired by now, nor a transaction that is prepared now. With Records, it
 // also waits until the records of all transactions so far are gone.
