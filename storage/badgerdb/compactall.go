@@ -80,7 +80,7 @@ func (f *fullMerge) next(l *levels, room int64) (merge, bool) {
 }
 
 // yield returns a merge that later commits need. Two may run between two steps of the full merge: one of level 0, and the one that the
-// policy needs most. That alone would neglect level 0, because the full merge overfills the levels that it merges into.
+// policy needs most. The policy alone would neglect level 0, because the full merge overfills the levels that it merges into.
 //
 // Level 0 does not get its own turn while the base level is too large. One merge brings up to 16 times as much into that level as the other
 // takes out. So beside a heavy writer it would grow without a limit, and a pass over it would never end. The policy lets level 0 grow

@@ -13,8 +13,8 @@ import (
 
 // awaitArchives returns when every archive that health knows has passed all entries that were applied before the call.
 //
-// An archiver reports when the header of its last file arrived, which is some time after that file's point in time. So one later restore
-// point proves nothing. But the archiver has asked for the next one after that, and therefore after the call.
+// An archiver dates a restore point by the arrival of its header, so the first one that it reports may have been taken before the call. It
+// requests the second one only after the first has arrived. That is why the driver waits for two.
 func (d *driver) awaitArchives(ctx context.Context) error {
 	for range 2 {
 		if err := d.awaitRestorePoints(ctx, time.Now()); err != nil {
@@ -42,8 +42,8 @@ func (d *driver) awaitRestorePoints(ctx context.Context, after time.Time) error 
 	}
 }
 
-// checkArchives returns an error if an archive is further behind than its archiver allows. It ignores the one that a promoted cluster
-// merely lacks.
+// checkArchives returns an error if an archive is further behind than its archiver allows. It ignores the placeholder for a promoted
+// cluster without an archive.
 func checkArchives(all []health.Archive) error {
 	for _, a := range all {
 		if !a.Missing && a.Lag > a.MaxLag {

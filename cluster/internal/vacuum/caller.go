@@ -39,16 +39,16 @@ type caller struct {
 
 func (v *Vacuums) newCaller(s *meta.State, patience time.Duration) *caller {
 	c := &caller{v: v, patience: patience}
-	c.use(s)
+	c.setPlacement(s)
 	return c
 }
 
-// use makes the calls fail unless the members have the placement of s.
-func (c *caller) use(s *meta.State) {
+// setPlacement makes the calls fail unless the members have the placement of s.
+func (c *caller) setPlacement(s *meta.State) {
 	c.nodes, c.partitions, c.placement = s.Present(), s.Partitions, placementOf(s)
 }
 
-// each calls fn for the nodes in their order, so many at a time. The first error cancels the others, and is returned.
+// each calls fn for the nodes in their order, at most atOnce at a time. The first error cancels the others, and is returned.
 func each(ctx context.Context, nodes []meta.Node, atOnce int, fn func(context.Context, meta.Node) error) error {
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(atOnce)

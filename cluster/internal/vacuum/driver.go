@@ -32,7 +32,7 @@ func (v *Vacuums) Run(ctx context.Context) {
 	}
 }
 
-// due returns the vacuum that this node should drive, or nil. One that does not wait comes first, and the other one continues afterwards.
+// due returns the vacuum that this node should drive, or nil. One with Now runs first, and the other one continues afterwards.
 func (v *Vacuums) due() *stored {
 	if !v.leads() {
 		return nil
@@ -84,7 +84,7 @@ func (d *driver) run(ctx context.Context) error {
 			return err
 		}
 	}
-	d.caller.use(d.cfg.Router.State()) // the placement may have changed during the wait, and must not from now on
+	d.caller.setPlacement(d.cfg.Router.State()) // the placement may have changed during the wait, and must not from now on
 	switch d.vacuum.CutPlacement {
 	case 0:
 		if err := d.cutLogs(ctx); err != nil {
@@ -137,7 +137,7 @@ func (d *driver) wait(ctx context.Context) error {
 		if !routine.Sleep(ctx, left) {
 			return context.Cause(ctx)
 		}
-		d.caller.use(d.cfg.Router.State())
+		d.caller.setPlacement(d.cfg.Router.State())
 		found, err := d.caller.runCurrent(ctx, request{Task: taskResponses, Responses: responses})
 		if err != nil {
 			return err

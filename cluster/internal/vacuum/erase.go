@@ -13,22 +13,22 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// errRewound is returned when a repair may have written older data again, behind the place that the vacuum has reached.
+// errRewound is returned when a repair may have restored data that the vacuum had erased.
 var errRewound = errors.New("has repaired damaged data meanwhile")
 
-// seal is what a member knows of the last time that it sealed its change log.
-type seal struct {
+// sealState is what a member knows of the last time that it sealed its change log.
+type sealState struct {
 	id      uint64 // request.Seal
 	rewinds uint64 // inventory.Node.Rewinds
 }
 
 // seal starts a new file of the change log once the indexes are applied, and reports how far the old files reach.
-func (r *run) seal(ctx context.Context) (result, error) {
+func (r *taskRun) seal(ctx context.Context) (result, error) {
 	inv, err := r.untilWorker(ctx, func(w *worker.Worker, inv *inventory.Node) string {
 		waiting := r.behind(w, inv)
 		if waiting == "" {
 			r.Changes.Seal()
-			r.sealed.Store(&seal{r.Seal, inv.Rewinds})
+			r.sealed.Store(&sealState{r.Seal, inv.Rewinds})
 		}
 		return waiting
 	})
@@ -36,7 +36,7 @@ func (r *run) seal(ctx context.Context) (result, error) {
 }
 
 // sync waits until this node needs no entry up to the indexes any more.
-func (r *run) sync(ctx context.Context) error {
+func (r *taskRun) sync(ctx context.Context) error {
 	_, err := r.untilWorker(ctx, func(_ *worker.Worker, inv *inventory.Node) string {
 		for _, g := range inv.Replicas {
 			if g.Dispensable < r.Indexes[g.Partition] {
@@ -49,7 +49,7 @@ func (r *run) sync(ctx context.Context) error {
 }
 
 // cut deletes the files of both logs that have entries up to the indexes. From then on no repair can go back behind those.
-func (r *run) cut(ctx context.Context) (result, error) {
+func (r *taskRun) cut(ctx context.Context) (result, error) {
 	inv, err := r.untilWorker(ctx, func(w *worker.Worker, _ *inventory.Node) string {
 		if !w.CutLog(r.Indexes) {
 			return "waits until all replicas have stored the cut"
@@ -76,14 +76,14 @@ func (r *run) cut(ctx context.Context) (result, error) {
 	return result{}, err
 }
 
-// compact erases all from the tables that the engine has deleted or overwritten by now.
-func (r *run) compact(ctx context.Context) error {
+// compact removes the versions from the tables that are deleted or overwritten by now.
+func (r *taskRun) compact(ctx context.Context) error {
 	if err := r.until(ctx, r.formerReplica); err != nil {
 		return err
 	}
 	var syncErr error
 	before, err := r.untilWorker(ctx, func(w *worker.Worker, inv *inventory.Node) string {
-		waiting := r.untidy(w, inv)
+		waiting := r.pendingCleanup(w, inv)
 		if waiting == "" {
 			syncErr = w.Sync() // the tables must have all deletions, and the memtables none
 		}
@@ -107,7 +107,7 @@ func (r *run) compact(ctx context.Context) error {
 
 // formerReplica returns what compact waits for until the engine has no key of a former replica. The search steps over all tombstones of
 // such replicas, so it must not run on the worker's goroutine.
-func (r *run) formerReplica() (waiting string, _ error) {
+func (r *taskRun) formerReplica() (waiting string, _ error) {
 	v := r.View()
 	defer v.Close()
 	stored, err := layout.Partitions(v)
@@ -120,8 +120,8 @@ func (r *run) formerReplica() (waiting string, _ error) {
 	return r.leftover(stored), nil
 }
 
-// untidy returns what compact waits for until the engine has deleted all that this node derives from deleted keys.
-func (r *run) untidy(w *worker.Worker, inv *inventory.Node) string {
+// pendingCleanup returns what compact waits for: catching up, the deletion of a former replica, or the build of an index.
+func (r *taskRun) pendingCleanup(w *worker.Worker, inv *inventory.Node) string {
 	if waiting := r.behind(w, inv); waiting != "" {
 		return waiting
 	}
@@ -131,7 +131,7 @@ func (r *run) untidy(w *worker.Worker, inv *inventory.Node) string {
 	return ""
 }
 
-func (r *run) report(p badgerdb.VacuumProgress) {
+func (r *taskRun) report(p badgerdb.VacuumProgress) {
 	switch {
 	case p.WaitsForViews:
 		r.say("waits for the older view of " + r.readers())
@@ -142,7 +142,7 @@ func (r *run) report(p badgerdb.VacuumProgress) {
 	}
 }
 
-func (r *run) readers() string {
+func (r *taskRun) readers() string {
 	if names := r.Readers(); len(names) > 0 {
 		return strings.Join(names, " or ")
 	}

@@ -30,13 +30,13 @@ type member struct {
 	*Config
 
 	mu      sync.Mutex // guards current
-	current *run       // nil if there is none
+	current *taskRun   // nil if there is none
 	// sealed is what the last seal has noted for the cut. It is nil if there was none since the node started.
-	sealed atomic.Pointer[seal]
+	sealed atomic.Pointer[sealState]
 }
 
-// run is one run of a task.
-type run struct {
+// taskRun is one run of a task.
+type taskRun struct {
 	*member
 	request
 
@@ -71,7 +71,7 @@ func (m *member) answer(ctx context.Context, _ ring.PartitionID, req request) (a
 }
 
 // runOf returns the run for a request. If there is none, it ends the current one and starts one.
-func (m *member) runOf(req request) *run {
+func (m *member) runOf(req request) *taskRun {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r := m.current; r != nil && r.ID == req.ID && r.Task == req.Task && r.abandoned.Stop() {
@@ -82,7 +82,7 @@ func (m *member) runOf(req request) *run {
 		m.current.abandoned.Stop()
 		m.current.cancel()
 	}
-	r := &run{member: m, request: req, done: make(chan struct{})}
+	r := &taskRun{member: m, request: req, done: make(chan struct{})}
 	r.ctx, r.cancel = context.WithCancel(m.Context)
 	r.abandoned = time.AfterFunc(abandonAfter, r.cancel)
 	r.say("is at work")
@@ -95,7 +95,7 @@ func (m *member) runOf(req request) *run {
 }
 
 // await returns the state of the run when it has ended, or after answerWithin.
-func (r *run) await(ctx context.Context) answer {
+func (r *taskRun) await(ctx context.Context) answer {
 	select {
 	case <-r.done:
 	case <-ctx.Done():
@@ -114,7 +114,7 @@ func (r *run) await(ctx context.Context) answer {
 }
 
 // execute runs the task. The text of its error continues a sentence that begins with the member's name.
-func (r *run) execute(ctx context.Context) (result, error) {
+func (r *taskRun) execute(ctx context.Context) (result, error) {
 	switch r.Task {
 	case taskSurvey:
 		return r.survey(ctx)
@@ -135,11 +135,11 @@ func (r *run) execute(ctx context.Context) (result, error) {
 	}
 }
 
-func (r *run) say(doing string) { r.doing.Store(&doing) }
+func (r *taskRun) say(doing string) { r.doing.Store(&doing) }
 
 // until calls look until that returns "" or an error. Otherwise look says what the task waits for. The looks take at most a fifth of the
 // time, since one may read much.
-func (r *run) until(ctx context.Context, look func() (waiting string, err error)) error {
+func (r *taskRun) until(ctx context.Context, look func() (waiting string, err error)) error {
 	for {
 		began := time.Now()
 		waiting, err := look()
@@ -154,7 +154,7 @@ func (r *run) until(ctx context.Context, look func() (waiting string, err error)
 }
 
 // untilWorker is until for a look that runs on the worker's goroutine. It returns the inventory of the last one.
-func (r *run) untilWorker(ctx context.Context, look func(*worker.Worker, *inventory.Node) (waiting string)) (inventory.Node, error) {
+func (r *taskRun) untilWorker(ctx context.Context, look func(*worker.Worker, *inventory.Node) (waiting string)) (inventory.Node, error) {
 	type seen struct {
 		inventory inventory.Node
 		waiting   string

@@ -57,7 +57,7 @@ func (m *member) replicaObstacle(s *meta.State, inv *inventory.Node) string {
 	for _, r := range inv.Replicas {
 		switch name := partitionName(r.Partition); {
 		case r.Installing:
-			return "is installing a replica of " + name + "; " + awaitMoves + " and no problem"
+			return "is installing a replica of " + name + "; " + awaitMoves + " or problems"
 		case r.Condition == replica.Halted:
 			return "has a halted replica of " + name + `; see "ringkv status"`
 		case r.Condition != replica.Healthy:

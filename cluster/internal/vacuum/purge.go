@@ -21,7 +21,7 @@ import (
 // also waits until the records of all transactions so far are gone.
 //
 // The prepared ones come first. A client may have been told that such a transaction has committed, although its deletes are not applied.
-func (r *run) purge(ctx context.Context) error {
+func (r *taskRun) purge(ctx context.Context) error {
 	inv, err := r.untilWorker(ctx, r.behind)
 	if err == nil {
 		err = r.awaitTxns(ctx, inv.Replicas, false)
@@ -36,7 +36,7 @@ func (r *run) purge(ctx context.Context) error {
 }
 
 // awaitEach calls look for each replica until that has once returned "" for it. Otherwise look says what the task waits for.
-func (r *run) awaitEach(
+func (r *taskRun) awaitEach(
 	ctx context.Context, all []inventory.Replica, look func(engine.View, *inventory.Replica) (string, error),
 ) error {
 	left := slices.Clone(all)
@@ -60,7 +60,7 @@ func (r *run) awaitEach(
 
 // awaitTxns waits until the transactions that are prepared now are decided. With committed, it waits until their records are gone, and
 // those of the committed ones too. The first look at a replica finds them, and later ones add none.
-func (r *run) awaitTxns(ctx context.Context, replicas []inventory.Replica, committed bool) error {
+func (r *taskRun) awaitTxns(ctx context.Context, replicas []inventory.Replica, committed bool) error {
 	awaited := make(map[ring.PartitionID]map[command.TxnID]bool)
 	return r.awaitEach(ctx, replicas, func(v engine.View, g *inventory.Replica) (waiting string, _ error) {
 		earlier, known := awaited[g.Partition]
@@ -81,7 +81,7 @@ func (r *run) awaitTxns(ctx context.Context, replicas []inventory.Replica, commi
 
 // expiredItems looks for an item whose deadline is not after the replica's clock, and for the name of such an item in the expiry threshold.
 // The index of expiry times has each item with a TTL until that is purged. No key expires in a standby.
-func (r *run) expiredItems(v engine.View, g *inventory.Replica) (waiting string, _ error) {
+func (r *taskRun) expiredItems(v engine.View, g *inventory.Replica) (waiting string, _ error) {
 	m, err := layout.ReadMeta(v, g.Partition)
 	if err != nil {
 		return "", err
@@ -108,7 +108,7 @@ func hasKeys(v engine.Reader, start, end []byte) (found bool, _ error) {
 
 // responses finds how long it takes until the stored responses in Responses have expired. Without Responses, it takes all that are stored
 // now, and also returns their last expiry times.
-func (r *run) responses(ctx context.Context) (result, error) {
+func (r *taskRun) responses(ctx context.Context) (result, error) {
 	inv, err := r.untilWorker(ctx, r.behind)
 	if err != nil {
 		return result{}, err

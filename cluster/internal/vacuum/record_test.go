@@ -77,7 +77,9 @@ func TestRecordTransitions(t *testing.T) {
 func everyField() stored {
 	at := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	return stored{
-		Vacuum:    vacuumstatus.Vacuum{Number: 7, Attempt: 2, State: vacuumstatus.Running, Started: at, WaitEnds: at, Standby: &standby.Point{Cursor: "c", Time: at}},
+		Vacuum: vacuumstatus.Vacuum{
+			Number: 7, Attempt: 2, State: vacuumstatus.Running, Started: at, WaitEnds: at, Standby: &standby.Point{Cursor: "c", Time: at},
+		},
 		Responses: map[ring.PartitionID]command.Millis{3: 4}, Waited: true, CutPlacement: 5, Compacted: []ring.NodeID{6},
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // survey reports how far the replicas are.
-func (r *run) survey(ctx context.Context) (result, error) {
+func (r *taskRun) survey(ctx context.Context) (result, error) {
 	inv, err := r.inventory(ctx)
 	found := result{Applied: applied(&inv), Terms: make(indexes), Served: make(indexes)}
 	for _, g := range inv.Replicas {
@@ -31,8 +31,8 @@ func applied(inv *inventory.Node) indexes {
 	return all
 }
 
-// behind returns what a task waits for until this node has exactly its replicas, and these have applied the indexes of the request.
-func (r *run) behind(_ *worker.Worker, inv *inventory.Node) string {
+// behind returns what a task waits for if this node still has a former replica, or has not applied the indexes of the request.
+func (r *taskRun) behind(_ *worker.Worker, inv *inventory.Node) string {
 	if waiting := r.leftover(slices.Sorted(maps.Keys(applied(inv)))); waiting != "" {
 		return waiting
 	}

@@ -163,10 +163,11 @@ func (v *Vacuums) loadedPoint(ctx context.Context) (*standby.Point, error) {
 // Cancel gives up the unfinished vacuums. The members stop within seconds, and what they have erased stays erased. Errors:
 // router.ErrNotMember, keys.ErrUpgradePending, and those of a write.
 func (v *Vacuums) Cancel(ctx context.Context) error {
-	if err := v.checkLevel(); errors.Is(err, vacuumstatus.ErrRefused) {
+	switch {
+	case v.cfg.Router.State() == nil:
+		return router.ErrNotMember
+	case v.cfg.Level() < feature.Vacuums:
 		return keys.ErrUpgradePending
-	} else if err != nil {
-		return err
 	}
 	return v.change(ctx, func(r *record) bool { return r.cancel(time.Now().UTC()) })
 }
