@@ -52,7 +52,7 @@ type answer struct {
 // result is what tasks find. Each number is the highest among the replicas of a partition.
 type result struct {
 	Standby  bool `json:"standby,omitempty"`  // without a task: some replica belongs to a standby
-	Unsealed bool `json:"unsealed,omitempty"` // cut: a member no longer knows the seal, usually after a restart, and has kept its change log
+	Unsealed bool `json:"unsealed,omitempty"` // cut: a member has restarted since the seal, and has kept its change log
 
 	Applied indexes `json:"applied,omitempty"` // survey and seal
 	Terms   indexes `json:"terms,omitempty"`   // survey
