@@ -1,0 +1,266 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/badgerdb"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+	"github.com/ringkv/ringkv/storage/raftlog"
+	"github.com/ringkv/ringkv/storage/writeback"
+)
+
+// erasureHazard leaves dead marks in a place that a vacuum must wait for, or must look for. The vacuum starts right after it. Each hazard
+// has a vacuum of its own, because the wait for one would hide a missing wait for another.
+type erasureHazard struct {
+	name string
+	play func(*erasure)
+}
+
+func erasureHazards() []erasureHazard {
+	return []erasureHazard{
+		{"expired items", (*erasure).leaveExpiredItems},
+		{"threshold", (*erasure).leaveThresholdKey},
+		{"threshold and restart", (*erasure).leaveThresholdKeyToNewLeader},
+		{"key index", (*erasure).leaveKeyIndexIncomplete},
+		{"dropped index", (*erasure).leaveDroppedIndex},
+		{"last level", (*erasure).leaveGarbageOnLastLevel},
+		{"open view", (*erasure).leaveViewOpen},
+		{"names", (*erasure).leaveNames},
+		{"transaction records", (*erasure).leaveTxnRecords},
+		{"prepared transaction", (*erasure).leavePreparedTxn},
+	}
+}
+
+// erasureHold is how long a hazard lasts. A vacuum that has nothing to wait for is completed well before.
+const erasureHold = 8 * time.Second
+
+func (x *erasure) onWorker(n *node, do func(*worker.Worker)) {
+	x.must(errorOf(executor.Ask(x.within(patience), partOf[executor.Executor](n.process, "executor"), func(wk *worker.Worker) bool {
+		do(wk)
+		return true
+	})))
+}
+
+func (x *erasure) onWorkers(do func(*worker.Worker)) {
+	for _, n := range x.nodes {
+		x.onWorker(n, do)
+	}
+}
+
+func (x *erasure) engineOf(n *node) engine.Engine {
+	return partOf[writeback.Engine](n.process, "engine")
+}
+
+// putExpiring writes keys of one partition that are due at the same time. The model has them as absent.
+func (x *erasure) putExpiring(keys []string, ttl time.Duration) {
+	txn, sent := client.NewTxn(), slices.Clone(keys)
+	for _, key := range keys {
+		value := x.mark("expiring")
+		txn.Put(key, []byte(value), client.TTL(ttl))
+		sent = append(sent, value)
+	}
+	x.transact(txn)
+	x.noteSent(sent...)
+}
+
+// leaveExpiredItems lets more keys expire than the leader purges in some seconds beside a writer.
+func (x *erasure) leaveExpiredItems() {
+	x.putExpiring(x.keys("{expired}/", "expiring", 900), 3*time.Second)
+	x.pass(3500 * time.Millisecond)
+}
+
+// leaveThresholdKey has the expiry threshold name a key. More keys are due than one entry lets expire, and the others are deleted before
+// the next entry. A delay of expiry keeps the two entries apart: it holds back the first keys for its length, and then the others.
+func (x *erasure) leaveThresholdKey() {
+	const firstDue, delay = time.Second, erasureHold + 4*time.Second
+	const restDue = firstDue + delay - time.Second
+	delayExpiry := func(wk *worker.Worker) { wk.DelayExpiry(delay) }
+	first, rest := x.keys("{threshold}/", "expiring", storage.MaxExpire), x.keys("{threshold}/", "expiring", 3)
+	x.onWorkers(delayExpiry)
+	x.putExpiring(first, firstDue)
+	x.putExpiring(rest, restDue)
+	x.pass(delay - time.Second)
+	x.onWorkers(delayExpiry)
+	x.pass(firstDue + 2*time.Second)
+	x.deleteAll(rest)
+	x.onWorkers((*worker.Worker).HurryPurges)
+
+	r, err := ring.New(x.shape.partitions)
+	x.must(err)
+	view := x.engineOf(x.nodes[0]).View()
+	defer view.Close()
+	meta, err := layout.ReadMeta(view, r.Partition([]byte(first[0])))
+	x.must(err)
+	if named := string(meta.ExpiryThreshold.Key); named != slices.Max(first) {
+		x.fail("the threshold names %q, want the last key that has expired", named)
+	}
+}
+
+// leaveThresholdKeyToNewLeader also restarts the nodes. They then know that no key is due.
+func (x *erasure) leaveThresholdKeyToNewLeader() {
+	x.leaveThresholdKey()
+	x.stopNodes(x.nodes...)
+	x.startAll()
+}
+
+// leaveKeyIndexIncomplete stops a build of the key index at a key, and deletes that key. A build of so few keys would end within a tick.
+func (x *erasure) leaveKeyIndexIncomplete() {
+	keys, n := x.keys("rebuilt/", "rebuilt", 500), pick(x.draws, x.nodes...)
+	x.putAll(keys, "rebuilt")
+	phase, tables := pick(x.draws, layout.IndexClearing, layout.IndexFilling), x.engineOf(n)
+	var state layout.IndexState
+	var release func()
+	x.onWorker(n, func(wk *worker.Worker) {
+		release = holdKeyIndex(wk)
+		wk.RebuildIndex()
+		for complete := false; !complete && (state.Phase != phase || !erasureMarks.Match(state.Next)); {
+			var err error
+			complete, err = storage.BuildIndex(tables)
+			x.must(err)
+			view := tables.View()
+			state, err = layout.ReadIndexState(view)
+			view.Close()
+			x.must(err)
+		}
+	})
+	next := erasureMarks.Find(state.Next)
+	if x.event("the key index of %v is %v, and continues at %s", n, state.Phase, next); next == nil {
+		x.fail("no step of the key index has ended at a marked key")
+		return
+	}
+	for key := range x.liveItems() {
+		if slices.Contains(erasureMarks.FindAllString(key, -1), string(next)) && !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
+	}
+	x.deleteAll(keys)
+	loop := partOf[executor.Executor](n.process, "executor")
+	time.AfterFunc(erasureHold, func() { loop.Do(func(*worker.Worker) { release() }) })
+}
+
+// holdKeyIndex stops the build of the key index, by showing it a raft log from before that feature. Both functions must run on the
+// worker's goroutine.
+func holdKeyIndex(wk *worker.Worker) (release func()) {
+	writable := func(v reflect.Value) reflect.Value { return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem() }
+	indexer := reflect.ValueOf(wk).Elem().FieldByName("indexer")
+	disk := writable(indexer.FieldByName("disk"))
+	actual, fake := disk.Elem().Addr(), reflect.New(disk.Type().Elem())
+	fake.Elem().Set(actual.Elem())
+	old := new(raftlog.Log)
+	format := writable(reflect.ValueOf(old).Elem().FieldByName("format"))
+	for old.Level() != 0 {
+		format.SetUint(format.Uint() + 1)
+	}
+	writable(fake.Elem().FieldByName("log")).Set(reflect.ValueOf(old))
+	writable(indexer.FieldByName("steps")).SetInt(0)
+	disk.Set(fake)
+	return func() { disk.Set(actual) }
+}
+
+// leaveDroppedIndex deletes the records of a dropped index, while one node still has its entries.
+func (x *erasure) leaveDroppedIndex() {
+	keys := x.keys("dropped/", "dropped", 40)
+	x.must(x.c.CreateIndex(x.within(time.Minute), erasureIndex("dropped", erasurePrefix+"dropped/")))
+	x.putAll(keys, "dropped")
+	x.onWorker(pick(x.draws, x.nodes...), func(wk *worker.Worker) { postponeBuilds(wk, x.shape.partitions, erasureHold+2*time.Second) })
+	x.must(x.c.DropIndex(x.within(patience), "dropped"))
+	x.pass(2 * time.Second)
+	x.deleteAll(keys[:30])
+}
+
+// deleteBesideView deletes keys while a node has an older view, as during a backup. It returns the node and the view.
+func (x *erasure) deleteBesideView() (*node, engine.View) {
+	keys, n := x.keys(fmt.Sprintf("viewed-%x/", x.draws.Uint32()), "viewed", 200), pick(x.draws, x.nodes...)
+	x.putAll(keys, "viewed")
+	x.pass(2 * time.Second) // the keys reach the tables
+	view := x.engineOf(n).View()
+	slices.Sort(keys)
+	x.deleteAll(keys[90:100]) // too few for the engine to rewrite a table by itself
+	x.pass(2 * time.Second)
+	return n, view
+}
+
+// leaveGarbageOnLastLevel has merges take deleted versions to the last level, because a view needs them. No later write is near them.
+func (x *erasure) leaveGarbageOnLastLevel() {
+	n, view := x.deleteBesideView()
+	defer view.Close()
+	x.must(partOf[badgerdb.Engine](n.process, "tables").Compact())
+}
+
+// leaveViewOpen keeps an older view open during the first part of the vacuum.
+func (x *erasure) leaveViewOpen() {
+	_, view := x.deleteBesideView()
+	time.AfterFunc(erasureHold, view.Close)
+}
+
+// leaveNames has the change log lose the changes of deleted keys, so that it keeps their names.
+func (x *erasure) leaveNames() {
+	keys := x.keys("named/", "named", 20)
+	x.putAll(keys, "named")
+	x.deleteAll(keys)
+	for range 24 {
+		x.put(erasurePrefix+"filler", make([]byte, x.shape.changeLogBytes/32))
+	}
+	x.pass(time.Second)
+}
+
+// spread returns a new key for each partition.
+func (x *erasure) spread(way string) []string {
+	r, err := ring.New(x.shape.partitions)
+	x.must(err)
+	keys := make([]string, x.shape.partitions)
+	for slices.Contains(keys, "") {
+		key := x.key(way)
+		keys[r.Partition([]byte(key))] = key
+	}
+	return keys
+}
+
+// leaveTxnRecords deletes values that a transaction has just read. Its records have them until its coordinator says that it is finished.
+func (x *erasure) leaveTxnRecords() {
+	keys := x.spread("read")
+	x.putAll(keys, "read")
+	x.pass(between(x.draws, 0, time.Second)) // the coordinator says so at its ticks
+	txn, values := x.newTxn().Add("reads", 1), x.liveItems()
+	for _, key := range keys {
+		txn.Get(key)
+		addErasureMarks(x.inRecord, key, string(values[key]))
+	}
+	x.transact(txn)
+	x.deleteAll(keys)
+}
+
+// leavePreparedTxn cuts the power when a transaction has been reported as committed, and its deletes are not durable. It is prepared
+// again after the restart, until its recovery.
+func (x *erasure) leavePreparedTxn() {
+	keys, txn := x.spread("prepared"), client.NewTxn()
+	x.putAll(keys, "prepared")
+	for _, key := range keys {
+		txn.Delete(key)
+	}
+	x.pass(2 * time.Second)
+	for _, n := range x.nodes {
+		n.disk.fsync.Store(int64(50 * time.Millisecond))
+	}
+	x.transact(txn)
+	for _, key := range keys {
+		x.noteWrite(key, nil)
+	}
+	addErasureMarks(x.inRecord, keys...)
+	for _, n := range x.nodes {
+		x.kill(n, true)
+	}
+	x.mendDisks()
+	x.startAll()
+}
