@@ -131,18 +131,24 @@ func (v *vacuum) mustRewrite(t *tableFile) (bool, error) {
 	return true, nil
 }
 
-// findGarbage reports whether a table has a tombstone up to v.commit, or a version that a newer one up to v.commit hides.
+// findGarbage reports whether a table has a tombstone up to v.commit, or a version up to v.commit that a newer one hides.
+//
+// That newer one may be from after v.commit. For example, v.commit is 10, and a key has the versions 5, 9 and 20. A merge beside a view of
+// commit 7 keeps only 5 and 20. But a table that was rewritten after awaitViews has 5 only for a view from v.commit on, so 5 was live at
+// v.commit. There only the newer versions up to v.commit count.
 func (v *vacuum) findGarbage(t *tableFile) (found bool, err error) {
+	rewritten := t.merged && t.id > v.all.levelID
 	c := newCursor([]*tableFile{t}, false, &err)
 	defer c.release()
 	c.background = true
 	v.pacer.resume()
-	var previous []byte // the last key with a version up to v.commit
+	var previous []byte // the key of the last version that counts as hiding
 	for c.Rewind(); c.Valid(); c.Next() {
-		if key := y.ParseKey(c.key); y.ParseTs(c.key) <= v.commit {
-			if c.value.Meta&metaDelete != 0 || bytes.Equal(key, previous) {
-				return true, nil
-			}
+		key, old := y.ParseKey(c.key), y.ParseTs(c.key) <= v.commit
+		if old && (c.value.Meta&metaDelete != 0 || bytes.Equal(key, previous)) {
+			return true, nil
+		}
+		if old || !rewritten {
 			previous = append(previous[:0], key...)
 		}
 		if err := v.pacer.advance(len(c.key) + len(c.value.Value)); err != nil {
