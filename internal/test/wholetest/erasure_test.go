@@ -107,6 +107,8 @@ type erasure struct {
 	c     *client.Client // of all nodes
 	// beside is the writer's generator, so that its timing changes no other draw.
 	beside *rand.Rand
+	// afterStart is what the hazard of this round does once the vacuum has started.
+	afterStart func()
 	// replay is a transaction whose response is stored.
 	replay *client.Txn
 
@@ -171,6 +173,7 @@ func (x *erasure) round(name string, play func(*erasure)) {
 		return
 	}
 	x.event("round: %s", name)
+	x.afterStart = func() {}
 	stopWriter := x.startWriter()
 	defer func() { stopWriter() }()
 	if play(x); x.failed() {
@@ -179,6 +182,7 @@ func (x *erasure) round(name string, play func(*erasure)) {
 	dead := x.deadMarks()
 	x.noteSeen(dead)
 	started := x.startVacuum()
+	x.afterStart()
 	if left := x.awaitVacuum(started); left > 0 && x.form == erasureNow {
 		x.fail("a vacuum with --now waits for %v", left)
 	} else if left > 0 {

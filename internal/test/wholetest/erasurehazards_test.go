@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
@@ -18,6 +20,8 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/raftlog"
 	"github.com/ringkv/ringkv/storage/writeback"
+	"github.com/ringkv/ringkv/txn"
+	"github.com/ringkv/ringkv/txn/service"
 )
 
 // erasureHazard leaves dead marks in a place that a vacuum must wait for, or must look for. The vacuum starts right after it. Each hazard
@@ -36,6 +40,7 @@ func erasureHazards() []erasureHazard {
 		{"dropped index", (*erasure).leaveDroppedIndex},
 		{"last level", (*erasure).leaveGarbageOnLastLevel},
 		{"open view", (*erasure).leaveViewOpen},
+		{"overwrites beside a view", (*erasure).leaveVersionsForView},
 		{"names", (*erasure).leaveNames},
 		{"transaction records", (*erasure).leaveTxnRecords},
 		{"prepared transaction", (*erasure).leavePreparedTxn},
@@ -64,13 +69,13 @@ func (x *erasure) engineOf(n *node) engine.Engine {
 
 // putExpiring writes keys of one partition that are due at the same time. The model has them as absent.
 func (x *erasure) putExpiring(keys []string, ttl time.Duration) {
-	txn, sent := client.NewTxn(), slices.Clone(keys)
+	request, sent := client.NewTxn(), slices.Clone(keys)
 	for _, key := range keys {
 		value := x.mark("expiring")
-		txn.Put(key, []byte(value), client.TTL(ttl))
+		request.Put(key, []byte(value), client.TTL(ttl))
 		sent = append(sent, value)
 	}
-	x.transact(txn)
+	x.transact(request)
 	x.noteSent(sent...)
 }
 
@@ -204,6 +209,24 @@ func (x *erasure) leaveViewOpen() {
 	time.AfterFunc(erasureHold, view.Close)
 }
 
+// leaveVersionsForView overwrites keys beside an older view, and again while the vacuum waits for that view. A merge then drops the
+// versions in between, so only versions from after the start hide the dead ones.
+func (x *erasure) leaveVersionsForView() {
+	keys, n := x.keys("versions/", "versions", 200), pick(x.draws, x.nodes...)
+	x.putAll(keys, "versions")
+	x.pass(2 * time.Second)
+	view := x.engineOf(n).View()
+	slices.Sort(keys)
+	x.putAll(keys[100:103], "versions")
+	x.afterStart = func() {
+		defer view.Close()
+		x.pass(4 * time.Second)
+		x.putAll(keys[100:103], "versions")
+		x.pass(2 * time.Second)
+		x.must(partOf[badgerdb.Engine](n.process, "tables").Compact())
+	}
+}
+
 // leaveNames has the change log lose the changes of deleted keys, so that it keeps their names.
 func (x *erasure) leaveNames() {
 	keys := x.keys("named/", "named", 20)
@@ -231,29 +254,31 @@ func (x *erasure) spread(way string) []string {
 func (x *erasure) leaveTxnRecords() {
 	keys := x.spread("read")
 	x.putAll(keys, "read")
-	x.pass(between(x.draws, 0, time.Second)) // the coordinator says so at its ticks
-	txn, values := x.newTxn().Add("reads", 1), x.liveItems()
+	for _, n := range x.nodes {
+		x.holdCoordinator(n, holdWatermark)
+	}
+	request, values := x.newTxn().Add("reads", 1), x.liveItems()
 	for _, key := range keys {
-		txn.Get(key)
+		request.Get(key)
 		addErasureMarks(x.inRecord, key, string(values[key]))
 	}
-	x.transact(txn)
+	x.transact(request)
 	x.deleteAll(keys)
 }
 
 // leavePreparedTxn cuts the power when a transaction has been reported as committed, and its deletes are not durable. It is prepared
 // again after the restart, until its recovery.
 func (x *erasure) leavePreparedTxn() {
-	keys, txn := x.spread("prepared"), client.NewTxn()
+	keys, request := x.spread("prepared"), client.NewTxn()
 	x.putAll(keys, "prepared")
 	for _, key := range keys {
-		txn.Delete(key)
+		request.Delete(key)
 	}
 	x.pass(2 * time.Second)
 	for _, n := range x.nodes {
 		n.disk.fsync.Store(int64(50 * time.Millisecond))
 	}
-	x.transact(txn)
+	x.transact(request)
 	for _, key := range keys {
 		x.noteWrite(key, nil)
 	}
@@ -263,4 +288,43 @@ func (x *erasure) leavePreparedTxn() {
 	}
 	x.mendDisks()
 	x.startAll()
+	for _, n := range x.nodes {
+		x.holdCoordinator(n, holdRecoveries)
+	}
+}
+
+// holdCoordinator holds up a node's service of transactions for erasureHold. Both functions run under the mutex of the service. Without
+// faults its work would end before a vacuum reaches the files.
+func (x *erasure) holdCoordinator(n *node, hold func(s reflect.Value) (release func())) {
+	for n.process.node.Load() == nil {
+		time.Sleep(time.Millisecond) // on synctest's clock
+	}
+	restorer := reflect.ValueOf(n.process.node.Load()).Elem().FieldByName("restores").Elem()
+	transactor := (*atomic.Value)(restorer.FieldByName("txns").Addr().UnsafePointer())
+	s := reflect.ValueOf(transactor.Load().(*service.Service)).Elem()
+	mu := (*sync.Mutex)(s.FieldByName("mu").Addr().UnsafePointer())
+	mu.Lock()
+	defer mu.Unlock()
+	release := hold(s)
+	x.processes.Go(func() {
+		time.Sleep(erasureHold)
+		mu.Lock()
+		defer mu.Unlock()
+		release()
+	})
+}
+
+// holdWatermark begins a transaction that does not finish. The partitions then keep the records of all later ones.
+func holdWatermark(s reflect.Value) (release func()) {
+	tracker := (*txn.WatermarkTracker)(s.FieldByName("tracker").UnsafePointer())
+	id := tracker.Begin()
+	return func() { tracker.Finish(id) }
+}
+
+// holdRecoveries leaves no room for a recovery.
+func holdRecoveries(s reflect.Value) (release func()) {
+	limit := (*int)(s.FieldByName("cfg").FieldByName("MaxRecoveries").Addr().UnsafePointer())
+	usual := *limit
+	*limit = 0
+	return func() { *limit = usual }
 }
