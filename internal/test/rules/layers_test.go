@@ -98,7 +98,7 @@ var exactImports = map[string][]string{
 		"internal/metric", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
 		"storage/change", "storage/snapshot", "storage/lease", "storage", "storage/raftlog", "cluster/replica", "cluster/meta",
 		"cluster/readindex", "cluster/worker/lockqueue", "cluster/hotkeys", "cluster/internal/leaders", "internal/capability",
-		"internal/mediatype", "internal/fieldindex",
+		"internal/mediatype", "internal/fieldindex", "cluster/internal/inventory",
 	},
 	"cluster/internal/rangeread": {"internal/sched", "internal/traffic", "ring", "storage/change"},
 	"txn":                        {"internal/metric", "internal/codec", "internal/feature", "ring", "storage/command"},
