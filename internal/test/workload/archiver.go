@@ -19,6 +19,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/backup/archive"
 	"github.com/ringkv/ringkv/internal/backup/archive/target"
 )
@@ -114,6 +115,15 @@ func (l *Workload) ArchiveLag() time.Duration {
 	return l.run.Now() - time.Duration(l.archiver.target.stored.Load())
 }
 
+// HasUnknownArchive reports whether the archiver has yet to tell the cluster of its archive. Any goroutine may call it, as ArchiveLag.
+func (l *Workload) HasUnknownArchive() bool { return l.archiver != nil && !l.archiver.reported.Load() }
+
+// CutBegan takes the time of a restore point of the archive. That point has all writes that were acknowledged before the result.
+func (l *Workload) CutBegan(point time.Time) time.Time {
+	began, _ := l.archiver.during(point)
+	return l.run.Start.Add(began)
+}
+
 func (a *archiver) SendArchiveReport(ctx context.Context, name string, r api.ArchiveReport) error {
 	err := a.Client.SendArchiveReport(ctx, name, r)
 	if err == nil {
@@ -129,7 +139,30 @@ func (a *archiver) Backup(ctx context.Context, prefix string) (io.ReadCloser, er
 
 func (a *archiver) Changes(ctx context.Context, since []byte) (io.ReadCloser, error) {
 	a.noteRequest()
-	return a.Client.Changes(ctx, since)
+	body, err := a.Client.Changes(ctx, since)
+	if errors.Is(err, client.ErrCursorTooOld) && a.run.KeepsChanges() {
+		a.run.Fail("the archive gets a gap: %v", err)
+	}
+	if err != nil || !a.run.KeepsChanges() {
+		return body, err
+	}
+	return a.requireOnlyChanges(body), nil
+}
+
+// requireOnlyChanges fails the run if a file of changes copies whole partitions. That is what a small cluster sends instead of a gap. It
+// returns the file unread.
+func (a *archiver) requireOnlyChanges(body io.ReadCloser) io.ReadCloser {
+	var start bytes.Buffer
+	if file, err := backupfile.NewArchiveReader(io.TeeReader(body, &start)); err == nil { // otherwise the archiver meets the error
+		file.Close()
+		if whole := file.Header.Whole; len(whole) > 0 && a.run.KeepsChanges() {
+			a.run.Fail("the change logs of the partitions %v lack changes that the archive needs", whole)
+		}
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(&start, body), body}
 }
 
 func (a *archiver) noteRequest() {
@@ -139,10 +172,10 @@ func (a *archiver) noteRequest() {
 }
 
 // during returns the times between which the cut of a moment lies. A file's time is rounded up to a millisecond.
-func (a *archiver) during(m *archive.Moment) (began, end time.Duration) {
+func (a *archiver) during(moment time.Time) (began, end time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	end = m.Time.Sub(a.run.Start)
+	end = moment.Sub(a.run.Start)
 	i, _ := slices.BinarySearch(a.requests, end-time.Millisecond)
 	return a.requests[max(i-1, 0)], end
 }
@@ -181,7 +214,7 @@ func (a *archiver) finish(healthy bool, saw func(values map[string][]byte, began
 			r.Fail("moment %d of the archive: %v", number, err)
 			return
 		}
-		began, end := a.during(m)
+		began, end := a.during(m.Time)
 		r.Line("moment %d of the archive is from %.4f to %.4f", number, began.Seconds(), end.Seconds())
 		saw(values, began, end)
 		r.Add("moments of archives", 1)
@@ -268,7 +301,7 @@ func (a *archiver) nextMoment(c *client.Client) (records map[string]string) {
 		m, err := opened.Moment(archive.When{})
 		if err != nil {
 			return err
-		} else if began, _ := a.during(m); began < called {
+		} else if began, _ := a.during(m.Time); began < called {
 			return fmt.Errorf("its last moment is %s", m.Name)
 		}
 		file, err := a.extract(m)

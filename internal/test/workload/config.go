@@ -53,6 +53,10 @@ type Config struct {
 	ArchiveMaxLag time.Duration // default: that of "ringkv archive run"
 	// Await repeats check until it returns nil, or until a healthy cluster must have passed it. It returns the last error.
 	Await func(check func() error) error
+	// MayDropChanges reports whether a watch that has begun at a time of the trace may find its cursor too old. Default: always.
+	MayDropChanges func(began time.Duration) bool
+	// KeepsChanges reports whether the cluster must still have all changes that the archive lacks. Default: never.
+	KeepsChanges func() bool
 
 	Clients      int           // default: DefaultClients
 	Pause        time.Duration // mean, between two steps of a client; 0 for none
@@ -78,6 +82,12 @@ func (c Config) withDefaults() Config {
 	}
 	if c.ArchiveDir == "" {
 		c.Parts &^= Archiver
+	}
+	if c.MayDropChanges == nil {
+		c.MayDropChanges = func(time.Duration) bool { return true }
+	}
+	if c.KeepsChanges == nil {
+		c.KeepsChanges = func() bool { return false }
 	}
 	c.Clients = cmp.Or(c.Clients, DefaultClients)
 	c.LargestValue = max(c.LargestValue, 64)

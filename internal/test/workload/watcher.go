@@ -69,6 +69,7 @@ func (w *watcher) endWrites() {
 }
 
 func (w *watcher) follow(ctx context.Context, c *worker, prefix string) {
+	began := w.Now()
 	stream, err := c.Watch(ctx, prefix)
 	if err != nil {
 		return
@@ -98,7 +99,7 @@ func (w *watcher) follow(ctx context.Context, c *worker, prefix string) {
 	w.guard.Lock()
 	w.open = nil
 	w.guard.Unlock()
-	if errors.Is(err, client.ErrCursorTooOld) {
+	if errors.Is(err, client.ErrCursorTooOld) && w.MayDropChanges(began) {
 		w.Add("watches whose cursor was too old", 1)
 	} else if ctx.Err() == nil {
 		w.Fail("the watch ended: %v", err)
