@@ -62,6 +62,7 @@ func actions() []action {
 		{"stall", (*world).stall},
 		{"linger", (*world).linger},
 		{"one-fault", (*world).oneFault},
+		{vacuumAction, (*world).vacuumWhole},
 	}
 }
 
@@ -87,6 +88,9 @@ func (w *world) act() {
 	w.tellOracle() // the next action may bring back a fault that has just ended
 	drawn := slices.DeleteFunc(actions(), func(a action) bool { return !slices.Contains(w.shape.actions, a.name) })
 	for _, i := range w.rng.Perm(len(drawn)) {
+		if !keepsChanges(drawn[i].name) {
+			w.changesLost.Store(true)
+		}
 		if drawn[i].do(w) {
 			w.add("action: "+drawn[i].name, 1)
 			return

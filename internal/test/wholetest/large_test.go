@@ -54,6 +54,9 @@ func drawLargeShape(seed uint64, only string) largeShape {
 	s.latency, s.pause, s.threads = min(s.latency, time.Millisecond), max(s.pause, 500*time.Millisecond), 1
 	s.reckless, s.scrubInterval, s.steps = false, max(s.scrubInterval, 2*time.Minute), pick(rng, 0, 6)
 	s.weights = nil // the limits of progress assume equal weights
+	if only == "" { // largeSeeds keep their faults
+		s.actions, s.vacuums = slices.DeleteFunc(s.actions, func(name string) bool { return name == vacuumAction }), false
+	}
 	return s
 }
 

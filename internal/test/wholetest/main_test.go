@@ -28,7 +28,7 @@ var (
 	runsFlag     = flag.Int("runs", 0, "run so many seeds")
 	durationFlag = flag.Duration("for", 0, "run seeds for so long")
 	repeatFlag   = flag.Bool("repeat", false, "with -runs or -for, run -seed again and again")
-	onlyFlag     = flag.String("only", "", `draw only from these actions, separated by commas; "indexes" adds indexes to the workload`)
+	onlyFlag     = flag.String("only", "", `draw only from these actions, separated by commas; "indexes" and "vacuums" add those to the run`)
 	failuresFlag = flag.Int("failures", 10, "stop after so many runs have failed")
 	largeFlag    = flag.Bool("large", false, "with -seed, -runs or -for, draw large shapes, and judge their progress too")
 	crowdsFlag   = flag.Int("crowds", 4, "one in so many actions meets a crowd on hot keys; 0: none")
@@ -43,7 +43,7 @@ var fixedRuns = []struct {
 	seed uint64
 	only string
 }{
-	{"crashes and cuts", 12, "kill,power-loss,blackout,split,cut,one-way-cut,loss,reset,slow-disk,disk-error,revoke-token,indexes"},
+	{"crashes and cuts", 12, "kill,power-loss,blackout,split,cut,one-way-cut,loss,reset,slow-disk,disk-error,revoke-token,indexes,vacuums"},
 	{"damage", 114, "flip-bits,kill,backup"},
 	{"lost sectors", 114, "zero-sectors,kill,backup,indexes"},
 	{"damage to large engines, four replicas, uneven weights", 35197, "flip-bits,zero-sectors,kill"},
@@ -74,7 +74,8 @@ const countsPrefix = "counts: "
 
 func TestWholeNodes(t *testing.T) {
 	for name := range strings.SplitSeq(*onlyFlag, ",") {
-		if name != "" && name != withIndexes && !slices.ContainsFunc(actions(), func(a action) bool { return a.name == name }) {
+		known := name == "" || name == withIndexes || name == withVacuums
+		if !known && !slices.ContainsFunc(actions(), func(a action) bool { return a.name == name }) {
 			t.Fatalf("-only: there is no action %q; DESIGN.md lists them", name)
 		}
 	}
@@ -119,6 +120,9 @@ func TestWholeNodes(t *testing.T) {
 				}
 				if passed && strings.Contains(r.only, withIndexes) && min(total[workload.CountRequiredRecords], total[countVerified]) == 0 {
 					t.Error("no query had to return a record, or no node's entries were verified")
+				}
+				if passed && strings.Contains(r.only, vacuumAction) && min(total[countErasedTracers], total[countLiveTracers]) == 0 {
+					t.Error("no vacuum has erased a tracer, or the search has found no live one")
 				}
 				if passed && total[countHandled] == 0 {
 					t.Error("the consumer group has handled no entry")

@@ -33,6 +33,7 @@ type shape struct {
 	thresholds                         machine.Thresholds
 	cores                              float64 // for admission; 0 for those of the process
 	indexes                            bool    // the clients create, drop and query indexes
+	vacuums                            bool    // an operator vacuums the cluster beside the faults
 	steps                              int
 	actions                            []string // the steps are drawn from these
 }
@@ -76,6 +77,7 @@ func drawShape(seed uint64, only string) shape {
 	// The indexes have random streams of their own too. Some runs have none, as many clusters do.
 	drawn := only == "" && !*readsFlag && rand.New(rand.NewPCG(seed, 3<<32)).IntN(4) > 0
 	s.indexes = drawn || *queriesFlag || slices.Contains(strings.Split(only, ","), withIndexes)
+	s.vacuums = slices.Contains(s.actions, vacuumAction) || slices.Contains(strings.Split(only, ","), withVacuums)
 	return s
 }
 

@@ -74,7 +74,8 @@ func (w *world) startStandby() bool {
 	if err := w.await(s.checkLoaded); err != nil {
 		w.fail("the first load of the standby: %v", err)
 	}
-	w.standby = s
+	w.standby, s.source = s, w
+	s.startVacuumer(w.vacuumer.Load())
 	s.startOracle(false).requireLag("the standby", s.follower.age, "standby_behind")
 	return true
 }
@@ -99,6 +100,7 @@ func (s *standbySite) startFollower() {
 // takeOver promotes the standby beside its follower. It must then equal the archive's last restore point. The archiver must have ended.
 func (s *standbySite) takeOver() {
 	s.stopOracle()
+	s.stopVacuumer()
 	s.mendNetwork()
 	promoted, err := archive.Promote(s.within(5*time.Minute), s.archive.config(s.world, s.operator()), archive.PromoteOptions{})
 	if err != nil {
@@ -115,6 +117,7 @@ const countPromoted = "promoted standbys that equal their archives"
 
 func (s *standbySite) end() {
 	s.stopOracle()
+	s.stopVacuumer()
 	s.stopFollower()
 	s.world.end()
 }

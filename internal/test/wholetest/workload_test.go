@@ -31,6 +31,7 @@ func (w *world) workloadConfig(parts workload.Parts) workload.Config {
 		Trace: &w.Trace, Seed: s.seed, Parts: parts, Level: cmp.Or(w.foundingLevel, feature.Newest),
 		Connect: w.connect, DialRedis: w.redisDialer(), ArchiveDir: w.archiveDir(), ArchiveMaxLag: maxLag, Await: w.await,
 		Pause: s.pause, Latency: s.latency, Fsync: s.fsync, LargestValue: s.largestValue,
+		MayDropChanges: w.mayDropChanges, KeepsChanges: w.onlyVacuumsDropChanges,
 	}
 	if s.tls {
 		cfg.RedisPassword = cmp.Or(w.loadToken, w.secret.Operator())

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,6 +61,12 @@ type world struct {
 	liveRestores []*liveRestore
 	waits        int     // see mayWait
 	oracle       *oracle // nil while there is none
+
+	source *world // of a standby in a random run
+
+	// Any goroutine may read these two.
+	vacuumer    atomic.Pointer[vacuumer] // nil if there is none
+	changesLost atomic.Bool              // an action has begun after which a change log may lack changes
 
 	lastReset time.Time // of the connections of a node
 
@@ -155,6 +162,7 @@ func (w *world) playFaults() {
 	oracle := w.startOracle(true)
 	oracle.requireLag("the archive", w.load.ArchiveLag, "archive_behind", "default")
 	oracle.requireLag("the consumer group", func() time.Duration { return w.group.lag(oracle.ctx) }, "group_behind", groupPositions)
+	w.startVacuumer()
 	for step := 0; step < w.shape.steps && !w.failed(); step++ {
 		w.rng = rand.New(rand.NewPCG(w.shape.seed, uint64(step)+2))
 		w.pass(pick(w.rng, 0, between(w.rng, 0, time.Second), between(w.rng, 0, 5*time.Second), between(w.rng, 0, 15*time.Second)))
@@ -167,10 +175,12 @@ func (w *world) playFaults() {
 	w.pass(3 * time.Second)
 	whole := !w.failed() && w.makeWhole()
 	w.stopOracle()
+	w.stopVacuumer()
 	w.load.Stop()
 	if whole {
 		w.checkConsumerGroup()
 		w.checkLiveRestores()
+		w.vacuumAtLast()
 	}
 	w.group.stop() // like the watches, its clients have the address that the restored cluster gets
 	if !w.failed() {
@@ -183,6 +193,7 @@ func (w *world) playFaults() {
 		w.standby.takeOver()
 	}
 	if !w.failed() {
+		w.searchAfterVacuums() // before the node of a restore is added
 		w.checkBackups()
 	}
 	w.load.Check()
@@ -331,6 +342,7 @@ func (w *world) pass(d time.Duration) {
 			}
 		}
 		w.tellOracle()
+		w.searchAfterVacuums()
 		if !time.Now().Before(end) || w.failed() {
 			return
 		}
