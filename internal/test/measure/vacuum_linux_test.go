@@ -29,8 +29,10 @@ type vacuumed struct {
 }
 
 // TestVacuumAtSize fills three nodes, each in a cgroup of -cgroup-mib. It deletes a hundredth of the keys, which lie in all tables, and
-// vacuums. Then it deletes nine tenths, and vacuums with --now. It prints the time, the CPU time and the extra disk of both, and the
-// slowest put. The tables must shrink to a quarter, and neither the watcher nor the archive may lose a change.
+// vacuums. Then it deletes nine tenths, and vacuums again. It prints the time, the CPU time and the extra disk of both, and the slowest
+// put. The tables must shrink to a quarter, and neither the watcher nor the archive may lose a change.
+//
+// Both vacuums use --now. Otherwise they would do the same work, but first wait a day for the idempotency keys of the import.
 func TestVacuumAtSize(t *testing.T) {
 	if *vacuumMB == 0 {
 		t.Skip("needs -vacuum-mb")
@@ -45,11 +47,11 @@ func TestVacuumAtSize(t *testing.T) {
 	v.measureUsualCPU()
 
 	v.deleteKeys(func(key string) bool { return strings.HasSuffix(key, "01") })
-	v.vacuum("vacuum")
+	v.vacuum()
 	full := v.tableBytes()
 	v.deleteKeys(func(key string) bool { return !strings.HasSuffix(key, "0") })
 	deleted := v.tableBytes()
-	v.vacuum("vacuum", "--now")
+	v.vacuum()
 	for i, left := range v.tableBytes() {
 		t.Logf("tables of %s: %d MB full, %d MB after the deletes, %d MB after the vacuum, or %.0f %%", v.Nodes[i].Name,
 			full[i]/1e6, deleted[i]/1e6, left/1e6, 100*float64(left)/float64(full[i]))
@@ -121,13 +123,13 @@ func (v *vacuumed) tableBytes() (bytes [3]int64) {
 	return bytes
 }
 
-// vacuum measures a command.
-func (v *vacuumed) vacuum(args ...string) {
+// vacuum measures the command.
+func (v *vacuumed) vacuum() {
 	watched, logged := v.watched.Load(), len(v.archiver.Log.String())
-	v.measure(strings.Join(args, " "), []int{0, 1, 2}, func() {
+	v.measure("vacuum", []int{0, 1, 2}, func() {
 		ended := make(chan error, 1)
 		go func() {
-			out, err := v.Command(v.T.Context(), v.Nodes, args...).CombinedOutput()
+			out, err := v.Command(v.T.Context(), v.Nodes, "vacuum", "--now").CombinedOutput()
 			if err != nil {
 				err = fmt.Errorf("%w: %s", err, out)
 			}
