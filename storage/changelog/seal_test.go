@@ -60,12 +60,17 @@ func (n *namer) expectDropped(sealed [2]uint64) {
 		if !n.has(p, index, n.applied[p]) {
 			n.t.Fatalf("partition %d: the names after %d are gone", p, index)
 		}
-		before := index - 2 // one of two entries has a change
+		before := index - 1 // the last change follows it; Names may still step over earlier entries that changed nothing
+		if keyAt(p, index) == "" {
+			before--
+		}
 		_, readErr := n.log.Read(p, before, 100)
 		_, _, namesErr := n.log.Names(p, before, n.applied[p], 100)
-		for _, err := range []error{readErr, namesErr, n.log.Check(p, before), n.log.CheckNames(p, before)} {
+		for call, err := range map[string]error{
+			"Read": readErr, "Names": namesErr, "Check": n.log.Check(p, before), "CheckNames": n.log.CheckNames(p, before),
+		} {
 			if !errors.Is(err, changelog.ErrCompacted) {
-				n.t.Fatalf("partition %d after index %d, sealed at %d: %v", p, before, index, err)
+				n.t.Fatalf("%s of partition %d after index %d, sealed at %d: %v", call, p, before, index, err)
 			}
 		}
 	}
