@@ -251,11 +251,15 @@ func (x *erasure) spread(way string) []string {
 }
 
 // leaveTxnRecords deletes values that a transaction has just read. Its records have them until its coordinator says that it is finished.
+//
+// A vacuum with --now does not wait for that. The hold would outlast it, and keep the records of the next round's transactions.
 func (x *erasure) leaveTxnRecords() {
 	keys := x.spread("read")
 	x.putAll(keys, "read")
-	for _, n := range x.nodes {
-		x.holdCoordinator(n, holdWatermark)
+	if x.form != erasureNow {
+		for _, n := range x.nodes {
+			x.holdCoordinator(n, holdWatermark)
+		}
 	}
 	request, values := x.newTxn().Add("reads", 1), x.liveItems()
 	for _, key := range keys {

@@ -28,7 +28,7 @@ type tracer struct {
 	text, what string
 	since      time.Time // when it was known to be stored, or to be gone
 	gone       bool      // otherwise it stays for ever
-	inRecords  bool      // the record of a transaction over several partitions may contain it
+	inRecords  bool      // the record of a transaction may contain it
 	expired    bool      // a standby may still have it
 }
 
@@ -124,7 +124,7 @@ func (t *tracedItems) store(ctx context.Context, it *tracedItem, ttl time.Durati
 	})
 }
 
-// transact writes two items in one transaction. With a tag they are in one partition, so the transaction has no record.
+// transact writes two items in one transaction. With a tag they are in one partition.
 func (t *tracedItems) transact(ctx context.Context, tag string) []*tracedItem {
 	items := []*tracedItem{t.newItem(tag), t.newItem(tag)}
 	txn := client.NewTxn(client.Protocol(pick(t.rng, api.ProtocolAuto, api.Protocol2PC, api.Protocol3PC)))
@@ -133,7 +133,7 @@ func (t *tracedItems) transact(ctx context.Context, tag string) []*tracedItem {
 	}
 	what := "transaction"
 	for _, it := range items {
-		it.inRecords = tag == ""
+		it.inRecords = true
 		txn.Put(it.key, it.body()).Get(it.key)
 		what += fmt.Sprintf(", put %s = %s", it.key, it.value)
 	}
