@@ -121,29 +121,27 @@ func (x *erasure) leaveThresholdKeyToNewLeader() {
 
 // leaveKeyIndexIncomplete stops a build of the key index at a key, and deletes that key. A build of so few keys would end within a tick.
 func (x *erasure) leaveKeyIndexIncomplete() {
-	keys, n := x.keys("rebuilt/", "rebuilt", 500), pick(x.draws, x.nodes...)
-	x.putAll(keys, "rebuilt")
-	phase, tables := pick(x.draws, layout.IndexClearing, layout.IndexFilling), x.engineOf(n)
-	var state layout.IndexState
+	n, phase := pick(x.draws, x.nodes...), pick(x.draws, layout.IndexClearing, layout.IndexFilling)
+	var keys []string
+	var next []byte
 	var release func()
-	x.onWorker(n, func(wk *worker.Worker) {
-		release = holdKeyIndex(wk)
-		wk.RebuildIndex()
-		for complete := false; !complete && (state.Phase != phase || !erasureMarks.Match(state.Next)); {
-			var err error
-			complete, err = storage.BuildIndex(tables)
-			x.must(err)
-			view := tables.View()
-			state, err = layout.ReadIndexState(view)
-			view.Close()
-			x.must(err)
+	for next == nil && !x.failed() { // all steps may end at keys without a mark, and more keys move those ends
+		if len(keys) == 5000 {
+			x.fail("no step of the key index has ended at a marked key")
+			return
 		}
-	})
-	next := erasureMarks.Find(state.Next)
-	if x.event("the key index of %v is %v, and continues at %s", n, state.Phase, next); next == nil {
-		x.fail("no step of the key index has ended at a marked key")
-		return
+		more := x.keys("rebuilt/", "rebuilt", 500)
+		x.putAll(more, "rebuilt")
+		keys = append(keys, more...)
+		x.onWorker(n, func(wk *worker.Worker) {
+			release = holdKeyIndex(wk)
+			wk.RebuildIndex()
+			if next = x.buildKeyIndexToMark(n, phase); next == nil {
+				release()
+			}
+		})
 	}
+	x.event("the key index of %v is %v, and continues at %s", n, phase, next)
 	for key := range x.liveItems() {
 		if slices.Contains(erasureMarks.FindAllString(key, -1), string(next)) && !slices.Contains(keys, key) {
 			keys = append(keys, key)
@@ -152,6 +150,25 @@ func (x *erasure) leaveKeyIndexIncomplete() {
 	x.deleteAll(keys)
 	loop := partOf[executor.Executor](n.process, "executor")
 	time.AfterFunc(erasureHold, func() { loop.Do(func(*worker.Worker) { release() }) })
+}
+
+// buildKeyIndexToMark builds the key index until a step of a phase ends at a marked key, and returns that mark. It returns nil if none
+// does. It must run on the worker's goroutine.
+func (x *erasure) buildKeyIndexToMark(n *node, phase layout.IndexPhase) []byte {
+	tables := x.engineOf(n)
+	for {
+		complete, err := storage.BuildIndex(tables)
+		if x.must(err); complete || err != nil {
+			return nil
+		}
+		view := tables.View()
+		state, err := layout.ReadIndexState(view)
+		view.Close()
+		x.must(err)
+		if mark := erasureMarks.Find(state.Next); mark != nil && state.Phase == phase {
+			return mark
+		}
+	}
 }
 
 // holdKeyIndex stops the build of the key index, by showing it a raft log from before that feature. Both functions must run on the
