@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -76,6 +77,38 @@ func TestVacuumNamesAHaltedReplica(t *testing.T) {
 		c.fails(v, cause)
 		c.wantRefusal(cause)
 	}, func(c *Config) { c.Partitions = 1 })
+}
+
+// A repair ends too soon to fail a vacuum as an obstacle, but its snapshot may be older than the state that it replaces.
+func TestVacuumFailsAfterARepair(t *testing.T) {
+	for name, tt := range map[string]struct {
+		progress string
+		hold     func(c vacuumScript, node int) (release func())
+	}{
+		"before the cut": {"waiting for the archive", func(c vacuumScript, _ int) func() {
+			c.must("report", c.nodes[0].ReportArchive(c.t.Context(), "a", 0, time.Hour))
+			return func() { c.must("forget", c.nodes[0].ForgetArchive(c.t.Context(), "a")) }
+		}},
+		"during the compaction": {"older view", vacuumScript.holdView},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runVacuumScript(t, 3, func(c vacuumScript) {
+				follower := (c.leaderIndex(0) + 1) % len(c.nodes)
+				release := tt.hold(c, follower)
+				c.putAndDelete(deletedMark)
+				v := c.start(withWait)
+				c.shows(v, tt.progress)
+
+				c.must("repair", c.nodes[follower].repairer.Try(c.t.Context(), 0, nil))
+				c.waitsFor(v, tt.progress)
+				release()
+				c.fails(v, c.nodes[follower].cfg.Name+" has repaired damaged data meanwhile")
+
+				c.completes(c.resume(v))
+				c.wantErased(deletedMark)
+			}, func(c *Config) { c.Partitions = 1 })
+		})
+	}
 }
 
 // A file appears after its member has compacted, so only the last check finds it.

@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -57,5 +58,33 @@ func TestCutLogWaitsForTheEngine(t *testing.T) {
 	m.settle()
 	if got := m.get(0, "k"); got != "v" {
 		t.Errorf("the value is %q", got)
+	}
+}
+
+// The snapshot's file and the half-replaced state may both have deleted data, so a vacuum must learn of an installation.
+func TestCutLogWaitsForAnInstallation(t *testing.T) {
+	for name, begin := range map[string]func(*patient){
+		"raft snapshot": func(p *patient) {
+			p.deliverSnapshot("second", 40, 6)
+			p.must(p.turn())
+		},
+		"repair": func(p *patient) {
+			p.halt()
+			p.must(p.restore(25))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPatient(t, feature.Vacuums)
+			cut := map[ring.PartitionID]uint64{0: p.meta(0).Applied}
+			begin(p)
+			if r := p.worker.Inventory().Replicas[0]; !r.Installing || p.worker.CutLog(cut) {
+				t.Fatalf("want an installation that prevents the cut: %+v", r)
+			}
+			p.settle()
+			p.must(p.worker.Sync())
+			if r := p.worker.Inventory().Replicas[0]; r.Installing || !p.worker.CutLog(cut) {
+				t.Fatalf("want a cut after the installation: %+v", r)
+			}
+		})
 	}
 }
