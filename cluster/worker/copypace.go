@@ -49,6 +49,15 @@ type copies map[ring.NodeID]*copyPace
 // keepsLog reports whether the log stays for the copy to a node.
 func (cs copies) keepsLog(node ring.NodeID) bool { return cs[node] != nil && !cs[node].givenUp }
 
+// creditedTo returns the index up to which the replay of a node has earned credit, or math.MaxUint64 if the node does not replay. The log
+// must keep the later entries even if the node has them, because the next tick needs their sizes.
+func (cs copies) creditedTo(node ring.NodeID) uint64 {
+	if c := cs[node]; c != nil && c.replayed > 0 {
+		return c.replayed
+	}
+	return math.MaxUint64
+}
+
 // CopyProgress reports that a node has received or installed a further share of a snapshot of p. The shares of one snapshot add up to 1,
 // or to a small multiple if most of it is idempotency keys, whose size the node cannot estimate.
 // room is the node's free disk space if it stores the new entries meanwhile, as a damaged replica does; otherwise math.MaxInt64.
@@ -158,9 +167,8 @@ func (l *leader) noteReplay(c *copyPace, m replica.Member) {
 	if before == 0 || m.Match <= before {
 		return
 	}
-	log, id := l.g.host.cfg.Log, l.g.id
-	meanBytes := float64(log.Bytes(id)) / float64(max(log.LastIndex(id)+1-log.FirstIndex(id), 1))
-	c.earn(l.cost(c, m.Match-before, float64(m.Match-before)*meanBytes)/2, l.now)
+	bytes := l.g.host.cfg.Log.RangeBytes(l.g.id, before+1, m.Match+1)
+	c.earn(l.cost(c, m.Match-before, float64(bytes))/2, l.now)
 }
 
 // member returns what the leader knows of the member on a node, and false if there is none.

@@ -343,3 +343,43 @@ func TestReplayKeepsTheUnusedCredit(t *testing.T) {
 	}
 	wantDone(t, answers, 24)
 }
+
+// The log has six entries of 1 MiB, and then 400 of 4 KiB. Their mean size says nothing about the part that the member has replayed.
+func TestReplayEarnsByTheSizesOfItsEntries(t *testing.T) {
+	const largeEntries, smallEntries = 6, 400
+	m := copying(t)
+	m.copyEntries = 1 << 20
+	m.diskRoom = func() int64 { return 0 } // the budget is 16 MiB
+	m.powerCut()
+	if err := m.tryOpen(2); err != nil {
+		t.Fatal(err)
+	}
+	m.lead()
+	askLarge := func(n int) (answers []*answer) {
+		for range n {
+			answers = append(answers, m.ask(sized(1<<20)))
+			m.progress(0)
+		}
+		return answers
+	}
+	has := m.meta(0).Applied
+	replay := func(entries uint64) {
+		has += entries
+		m.acknowledge(has)
+		m.slowCopy(2)
+	}
+	m.progress(3.0 / 8) // with the first credit, writers have 8 MiB
+	askLarge(largeEntries)
+	m.askMany(smallEntries)
+	m.slowCopy(6)
+	replay(0)
+
+	// The first of these writes makes the leader compact its log before the next tick has counted the replayed entries.
+	m.acknowledge(has + largeEntries)
+	answers := askLarge(10)
+	wantDone(t, answers, 1) // the credit is -0.6 MiB
+	replay(largeEntries)    // writers earn 3 MiB
+	wantDone(t, answers, 4)
+	replay(smallEntries / 4) // they earn 0.2 MiB
+	wantDone(t, answers, 4)
+}

@@ -119,7 +119,7 @@ func (r *logRetention) neededAfter(g *group, first uint64) uint64 {
 	g.rep.Members(func(id replica.ID, m replica.Member) {
 		has := max(m.Match, g.lead.retained.of(id, m, first-1))
 		if has+1 >= first && (g.lead.copies.keepsLog(id.Node()) || has >= worth && (m.Active || !full)) {
-			least = min(least, has)
+			least = min(least, has, g.lead.copies.creditedTo(id.Node()))
 		}
 	})
 	return least

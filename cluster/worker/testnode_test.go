@@ -44,6 +44,7 @@ type testNode struct {
 	snapshots        map[string][]byte
 	keepsSnapshots   bool          // deleting their files fails
 	batchDelay       time.Duration // worker.Config.BatchDelay
+	diskRoom         func() int64  // worker.Config.DiskRoom
 	groupCommitDelay time.Duration // worker.Config.GroupCommitDelay
 	dropMessages     bool          // the outbox drops everything
 	ignoreMeta       bool          // messages of the metadata group are not collected
@@ -158,7 +159,7 @@ func (m *testNode) tryOpen(id ring.NodeID) (err error) {
 	m.worker, err = worker.Open(worker.Config{
 		Node: id, Log: m.log, Engine: engine, Outbox: m, OpenSnapshot: m.openSnapshot, ElectionTicks: m.electionTicks, HeartbeatTicks: 1, KeepEntries: m.keepEntries, LogBytes: m.logBytes,
 		OnInDoubt: m.onInDoubt, OnCheck: m.onCheck, BatchDelay: m.batchDelay, GroupCommitDelay: m.groupCommitDelay, States: m.checker,
-		Losses: m.losses, CopyEntries: m.copyEntries,
+		Losses: m.losses, CopyEntries: m.copyEntries, DiskRoom: m.diskRoom,
 	}, m.now)
 	return err
 }

@@ -56,6 +56,32 @@ func TestBatchIsThereAfterReopening(t *testing.T) {
 	}
 }
 
+func TestRangeBytes(t *testing.T) {
+	l := open(t, newFS(), small)
+	write(t, l, func(b *raftlog.Batch) {
+		b.Append(1, run(1, 1, 4, 100))
+		b.Append(1, run(5, 1, 2, 10))
+		b.Compact(1, 2)
+		b.Append(2, run(1, 1, 1, 0))
+	})
+	header := l.Bytes(2)
+	for name, c := range map[string]struct {
+		g      raftlog.GroupID
+		lo, hi uint64
+		want   int64
+	}{
+		"two sizes":        {g: 1, lo: 4, hi: 6, want: 110 + 2*header},
+		"beyond both ends": {g: 1, lo: 0, hi: 100, want: l.Bytes(1)},
+		"compacted":        {g: 1, lo: 1, hi: 3},
+		"empty":            {g: 1, lo: 4, hi: 4},
+		"unknown group":    {g: 3, lo: 1, hi: 3},
+	} {
+		if got := l.RangeBytes(c.g, c.lo, c.hi); got != c.want {
+			t.Errorf("%s: %d bytes, want %d", name, got, c.want)
+		}
+	}
+}
+
 func TestReadsOutsideTheLog(t *testing.T) {
 	l := open(t, newFS(), small)
 	write(t, l, func(b *raftlog.Batch) {

@@ -26,6 +26,18 @@ func (l *Log) Bytes(g GroupID) int64 {
 	return 0
 }
 
+// RangeBytes is Bytes for the entries of g in [lo, hi). Those that the log does not have count as 0. It does not read the disk.
+func (l *Log) RangeBytes(g GroupID, lo, hi uint64) (bytes int64) {
+	grp := l.index.find(g)
+	if grp == nil {
+		return 0
+	}
+	for i := max(lo, grp.compactedIndex+1); i < min(hi, grp.last()+1); i++ {
+		bytes += grp.at(i).bytes()
+	}
+	return bytes
+}
+
 // CompactionIndex returns the lowest index to which g can be compacted so that its remaining entries take at most the given
 // number of bytes.
 func (l *Log) CompactionIndex(g GroupID, bytes int64) uint64 {

@@ -50,6 +50,20 @@ func TestRandomSlowFollowers(t *testing.T) {
 	}
 }
 
+// Few seeds draw the largest values together with the largest light writes.
+func TestSlowFollowerBesideTheLargestValues(t *testing.T) {
+	tier.Search(t)
+	for name, roundTrip := range map[string]time.Duration{
+		"the member replays entries of two sizes": 200 * time.Millisecond,
+		"the leader gives the copy up":            300 * time.Millisecond,
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := slowFollower{replicas: 3, roundTrip: roundTrip, room: 200 << 20, writers: 16, valueBytes: 1 << 20, lightBytes: 32 << 10}
+			playPaced(t, shape{partitions: 1}, 16, f.play)
+		})
+	}
+}
+
 func (f slowFollower) play(r *pacedRun) {
 	const rate, steps = 8 << 20, 120
 	slow := r.nodes[len(r.nodes)-1]
