@@ -38,6 +38,21 @@ func TestHealthTellsOfMergesAndSweepsThatKeepFailing(t *testing.T) {
 	})
 }
 
+// The budget of a copy counts the bytes of its entries, so they must not take much more on the disk.
+func TestSmallestRaftLogPacksLargeValues(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		const valuesMiB = 9
+		c := newTestCluster(t, 1, slowTicks, func(cfg *Config) { cfg.RaftLogBytes = MinRaftLogBytes })
+		for range valuesMiB {
+			c.putLarge("k")
+		}
+		if got := c.nodes[0].Stats(t.Context()).LogDisk >> 20; got < valuesMiB || got > valuesMiB*3/2 {
+			t.Errorf("%d MiB of values take %d MiB in the log", valuesMiB, got)
+		}
+	})
+}
+
 // A node starts with a lower budget than its log has, and its worker takes no turns.
 func TestHealthTellsOfARaftLogThatIsNotCompacted(t *testing.T) {
 	t.Parallel()

@@ -166,8 +166,12 @@ const MinCopyRate = 1 << 20
 // MinRaftLogBytes is the smallest budget of the raft log.
 const MinRaftLogBytes = 32 << 20
 
+// minLogSegment has room for two values of 1 MiB with their keys and headers. A file of exactly 2 MiB would hold only one, so such values
+// would take twice their size on the disk.
+const minLogSegment = 2<<20 + 256<<10
+
 // logSegment is the size of the raft log's files. They are deleted as a whole, so they are small compared with the log.
-func (c Config) logSegment() int64 { return min(max(c.RaftLogBytes/16, 2<<20), 16<<20) }
+func (c Config) logSegment() int64 { return min(max(c.RaftLogBytes/16, minLogSegment), 16<<20) }
 
 // MaxNameBytes is the length of a node's longest name.
 const MaxNameBytes = 64
