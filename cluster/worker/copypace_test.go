@@ -99,7 +99,7 @@ func TestCopyToASickNodeSlowsNoWriter(t *testing.T) {
 func TestWriteWaitsForACopyUntilItsDeadline(t *testing.T) {
 	m := copying(t)
 	m.askMany(8)
-	op := put(0, "late", "v")
+	op := sized(4 << 10) // too large to overtake
 	op.Deadline = m.now + 1
 	late := m.ask(op)
 	m.tickAsLeader(1)
@@ -224,8 +224,9 @@ func TestEphemeralKeyOutlastsASlowCopy(t *testing.T) {
 	}
 	renew()
 	others := m.askMany(40)
+	m.slowCopy(10)
 	renewed := renew()
-	m.slowCopy(25)
+	m.slowCopy(15) // past the first deadline
 	if !m.exists("ephemeral") {
 		t.Error("the key has expired while its renewal waited")
 	}
@@ -286,11 +287,11 @@ func TestSmallerWritesOvertakeLargerOnes(t *testing.T) {
 	for range 8 {
 		smaller = append(smaller, m.ask(sized(15<<10)))
 	}
-	m.progress(1.0 / copyEntries)
-	wantDone(t, large, 9)
+	m.progress(0) // the first ones need not wait until a large write leaves the queue
+	wantDone(t, large, 8)
 	wantDone(t, smaller, 3)
 	m.progress(4.0 / copyEntries) // pays for those three, and for one large write
-	wantDone(t, large, 10)
+	wantDone(t, large, 9)
 	wantDone(t, smaller, 6)
 }
 

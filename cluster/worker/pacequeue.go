@@ -9,7 +9,7 @@ import (
 )
 
 // Writes get the credit of a copy in the order of their arrival. A leader does not know the client of a write, so it tells light clients
-// from bulk writers by size: each write that leaves the queue lets smaller ones overtake the rest, up to its own size in all. That
+// from bulk writers by size: each write that gets credit lets smaller ones overtake the queue, up to its own size in all. That
 // does not help if the bulk writes are small too, so a small write also leaves after smallWait, while the copy can bear that.
 const (
 	smallWrite = 4 << 10 // bytes of a command
@@ -57,7 +57,11 @@ func (l *leader) delayPaced(op *Op) bool {
 	if len(l.copies) == 0 && len(q.waiting) == 0 {
 		return false
 	}
-	if len(q.waiting) == 0 && l.hasCredit() || !isPaced(op.Data) || q.mayOvertake(op) {
+	if len(q.waiting) == 0 && l.hasCredit() {
+		l.giveCredit(op)
+		return false
+	}
+	if !isPaced(op.Data) || q.mayOvertake(op) {
 		l.charge(op, true)
 		return false
 	}
@@ -65,6 +69,12 @@ func (l *leader) delayPaced(op *Op) bool {
 	op.Waited = true // so admission control does not count the wait as work
 	q.waiting, q.delayedAt = append(q.waiting, op), l.now
 	return true
+}
+
+// giveCredit charges a write for which there is credit, and lets smaller ones overtake the queue.
+func (l *leader) giveCredit(op *Op) {
+	l.paced.overtakeBytes = max(l.paced.overtakeBytes, len(op.Data))
+	l.charge(op, false)
 }
 
 // mayOvertake reports whether a write may pass the queue, and counts it if so.
@@ -82,8 +92,8 @@ func (l *leader) releasePaced() {
 	for len(q.waiting) > 0 && l.hasCredit() {
 		op := q.waiting[0]
 		q.waiting[0] = nil
-		q.waiting, q.overtakeBytes = q.waiting[1:], max(q.overtakeBytes, len(op.Data))
-		l.charge(op, false)
+		q.waiting = q.waiting[1:]
+		l.giveCredit(op)
 		l.readmit(op)
 	}
 	for _, op := range take(&q.waiting, q.mayOvertake) {
