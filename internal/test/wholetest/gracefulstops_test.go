@@ -99,7 +99,10 @@ func playGracefulStops(w *world) {
 		slow.disk.fsync.Store(int64(pick(w.rng, w.shape.fsync, 3*w.shape.fsync)))
 		var clients []*client.Client
 		for _, n := range w.filter(func(n *node) bool { return n != stopping }) {
-			clients = append(clients, w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Direct: true, MaxAttempts: 1}))
+			// By default a client abandons a read or an unlock after 3 s, in order to retry it. These clients must wait for the node's
+			// answer, which can take longer if a leadership moves while each fsync takes 300 ms.
+			cfg := client.Config{Nodes: []string{n.http()}, Direct: true, MaxAttempts: 1, ReadTimeout: 5 * time.Second}
+			clients = append(clients, w.newClient(w.desk, cfg))
 		}
 		end := repeatRequests(w, 3*len(requests), func(_ context.Context, i int) {
 			ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
