@@ -24,7 +24,7 @@ const (
 	retryPause = 500 * time.Millisecond
 )
 
-var errPlacement = errors.New(`the placement has changed meanwhile; wait until "ringkv status" shows no moves`)
+var errPlacement = errors.New("the placement has changed meanwhile; " + awaitMoves)
 
 // caller has the members of one placement run tasks. Its methods may run concurrently, but not while the placement is replaced.
 type caller struct {

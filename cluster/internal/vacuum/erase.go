@@ -120,7 +120,7 @@ func (r *taskRun) formerReplica() (waiting string, _ error) {
 	return r.leftover(stored), nil
 }
 
-// pendingCleanup returns what compact waits for: catching up, the deletion of a former replica, or the build of an index.
+// pendingCleanup returns what compact waits for: an installation, the deletion of a former replica, or the build of an index.
 func (r *taskRun) pendingCleanup(w *worker.Worker, inv *inventory.Node) string {
 	if waiting := r.behind(w, inv); waiting != "" {
 		return waiting

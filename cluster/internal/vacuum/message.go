@@ -33,7 +33,7 @@ type request struct {
 	// ID is the same in all requests for one run of a task. A request with another ID ends that run.
 	ID        uint64 `json:"id"`
 	Placement uint64 `json:"placement"` // see placementOf
-	// Indexes are what the member must have applied before the task does anything else.
+	// Indexes are what the member must have applied before the task does anything else. For sync and cut they are the cut.
 	Indexes indexes `json:"indexes,omitempty"`
 
 	Records   bool                                `json:"records,omitempty"`   // purge: also wait for the records of finished transactions

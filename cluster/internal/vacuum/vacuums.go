@@ -98,11 +98,18 @@ func (v *Vacuums) Start(ctx context.Context, now bool) (_ vacuumstatus.Vacuum, r
 			return s.Vacuum, true, nil
 		}
 	}
-	loaded, err := v.checkStart(ctx)
+	isStandby, err := v.checkStart(ctx)
 	if err != nil {
 		return vacuumstatus.Vacuum{}, false, err
 	}
-	fresh := vacuumstatus.Vacuum{Attempt: 1, Now: now, Started: started, State: vacuumstatus.Running, Standby: loaded}
+	fresh := vacuumstatus.Vacuum{Attempt: 1, Now: now, Started: started, State: vacuumstatus.Running}
+	// The question for the restore point is a log entry, which would put the cut after the cursors of an idle partition. So only a standby
+	// is asked, because it has no watchers.
+	if isStandby {
+		if fresh.Standby, err = v.loadedPoint(ctx); err != nil {
+			return vacuumstatus.Vacuum{}, false, err
+		}
+	}
 	var result vacuumstatus.Vacuum
 	err = v.change(ctx, func(r *record) bool {
 		result, resumed = r.start(fresh)
@@ -132,20 +139,16 @@ func (v *Vacuums) checkLevel() error {
 	return fmt.Errorf("%w: the build of %s is too old; upgrade all nodes first", vacuumstatus.ErrRefused, strings.Join(old, ", "))
 }
 
-// checkStart tells the operator at once what would fail the vacuum a day later. On a standby it returns the loaded restore point.
-func (v *Vacuums) checkStart(ctx context.Context) (loaded *standby.Point, _ error) {
+// checkStart tells the operator at once what would fail the vacuum a day later.
+func (v *Vacuums) checkStart(ctx context.Context) (isStandby bool, _ error) {
 	found, err := v.newCaller(v.cfg.Router.State(), startPatience).checkAll(ctx)
 	if err == nil {
 		err = checkArchives(v.cfg.Archives())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s", vacuumstatus.ErrRefused, err.Error())
+		return false, fmt.Errorf("%w: %s", vacuumstatus.ErrRefused, err.Error())
 	}
-	// The question for the restore point is a log entry. It would put the cut after the cursors of an idle partition. A standby has none.
-	if found.Standby {
-		return v.loadedPoint(ctx)
-	}
-	return loaded, nil
+	return found.Standby, nil
 }
 
 // loadedPoint returns the last restore point that a standby has loaded completely. It returns nil if the cluster is no standby.
