@@ -957,7 +957,8 @@ paths:
         The `id` of every event is a cursor. To continue on any node, send the last one as `Last-Event-ID`; `EventSource` does
         this by itself, but closes permanently after an error response such as 503. At least every 10 s the stream has a comment
         and an `id` without an event, so that the cursor stays recent while nothing changes. A node stores up to 128 MiB of
-        changes. An idle node shrinks them to the size of its data, but not below 32 MiB. Older cursors return 410.
+        changes. An idle node shrinks them to the size of its data, but not below 32 MiB. A vacuum drops all earlier changes.
+        Older cursors return 410.
 
         A client that reads too slowly gets `lagged` with a cursor from which it can continue, and the stream ends. The stream
         also ends when the node stops, or is cut off from the watched partitions for 5 s. Continue at another node then.
