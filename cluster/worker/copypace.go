@@ -84,15 +84,20 @@ func (c *copyPace) earn(share float64, now time.Duration) {
 	c.credit, c.progressAt = min(c.credit+share, 1), now
 }
 
-// cost returns the share of a copy's budget that entries take. The budget is half of the free space where they are kept. It also has at
-// most Config.CopyEntries entries, which the node's groups share.
-func (l *leader) cost(c *copyPace, entries uint64, bytes float64) float64 {
+// budget returns a copy's budget. It is half of the free space where the entries are kept. It also has at most Config.CopyEntries
+// entries, which the node's groups share.
+func (l *leader) budget(c *copyPace) (entries, bytes float64) {
 	cfg, room := &l.g.host.cfg, c.room
 	if cfg.DiskRoom != nil {
 		room = min(room, cfg.DiskRoom())
 	}
-	byteBudget := float64(max(room/2, leastBudget))
-	entryBudget := float64(cmp.Or(cfg.CopyEntries, mostEntries)) / float64(max(l.shared.copyingGroups, 1))
+	entries = float64(cmp.Or(cfg.CopyEntries, mostEntries)) / float64(max(l.shared.copyingGroups, 1))
+	return entries, float64(max(room/2, leastBudget))
+}
+
+// cost returns the share of a copy's budget that entries take.
+func (l *leader) cost(c *copyPace, entries uint64, bytes float64) float64 {
+	entryBudget, byteBudget := l.budget(c)
 	return max(bytes/byteBudget, float64(entries)/entryBudget)
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -383,4 +384,47 @@ func TestReplayEarnsByTheSizesOfItsEntries(t *testing.T) {
 	wantDone(t, answers, 4)
 	replay(smallEntries / 4) // they earn 0.2 MiB
 	wantDone(t, answers, 4)
+}
+
+// copyingWith is copying with another budget.
+func copyingWith(t *testing.T, entries uint64, room int64) *testNode {
+	m := followerWithData(t)
+	m.logBytes, m.copyEntries = 64<<10, entries
+	m.diskRoom = func() int64 { return room }
+	m.powerCut()
+	if err := m.tryOpen(2); err != nil {
+		t.Fatal(err)
+	}
+	m.lead()
+	m.progress(0)
+	return m
+}
+
+// The disk is large, so the budget is one of entries, and the copy earns 1,000 a second. 1 MiB of small writes would be 9,000 entries.
+func TestOvertakingWritesDoNotStarveALargeOne(t *testing.T) {
+	const budget, perTick = 1 << 15, 100
+	m := copyingWith(t, budget, 100<<30)
+	writers := make([]*answer, 32)
+	writeUntilAllWait := func() {
+		for asked := true; asked; m.progress(0) {
+			asked = false
+			for i, a := range writers {
+				if a == nil || a.times > 0 {
+					writers[i], asked = m.ask(sized(100)), true
+				}
+			}
+		}
+	}
+	writeUntilAllWait()
+	for i := range 3 {
+		large, began := m.ask(sized(1<<20)), m.now
+		for large.times == 0 {
+			m.progress(float64(perTick) / budget)
+			m.tickAsLeader(1)
+			writeUntilAllWait()
+		}
+		if waited := m.now - began; large.err != nil || waited > time.Second {
+			t.Fatalf("large write %d was answered after %v: %v", i, waited, large.err)
+		}
+	}
 }

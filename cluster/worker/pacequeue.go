@@ -61,7 +61,7 @@ func (l *leader) delayPaced(op *Op) bool {
 		l.giveCredit(op)
 		return false
 	}
-	if !isPaced(op.Data) || q.mayOvertake(op) {
+	if !isPaced(op.Data) || l.mayOvertake(op) {
 		l.charge(op, true)
 		return false
 	}
@@ -78,12 +78,24 @@ func (l *leader) giveCredit(op *Op) {
 }
 
 // mayOvertake reports whether a write may pass the queue, and counts it if so.
-func (q *paceQueue) mayOvertake(op *Op) bool {
+func (l *leader) mayOvertake(op *Op) bool {
+	q := &l.paced
 	if 2*len(op.Data) > q.overtakeBytes {
 		return false
 	}
-	q.overtakeBytes -= len(op.Data)
+	q.overtakeBytes -= max(len(op.Data), l.entryWorth())
 	return true
+}
+
+// entryWorth returns how many bytes cost the copies as much as one entry, but at most smallWrite. A write that overtakes counts as at least
+// that. Otherwise one write of 1 MiB would let 10,000 writes of 100 bytes borrow an entry each, and the queue would wait for them all.
+func (l *leader) entryWorth() int {
+	worth := 0.0
+	for _, c := range l.copies {
+		entries, bytes := l.budget(c)
+		worth = max(worth, bytes/entries)
+	}
+	return int(min(worth, smallWrite))
 }
 
 // releasePaced admits the waiting writes for which there is credit, and those that may overtake.
@@ -96,7 +108,7 @@ func (l *leader) releasePaced() {
 		l.giveCredit(op)
 		l.readmit(op)
 	}
-	for _, op := range take(&q.waiting, q.mayOvertake) {
+	for _, op := range take(&q.waiting, l.mayOvertake) {
 		l.charge(op, true)
 		l.readmit(op)
 	}
