@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
 // A member that receives a raft snapshot also needs every entry that is written until it has caught up. If writers outrun the copy, those
@@ -120,7 +121,7 @@ func (l *leader) hasCredit() bool {
 // transaction then pays for its commit too.
 func (l *leader) charge(op *Op, mayBorrow bool) {
 	for node, c := range l.copies {
-		cost := l.cost(c, 1, float64(len(op.Data)))
+		cost := l.cost(c, 1, float64(raftlog.EntryBytes(len(op.Data))))
 		if c.credit > 0 || mayBorrow && l.setsPace(node) {
 			c.credit -= cost
 		} else {

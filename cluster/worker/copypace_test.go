@@ -428,3 +428,39 @@ func TestOvertakingWritesDoNotStarveALargeOne(t *testing.T) {
 		}
 	}
 }
+
+// The header of an entry is larger than these commands. If writers earned it but did not pay for it, the member would never catch up.
+func TestReplayOfTinyEntriesEarnsHalfAsMany(t *testing.T) {
+	const replayed = 200
+	m := copyingWith(t, 1<<22, 0) // the budget is 16 MiB
+	askTiny := func(n int) (answers []*answer) {
+		for range n {
+			answers = append(answers, m.ask(sized(1)))
+		}
+		m.progress(0)
+		return answers
+	}
+	has := m.meta(0).Applied
+	askTiny(2000)
+	for range 480 { // most of the first credit
+		m.ask(sized(4<<10 - 16))
+	}
+	m.slowCopy(7)
+	m.acknowledge(has)
+	m.slowCopy(1)
+	answers := askTiny(10_000)
+	done := func() (n int) {
+		for _, a := range answers {
+			n += a.times
+		}
+		return n
+	}
+	m.acknowledge(has + 1000) // pays for the writes that have overtaken
+	m.slowCopy(1)
+	before := done()
+	m.acknowledge(has + 1000 + replayed)
+	m.slowCopy(1)
+	if got := done() - before; got < replayed/2-1 || got > replayed/2+1 {
+		t.Errorf("a replay of %d entries has admitted %d writes of the same size", replayed, got)
+	}
+}

@@ -26,6 +26,9 @@ func (l *Log) Bytes(g GroupID) int64 {
 	return 0
 }
 
+// EntryBytes returns what Bytes counts for an entry with so many bytes of data.
+func EntryBytes(data int) int64 { return entryHeaderBytes + int64(data) }
+
 // RangeBytes is Bytes for the entries of g in [lo, hi). Those that the log does not have count as 0. It does not read the disk.
 func (l *Log) RangeBytes(g GroupID, lo, hi uint64) (bytes int64) {
 	grp := l.index.find(g)
