@@ -464,3 +464,36 @@ func TestReplayOfTinyEntriesEarnsHalfAsMany(t *testing.T) {
 		t.Errorf("a replay of %d entries has admitted %d writes of the same size", replayed, got)
 	}
 }
+
+// A vacuum may cut the log between a member's acknowledgement and the tick that credits writers with the sizes of those entries.
+func TestCutLogWaitsUntilAReplayIsCredited(t *testing.T) {
+	m := copyingWith(t, 1<<20, 0) // the budget is 16 MiB
+	askLarge := func(n int) (answers []*answer) {
+		for range n {
+			answers = append(answers, m.ask(sized(1<<20)))
+			m.progress(0)
+		}
+		return answers
+	}
+	has := m.meta(0).Applied
+	m.progress(3.0 / 8) // with the first credit, writers have 8 MiB
+	askLarge(6)
+	m.askMany(400)
+	m.slowCopy(6)
+	m.acknowledge(has)
+	m.slowCopy(2)
+	answers := askLarge(10)
+	wantDone(t, answers, 1)
+	if err := m.worker.Sync(); err != nil {
+		t.Fatal(err)
+	}
+
+	m.acknowledge(has + 6)
+	cut := map[ring.PartitionID]uint64{0: has + 6}
+	m.worker.CutLog(cut)
+	m.slowCopy(1)
+	wantDone(t, answers, 4) // writers have earned 3 MiB
+	if !m.worker.CutLog(cut) {
+		t.Error("the log was not cut after the tick")
+	}
+}

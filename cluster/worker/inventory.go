@@ -31,6 +31,11 @@ func (g *group) dispensable() uint64 {
 	if g.rep.Leading() { // raft would send a snapshot to a member whose acknowledgement was lost
 		g.rep.Members(func(_ replica.ID, m replica.Member) { index = min(index, m.Match) })
 	}
+	if g.lead != nil {
+		for node := range g.lead.copies {
+			index = min(index, g.lead.copies.creditedTo(node))
+		}
+	}
 	return index
 }
 
