@@ -43,7 +43,10 @@ func TestSmallestRaftLogPacksLargeValues(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		const valuesMiB = 9
-		c := newTestCluster(t, 1, slowTicks, func(cfg *Config) { cfg.RaftLogBytes = MinRaftLogBytes })
+		c := newTestCluster(t, 1, slowTicks, func(cfg *Config) {
+			cfg.RaftLogBytes = MinRaftLogBytes
+			cfg.Partitions = MaxPartitions // each segment begins with a checkpoint of all groups
+		})
 		for range valuesMiB {
 			c.putLarge("k")
 		}

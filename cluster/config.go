@@ -167,8 +167,8 @@ const MinCopyRate = 1 << 20
 const MinRaftLogBytes = 32 << 20
 
 // minLogSegment has room for two values of 1 MiB with their keys and headers. A file of exactly 2 MiB would hold only one, so such values
-// would take twice their size on the disk.
-const minLogSegment = 2<<20 + 256<<10
+// would take twice their size on the disk. The checkpoint at the start of each segment takes 256 KiB with MaxPartitions.
+const minLogSegment = 2<<20 + 384<<10
 
 // logSegment is the size of the raft log's files. They are deleted as a whole, so they are small compared with the log.
 func (c Config) logSegment() int64 { return min(max(c.RaftLogBytes/16, minLogSegment), 16<<20) }

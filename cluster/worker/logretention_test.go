@@ -74,7 +74,7 @@ func TestLogBudgetUnderHeavyWrites(t *testing.T) {
 	tier.Long(t)
 	const turns, perTurn, valueBytes = 48, 64, 32 << 10
 	m := newTestNode(t)
-	m.logBytes, m.segmentBytes = 32<<20, 2<<20+256<<10
+	m.logBytes, m.segmentBytes = 32<<20, 2<<20+384<<10
 	m.bootstrap()
 	m.open()
 	m.settle()
