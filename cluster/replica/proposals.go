@@ -77,7 +77,7 @@ func (r *Replica) propose() {
 		return
 	}
 	m := &raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(uint64(r.id)), Entries: r.queue}
-	if err := r.raw.Step(m); err != nil {
+	if r.awaitingCampaign > 0 || r.raw.Step(m) != nil {
 		r.refused = append(r.refused, r.tags...)
 	} else {
 		r.proposed = append(r.proposed, r.tags...)

@@ -78,6 +78,7 @@ func (r *Replica) ready(rd *Ready) {
 	r.explainRefusals(raw.Messages)
 	r.namePositions(raw.Messages)
 	r.reportCondition(raw.Messages)
+	r.awaitCampaign(raw.Messages)
 	r.pending = false
 	rd.raw, rd.fromRaft = raw, true
 	rd.Entries, rd.MustSync, rd.Committed = raw.Entries, raw.MustSync, raw.CommittedEntries
@@ -144,7 +145,7 @@ func (r *Replica) updateRole(s *raft.SoftState) {
 		r.matched = leadership{} // after a lost vote, the same member may lead the same term with another log
 	}
 	if was != raft.StateLeader && r.role == raft.StateLeader {
-		r.transferDelay, r.ledTicks = transferInterval, 0
+		r.transferDelay, r.ledTicks, r.awaitingCampaign = transferInterval, 0, 0
 		r.recent = recentIndex{older: r.lastIndex(), newer: r.lastIndex()}
 	}
 }

@@ -20,7 +20,7 @@ const (
 // Reconfigure takes the next step towards the target, if this replica leads and the last step had time to take effect. It
 // reports whether it took a step.
 func (r *Replica) Reconfigure(t Target) bool {
-	if r.stepDelay > 0 || !r.Serving() {
+	if r.stepDelay > 0 || r.awaitingCampaign > 0 || !r.Serving() {
 		return false
 	}
 	r.stepDelay = stepInterval

@@ -45,6 +45,8 @@
 //     that can still commit has all committed entries.
 //   - Campaign and ForgetLeader start an election before the timeout. That ends raft's leader lease early, on which no read relies.
 //     Votes follow raft's rules.
+//   - A leader proposes nothing for an election timeout after it has told a transferee to campaign (awaitCampaign), even if raft has given
+//     the transfer up. raft may drop any proposal.
 //   - Reconfigure proposes the end of a joint configuration that raft has not left (stuckInJointConfig). raft checks it like any
 //     other change.
 //   - Proposals are passed in as one MsgProp (propose), as RawNode.Propose does with a single one. They are never forwarded, which
@@ -162,6 +164,11 @@ type Replica struct {
 	stepDelay     int // ticks until the next step of a reconfiguration
 	transferDelay int // ticks until the next leadership transfer
 	handingOver   int // ticks for which the last transfer may still take effect
+
+	// transferee is the member that this leader has last told to campaign. It may still do so for awaitingCampaign ticks, and the leader
+	// proposes nothing meanwhile. See awaitCampaign.
+	transferee       ID
+	awaitingCampaign int
 }
 
 // New starts a replica from its log and its state machine.
@@ -265,6 +272,7 @@ func (r *Replica) Tick() {
 	r.stepDelay = max(0, r.stepDelay-1)
 	r.transferDelay = max(0, r.transferDelay-1)
 	r.handingOver = max(0, r.handingOver-1)
+	r.awaitingCampaign = max(0, r.awaitingCampaign-1)
 }
 
 // Step processes a message from another member. It ignores messages to other replica IDs, which belong to earlier replicas of

@@ -3,6 +3,8 @@ package replica
 import (
 	"cmp"
 	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // TransferLeadership starts to transfer the leadership to the voter in the best condition that has the most entries. It returns
@@ -66,8 +68,27 @@ func (r *Replica) HandingOver() bool { return r.handingOver > 0 }
 // campaigning, and two candidates can leave the group without a leader for an election timeout.
 func (r *Replica) transfer(to ID) {
 	r.transferDelay, r.handingOver = transferInterval, transferInterval
-	if first := ID(r.raw.BasicStatus().LeadTransferee); first != 0 && r.members()[first].Replicating {
+	first := ID(r.raw.BasicStatus().LeadTransferee)
+	if first == 0 && r.awaitingCampaign > 0 {
+		first = r.transferee
+	}
+	if first != 0 && r.members()[first].Replicating {
 		return
 	}
 	r.raw.TransferLeader(uint64(to))
+}
+
+// awaitCampaign stops proposals and other transfers for an election timeout if one of msgs tells a transferee to campaign.
+//
+// raft counts that timeout from the start of the transfer, and then accepts proposals again. But a transferee with a slow disk may need most
+// of it to catch up, and campaign after its end. It would then depose the leader, and lose the election because it lacks the new entries.
+// The group would have no leader for another election timeout, or for several if the votes split.
+//
+// Rejected: letting the deposed leader campaign at once. It cannot know whether the transferee has won, and often deposes the winner.
+func (r *Replica) awaitCampaign(msgs []*raftpb.Message) {
+	for _, m := range msgs {
+		if m.GetType() == raftpb.MsgTimeoutNow {
+			r.transferee, r.awaitingCampaign = ID(m.GetTo()), r.electionTicks
+		}
+	}
 }
