@@ -3,6 +3,7 @@
 package wholetest
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -137,6 +138,12 @@ func TestStaleGetAvoidsANodeThatHasNotCaughtUp(t *testing.T) {
 		}
 		w.makeWhole()
 		w.pass(5 * time.Second)
+		w.must(w.await(func() error { // if n2 was found sick, stale gets rightly avoid it until its probation ends
+			if sick := w.sickNodes(reader); len(sick) > 0 {
+				return errors.New(sick[0])
+			}
+			return nil
+		}))
 		before := w.net.Carried(near.ip, reader.ip)
 		large := strings.Repeat("x", 64<<10)
 		put(large)
