@@ -260,6 +260,9 @@ func (w *world) vacuumAtLast() {
 // recordsLast is how long a whole cluster may keep the records of a transaction that has finished.
 const recordsLast = 5 * time.Second
 
+// abandonedViewLasts is how long a node keeps the view of a snapshot listing if a fault has cost it the message that closes the view.
+const abandonedViewLasts = 150 * time.Second
+
 // vacuumOnce starts a vacuum, and waits for its end.
 func (w *world) vacuumOnce(v *vacuumer) (api.Vacuum, error) {
 	if w.load.HasUnknownArchive() {
@@ -269,8 +272,8 @@ func (w *world) vacuumOnce(v *vacuumer) (api.Vacuum, error) {
 	if err != nil {
 		return api.Vacuum{}, err
 	}
-	last := started
-	err = w.await(func() error {
+	last, viewsClosed := started, time.Now().Add(abandonedViewLasts)
+	hasEnded := func() error {
 		all, err := v.list(w.t.Context())
 		for _, x := range all {
 			if x.Number == started.Number || x.Covers(&started) {
@@ -281,7 +284,12 @@ func (w *world) vacuumOnce(v *vacuumer) (api.Vacuum, error) {
 			return errors.Join(fmt.Errorf("it still runs: %s", last.Progress), err)
 		}
 		return nil
-	})
+	}
+	err = w.await(hasEnded)
+	if err != nil && strings.Contains(last.Progress, "a snapshot listing") {
+		w.add(countVacuums+"waits for an abandoned view", 1)
+		err = w.awaitUntil(viewsClosed.Add(bound), hasEnded)
+	}
 	if err == nil && last.State != api.VacuumCompleted {
 		err = fmt.Errorf("it is %s: %s", last.State, last.Cause)
 	}
