@@ -31,10 +31,12 @@ import (
 )
 
 var (
-	// errRefused is returned when the arguments, the payer's money or the state of the hold forbid a request. It has changed nothing.
+	// errRefused is returned when the arguments, the payer's money or the state of the hold forbid a request, which then has no effect.
 	errRefused = errors.New("refused")
 	// errSettled is the refusal of a hold that was settled in another way.
 	errSettled = fmt.Errorf("%w: it is too late", errRefused)
+	// errOverdue is returned when a capture finds the hold open, but past its deadline.
+	errOverdue = errors.New("the hold is past its deadline")
 )
 
 type state string
@@ -90,7 +92,7 @@ func run(ctx context.Context, c *client.Client, args []string) error {
 		}
 	case len(args) == 3 && args[0] == "capture":
 		if amount, err := strconv.ParseInt(args[2], 10, 64); err == nil {
-			return settle(ctx, c, args[1], captured, amount)
+			return capture(ctx, c, args[1], amount)
 		}
 	case len(args) == 2 && args[0] == "void":
 		return settle(ctx, c, args[1], voided, 0)
@@ -134,6 +136,18 @@ func authorize(ctx context.Context, c *client.Client, id string, h hold) error {
 	return err
 }
 
+// capture pays amount from a hold. It expires an overdue hold before it refuses. Otherwise an earlier attempt that was sent in time, perhaps
+// by a process that has died, could still commit after the refusal.
+func capture(ctx context.Context, c *client.Client, id string, amount int64) error {
+	if err := settle(ctx, c, id, captured, amount); !errors.Is(err, errOverdue) {
+		return err
+	}
+	if err := settle(ctx, c, id, expired, 0); err != nil && !errors.Is(err, errSettled) {
+		return err
+	}
+	return settle(ctx, c, id, captured, amount) // the hold is settled now, so this only reports who has won
+}
+
 // settle gives an open hold its final state. The payee gets amount, which is 0 unless the hold is captured, and the payer gets the rest.
 func settle(ctx context.Context, c *client.Client, id string, to state, amount int64) error {
 	return c.Txn(ctx, func(tx *client.Tx) error {
@@ -150,7 +164,7 @@ func settle(ctx context.Context, c *client.Client, id string, to state, amount i
 		case to == captured && (amount < 1 || amount > h.Amount):
 			return fmt.Errorf("%w: capture from 1 to %d of hold %s", errRefused, h.Amount, id)
 		case to == captured && time.Now().After(h.Deadline): // even if no sweeper has run yet
-			return fmt.Errorf("%w: hold %s is past its deadline", errRefused, id)
+			return errOverdue
 		}
 		tx.Add("held/"+h.Payer, -h.Amount)
 		tx.Add("available/"+h.Payer, h.Amount-amount)

@@ -106,7 +106,7 @@ func TestCommands(t *testing.T) {
 		"expire":          {"sweep 61m, !capture a 45, !void a, " + authorization, returned},
 		"only due ones":   {"authorize b ada shop 40 1m, sweep 2m", held},
 		"first deadline":  {"authorize a ada shop 60 9h, sweep 2h", returned},
-		"overdue":         {"void a, authorize b ada shop 60 1ns, !capture b 45", held},
+		"overdue":         {"void a, authorize b ada shop 60 1ns, !capture b 45", returned},
 		"too little":      {"!authorize b ada shop 41 1h, !authorize b bob shop 1 1h, !void b", held},
 		"other terms":     {"!authorize a ada shop 10 1h, !authorize a ada bob 60 1h, !authorize a bob shop 60 1h", held},
 		"bad capture":     {"!capture a 61, !capture a 0, !capture a -1, !capture a 1.5, !capture a, !capture b 1", held},
@@ -147,6 +147,20 @@ func TestRaces(t *testing.T) {
 			b.want(c.books)
 		})
 	}
+}
+
+// A capture was sent in time, and its process was killed. Its transaction commits only while the retry, which is too late, is under way.
+func TestLateRetryReportsTheEarlierCapture(t *testing.T) {
+	b := newBank(t)
+	b.do("authorize a ada shop 60 1ns")
+	b.atNextCommit(func(http.ResponseWriter, *http.Request) bool {
+		earlier := client.NewTxn().Patch("holds/a", map[string]any{"state": captured, "captured": 45})
+		if _, err := b.c.Transact(t.Context(), earlier); err != nil {
+			t.Error(err)
+		}
+		return false
+	})
+	b.do("capture a 45")
 }
 
 func TestLostAnswersDoubleNothing(t *testing.T) {
