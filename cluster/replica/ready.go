@@ -78,7 +78,6 @@ func (r *Replica) ready(rd *Ready) {
 	r.explainRefusals(raw.Messages)
 	r.namePositions(raw.Messages)
 	r.reportCondition(raw.Messages)
-	r.awaitCampaign(raw.Messages)
 	r.pending = false
 	rd.raw, rd.fromRaft = raw, true
 	rd.Entries, rd.MustSync, rd.Committed = raw.Entries, raw.MustSync, raw.CommittedEntries

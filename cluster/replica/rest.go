@@ -24,6 +24,7 @@ func (r *Replica) tickRaft() {
 		return
 	}
 	r.endRest()
+	r.awaitCampaign()
 	r.raw.Tick()
 	r.ledTicks++
 }

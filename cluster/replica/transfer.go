@@ -3,8 +3,6 @@ package replica
 import (
 	"cmp"
 	"slices"
-
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // TransferLeadership starts to transfer the leadership to the voter in the best condition that has the most entries. It returns
@@ -78,17 +76,21 @@ func (r *Replica) transfer(to ID) {
 	r.raw.TransferLeader(uint64(to))
 }
 
-// awaitCampaign stops proposals and other transfers for an election timeout if one of msgs tells a transferee to campaign.
+// awaitCampaign stops proposals and other transfers for an election timeout once the transferee has all entries, which is when raft tells
+// it to campaign. It runs before each tick of raft, because a tick may end the transfer.
 //
 // raft counts that timeout from the start of the transfer, and then accepts proposals again. But a transferee with a slow disk may need most
 // of it to catch up, and campaign after its end. It would then depose the leader, and lose the election because it lacks the new entries.
 // The group would have no leader for another election timeout, or for several if the votes split.
 //
 // Rejected: letting the deposed leader campaign at once. It cannot know whether the transferee has won, and often deposes the winner.
-func (r *Replica) awaitCampaign(msgs []*raftpb.Message) {
-	for _, m := range msgs {
-		if m.GetType() == raftpb.MsgTimeoutNow {
-			r.transferee, r.awaitingCampaign = ID(m.GetTo()), r.electionTicks
-		}
+func (r *Replica) awaitCampaign() {
+	if !r.HandingOver() {
+		return
+	}
+	to := ID(r.raw.BasicStatus().LeadTransferee)
+	awaited := to == r.transferee && r.awaitingCampaign > 0
+	if to != 0 && !awaited && r.members()[to].Match == r.lastIndex() {
+		r.transferee, r.awaitingCampaign = to, r.electionTicks
 	}
 }

@@ -34,24 +34,9 @@ func TestTransferKeepsItsTarget(t *testing.T) {
 func TestSlowTransfereeWinsItsElection(t *testing.T) {
 	for _, voters := range []int{2, 3, 5} {
 		t.Run(fmt.Sprint(voters, " voters"), func(t *testing.T) {
-			ps := members(t, voters)
-			elect(t, ps...)
+			ps := lateTransfer(t, voters)
 			leader, transferee := ps[0], ps[1]
 			others := slices.Concat(ps[:1], ps[2:])
-			missed := leader.proposeAmong("before", others)
-			if !leader.TransferLeadershipTo(transferee.ID()) {
-				t.Fatal("the transfer has not started")
-			}
-			for range electionTicks - 1 {
-				leader.Tick()
-				settle(others...)
-			}
-			for _, m := range missed {
-				transferee.step(m)
-			}
-			for _, m := range transferee.processReady().AfterSync {
-				leader.step(m)
-			}
 			transferee.inbox = leader.processReady().AfterSync // the order to campaign
 
 			for range electionTicks - 1 {
@@ -81,6 +66,93 @@ func TestLeaderAcceptsWritesAfterASilentTransferee(t *testing.T) {
 	}
 	if want := fmt.Sprint(electionTicks); len(leader.ours) != 1 || leader.ours[0] != want {
 		t.Errorf("the writes at the ticks %v were applied, want only that at tick %s", leader.ours, want)
+	}
+}
+
+// lateTransfer returns members of which the first transfers its leadership to the second. The leader has just learned that the transferee
+// has all entries, and its order to campaign is in no Ready yet. At the next tick, raft gives the transfer up.
+func lateTransfer(t *testing.T, voters int) []*peer {
+	t.Helper()
+	ps := members(t, voters)
+	elect(t, ps...)
+	leader, transferee, others := ps[0], ps[1], slices.Concat(ps[:1], ps[2:])
+	missed := leader.proposeAmong("before", others)
+	if !leader.TransferLeadershipTo(transferee.ID()) {
+		t.Fatal("the transfer has not started")
+	}
+	for range electionTicks - 1 {
+		leader.Tick()
+		settle(others...)
+	}
+	for _, m := range missed {
+		transferee.step(m)
+	}
+	for _, m := range transferee.processReady().AfterSync {
+		leader.step(m)
+	}
+	return ps
+}
+
+func ordersToCampaign(msgs []*raftpb.Message) []*raftpb.Message {
+	return slices.DeleteFunc(slices.Clone(msgs), func(m *raftpb.Message) bool { return m.GetType() != raftpb.MsgTimeoutNow })
+}
+
+// The transport lets the order to campaign overtake entries. So the transferee would lack a write of the same Ready.
+func TestNoWriteBesideTheOrderToCampaign(t *testing.T) {
+	ps := lateTransfer(t, 3)
+	leader, transferee := ps[0], ps[1]
+	leader.Tick()
+	leader.proposeAmong("between", []*peer{leader, ps[2]})
+	transferee.inbox = ordersToCampaign(leader.late)
+	settle(ps...)
+	if !transferee.Serving() {
+		t.Errorf("the transferee does not serve; the former leader has applied %v, and leads: %t", leader.ours, leader.Leading())
+	}
+}
+
+func TestNoSecondTransfereeBesideTheOrderToCampaign(t *testing.T) {
+	ps := lateTransfer(t, 3)
+	leader := ps[0]
+	leader.Tick()
+	leader.step(&raftpb.Message{ // the tick has made all members inactive
+		Type: raftpb.MsgHeartbeatResp.Enum(), From: new(uint64(ps[2].ID())), To: new(uint64(leader.ID())), Term: new(leader.Term()),
+	})
+	leader.TransferLeadershipTo(ps[2].ID())
+	if orders := ordersToCampaign(leader.processReady().AfterSync); len(orders) != 1 {
+		t.Errorf("%d members are told to campaign, want 1", len(orders))
+	}
+}
+
+// The transferee never campaigns, and loses messages all the time. raft repeats its order after each probe. If that extended the wait, the
+// next transfer would start during it, and the leader would never accept a write.
+func TestRepeatedTransfersLetWritesThrough(t *testing.T) {
+	ps := members(t, 2)
+	elect(t, ps...)
+	leader, transferee := ps[0], ps[1]
+	exchange := func() {
+		for leader.HasReady() || transferee.HasReady() {
+			for i, p := range ps {
+				rd := p.processReady()
+				for _, m := range slices.Concat(rd.BeforeSync, rd.AfterSync) {
+					if m.GetType() != raftpb.MsgTimeoutNow {
+						ps[1-i].step(m)
+					}
+				}
+			}
+		}
+	}
+	for tick := range 15 * electionTicks {
+		leader.Tick()
+		leader.Unreachable(transferee.ID())
+		leader.TransferLeadership()
+		exchange()
+		if err := leader.Propose([]byte("write"), tick); err != nil {
+			t.Fatal(err)
+		}
+		exchange()
+	}
+	if len(leader.ours) == 0 {
+		t.Errorf("all %d writes were refused", len(leader.dropped))
 	}
 }
 
