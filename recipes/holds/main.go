@@ -11,8 +11,10 @@
 //
 // A hold is settled once, by a transaction that finds it open. If a capture races the expiry, one of them commits, and the other finds the
 // hold settled. A wrong clock can change which one wins, but no sum. A settled hold stays, so that a late retry has no effect.
+// A capture after the deadline expires the hold, as a sweeper would, and is then refused.
 //
-// A command exits with 3 if it is refused. After any other error, run it again.
+// A command exits with 3 if it is refused. After any other error, run it again. An authorization that is refused for lack of money leaves no
+// record, so an earlier attempt that is still under way can open the hold if money arrives meanwhile. Void that hold, or let it expire.
 package main
 
 import (
@@ -31,7 +33,7 @@ import (
 )
 
 var (
-	// errRefused is returned when the arguments, the payer's money or the state of the hold forbid a request, which then has no effect.
+	// errRefused is returned when the arguments, the payer's money or the state of the hold forbid a request.
 	errRefused = errors.New("refused")
 	// errSettled is the refusal of a hold that was settled in another way.
 	errSettled = fmt.Errorf("%w: it is too late", errRefused)
