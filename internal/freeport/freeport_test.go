@@ -25,3 +25,19 @@ func TestAddrs(t *testing.T) {
 		t.Errorf("got %d addresses", len(seen))
 	}
 }
+
+func TestRowsDoNotOverlap(t *testing.T) {
+	seen := map[int]bool{}
+	for range 300 {
+		start, err := freeport.Row(t.Context(), 3)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for port := start; port < start+3; port++ {
+			if seen[port] {
+				t.Errorf("port %d came twice", port)
+			}
+			seen[port] = true
+		}
+	}
+}
