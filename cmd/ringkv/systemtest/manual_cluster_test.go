@@ -3,13 +3,15 @@ package systemtest
 import (
 	"cmp"
 	"fmt"
-	"net"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -25,16 +27,20 @@ type manualCluster struct {
 	dir     string // the reader's directory
 	env     []string
 	actual  []string // pairs of an address or a pid in the pages and that of this cluster
+	// jobs has a function that stops each command in the background, by the text of that command.
+	jobs map[string]func()
 }
 
 var devPIDs = regexp.MustCompile(`(?m)^  n\d +http\S+ +pid (\d+)`)
 
 func startManualCluster(t *testing.T) *manualCluster {
-	httpPort, redisPort := portsInARow(t, 3), portsInARow(t, 3)
+	m := &manualCluster{dir: t.TempDir()}
+	httpPort, redisPort := m.mapPorts(t, 8081), m.mapPorts(t, 6381)
 	var out testlog.Log
-	dev := exec.Command(fleet.Binary(t), "dev", "--restart=false",
+	dev := exec.Command(fleet.Binary(t), "dev", "--restart=false", "--dir", "cluster",
 		"--redis-port", strconv.Itoa(redisPort), "--http-port", strconv.Itoa(httpPort),
-		"--peer-port", strconv.Itoa(portsInARow(t, 3)), "--gossip-port", strconv.Itoa(portsInARow(t, 3)))
+		"--peer-port", strconv.Itoa(m.mapPorts(t, 7101)), "--gossip-port", strconv.Itoa(m.mapPorts(t, 7201)))
+	dev.Dir = m.dir
 	dev.Stdout, dev.Stderr = &out, &out
 	if err := dev.Start(); err != nil {
 		t.Fatal(err)
@@ -47,15 +53,12 @@ func startManualCluster(t *testing.T) *manualCluster {
 	})
 	(&fleet.Fleet{T: t}).Eventually("the cluster is up", func() bool { return strings.Contains(out.String(), "Ctrl-C stops all nodes") })
 
-	m := &manualCluster{welcome: out.String(), dir: t.TempDir()}
-	var nodes []string
+	m.welcome = out.String()
 	for i := range 3 {
-		nodes = append(nodes, fmt.Sprintf("127.0.0.1:%d", httpPort+i))
-		m.actual = append(m.actual, fmt.Sprintf("127.0.0.1:%d", 8081+i), nodes[i], fmt.Sprint("-p ", 6381+i), fmt.Sprint("-p ", redisPort+i))
+		m.actual = append(m.actual, fmt.Sprint("-p ", 6381+i), fmt.Sprint("-p ", redisPort+i))
 	}
-	standbys := []string{"9081", "9101", "9201", "7081", "7101", "7201"} // the ports of the standby, and of the one for the way back
-	for i, addr := range freeport.ForTest(t, len(standbys)) {
-		m.actual = append(m.actual, "127.0.0.1:"+standbys[i], addr)
+	for _, first := range []int{9081, 9101, 9201, 8000} { // further nodes, and the reader's own service
+		m.mapPorts(t, first)
 	}
 	python, err := filepath.Abs(checkout + "/api/python")
 	bin := t.TempDir()
@@ -64,33 +67,69 @@ func startManualCluster(t *testing.T) *manualCluster {
 		t.Fatal(err)
 	}
 	m.env = append(os.Environ(), "PATH="+filepath.Dir(fleet.Binary(t))+":"+bin+":"+os.Getenv("PATH"), "GOBIN="+bin, "CURL_HOME="+bin,
-		"RINGKV_NODES="+strings.Join(nodes, ","), "PYTHONPATH="+python, "PYTHONDONTWRITEBYTECODE=1",
+		m.adapt("RINGKV_NODES=127.0.0.1:8081,127.0.0.1:8082,127.0.0.1:8083"), "PYTHONPATH="+python, "PYTHONDONTWRITEBYTECODE=1",
 		"FAKETTY=1") // redis-cli then prints as in a terminal
 	return m
 }
 
+// mapPorts gives free ports to the three loopback addresses of a page that begin at the port first. It returns the first free port.
+func (m *manualCluster) mapPorts(t *testing.T, first int) int {
+	free := portsInARow(t, 3)
+	for i := range 3 {
+		for _, form := range []string{"127.0.0.1:%d", `"127.0.0.1", %d`} { // Python writes an address as a pair
+			m.actual = append(m.actual, fmt.Sprintf(form, first+i), fmt.Sprintf(form, free+i))
+		}
+	}
+	return free
+}
+
 // portsInARow returns the first of n free ports in a row.
 func portsInARow(t *testing.T, n int) int {
-	isFree := func(port int) bool {
-		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		return err == nil && ln.Close() == nil
+	first, err := freeport.Row(t.Context(), n)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for {
-		_, text, _ := net.SplitHostPort(freeport.ForTest(t, 1)[0])
-		first, _ := strconv.Atoi(text)
-		free := 1
-		for free < n && isFree(first+free) {
-			free++
-		}
-		if free == n {
-			return first
-		}
-	}
+	return first
 }
 
 func (m *manualCluster) adapt(text string) string {
 	return strings.NewReplacer(m.actual...).Replace(text)
 }
+
+// savedFile matches the first line of a block of Python that the reader saves as a file.
+var savedFile = regexp.MustCompile(`^# (\w+\.py)\n`)
+
+// runPage saves the files of a page, and then runs its commands, its Go and its other Python.
+func (m *manualCluster) runPage(t *testing.T, page string) {
+	python := ""
+	for _, block := range blocks(page, "python") {
+		if name := savedFile.FindStringSubmatch(block); name != nil {
+			m.save(t, name[1], block)
+		} else {
+			python += block
+		}
+	}
+	for _, block := range blocks(page, "console") {
+		if strings.Contains(block, "10.0.0.") {
+			t.Fatalf("this example names another machine, so make it a block of sh:\n%s", block)
+		}
+		m.runConsole(t, block)
+	}
+	m.runGo(t, blocks(page, "go"))
+	m.runPython(t, python)
+}
+
+func (m *manualCluster) save(t *testing.T, name, text string) {
+	if err := os.WriteFile(filepath.Join(m.dir, name), []byte(m.adapt(text)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+var (
+	// showsState matches the commands whose output follows a change only after some seconds.
+	showsState = regexp.MustCompile(`^ringkv (status|archive status|standby status|journal list|nodes)\b`)
+	assignment = regexp.MustCompile(`^(?:export )?(\w+)=(\S*|\$\(.*\)|"[^"]*"|'[^']*')(\s+#.*)?$`)
+)
 
 // runConsole runs the commands of a block, and compares what they print with the lines below them.
 func (m *manualCluster) runConsole(t *testing.T, block string) {
@@ -110,7 +149,12 @@ func (m *manualCluster) runConsole(t *testing.T, block string) {
 			m.background(t, strings.TrimSuffix(command, " &"))
 		case command == "echo $?":
 			got, exitCode = strconv.Itoa(exitCode), 0
-		case strings.HasPrefix(command, "ringkv status"), strings.HasPrefix(command, "ringkv archive status"): // a change takes some seconds
+		case strings.HasPrefix(command, "kill %?"):
+			m.stopJob(t, strings.TrimPrefix(command, "kill %?"))
+		case assignment.MatchString(command):
+			got, exitCode = m.assign(t, command)
+		case showsState.MatchString(command):
+			got, exitCode = m.shell(t, command, nil)
 			for start := time.Now(); !sameOutput(want, got) && time.Since(start) < fleet.Patience; {
 				got, exitCode = m.shell(t, command, nil)
 			}
@@ -119,10 +163,24 @@ func (m *manualCluster) runConsole(t *testing.T, block string) {
 		default:
 			got, exitCode = m.shell(t, command, nil)
 		}
-		if !sameOutput(want, got) || exitCode != 0 && !strings.Contains(want, "ringkv: ") {
+		showsFailure := strings.Contains(want, "ringkv: ") || strings.Contains(block, step+"\n$ echo $?")
+		if !sameOutput(want, got) || exitCode != 0 && !showsFailure {
 			t.Errorf("$ %s\nended with %d, and printed\n%s\nThe page has\n%s", command, exitCode, got, want)
 		}
 	}
+}
+
+// assign runs a command that sets a variable, and passes that variable to all later commands.
+func (m *manualCluster) assign(t *testing.T, command string) (output string, exitCode int) {
+	name := assignment.FindStringSubmatch(command)[1]
+	file := filepath.Join(t.TempDir(), "value")
+	output, exitCode = m.shell(t, fmt.Sprintf("set -e\n%s\nprintf %%s \"$%s\" > '%s'", command, name, file), nil)
+	value, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatalf("$ %s\nended with %d, and printed\n%s", command, exitCode, output)
+	}
+	m.env = append(m.env, name+"="+string(value))
+	return output, exitCode
 }
 
 // splitStep returns the command of a step and its output. A command goes on while a quote is open, or after a backslash.
@@ -179,7 +237,7 @@ func (m *manualCluster) shell(t *testing.T, command string, enough func(output s
 	}
 }
 
-// background starts a command that runs until the end of the page. Its output is not compared.
+// background starts a command that runs until the page stops it, or until the end of the test. Its output is not compared.
 func (m *manualCluster) background(t *testing.T, command string) {
 	var out testlog.Log
 	cmd := exec.Command("bash", "-c", "exec "+command)
@@ -187,12 +245,34 @@ func (m *manualCluster) background(t *testing.T, command string) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
+	stop := sync.OnceValue(func() error {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
-		if err := cmd.Wait(); err != nil || t.Failed() {
+		return cmd.Wait()
+	})
+	if m.jobs == nil {
+		m.jobs = map[string]func(){}
+	}
+	m.jobs[command] = func() { _ = stop() } // the cleanup reports the error
+	t.Cleanup(func() {
+		err := stop()
+		if status, _ := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() == syscall.SIGTERM {
+			err = nil // the short programs of the manual need not handle the signal
+		}
+		if err != nil || t.Failed() {
 			t.Errorf("%s ended with %v:\n%s", command, err, fleet.Tail(out.String(), 30))
 		}
 	})
+}
+
+// stopJob does what "kill %?TEXT" does in the reader's shell, and waits for the end of the command.
+func (m *manualCluster) stopJob(t *testing.T, text string) {
+	text = strings.Trim(text, `'"`)
+	commands := slices.DeleteFunc(slices.Collect(maps.Keys(m.jobs)), func(command string) bool { return !strings.Contains(command, text) })
+	if len(commands) != 1 {
+		t.Fatalf("%d commands in the background contain %q, want 1: %q", len(commands), text, commands)
+	}
+	m.jobs[commands[0]]()
+	delete(m.jobs, commands[0])
 }
 
 // variable matches what differs between clusters: versions, fencing tokens, remaining times, and ids of transactions.
@@ -210,9 +290,7 @@ func (m *manualCluster) runPython(t *testing.T, program string) {
 	if program == "" {
 		return
 	}
-	if err := os.WriteFile(filepath.Join(m.dir, "page.py"), []byte(m.adapt(program)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	m.save(t, "page.py", program)
 	want := ""
 	for _, match := range regexp.MustCompile(`(?m)^ *print\(.*\)  # (.*)$`).FindAllStringSubmatch(program, -1) {
 		want += match[1] + "\n"

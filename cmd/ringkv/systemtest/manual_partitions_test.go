@@ -13,6 +13,13 @@ import (
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
+const (
+	standbyGuide = "docs/standby.md"
+
+	// partitionsPage is the one page that TestManual runs with testPartitionsGuide, because its examples name several machines.
+	partitionsPage = "docs/change-partitions.md"
+)
+
 // testPartitionsGuide follows the guide from three nodes with one partition, which have an archiver already. A machine is a directory, a
 // name and some loopback ports.
 func testPartitionsGuide(t *testing.T) {
@@ -30,7 +37,7 @@ func testPartitionsGuide(t *testing.T) {
 			actual = append(actual, fmt.Sprintf("10.0.0.%d:%d", i+1, [...]int{9080, 8947, 8946, 6380}[j]), addr)
 		}
 	}
-	_, guide, _ := strings.Cut(readFile(t, standbyGuide), partitionsGuide)
+	guide := readFile(t, partitionsPage)
 	var m *manualCluster
 	for i := range old.Nodes {
 		m = &manualCluster{dir: t.TempDir(), actual: actual, env: securedEnv(t)}

@@ -1,11 +1,12 @@
 package systemtest
 
 import (
+	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/test/fleet"
@@ -13,56 +14,69 @@ import (
 )
 
 const (
-	checkout     = "../../.."
-	tutorial     = "docs/tutorial.md"
-	standbyGuide = "docs/standby.md"
-
-	// partitionsGuide is the last section of standbyGuide.
-	partitionsGuide = "## Change the number of partitions\n"
+	checkout = "../../.."
 
 	// minExamples notices blocks that lose their language, and so their test.
 	minExamples = 56
 )
 
-// TestManual runs the examples of all pages in sequence on one "ringkv dev". Two pages come last: the tutorial kills a node, and the
-// guide to standbys suspends the cluster. Its last section has a cluster of its own. docs/contributing.md says how to write an example.
+// TestManual runs the examples of every page on a new "ringkv dev". The guides for a first service share one cluster and one directory,
+// because each continues the one before. docs/contributing.md says how to write an example.
 func TestManual(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	m := startManualCluster(t)
-	pages, err := filepath.Glob(checkout + "/docs/*.md")
+	pages, err := fs.Glob(os.DirFS(checkout), "docs/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, page := range pages {
-		pages[i] = strings.TrimPrefix(page, checkout+"/")
-	}
-	pages = slices.DeleteFunc(pages, func(page string) bool { return page == tutorial || page == standbyGuide })
+	first := firstGuides(t)
+	t.Run("first service", func(t *testing.T) {
+		m := startManualCluster(t)
+		for _, page := range first {
+			m.runPage(t, readFile(t, page))
+		}
+	})
 	examples := 0
-	for _, page := range slices.Concat([]string{"README.md"}, pages, []string{tutorial, standbyGuide}) {
-		text, _, _ := strings.Cut(readFile(t, page), partitionsGuide)
-		console, goCode, python := blocks(text, "console"), blocks(text, "go"), blocks(text, "python")
-		if n := len(console) + len(goCode) + len(python); n > 0 {
-			examples += n
-			t.Run(page, func(t *testing.T) {
-				for _, block := range console {
-					m.runConsole(t, block)
-				}
-				m.runGo(t, goCode)
-				m.runPython(t, strings.Join(python, ""))
-			})
+	for _, page := range append(pages, "README.md") {
+		text := readFile(t, page)
+		n := len(blocks(text, "(?:console|go|python)"))
+		examples += n
+		switch {
+		case n == 0 || slices.Contains(first, page):
+		case page == partitionsPage:
+			t.Run(path.Base(page), func(t *testing.T) { fleet.InWay(t, testPartitionsGuide, fleet.Secured) })
+		default:
+			t.Run(path.Base(page), func(t *testing.T) { startManualCluster(t).runPage(t, text) })
 		}
 	}
-	t.Run("change the number of partitions", func(t *testing.T) { fleet.InWay(t, testPartitionsGuide, fleet.Secured) })
 	t.Logf("%d examples", examples)
 	if examples < minExamples {
 		t.Errorf("found %d examples, want at least %d", examples, minExamples)
 	}
 }
 
-func TestTutorialShowsItsWholeProgram(t *testing.T) {
-	if !slices.Contains(blocks(readFile(t, tutorial), "go"), readFile(t, "docs/boxoffice/main.go")) {
-		t.Errorf("the program in %s differs from docs/boxoffice/main.go", tutorial)
+// firstGuides returns the pages of the numbered list with which the index of the manual begins.
+func firstGuides(t *testing.T) (pages []string) {
+	for _, match := range regexp.MustCompile(`(?m)^\d\. \[.*?\]\((.*?)\)`).FindAllStringSubmatch(readFile(t, "docs/README.md"), -1) {
+		pages = append(pages, "docs/"+match[1])
+	}
+	if len(pages) == 0 {
+		t.Fatal("docs/README.md has no numbered list of guides")
+	}
+	return pages
+}
+
+func TestGoGuideShowsItsWholeProgram(t *testing.T) {
+	const guide = "docs/go-service.md"
+	if !slices.Contains(blocks(readFile(t, guide), "go"), readFile(t, "docs/boxoffice/main.go")) {
+		t.Errorf("the program in %s differs from docs/boxoffice/main.go", guide)
+	}
+}
+
+func TestBlocksMayBeIndented(t *testing.T) {
+	page := "```sh\na\n```\n\n1. Step\n\n   ```sh\n   b\n\n     c\n   ```\n\n```shell\nd\n```\n"
+	if got, want := blocks(page, "sh"), []string{"a\n", "b\n\n  c\n"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -95,10 +109,10 @@ func readFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-// blocks returns the blocks of code of one language in a page.
+// blocks returns the blocks of code of one language in a page. A block in a list item loses the indentation of that item.
 func blocks(page, language string) (code []string) {
-	for _, match := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```").FindAllStringSubmatch(page, -1) {
-		code = append(code, match[1])
+	for _, match := range regexp.MustCompile("(?ms)^( *)```"+language+"\n(.*?)^ *```").FindAllStringSubmatch(page, -1) {
+		code = append(code, regexp.MustCompile("(?m)^"+match[1]).ReplaceAllString(match[2], ""))
 	}
 	return code
 }
