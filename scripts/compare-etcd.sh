@@ -44,7 +44,8 @@
 # --rounds is how often each system is measured (default 2), --seconds how long a measurement lasts (default 5; those of
 # sizes and the put with a million keys take four times as long, those of listings two fifths). --keys replaces the numbers of
 # keys of the table sizes: --keys 100000,1000000 leaves out the one that takes longest. --only measures one SYSTEM: etcd or ringkv.
-# goals and shop run ringkv with 64 partitions and with 1; --partitions selects one of them. --commit runs with the first.
+# goals and shop run ringkv with 64 partitions and with 1; --partitions selects others, such as 64,16,1.
+# --commit runs with the first.
 # --commit also measures the nodes of another COMMIT. --plot draws the table orders or scale into FILE, as SVG.
 # docs/performance.md explains the columns.
 #

@@ -58,7 +58,7 @@ func goalsOf(manyKeys int) []goal {
 	}
 	rate := column{value: perSecond.value, format: "%.0f/s"}
 	single := func(what, load, ofEtcd string, limit float64) goal {
-		of := side{load, onePartition{build: "ringkv"}.name()}
+		of := side{load, withFewPartitions("", "ringkv", 1).name()}
 		return goal{what: "1 partition: " + what, figure: rate, of: of, to: side{ofEtcd, "etcd"}, least: true, limit: limit, besides: &nodesCPU}
 	}
 	return []goal{

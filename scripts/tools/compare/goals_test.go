@@ -13,7 +13,7 @@ func TestPrintGoals(t *testing.T) {
 	}
 	add(loadPut, ringkv(""), 3000, 300*time.Millisecond)
 	add(loadPut, etcd(""), 1000, 200*time.Millisecond)
-	add(loadPut, onePartition{build: "ringkv"}, 2000, 100*time.Millisecond)
+	add(loadPut, withFewPartitions("", "ringkv", 1), 2000, 100*time.Millisecond)
 	add(loadGet, ringkv(""), 2000, time.Second)
 	add(loadRead16, ringkv(""), 1000, 300*time.Millisecond)
 	add(loadRead16, etcd(""), 1000, 200*time.Millisecond)

@@ -72,7 +72,7 @@ func run(ctx context.Context) error {
 	flag.Float64Var(&cfg.quota, "quota", 0, "share of a core for each node of the tables without etcd; 0: no limit")
 	flag.Func("clients", "numbers of clients, separated by commas; in the table scale for each node", setNumbers(&cfg.clients))
 	cfg.partitions = []int{partitions, 1}
-	flag.Func("partitions", "of ringkv in the tables goals, shop and scale: 64, 1 or both, separated by a comma", setNumbers(&cfg.partitions))
+	flag.Func("partitions", "of ringkv in the tables goals, shop and scale: powers of two up to 64, separated by commas", setNumbers(&cfg.partitions))
 	flag.DurationVar(&cfg.deadline, "deadline", 0, "of a call in the tables crowds, callers and hotkeys; 0: the client's default")
 	flag.IntVar(&cfg.cores, "cores", 0, "GOMAXPROCS of the nodes of the tables floods and work; 0: the default")
 	flag.StringVar(&cfg.postgres, "postgres", "", "directory of PostgreSQL's programs; none: do not measure it")
@@ -95,8 +95,8 @@ func run(ctx context.Context) error {
 	if cfg.share < 0.05 || cfg.deadline < 0 { // Linux has no quota below 1 ms
 		return errors.New("want a -share of at least 0.05, and no negative -deadline")
 	}
-	if slices.ContainsFunc(cfg.partitions, func(n int) bool { return n != 1 && n != partitions }) {
-		return errors.New("want -partitions 64, 1 or 64,1")
+	if slices.ContainsFunc(cfg.partitions, func(n int) bool { return n < 1 || partitions%n != 0 }) {
+		return errors.New("want -partitions with powers of two up to 64, such as 64,16,1")
 	}
 	if cfg.quota != 0 && cfg.quota < 0.05 {
 		return errors.New("want a -quota of 0, or of at least 0.05")

@@ -69,13 +69,22 @@ func (r ringkvWith) layout(ctx context.Context, n int, dir string) ([]*node, err
 	return nodes, err
 }
 
-// onePartition is a build of ringkv with --partitions 1.
-type onePartition struct {
+// fewPartitions is a build of ringkv with fewer partitions than the default. It has rows of its own.
+type fewPartitions struct {
 	ringkvWith
 	build string
 }
 
-func (o onePartition) name() string { return o.build + ", 1 partition" }
+func withFewPartitions(binary ringkv, build string, n int) fewPartitions {
+	return fewPartitions{ringkvWith{binary, n}, build}
+}
+
+func (f fewPartitions) name() string {
+	if f.partitions == 1 {
+		return f.build + ", 1 partition"
+	}
+	return fmt.Sprintf("%s, %d partitions", f.build, f.partitions)
+}
 
 // withShapes returns cfg with a system for each number of -partitions. The build of --commit runs only with the first.
 func (cfg *config) withShapes() *config {
@@ -90,8 +99,8 @@ func (cfg *config) withShapes() *config {
 			counts = []int{partitions}
 		}
 		for _, n := range counts {
-			if n == 1 {
-				all.systems = append(all.systems, onePartition{ringkvWith{binary, 1}, s.name()})
+			if n < partitions {
+				all.systems = append(all.systems, withFewPartitions(binary, s.name(), n))
 			} else {
 				all.systems = append(all.systems, s)
 			}
