@@ -32,7 +32,7 @@ func TestRemovedNodeStaysMemberWhileItVotesOnMetadata(t *testing.T) {
 	})
 }
 
-// A released build has chosen two of the three voters in zone a. Once they are spread, the cluster can change without that zone.
+// A build up to 0.2.0 has chosen two of the three voters in zone a. Once they are spread, the cluster can change without that zone.
 func TestMetaVotersOfAnExistingClusterAreSpreadOverZones(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()

@@ -33,7 +33,7 @@ func (c *testCluster) interruptRestore(file []byte) {
 	}
 }
 
-// Released builds begin a restore in all partitions at once. So two restores of different backups can each get some partitions.
+// Releases 0.2.0 and 0.3.0 begin a restore in all partitions at once. So two restores of different backups can each get some partitions.
 func TestUndoEndsTwoRestoresThatSharedThePartitions(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-// n3 returns alone, so its replica of the metadata applies no expiry. One token was stored as released builds do it.
+// n3 returns alone, so its replica of the metadata applies no expiry. One token was stored as builds up to 0.2.0 do it.
 func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()

@@ -8,7 +8,7 @@ import (
 )
 
 // maxBatchBytes is the limit of a Batch. It is part of the replicated state machine, as an entry that needs more is refused. It is
-// also the limit of the engine of released builds, which stop at such an entry. So none of them applies what this build refuses.
+// also the limit of the engine of builds up to 0.2.0, which stop at such an entry. So none of them applies what this build refuses.
 const maxBatchBytes = 64<<20*15/100 - 4096
 
 // errOverLimit is returned when a write would exceed maxBatchBytes.

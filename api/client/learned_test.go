@@ -99,7 +99,7 @@ func wantNoData(t *testing.T, other *clienttest.Node) {
 	}
 }
 
-// eachBuild runs test in virtual time with nodes of this build and of a released one.
+// eachBuild runs test in virtual time with nodes of this build, and with nodes that act like those up to 0.2.0.
 func eachBuild(t *testing.T, test func(t *testing.T, build func(*clienttest.Node) http.Handler)) {
 	testnet.Run(t, "this build", func(t *testing.T) { test(t, func(n *clienttest.Node) http.Handler { return n }) })
 	testnet.Run(t, "released build", func(t *testing.T) { test(t, released) })
@@ -153,7 +153,7 @@ func TestLearnedAddressIsCheckedAfterAReconnect(t *testing.T) {
 	})
 }
 
-// An http.Client reconnects by itself, so a released node may get one request. Its response must not count.
+// An http.Client reconnects by itself, so a node up to 0.2.0 may get one request. Its response must not count.
 func TestHTTPClientTakesNoResponseOfAnotherCluster(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		learned := newTunnel(t, nil)

@@ -35,7 +35,7 @@ func wantNext(t *testing.T, w *client.Watcher, events ...string) {
 
 const reset, ready = "reset = v0 ", "ready = v0 "
 
-// olderBuild makes a node refuse the parameters of a watch that released builds do not know.
+// olderBuild makes a node refuse the parameters of a watch that builds up to 0.2.0 do not know.
 func olderBuild(n *clienttest.Node) {
 	n.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
 		for _, name := range []string{api.QueryKey, api.QueryInitial} {

@@ -108,7 +108,7 @@ type Reply struct {
 	Addr        string           `json:"addr"` // the voter's address in Settings.Join
 	JoinRequest meta.JoinRequest `json:"node"`
 	Promised    Ballot           `json:"promised"` // highest promised ballot
-	// Newest is the highest feature level that the voter's build understands. Released builds leave it out.
+	// Newest is the highest feature level that the voter's build understands. Builds up to 0.3.0 leave it out.
 	Newest feature.Level `json:"newest,omitempty"`
 	// Accepted is the ballot in which the voter voted for State.
 	Accepted Ballot      `json:"accepted"`

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Protect takes from other users all permissions on a node's files, some of which released builds created readable for all. It
+// Protect takes from other users all permissions on a node's files, some of which builds up to 0.2.0 created readable for all. It
 // does the same with dir itself, unless dir belongs to another user, as a mounted volume may, or has files that are not the node's.
 // It goes on after an error, and returns the first one.
 func Protect(dir string) error {

@@ -77,7 +77,7 @@ func restartInZone(t *testing.T, s *meta.State, number int, zone string) *meta.S
 	return next
 }
 
-// inSomeZones returns a cluster with a node for each letter, which is its zone; "-" is none. A released build stores the same.
+// inSomeZones returns a cluster with a node for each letter, which is its zone; "-" is none. A build up to 0.8.0 stores the same.
 func inSomeZones(t *testing.T, letters string) *meta.State {
 	t.Helper()
 	nodes := nodesInZones(letters)

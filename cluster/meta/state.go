@@ -90,7 +90,7 @@ type State struct {
 	ZonesPending bool `json:"zones_pending,omitempty"`
 
 	// FirstLevel is set only while a cluster forms: the highest feature level that all founders understand, 0 if one has not told. The
-	// metadata group does not store it. Released builds drop it, and all founders must store the same bytes.
+	// metadata group does not store it. Builds up to 0.3.0 drop it, and all founders must store the same bytes.
 	FirstLevel feature.Level `json:"first_level,omitempty"`
 }
 

@@ -75,7 +75,7 @@ func TestMetaVotersFollowZonesThatComeAndGo(t *testing.T) {
 	wantMetaVoters(t, s, err, 2, 3, 5)
 }
 
-// Released builds choose the lowest IDs.
+// Builds up to 0.2.0 choose the lowest IDs.
 func TestSpreadMetaVotersMovesAsFewAsNeeded(t *testing.T) {
 	old := inZones(t, 3, "aabbcc")
 	old.MetaVoters = []replica.ID{old.Nodes[0].Meta, old.Nodes[1].Meta, old.Nodes[3].Meta}

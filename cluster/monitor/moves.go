@@ -73,7 +73,7 @@ func damagedReplicas(answers []answer) map[ring.PartitionID][]ring.NodeID {
 	return out
 }
 
-// unnamedDamage returns the nodes that count damaged replicas but name none, as released builds do.
+// unnamedDamage returns the nodes that count damaged replicas but name none, as builds up to 0.3.0 do.
 func unnamedDamage(answers []answer) (nodes []ring.NodeID) {
 	for i := range answers {
 		a := &answers[i]

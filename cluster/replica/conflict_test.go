@@ -183,7 +183,7 @@ func TestUnprovenConflictIsNeitherOverwrittenNorConfirmed(t *testing.T) {
 	}
 }
 
-// A leader of a released build names no committed entry in its heartbeats. Its entries and snapshots do.
+// A leader of a build up to 0.2.0 names no committed entry in its heartbeats. Its entries and snapshots do.
 func TestConflictWithReleasedLeaderIsNoticed(t *testing.T) {
 	for name, m := range map[string]*raftpb.Message{
 		"entries":  {Type: raftpb.MsgApp.Enum(), Index: new(uint64(firstIndex + 6)), LogTerm: new(uint64(3)), Commit: new(uint64(30))},

@@ -66,7 +66,7 @@ func (r *reconfigurer) partialSteps(ready, surplus []ID) [][]ID {
 		for _, id := range ready {
 			steps = append(steps, slices.Concat(rest, []ID{id}))
 		}
-		if r.countCaughtUp(rest) >= len(r.target.Voters) { // such as a1 a2 b1 c1, which a leader of a released build leaves behind
+		if r.countCaughtUp(rest) >= len(r.target.Voters) { // such as a1 a2 b1 c1, which a leader up to 0.7.0 leaves behind
 			steps = append(steps, rest)
 		}
 	}

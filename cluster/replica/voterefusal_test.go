@@ -131,7 +131,7 @@ func TestWhatARefusalCommits(t *testing.T) {
 		"the entry that it names": {want: firstIndex + 1},
 		// Figure 8 of the raft paper: the leader of term 4 has committed the entry of term 2, which the leader of term 3 replaces here.
 		"no entry that has replaced it in memory": {replaced: true, want: firstIndex},
-		"nothing if a released build sent it":     {released: true, want: firstIndex},
+		"nothing if a released build sent it":     {released: true, want: firstIndex}, // a build up to 0.2.0
 	} {
 		t.Run(name, func(t *testing.T) {
 			ps := members(t, 5)

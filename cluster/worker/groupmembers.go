@@ -12,7 +12,7 @@ import (
 type GroupMembers struct {
 	Partition ring.PartitionID `json:"p"`
 	Leads     bool             `json:"l,omitempty"` // this node leads the group
-	Replica   replica.ID       `json:"r,omitempty"` // this node's replica, unless it leads; released builds leave it out
+	Replica   replica.ID       `json:"r,omitempty"` // this node's replica, unless it leads; builds up to 0.3.0 leave it out
 	Voters    []ring.NodeID    `json:"v"`
 	Outgoing  []ring.NodeID    `json:"o,omitempty"` // nodes that vote as well until the change of members under way has ended
 	Behind    []ring.NodeID    `json:"b,omitempty"` // members that do not get entries as they come, as the leader knows

@@ -79,7 +79,7 @@ func TestIDsCannotBeGuessed(t *testing.T) {
 	})
 }
 
-// Released builds must understand the IDs that are given before the feature level rises, and those stay valid afterwards.
+// Builds up to 0.2.0 must understand the IDs that are given before the feature level rises, and those stay valid afterwards.
 func TestIDsOutlastTheUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroups(t)

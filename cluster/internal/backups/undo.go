@@ -30,7 +30,7 @@ func (r *Restorer) GiveUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var ended []command.Version // restores that released builds began at once can share the partitions
+	var ended []command.Version // restores that 0.2.0 or 0.3.0 began at once can share the partitions
 	for i := range states {
 		if id := states[i].Version; states[i].Count&command.RestoreLoading != 0 && !slices.Contains(ended, id) {
 			if err := r.giveUp(ctx, uint64(id), partitions); err != nil {

@@ -21,8 +21,8 @@ import (
 type scanRequest struct {
 	List
 	partitions []ring.PartitionID
-	// omit allows the answer to omit large values: the requesting node gets those that it needs one by one. Released builds of
-	// feature level 0 refuse such a request.
+	// omit allows the answer to omit large values: the requesting node gets those that it needs one by one. Release 0.1.0
+	// (feature level 0) refuses such a request.
 	omit bool
 	// sizes asks for the lengths of the values that KeysOnly leaves out. Builds that do not know it refuse the request.
 	sizes bool

@@ -21,7 +21,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// forceParameter has JoinerConfig.ForceReplace in the query of a request to join, at every level: released builds refuse a body with
+// forceParameter has JoinerConfig.ForceReplace in the query of a request to join, at every level: builds up to 0.2.0 refuse a body with
 // unknown fields.
 const forceParameter = "force_replace"
 
@@ -32,7 +32,7 @@ const (
 )
 
 // RaiseToFounders raises the level of a cluster that this node has just formed to the highest one that all founders understand. It is for
-// a first State without a FirstLevel: released builds name their level only when a stream opens.
+// a first State without a FirstLevel: builds up to 0.3.0 name their level only when a stream opens.
 func (u *Upgrades) RaiseToFounders(first *meta.State) {
 	ctx, cancel := context.WithTimeout(u.proc.Context(), foundersTimeout)
 	defer cancel()

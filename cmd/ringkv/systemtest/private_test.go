@@ -35,7 +35,7 @@ func checkPrivate(t *testing.T, dir string) {
 	})
 }
 
-// openToAll lets all users read dir and everything in it, as released builds did with some of it.
+// openToAll lets all users read dir and everything in it, as builds up to 0.2.0 did with some of it.
 func openToAll(t *testing.T, dir string) {
 	t.Helper()
 	eachFile(t, dir, func(path string, mode fs.FileMode) error { return os.Chmod(path, mode|0o055) })

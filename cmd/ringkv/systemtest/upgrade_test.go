@@ -27,7 +27,7 @@ import (
 // all replicas must be the same. An index that is built beside the load must have all keys, whichever build has written them. Then the
 // released build must not start any more.
 //
-// Only a released build may leave the outcome of a request unknown: while it stops, and while it forwards to a node that stops. It
+// Only a build up to 0.8.0 may leave the outcome of a request unknown: while it stops, and while it forwards to a node that stops. It
 // neither says nor understands a goodbye.
 //
 // Each subtest has the name of its commit, but that of the latest release is "latest".
