@@ -1,6 +1,6 @@
-// Package tier divides the tests into three tiers. The quick tier is what "go test -trimpath ./..." runs: it needs only Go, and takes
-// about four minutes on two cores once it is compiled. The long tier adds the tests that take longer, or need root, the git history or other
-// programs. The gate, .ci/run, runs these two. Only the search, scripts/search.sh, runs the third.
+// Package tier divides the tests into three tiers. The quick tier is what "go test -trimpath ./..." runs: it needs only Go. The long tier
+// adds the tests that take longer, or need root, the git history or other programs. The gate, .ci/run, runs these two. Only the search,
+// scripts/search.sh, runs the third. docs/contributing.md says how long each takes.
 //
 // The gate runs a test again only if the second run may differ. scripts/tools/testreport decides that by the functions of this package
 // that the test leads to. So a new function whose result depends on the long tier or on the race detector must be named there.
