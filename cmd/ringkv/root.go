@@ -41,7 +41,8 @@ Exit codes:
   4    condition failed (--if-match, --if-absent, conditions and bounds of txn);
        archive changes: a gap in the archive; tail: a trimmed or changed
        journal; journal: one that has stopped or was skipped; restore: a
-       journal that has started again
+       journal that has started again; standby run and standby promote: the
+       standby was undone, or no longer matches its archive
   5    outcome unknown: the write may be applied now or later, or not at all
   6    conflict with other writers of the same keys; nothing was written, and a
        retry may succeed
@@ -50,7 +51,7 @@ Exit codes:
   9    serve: the node's data conflicts with that of the other nodes; it does
        not start again on that data directory
   130  interrupted by Ctrl-C or SIGTERM; watch, serve, dev, archive run,
-       tail --follow and archive changes --follow then return 0`
+       standby run, tail --follow and archive changes --follow then return 0`
 
 func (a *app) rootCommand() *cobra.Command {
 	build := cli.ReadVersion(version, revision)
