@@ -18,7 +18,7 @@ import (
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-// stopsWith has the files without which a node does not start, and the message that docs/troubleshooting.md lists for each.
+// stopsWith has the files without which a node does not start, and the message that docs/troubleshooting-nodes.md lists for each.
 var stopsWith = map[string]string{
 	"node.json":     "is damaged",
 	"data/MANIFEST": "corrupt data",
