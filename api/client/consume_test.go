@@ -59,7 +59,7 @@ func TestEntriesThatCannotShareATransaction(t *testing.T) {
 	})
 }
 
-// docs/consumers.md gives these factors.
+// docs/consumer-reference.md gives these factors.
 func TestCallsOfAFunctionThatReadsItsEffect(t *testing.T) {
 	const entries = 300
 	for write, factor := range map[string]int64{"add": 3, "put": 1} {

@@ -16,7 +16,7 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
-// These tests follow a refusal, or "Journals and consumer groups" in docs/disaster.md, to the letter.
+// These tests follow a refusal, or the steps of docs/restore-journals.md and docs/roll-back-a-group.md, to the letter.
 
 const restoreByKey = "If the mistake has deleted only journals, restore only those, each with its key as the prefix"
 

@@ -22,7 +22,7 @@ import (
 // mistakenPrefixes are what an operator deletes by mistake: all keys, journals, entries, a group, its positions, or its effects.
 var mistakenPrefixes = []string{"", "j/", "j/", "j/{1}", "j/{2}/", "a/", "a/at/", "b/at/{", "b/done/"}
 
-// mistakeHistory is one random case in which an operator follows "I deleted the wrong keys" in docs/disaster.md.
+// mistakeHistory is one random case in which an operator follows docs/restore-journals.md or docs/roll-back-a-group.md.
 type mistakeHistory struct {
 	*groupHistory
 	// quiet says that the backup has every entry of the case. No effect may then be lost either.
@@ -141,7 +141,7 @@ func (h *mistakeHistory) followTheManual() {
 	switch {
 	case len(h.rolledBack) == len(historyGroups):
 		h.restoreAsAdvised("")
-	case h.mistake == "j/{2}/" && h.wasRetired("{2}"): // step 3 leaves it out, because its counter can hide that it has started again
+	case h.mistake == "j/{2}/" && h.wasRetired("{2}"): // the manual leaves it out: its counter can hide that it has started again
 	case len(h.rolledBack) == 0 && h.rng.IntN(2) == 0:
 		h.restoreAsAdvised(strings.Replace(h.mistake, "}/", "}", 1))
 	default:
