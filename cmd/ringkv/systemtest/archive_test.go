@@ -195,15 +195,28 @@ func checkMoments(a *fleet.Archiver, l *load) (moments int) {
 	return moments
 }
 
-// TestDisasterCommands runs the commands of the first two sections of docs/disaster.md.
+// commandsOfStep returns the arguments of each ringkv command in the examples of a page's numbered step.
+func commandsOfStep(t *testing.T, page string, number int) (commands [][]string) {
+	t.Helper()
+	_, step, _ := strings.Cut(readFile(t, page), fmt.Sprintf("\n%d. **", number))
+	step, _, _ = strings.Cut(step, fmt.Sprintf("\n%d. **", number+1))
+	for line := range strings.Lines(strings.Join(blocks(step, "console"), "")) {
+		if command, ok := strings.CutPrefix(line, "$ ringkv "); ok {
+			commands = append(commands, strings.Fields(strings.TrimSuffix(command, " &\n")))
+		}
+	}
+	if len(commands) == 0 {
+		t.Fatalf("step %d of %s has no command", number, page)
+	}
+	return commands
+}
+
+// TestDisasterCommands runs the restores of docs/disaster.md and docs/restore-cluster.md on harder data than their rehearsals have, and
+// with an old archiver that is started again.
 func TestDisasterCommands(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
-	page, _, _ := strings.Cut(readFile(t, "docs/disaster.md"), "\n## Some nodes")
-	steps := blocks(page, "sh")
-	if len(steps) != 3 {
-		t.Fatalf("the page has %d blocks of commands, and this test knows 3", len(steps))
-	}
+	const wrongKeys, newCluster = "docs/disaster.md", "docs/restore-cluster.md"
 	safe := t.TempDir()
 	f, c := fleet.StartCluster(t, 1, "--partitions", "4")
 	a := f.NewArchiver(filepath.Join(safe, "ringkv"), "", "--interval", "50ms")
@@ -225,12 +238,16 @@ func TestDisasterCommands(t *testing.T) {
 	put("other", "new")
 	a.AwaitMoment(c)
 
-	run := func(f *fleet.Fleet, block string) {
+	actual := map[string]string{"archive": a.Target, "archive-2": filepath.Join(safe, "ringkv-2"), `"$GOOD"`: good.Format(time.RFC3339Nano)}
+	run := func(f *fleet.Fleet, page string, step int) {
 		t.Helper()
-		block = strings.NewReplacer("/mnt/safe", safe, "2030-01-31T14:04:00Z", good.Format(time.RFC3339Nano)).Replace(block)
-		for line := range strings.Lines(block) {
-			line, _, _ = strings.Cut(line, "#")
-			if args := strings.Fields(line)[1:]; slices.Contains(args, "run") {
+		for _, args := range commandsOfStep(t, page, step) {
+			for i := 1; i < len(args); i++ { // the first argument may be the command "archive"
+				if value, ok := actual[args[i]]; ok {
+					args[i] = value
+				}
+			}
+			if slices.Contains(args, "run") {
 				next := f.NewArchiver(args[2], "", append(args[3:], "--interval", "50ms")...)
 				next.Start()
 				f.Eventually("a new archive", func() bool { return !next.Last().IsZero() })
@@ -253,9 +270,11 @@ func TestDisasterCommands(t *testing.T) {
 			t.Errorf("keys %q, want %q; %+v, %v", got, want, hat, err)
 		}
 	}
-	run(f, steps[0])
+	run(f, wrongKeys, 2)
+	run(f, wrongKeys, 3)
 	has(c, "other=new shop/hat=red shop/new=since shop/till=0 shop/\xff=")
-	run(f, steps[1])
+	run(f, wrongKeys, 4)
+	run(f, wrongKeys, 5)
 	const mended = "other=new shop/hat=red shop/new=since shop/till=100 shop/\xff="
 	has(c, mended)
 
@@ -275,7 +294,8 @@ func TestDisasterCommands(t *testing.T) {
 		t.Errorf("the old archive was continued: %s", out)
 	}
 	says("archives: default is", "keeps failing: the archiver has ended, because its target has the archive of another cluster")
-	run(second, steps[2])
+	run(second, newCluster, 3)
+	run(second, newCluster, 5)
 	has(c, mended)
 	says("The archive default@", a.Target, "If another target has replaced the archive")
 	forget := regexp.MustCompile(`archive forget default@\w+`).FindString(a.Must(second, "status"))
@@ -321,7 +341,7 @@ func TestArchiverRefusesOldDirectories(t *testing.T) {
 	archiverRefuses(a, f)
 }
 
-// TestArchiveBytes holds the bytes of "Requests" in the archive's DESIGN.md. Keys with a TTL and idempotency keys must be stored when
+// TestArchiveBytes holds the bytes of "Requests" in docs/archive-reference.md. Keys with a TTL and idempotency keys must be stored when
 // they are written, and not again in every file.
 func TestArchiveBytes(t *testing.T) {
 	tier.Search(t)
