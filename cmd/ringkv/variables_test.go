@@ -18,7 +18,7 @@ func TestVariablesOfComposeAreKnown(t *testing.T) {
 		t.Fatalf("files %v, %v", files, err)
 	}
 	var a cli.App
-	for _, file := range append(files, "../../Dockerfile", "../../docs/install.md") {
+	for _, file := range append(files, "../../Dockerfile", "../../docs/install.md", "../../docs/kubernetes.md") {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

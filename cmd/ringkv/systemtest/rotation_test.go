@@ -14,8 +14,8 @@ import (
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-// TestReplaceSecret replaces the secret of a running cluster under load as docs/security.md says: three changes of the file, on one node
-// after the other, without a restart. Clients that were given their files by name go on.
+// TestReplaceSecret replaces the secret of a running cluster under load as docs/security-reference.md says: three changes of the file,
+// on one node after the other, without a restart. Clients that were given their files by name go on.
 func TestReplaceSecret(t *testing.T) {
 	tier.Search(t)
 	f := fleet.New(t, 3)

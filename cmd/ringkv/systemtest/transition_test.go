@@ -74,7 +74,7 @@ func restartEach(f *fleet.Fleet, c *client.Client, flags ...string) {
 	}
 }
 
-// TestTransition turns security on in a running cluster with three rolling restarts, as docs/security.md says, and off again.
+// TestTransition turns security on in a running cluster with three rolling restarts, as docs/security-reference.md says, and off again.
 func TestTransition(t *testing.T) {
 	tier.Search(t)
 	path := filepath.Join(t.TempDir(), "cluster.secret")

@@ -10,7 +10,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 )
 
-// revocationTime is what docs/security.md promises.
+// revocationTime is what docs/security-reference.md promises.
 const revocationTime = 5 * time.Second
 
 // revokeDuringCut revokes a token while one node of a whole cluster gets no entries of the metadata group, and still reaches its leader.
