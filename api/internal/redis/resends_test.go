@@ -99,11 +99,11 @@ func (l *load) drawAll(rng *rand.Rand) [][]drawnPipeline {
 	return workers
 }
 
-// leastTimeout is the shortest timeout that docs/redis.md prescribes, and the default of go-redis.
+// leastTimeout is the shortest timeout that the manual prescribes, and the default of go-redis.
 const leastTimeout = 5 * time.Second
 
-// prescribedTimeout runs a pipeline alone, and returns the timeout that docs/redis.md prescribes for it. It is stricter in one
-// case: the budget must answer a pipeline that alone takes under 2 s within the least timeout, unless that reads undeclared keys.
+// prescribedTimeout runs a pipeline alone, and returns the timeout that docs/redis-reference.md prescribes for it. It is stricter in
+// one case: the budget must answer a pipeline that alone takes under 2 s within the least timeout, unless that reads undeclared keys.
 func (c *testCluster) prescribedTimeout(node int, p drawnPipeline) time.Duration {
 	r := c.dial(node)
 	defer r.Close()

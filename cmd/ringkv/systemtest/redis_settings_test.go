@@ -39,7 +39,7 @@ var settingsClients = []settingsClient{
 	{"redis-client", "redis_client.rb", []string{"ruby"}, []string{"ruby", "-e", "require 'redis-client'"}, "reconnect_attempts: 1"},
 }
 
-// TestRedisSettingsSendOnce runs real clients with the settings that docs/redis.md begins with, and loses the replies to a pipeline.
+// TestRedisSettingsSendOnce runs real clients with the settings that docs/redis.md prescribes, and loses the replies to a pipeline.
 func TestRedisSettingsSendOnce(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
