@@ -1,4 +1,4 @@
-# Two sites on one machine, to try a failover: docs/standby.md. Each has one node. They share no network, only the archive.
+# Two sites on one machine, to try a failover: docs/failover.md. Each has one node. They share no network, only the archive.
 #
 #   export COMPOSE_FILE=docker-compose.sites.yml
 #   docker compose up -d                                              # or docker-compose up -d, 1.29 and later
@@ -12,12 +12,13 @@
 #   docker compose down --volumes
 #
 # The dashboards are at http://127.0.0.1:8181/ui/ and http://127.0.0.1:8281/ui/. The nodes have no secret file, so only loopback is
-# published. Stop the follower before "ringkv restore --undo" at b, or its restart loads the archive again.
+# published. The service "follower" is the standby's loader. Stop it before "ringkv restore --undo" at b, or its restart loads the archive
+# again.
 
 x-container: &container
   image: ${RINGKV_IMAGE:-ringkv:latest}
   pull_policy: never
-  restart: on-failure # the follower exits with 1 until the archive exists, and with 0 after the promotion
+  restart: on-failure # the loader exits with 1 until the archive exists, and with 0 after the promotion
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]

@@ -91,7 +91,7 @@ stop "$archiver"
 rm -r "${work:?}/archive"/*
 follow "$work/archive"
 ended
-if grep -q 'kubectl exec.*deployment/ringkv-standby' deploy/kubernetes/standby/kustomization.yaml docs/standby.md; then
+if grep -q 'kubectl exec.*deployment/ringkv-standby' deploy/kubernetes/standby/kustomization.yaml docs/standby*.md docs/failover.md; then
 	fail "the failover needs a running follower, which has just exited with $code"
 fi
 "$ringkv" standby promote "$work/archive" --node "$b" --yes --force || fail "--force does not promote"

@@ -31,7 +31,7 @@ func TestPromotionRunsOnlyOnRequest(t *testing.T) {
 }
 
 // promotionGuides have the commands for the Job.
-var promotionGuides = []string{"../../docs/standby.md", "../../deploy/kubernetes/standby/kustomization.yaml"}
+var promotionGuides = []string{"../../docs/standby-reference.md", "../../deploy/kubernetes/standby/kustomization.yaml"}
 
 // findInGuide returns the first group of each match of a pattern. There must be one.
 func findInGuide(t *testing.T, guide, pattern string) (found []string) {
@@ -95,8 +95,8 @@ func TestPromotionIsLikeTheFollower(t *testing.T) {
 // testKey is an age identity of 32 equal bytes.
 const testKey = "AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX"
 
-// TestPromotion runs the follower and the Job on an encrypted archive, with the variables of docs/standby.md. The follower has ended when
-// the Job starts.
+// TestPromotion runs the follower and the Job on an encrypted archive, with the variables of docs/standby-reference.md. The follower has
+// ended when the Job starts.
 func TestPromotion(t *testing.T) {
 	c := newCluster(t)
 	m := build(t, "standby", "standby-encrypted")

@@ -45,27 +45,40 @@ func startBothArchivers(f *fleet.Fleet, s3 *s3test.Server, interval string) []*f
 	return archivers
 }
 
-// manualShell returns a shell for a block of commands from docs/history.md, with the archive of a in the place of the page's.
+// manualShell returns a shell for commands from docs/history.md, with the archive of a in the place of the page's.
 func manualShell(a *fleet.Archiver, dir, block string) *exec.Cmd {
-	cmd := exec.Command("bash", "-c", strings.ReplaceAll(block, "/mnt/safe/ringkv", "'"+a.Target+"' "+strings.Join(a.Key, " ")))
+	cmd := exec.Command("bash", "-c", strings.ReplaceAll(block, "archive-a", "'"+a.Target+"' "+strings.Join(a.Key, " ")))
 	cmd.Dir = dir
 	cmd.Env = append(a.Command(a.Fleet).Env, "PATH="+dir+":"+filepath.Dir(a.Binary)+":"+os.Getenv("PATH"))
 	return cmd
 }
 
-func historyBlocks(t *testing.T) []string {
-	steps := blocks(readFile(t, "docs/history.md"), "sh")
-	if len(steps) != 4 {
-		t.Fatalf("the page has %d blocks of commands, and the tests know 4", len(steps))
+const historyGuide = "docs/history.md"
+
+// commandWith returns the first block of sh, or else the first command of a console block, that contains a text.
+func commandWith(t *testing.T, page, text string) string {
+	t.Helper()
+	commands := blocks(page, "sh")
+	for _, block := range blocks(page, "console") {
+		for _, step := range strings.Split("\n"+block, "\n$ ")[1:] {
+			command, _ := splitStep(step)
+			commands = append(commands, command)
+		}
 	}
-	return steps
+	i := slices.IndexFunc(commands, func(command string) bool { return strings.Contains(command, text) })
+	if i < 0 {
+		t.Fatalf("no command of the page contains %q", text)
+	}
+	return commands[i]
 }
 
-// TestHistoryAndUndo runs the commands of docs/history.md, except the recipe.
+// TestHistoryAndUndo runs the commands of docs/history.md with awkward values, and also on an encrypted archive in a bucket.
 func TestHistoryAndUndo(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
-	s3, steps := s3test.Start(t), historyBlocks(t)
+	s3, guide := s3test.Start(t), readFile(t, historyGuide)
+	history, follow := commandWith(t, guide, "config --initial"), commandWith(t, guide, "--follow")
+	undo := commandWith(t, guide, "NUMBER=") + "\n" + commandWith(t, guide, "VERSION=") + "\n" + commandWith(t, guide, "--if-match")
 	f, c := fleet.StartCluster(t, 1, "--partitions", "4")
 	put := func(key, value string) {
 		if _, err := c.Put(t.Context(), key, []byte(value)); err != nil {
@@ -88,13 +101,13 @@ func TestHistoryAndUndo(t *testing.T) {
 			put("config/old", "later")
 			a.AwaitMoment(c)
 
-			rows := strings.Split(strings.TrimSpace(run(steps[0])), "\n")
+			rows := strings.Split(strings.TrimSpace(run(history)), "\n")
 			earlier, last := strings.Fields(rows[len(rows)-2]), strings.Fields(rows[len(rows)-1])
 			if earlier[3] != strconv.Quote(good) || last[3] != "bad" {
 				t.Fatalf("the history of %q:\n%s", good, strings.Join(rows, "\n"))
 			}
 			want := describeKeys(f)
-			run(strings.NewReplacer("81544", earlier[1], "--if-match 31", "--if-match "+last[2]).Replace(steps[1]))
+			run(undo)
 			got := describeKeys(f)
 			delete(want, keyPath("config"))
 			delete(got, keyPath("config"))
@@ -105,7 +118,7 @@ func TestHistoryAndUndo(t *testing.T) {
 		put("acct/1", "90")
 		a.AwaitMoment(c)
 		var out testlog.Log
-		follower := manualShell(a, t.TempDir(), "exec "+steps[2])
+		follower := manualShell(a, t.TempDir(), "exec "+follow)
 		follower.Stdout, follower.Stderr = &out, &out
 		if err := follower.Start(); err != nil {
 			t.Fatal(err)
@@ -118,7 +131,7 @@ func TestHistoryAndUndo(t *testing.T) {
 		const page = `{"event":"reset"} {"event":"put","key":"acct/1","value":"90","version":12} {"event":"commit",…}
 			{"event":"delete","key":"acct/1"} {"event":"commit",…}`
 		if err := follower.Wait(); err != nil || !sameOutput(page, out.String()) {
-			t.Errorf("%s: %v\n%s", steps[2], err, &out)
+			t.Errorf("%s: %v\n%s", follow, err, &out)
 		}
 	}
 }
@@ -191,7 +204,8 @@ type sqliteCopy struct {
 
 func newSQLiteCopy(t *testing.T, a *fleet.Archiver) *sqliteCopy {
 	recipe, err := filepath.Abs(checkout + "/recipes/sqlite")
-	s := &sqliteCopy{Archiver: a, dir: t.TempDir(), command: "exec " + strings.Replace(historyBlocks(t)[3], "recipes/sqlite", "'"+recipe+"'", 1)}
+	command := commandWith(t, readFile(t, historyGuide), "sqlite_copy.py")
+	s := &sqliteCopy{Archiver: a, dir: t.TempDir(), command: "exec " + strings.Replace(command, "recipes/sqlite", "'"+recipe+"'", 1)}
 	if err == nil {
 		err = os.WriteFile(filepath.Join(s.dir, "ringkv"), fmt.Appendf(nil, slowRingkv, a.Binary), 0o700)
 	}

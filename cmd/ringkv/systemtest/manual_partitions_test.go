@@ -13,12 +13,8 @@ import (
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
-const (
-	standbyGuide = "docs/standby.md"
-
-	// partitionsPage is the one page that TestManual runs with testPartitionsGuide, because its examples name several machines.
-	partitionsPage = "docs/change-partitions.md"
-)
+// partitionsPage is the one page that TestManual runs with testPartitionsGuide, because its examples name several machines.
+const partitionsPage = "docs/change-partitions.md"
 
 // testPartitionsGuide follows the guide from three nodes with one partition, which have an archiver already. A machine is a directory, a
 // name and some loopback ports.
@@ -85,7 +81,8 @@ func (m *manualCluster) startSecondService(t *testing.T, guide string, number in
 			t.Fatal(err)
 		}
 	}
-	script, service, _ := strings.Cut(blocks(guide, "sh")[0], "systemctl enable --now ")
+	const enable = "systemctl enable --now " // the test must run nothing from here on, nor the other blocks: they change the machine
+	script, service, _ := strings.Cut(commandWith(t, guide, enable), enable)
 	unit, exitCode := m.shell(t, inDir.Replace(script)+"cat "+strings.TrimSpace(service)+".service", nil)
 	value := func(key string) string {
 		_, rest, _ := strings.Cut(unit, "\n"+key+"=")

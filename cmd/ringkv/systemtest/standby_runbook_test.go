@@ -19,6 +19,12 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
+const (
+	failoverGuide    = "docs/failover.md"
+	switchoverGuide  = "docs/switchover.md"
+	standbyReference = "docs/standby-reference.md"
+)
+
 // twoSites is a source with the key shop/till and the archive archive-a, a standby that is up to date, and an operator who has the guide.
 // Neither the archiver nor the follower runs.
 type twoSites struct {
@@ -57,11 +63,15 @@ func (s *twoSites) run(line string, exitCode int, text string) string {
 	return out
 }
 
-// commands returns the lines of the shell blocks below a heading of the guide.
-func (s *twoSites) commands(heading string, want int) []string {
-	_, section, _ := strings.Cut(readFile(s.t, standbyGuide), "### "+heading+"\n")
+var ringkvLine = regexp.MustCompile(`(?m)^(?:\$ )?(ringkv .*)$`)
+
+// commands returns the lines that run ringkv in the examples below a heading of a page.
+func (s *twoSites) commands(page, heading string, want int) (lines []string) {
+	_, section, _ := strings.Cut(readFile(s.t, page), "## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n##")
-	lines := strings.Split(strings.TrimSpace(strings.Join(blocks(section, "sh"), "")), "\n")
+	for _, match := range ringkvLine.FindAllStringSubmatch(strings.Join(blocks(section, "(?:sh|console)"), ""), -1) {
+		lines = append(lines, match[1])
+	}
 	if len(lines) != want {
 		s.t.Fatalf("%q has the commands %q, want %d", heading, lines, want)
 	}
@@ -87,20 +97,21 @@ func testFailoverAfterALostArchive(t *testing.T) {
 	if out, code := s.shell(t, s.adapt(get+"old.token"), nil); code == 0 || !strings.Contains(out, "no valid access token") {
 		t.Errorf("the source's token: exit code %d, %s", code, out)
 	}
-	for _, line := range s.commands("Replace lost tokens", 2) {
+	for _, line := range s.commands(standbyReference, "Replace lost tokens", 2) {
 		s.run(line, 0, "")
 	}
 	s.run(get+"shop.token", 0, "100")
 
-	find := s.commands("Find the lost writes", 6)
-	s.run(find[0], 0, number[0])
-	s.run(find[1], 0, "")
+	find := s.commands(failoverGuide, "Find the lost writes", 7)
+	s.run(find[0], 0, "")
+	s.runConsole(t, "$ "+find[1]+"\noutage: The cluster is suspended.")
 	s.background(t, s.adapt(strings.TrimSuffix(find[2], " &")))
 	s.runConsole(t, "$ "+find[3]+"\n…full backups: 1…")
-	since := strings.Replace(find[4], "81702", number[1], 1)
+	s.run(find[4], 0, number[0])
+	since := strings.Replace(find[5], "$NUMBER", number[1], 1)
 	s.run(since, 4, "Add --initial")
 	s.run(since+" --initial", 0, `"key":"shop/lost","value":"7"`)
-	s.run(find[5], 0, `"key":"shop/lost","value":"7"`)
+	s.run(find[6], 0, `"key":"shop/lost","value":"7"`)
 }
 
 // A step breaks off, and the archive is lost. The salvage has all keys that the standby held.
@@ -126,11 +137,13 @@ func testSalvageOfAHalfLoadedStandby(t *testing.T) {
 
 	s.standby.Nodes[0].Kill()
 	restored, c := fleet.StartCluster(t, 1, "--partitions", "2")
-	s.actual = append(s.actual, "site-b", s.standby.Nodes[0].Dir, "127.0.0.1:7081", restored.Nodes[0].HTTP)
-	salvage := s.commands("If a restore point is half loaded", 2)
+	s.actual = append(s.actual, "site-b", s.standby.Nodes[0].Dir, "127.0.0.1:9082", restored.Nodes[0].HTTP)
+	salvage := s.commands(standbyReference, "If a restore point is half loaded", 4)
 	s.run(salvage[0], 0, "transactions may be torn")
-	s.run(salvage[1], 0, "")
-	s.run("ringkv get shop/till --node 127.0.0.1:7081", 0, "100")
+	for _, line := range salvage[1:] {
+		s.run(line, 0, "")
+	}
+	s.run("ringkv get shop/till --node 127.0.0.1:9082", 0, "100")
 	keys, err := c.Count(t.Context(), "")
 	loaded, loadedErr := c.Count(t.Context(), "half/")
 	if err := errors.Join(err, loadedErr); err != nil || loaded == 0 || uint64(keys) < held.Counts.Keys {
@@ -165,17 +178,22 @@ func loadHalfAStep(t *testing.T, c *client.Client, version command.Version) {
 	}
 }
 
-// Each line of the guide that suspends a source for a switchover follows a dry run of the same promotion.
+// Before each line of the guides that suspends a source for a switchover, the last promotion is a dry run of the same one.
 func TestGuideTriesEachSwitchoverFirst(t *testing.T) {
-	guide := readFile(t, standbyGuide)
-	switchovers := regexp.MustCompile(`(?m)^(.* --planned) "\$\(ringkv suspend`).FindAllStringSubmatchIndex(guide, -1)
-	for _, at := range switchovers {
-		block := guide[strings.LastIndex(guide[:at[0]], "```"):at[0]]
-		if promote := guide[at[2]:at[3]]; !strings.Contains(block, promote+" next --dry-run\n") {
-			t.Errorf("no dry run precedes %s", promote)
+	switchovers := 0
+	for _, page := range []string{"docs/standby.md", failoverGuide, switchoverGuide, partitionsPage, standbyReference} {
+		previous := ""
+		for _, line := range regexp.MustCompile(`(?m)ringkv standby promote .*$`).FindAllString(readFile(t, page), -1) {
+			if promote, _, suspends := strings.Cut(line, ` "$(ringkv suspend`); suspends {
+				switchovers++
+				if previous != promote+" next --dry-run" {
+					t.Errorf("%s: no dry run precedes %s", page, promote)
+				}
+			}
+			previous = line
 		}
 	}
-	if len(switchovers) < 3 {
-		t.Errorf("found %d switchovers, want at least 3", len(switchovers))
+	if switchovers < 3 {
+		t.Errorf("found %d switchovers, want at least 3", switchovers)
 	}
 }

@@ -1,4 +1,4 @@
-# Gives the key of an encrypted archive to the follower and to the promotion. Name this directory after standby under components, and add
+# Gives the key of an encrypted archive to the loader and to the promotion. Name this directory after standby under components, and add
 # --from-file=archive.key to the secret ringkv-standby.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

@@ -7,7 +7,7 @@
 #
 # For an encrypted archive, add --from-file=archive.key, and the component standby-encrypted.
 #
-# A Job promotes, so the follower need not run. To fail over, stop the source's clients, and run:
+# A Job promotes, so the loader need not run. To fail over (docs/failover.md), stop the source's clients, and run:
 #
 #   kubectl create job promote-1 --from cronjob/ringkv-promote --dry-run=client -o yaml |
 #     kubectl set env --local -f - -o yaml MODE=--yes REQUESTED_AT="$(date -u +%FT%TZ)" | kubectl create -f -
@@ -20,7 +20,7 @@
 #   kubectl delete deployment/ringkv-standby
 #   kubectl delete cronjob/ringkv-promote --cascade=orphan
 #
-# "ringkv restore --undo" deletes the standby's keys, so use it only while the source runs. Kubernetes restarts the follower after any
+# "ringkv restore --undo" deletes the standby's keys, so use it only while the source runs. Kubernetes restarts the loader after any
 # exit, and it would load an emptied cluster again. So run this first, and wait until its pod is gone:
 #
 #   kubectl scale deployment ringkv-standby --replicas 0
