@@ -48,9 +48,9 @@ func TestStepsOfAStandby(t *testing.T) {
 		undoes  bool
 	}{
 		"behind":        {health.Standby{Loaded: true, Age: time.Hour}, "ringkv archive status", false},
-		"first load":    {health.Standby{HalfLoaded: true, Problem: "its follower cannot load restore points"}, "needs only the archive", false},
+		"first load":    {health.Standby{HalfLoaded: true, Problem: "its loader cannot load restore points"}, "needs only the archive", false},
 		"clock":         {health.Standby{Loaded: true, Ahead: time.Hour}, "correct the clock", false},
-		"loads fail":    {health.Standby{Loaded: true, Problem: "its follower cannot load restore points"}, "fix the error", false},
+		"loads fail":    {health.Standby{Loaded: true, Problem: "its loader cannot load restore points"}, "fix the error", false},
 		"unknown cause": {health.Standby{Loaded: true, Problem: "something new"}, "fix the error", false},
 		"no counts":     {health.Standby{Loaded: true, Problem: "it has no space left"}, "fix the error", false},
 		"half loaded":   {health.Standby{Loaded: true, Age: time.Hour, HalfLoaded: true}, "ringkv salvage", false},

@@ -321,7 +321,7 @@ func (r *runner) problem() string {
 	case at.suspension != "" && time.Since(r.servedAt) > r.maxLag:
 		return standbys.SourceSuspended + ". If another site has taken over, this standby lacks all writes since then"
 	case r.differs == "" && r.failures.count >= lastingAttempts && r.failures.lasted() > r.maxLag:
-		return "its follower cannot load restore points"
+		return "its loader cannot load restore points"
 	}
 	return r.differs
 }

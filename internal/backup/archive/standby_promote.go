@@ -74,7 +74,7 @@ func Promote(ctx context.Context, cfg StandbyConfig, opts PromoteOptions) (_ Pro
 		case errors.Is(err, api.ErrConflict) && ctx.Err() == nil:
 			conflicts++
 			if conflicts == conflictsToWarn {
-				cfg.Logger.Warn(`a follower keeps loading newer restore points: if this lasts, stop "ringkv standby run"`)
+				cfg.Logger.Warn(`a loader keeps loading newer restore points: if this lasts, stop "ringkv standby run"`)
 			}
 			routine.Sleep(ctx, conflictPause)
 		case isRetryable(err) && ctx.Err() == nil && !p.asked.IsZero() && refusals.lasted() < retryFor: // a wrong --node fails at once

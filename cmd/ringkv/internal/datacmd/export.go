@@ -28,8 +28,9 @@ and "ringkv import" refuses it.
 
 A key that is written during the export may appear with its old or its new
 value. With --snapshot, all keys are exported as of one point in time. A
-snapshot may delay writes to its keys by 200 ms, and fails if a node fails. For
-a slow reader, the snapshot is buffered in TMPDIR.`,
+snapshot may delay writes to its keys by 200 ms, or by up to 2 s between distant
+nodes. It fails if a node fails. For a slow reader, the snapshot is buffered in
+TMPDIR.`,
 		Example: cli.Examples("ringkv export > data.ndjson", "ringkv export user/ | gzip > users.ndjson.gz"),
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {

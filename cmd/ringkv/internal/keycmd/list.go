@@ -39,8 +39,8 @@ ends in / and has no value. In JSON it is {"prefix":"…"}.
 The list includes all writes that were acknowledged before the command started,
 and possibly some later ones. It may show only a part of a transaction. With
 --snapshot, it shows all keys as of one point in time. A snapshot may delay
-writes to its keys by 200 ms. For a slow reader, the snapshot is buffered in
-TMPDIR.`,
+writes to its keys by 200 ms, or by up to 2 s between distant nodes. For a slow
+reader, the snapshot is buffered in TMPDIR.`,
 		Example: cli.Examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
 			"ringkv list user/ --delimiter /", "ringkv list --start b --end d --json",
 			"ringkv list order/ --snapshot --column /seller --column /total > orders.csv"),
