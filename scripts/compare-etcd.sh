@@ -19,7 +19,7 @@
 #   scale        3, 6 and 9 nodes that have the same share of a core each, with messages, system calls and fsyncs for each
 #                operation; needs root or a delegated CPU controller, and takes about three minutes for each round
 #
-# etcd takes no part in these tables, which docs/benchmarks.md explains:
+# etcd takes no part in these tables, which docs/benchmarks.md and docs/benchmark-methods.md explain:
 #
 #   shop         transfers, orders, carts and indexes beside PostgreSQL, over plain HTTP and through the Go SDK;
 #                --rows spread,order,hot,few,cart,search,state; --nodes 3; --clients 64

@@ -447,7 +447,7 @@ paths:
                 - {op: delete, key: c}
               timeout: 2s
           application/vnd.ringkv.batch:
-            schema: {type: string, format: binary, description: "The binary form, which api/server/DESIGN.md specifies."}
+            schema: {type: string, format: binary, description: "The binary form, which docs/writing-a-client.md specifies."}
       responses:
         "200":
           description: |

@@ -12,7 +12,7 @@ spec:
   replicas: 3
   # Nodes of a new cluster need each other to become ready, so none may wait for the one before.
   podManagementPolicy: Parallel
-  # With that policy a rolling update would delete ringkv-2 while ringkv-0 is down, and so take the majority away. docs/install.md
+  # With that policy a rolling update would delete ringkv-2 while ringkv-0 is down, and so take the majority away. docs/kubernetes.md
   # has the loop that replaces the pods safely.
   updateStrategy:
     type: OnDelete

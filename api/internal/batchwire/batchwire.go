@@ -1,4 +1,4 @@
-// Package batchwire encodes the batches that the Go SDK sends, and their results. api/server/DESIGN.md specifies the formats.
+// Package batchwire encodes the batches that the Go SDK sends, and their results. docs/writing-a-client.md specifies the formats.
 //
 // Requests for single keys have the media type api.TypeBatch. It costs a fraction of the CPU time of JSON, and carries any bytes without
 // base64. Numbers are unsigned varints of the shortest form, and byte strings have their length before them. Transactions are in txns.go.

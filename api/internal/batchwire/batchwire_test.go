@@ -40,7 +40,7 @@ var (
 		batchwire.Result{Status: batchwire.Deferred})
 )
 
-// Other programs are written against api/server/DESIGN.md. A round trip would not notice if both sides changed.
+// Other programs are written against docs/writing-a-client.md. A round trip would not notice if both sides changed.
 func TestEncodingsStayTheSame(t *testing.T) {
 	if got, want := hex.EncodeToString(example), "01d00f"+"010161"+"060162ac02e80701740176"+"0a0163000000"+"07016400"; got != want {
 		t.Errorf("batch %s, want %s", got, want)

@@ -1,5 +1,5 @@
 // Package position says where a backup stands in the history of its cluster. Nodes write a Position into the header of a backup, and
-// read the changes since one. An archive's merge takes the clocks from it. cluster/backup/backupfile/DESIGN.md has the encoding.
+// read the changes since one. An archive's merge takes the clocks from it. docs/backup-format.md has the encoding.
 package position
 
 import (
