@@ -127,7 +127,7 @@ func (m *manualCluster) save(t *testing.T, name, text string) {
 
 var (
 	// showsState matches the commands whose output follows a change only after some seconds. The curl asks the reader's own service.
-	showsState = regexp.MustCompile(`^ringkv (status|archive status|standby status|journal list|nodes)\b|^curl http://[\d.:]+/customers/\w+$`)
+	showsState = regexp.MustCompile(`^ringkv (status|archive status|standby status|journal list)\b|^curl http://[\d.:]+/customers/\w+$`)
 	assignment = regexp.MustCompile(`^(?:export )?(\w+)=(\S*|\$\(.*\)|"[^"]*"|'[^']*')(\s+#.*)?$`)
 )
 

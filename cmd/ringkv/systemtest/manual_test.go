@@ -17,7 +17,7 @@ const (
 	checkout = "../../.."
 
 	// minExamples notices blocks that lose their language, and so their test.
-	minExamples = 56
+	minExamples = 250
 )
 
 // TestManual runs the examples of every page on a new "ringkv dev". The guides for a first service share one cluster and one directory,

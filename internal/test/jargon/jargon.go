@@ -37,6 +37,7 @@ var jargons = []jargon{
 	newJargon(`strangers?`, `"unauthenticated client"`),
 	newJargon(`founders?`, `"initial member"`),
 	newJargon(`cop(y|ies) of (a|the) replica`, `"raft snapshot"`),
+	newJargon(`(takes?|taking|took) turns`, `"run one after another"`),
 	newJargon(`mend(s|ed|ing)?`, `"fix"`),
 	newJargon(`fullness`, `"disk pressure"`),
 }
@@ -44,7 +45,8 @@ var jargons = []jargon{
 var (
 	// Released codes, fields and metrics keep their names. All that contain jargon are in snake case, in which no pattern finds
 	// a whole word, except the member "rights" of the backup format, and an anchor that released alert rules link to.
-	releasedName = regexp.MustCompile("`rights`|\"rights\":|<a id=\"a-node-is-sick\">")
+	// A table of the comparison and a flag of a test keep their names too, because readers must type them.
+	releasedName = regexp.MustCompile("`rights`|\"rights\":|<a id=\"a-node-is-sick\">|compare-etcd\\.sh crowds|-archive-calm")
 	pathLike     = regexp.MustCompile(`[\w-]+(/[\w-]+)+\.\w+`)
 )
 

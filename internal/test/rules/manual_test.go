@@ -31,19 +31,6 @@ func submatches(pattern, text string) []string {
 	return groups
 }
 
-func TestIndexListsEveryPage(t *testing.T) {
-	const index = "docs/README.md"
-	pages, err := fs.Glob(repository(), "docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range pages {
-		if name != index && !strings.Contains(readPage(t, index), "("+path.Base(name)+")") {
-			t.Errorf("%s does not link to %s", index, name)
-		}
-	}
-}
-
 // TestLinksResolve follows the relative links of all Markdown files, and the links of alerts and packages to the repository.
 func TestLinksResolve(t *testing.T) {
 	links := 0
@@ -85,6 +72,9 @@ func TestSourcePathsExist(t *testing.T) {
 		}
 		if path.Ext(name) == ".md" && !strings.Contains(name, "testdata/") {
 			pages = append(pages, name)
+			for _, saved := range submatches("```python\n# (\\w+\\.py)\n", readPage(t, name)) { // the reader creates these files
+				known[saved] = true
+			}
 		}
 		for more := true; more; _, name, more = strings.Cut(name, "/") {
 			known[name] = true
@@ -128,12 +118,12 @@ func prose(page string) string {
 	return regexp.MustCompile("(?ms)^ *```.*?^ *```").ReplaceAllString(page, "")
 }
 
-// anchors returns the names that GitHub gives to the headings of a page.
+// anchors returns the names that GitHub gives to the headings of a page, and those that the page sets itself.
 func anchors(page string) []string {
 	punctuation := regexp.MustCompile(`[^\pL\pN _-]`)
 	names := submatches(`(?m)^#+ (.+)$`, prose(page))
 	for i, heading := range names {
 		names[i] = strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
 	}
-	return names
+	return append(names, submatches(`<a id="([^"]+)">`, page)...)
 }

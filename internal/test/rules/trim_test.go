@@ -24,8 +24,8 @@ func adviceToTrimByRange(page string) string {
 
 // A range respects no consumer, and a bound without its zeros selects the whole journal.
 func TestNoPageTrimsByARange(t *testing.T) {
-	for _, name := range append(userPages(t), "docs/glossary.md", "recipes/README.md", "api/PROBLEMS.md") {
-		if advice := adviceToTrimByRange(readPage(t, name)); advice != "" && name != "CHANGELOG.md" {
+	for _, name := range userPages(t) {
+		if advice := adviceToTrimByRange(readPage(t, name)); advice != "" && name != changelog {
 			t.Errorf("%s must advise \"ringkv journal trim\" or Trim instead of: %s", name, advice)
 		}
 	}

@@ -1,8 +1,6 @@
 package rules
 
 import (
-	"io/fs"
-	"slices"
 	"strings"
 	"testing"
 
@@ -19,32 +17,36 @@ func refuseJargon(t *testing.T, place, text string) {
 // userPages returns the pages for users and operators. Those for contributors may use the words of the code.
 func userPages(t *testing.T) []string {
 	t.Helper()
-	forContributors := []string{"docs/architecture.md", "docs/benchmarks.md", "docs/contributing.md", "docs/glossary.md"}
-	pages := []string{"README.md", "CHANGELOG.md"}
-	err := fs.WalkDir(repository(), "docs", func(name string, _ fs.DirEntry, err error) error {
-		if strings.HasSuffix(name, ".md") && !slices.Contains(forContributors, name) {
-			pages = append(pages, name)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return pages
+	return append(readManual(t).forUsers(), changelog)
 }
 
 // TestVocabulary keeps the project's jargon out of what users read. TestVocabularyOfHelp in cmd/ringkv checks the help.
 func TestVocabulary(t *testing.T) {
 	t.Run("api", func(t *testing.T) {
-		for _, name := range []string{"api/PROBLEMS.md", "api/server/openapi.yaml"} {
-			refuseJargon(t, name, readPage(t, name))
-		}
+		const name = "api/server/openapi.yaml"
+		refuseJargon(t, name, readPage(t, name))
 	})
 	t.Run("pages", func(t *testing.T) {
 		for _, name := range userPages(t) {
 			t.Run(name, func(t *testing.T) { refuseJargon(t, name, readPage(t, name)) })
 		}
 	})
+}
+
+func TestGlossariesGiveEachTermOneRow(t *testing.T) {
+	seen := map[string]string{}
+	for _, page := range []string{"docs/glossary.md", "docs/code-terms.md"} {
+		terms := submatches(`(?m)^\| ([^|]+?) \|`, readPage(t, page))
+		if len(terms) == 0 {
+			t.Errorf("%s has no table of terms", page)
+		}
+		for _, term := range terms {
+			if other, ok := seen[term]; ok && term != "term" {
+				t.Errorf("%s defines %q, which has a row in %s already", page, term, other)
+			}
+			seen[term] = page
+		}
+	}
 }
 
 func TestFindJargon(t *testing.T) {
