@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -18,6 +20,9 @@ const (
 
 	// minExamples notices blocks that lose their language, and so their test.
 	minExamples = 250
+
+	// pagesAtOnce is how many pages run at the same time. A page spends most of its time waiting for its cluster to form.
+	pagesAtOnce = 3
 )
 
 // TestManual runs the examples of every page on a new "ringkv dev". The guides for a first service share one cluster and one directory,
@@ -29,8 +34,18 @@ func TestManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var running errgroup.Group
+	running.SetLimit(pagesAtOnce)
+	run := func(name string, test func(*testing.T)) {
+		running.Go(func() error {
+			t.Run(name, test)
+			return nil
+		})
+	}
+	defer running.Wait() //nolint:errcheck // the subtests report their own failures
+
 	first := firstGuides(t)
-	t.Run("first service", func(t *testing.T) {
+	run("first service", func(t *testing.T) {
 		m := startManualCluster(t)
 		for _, page := range first {
 			m.runPage(t, readFile(t, page))
@@ -44,9 +59,9 @@ func TestManual(t *testing.T) {
 		switch {
 		case n == 0 || slices.Contains(first, page):
 		case page == partitionsPage:
-			t.Run(path.Base(page), func(t *testing.T) { fleet.InWay(t, testPartitionsGuide, fleet.Secured) })
+			run(path.Base(page), func(t *testing.T) { fleet.InWay(t, testPartitionsGuide, fleet.Secured) })
 		default:
-			t.Run(path.Base(page), func(t *testing.T) { startManualCluster(t).runPage(t, text) })
+			run(path.Base(page), func(t *testing.T) { startManualCluster(t).runPage(t, text) })
 		}
 	}
 	t.Logf("%d examples", examples)
