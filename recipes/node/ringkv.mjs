@@ -133,7 +133,7 @@ export class Client {
     const entries = await this.#entries(key, number);
     const own = entries[0]?.number === number ? entries.shift() : null;
     if (counter >= number && (!own || !version || own.version === version)) return { counter, entries };
-    const repair = `Its counter is ${counter}: if there are entries above it, first set it to the number of the highest one. `;
+    const repair = `Its counter is ${counter}: if there are entries above it, first follow docs/stopped-journals.md to set it to the highest one. `;
     throw new RingkvError(
       "journal_changed",
       `a restore or a writer has replaced entries of ${key}, up to ${position}. ${counter < number ? repair : ""}` +

@@ -145,7 +145,8 @@ class Follower:
         at = self._at()
         if at and count < at.number:
             how = f"the counter is at {count}, below the position {at}: a restore or a writer has reset it"
-            self._error = error = self._changed(at, f"{how}. If there are entries above the counter, first set it to the number of the highest one")
+            advice = "If there are entries above the counter, first follow docs/stopped-journals.md to set it to the number of the highest one"
+            self._error = error = self._changed(at, f"{how}. {advice}")
             error._restarted = counter is not None
         elif at and found and found[0].number == at.number and at.version not in (0, found[0].position.version):
             version = found[0].position.version
