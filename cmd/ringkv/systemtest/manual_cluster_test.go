@@ -275,8 +275,10 @@ func (m *manualCluster) stopJob(t *testing.T, text string) {
 	delete(m.jobs, commands[0])
 }
 
-// variable matches what differs between clusters: versions, fencing tokens, remaining times, and ids of transactions.
-var variable = regexp.MustCompile(`(?m)(version"?[: ]|Etag: "|"token":|"ttl_ms":|^(?:put|delete|expire)\t)\d+|\b[0-9a-z]{28}\b`)
+// variable matches what differs between clusters: versions, fencing tokens, remaining times, ids of transactions, and the number of
+// attempts.
+var variable = regexp.MustCompile(`(?m)(version"?[: ]|Etag: "|"token":|"ttl_ms":|^(?:put|delete|expire)\t)\d+|\b[0-9a-z]{28}\b|` +
+	` \(attempt \d+\)|, \d+ attempts?\b`)
 
 // sameOutput reports whether a command has printed what a page shows. White space does not count, and "…" stands for anything.
 func sameOutput(page, printed string) bool {

@@ -106,6 +106,9 @@ func TestOutputOfExamplesIsCompared(t *testing.T) {
 		{"put\t2\ta\t5", "put\t2\ta\t6", false},
 		{`{"id":"…","ok":true}`, `{"id":"x7","ok":true}`, true},
 		{`{"id":"…","ok":true}`, `{"id":"x7","ok":false}`, false},
+		{"put at n1: failed", "put at n1 (attempt 2): failed", true},
+		{"2 partitions, 1 attempt", "2 partitions, 3 attempts", true},
+		{"2 partitions, 1 attempt", "3 partitions, 1 attempt", false},
 		{"one", "one\ntwo", false},
 		{"", "an error", false},
 	} {
