@@ -200,6 +200,7 @@ func commandsOfStep(t *testing.T, page string, number int) (commands [][]string)
 	t.Helper()
 	_, step, _ := strings.Cut(readFile(t, page), fmt.Sprintf("\n%d. **", number))
 	step, _, _ = strings.Cut(step, fmt.Sprintf("\n%d. **", number+1))
+	step, _, _ = strings.Cut(step, "\n## ")
 	for line := range strings.Lines(strings.Join(blocks(step, "console"), "")) {
 		if command, ok := strings.CutPrefix(line, "$ ringkv "); ok {
 			commands = append(commands, strings.Fields(strings.TrimSuffix(command, " &\n")))

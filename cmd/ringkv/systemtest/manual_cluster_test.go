@@ -2,6 +2,7 @@ package systemtest
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -16,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/testlog"
@@ -37,7 +40,7 @@ func startManualCluster(t *testing.T) *manualCluster {
 	m := &manualCluster{dir: t.TempDir()}
 	httpPort, redisPort := m.mapPorts(t, 8081), m.mapPorts(t, 6381)
 	var out testlog.Log
-	dev := exec.Command(fleet.Binary(t), "dev", "--restart=false", "--dir", "cluster",
+	dev := exec.Command(fleet.Binary(t), "dev", "--restart=false", "--dir", "cluster", "--ready-within", fleet.Patience.String(),
 		"--redis-port", strconv.Itoa(redisPort), "--http-port", strconv.Itoa(httpPort),
 		"--peer-port", strconv.Itoa(m.mapPorts(t, 7101)), "--gossip-port", strconv.Itoa(m.mapPorts(t, 7201)))
 	dev.Dir = m.dir
@@ -52,6 +55,13 @@ func startManualCluster(t *testing.T) *manualCluster {
 		}
 	})
 	(&fleet.Fleet{T: t}).Eventually("the cluster is up", func() bool { return strings.Contains(out.String(), "Ctrl-C stops all nodes") })
+	// A page may count the leaders of a node, or kill a node at once, so the leaders must have stopped moving.
+	ctx, cancel := context.WithTimeout(t.Context(), fleet.Patience)
+	defer cancel()
+	nodes := m.adapt("127.0.0.1:8081,127.0.0.1:8082,127.0.0.1:8083")
+	if err := localcluster.AwaitPlacement(ctx, client.Config{Nodes: strings.Split(nodes, ",")}); err != nil {
+		t.Fatal(err)
+	}
 
 	m.welcome = out.String()
 	for i := range 3 {
@@ -67,7 +77,7 @@ func startManualCluster(t *testing.T) *manualCluster {
 		t.Fatal(err)
 	}
 	m.env = append(os.Environ(), "PATH="+filepath.Dir(fleet.Binary(t))+":"+bin+":"+os.Getenv("PATH"), "GOBIN="+bin, "CURL_HOME="+bin,
-		m.adapt("RINGKV_NODES=127.0.0.1:8081,127.0.0.1:8082,127.0.0.1:8083"), "PYTHONPATH="+python, "PYTHONDONTWRITEBYTECODE=1",
+		"RINGKV_NODES="+nodes, "PYTHONPATH="+python, "PYTHONDONTWRITEBYTECODE=1",
 		"FAKETTY=1") // redis-cli then prints as in a terminal
 	return m
 }
@@ -110,9 +120,6 @@ func (m *manualCluster) runPage(t *testing.T, page string) {
 		}
 	}
 	for _, block := range blocks(page, "console") {
-		if strings.Contains(block, "10.0.0.") {
-			t.Fatalf("this example names another machine, so make it a block of sh:\n%s", block)
-		}
 		m.runConsole(t, block)
 	}
 	m.runGo(t, blocks(page, "go"))
@@ -126,14 +133,22 @@ func (m *manualCluster) save(t *testing.T, name, text string) {
 }
 
 var (
-	// showsState matches the commands whose output follows a change only after some seconds. The curl asks the reader's own service.
-	showsState = regexp.MustCompile(`^ringkv (status|archive status|standby status|journal list)\b|^curl http://[\d.:]+/customers/\w+$`)
-	assignment = regexp.MustCompile(`^(?:export )?(\w+)=(\S*|\$\(.*\)|"[^"]*"|'[^']*')(\s+#.*)?$`)
+	// showsState matches the commands whose output follows a change only after some seconds. The curl asks for metrics, or the
+	// reader's own service.
+	showsState = regexp.MustCompile(`^ringkv (status|archive status|standby status|journal list)\b|` +
+		`^curl (-s )?http://[\d.:]+/(metrics|customers/\w+$)`)
+	// foreignAddress matches an address of a page that was not replaced. The ports of tests have five digits.
+	foreignAddress = regexp.MustCompile(`10\.0\.0\.\d|localhost|127\.0\.0\.1:\d{4}\b|redis-cli (-p \d{4}\b|[^-])`)
+	assignment     = regexp.MustCompile(`^(?:export )?(\w+)=(\S*|\$\(.*\)|"[^"]*"|'[^']*')(\s+#.*)?$`)
 )
 
-// runConsole runs the commands of a block, and compares what they print with the lines below them.
+// pollInterval is the pause before a command that shows a state runs again.
+const pollInterval = 100 * time.Millisecond
+
+// runConsole runs the commands of a block, and compares what they print with the lines below them. It ends the test at the first
+// difference, because the later commands depend on the earlier ones.
 func (m *manualCluster) runConsole(t *testing.T, block string) {
-	exitCode := 0
+	previousExitCode := 0
 	for _, step := range strings.Split("\n"+block, "\n$ ")[1:] {
 		command, want := splitStep(step)
 		if strings.HasPrefix(command, "ringkv dev") {
@@ -141,14 +156,14 @@ func (m *manualCluster) runConsole(t *testing.T, block string) {
 		}
 		command, want = m.adapt(command), m.adapt(want)
 		want, endless := strings.CutSuffix(strings.TrimSpace(want), "^C")
-		var got string
+		got, exitCode := "", 0
 		switch {
 		case strings.HasPrefix(command, "ringkv dev"):
 			got = m.welcome
 		case strings.HasSuffix(command, " &"):
 			m.background(t, strings.TrimSuffix(command, " &"))
 		case command == "echo $?":
-			got, exitCode = strconv.Itoa(exitCode), 0
+			got = strconv.Itoa(previousExitCode)
 		case strings.HasPrefix(command, "kill %?"):
 			m.stopJob(t, strings.TrimPrefix(command, "kill %?"))
 		case assignment.MatchString(command):
@@ -156,6 +171,7 @@ func (m *manualCluster) runConsole(t *testing.T, block string) {
 		case showsState.MatchString(command):
 			got, exitCode = m.shell(t, command, nil)
 			for start := time.Now(); !sameOutput(want, got) && time.Since(start) < fleet.Patience; {
+				<-time.After(pollInterval)
 				got, exitCode = m.shell(t, command, nil)
 			}
 		case endless:
@@ -165,8 +181,9 @@ func (m *manualCluster) runConsole(t *testing.T, block string) {
 		}
 		showsFailure := strings.Contains(want, "ringkv: ") || strings.Contains(block, step+"\n$ echo $?")
 		if !sameOutput(want, got) || exitCode != 0 && !showsFailure {
-			t.Errorf("$ %s\nended with %d, and printed\n%s\nThe page has\n%s", command, exitCode, got, want)
+			t.Fatalf("$ %s\nended with %d, and printed\n%s\nThe page has\n%s", command, exitCode, got, want)
 		}
+		previousExitCode = exitCode
 	}
 }
 
@@ -202,8 +219,16 @@ func (m *manualCluster) learnPIDs(page string) {
 	}
 }
 
+// refuseForeignAddress ends the test if a command would reach a socket that the test has not opened.
+func refuseForeignAddress(t *testing.T, command string) {
+	if address := foreignAddress.FindString(command); address != "" {
+		t.Fatalf("the test has no replacement for %q: use another address, or a block of sh, for\n%s", address, command)
+	}
+}
+
 // shell runs a command. If enough is not nil, it ends the command as soon as enough accepts the output.
 func (m *manualCluster) shell(t *testing.T, command string, enough func(output string) bool) (output string, exitCode int) {
+	refuseForeignAddress(t, command)
 	// A pid that was not replaced would be that of somebody else's process.
 	if kill := regexp.MustCompile(`kill -9 (\d+)`).FindStringSubmatch(command); kill != nil && !strings.Contains(m.welcome, "pid "+kill[1]+"\n") {
 		t.Fatalf("%q kills no node of this cluster", command)
@@ -239,6 +264,7 @@ func (m *manualCluster) shell(t *testing.T, command string, enough func(output s
 
 // background starts a command that runs until the page stops it, or until the end of the test. Its output is not compared.
 func (m *manualCluster) background(t *testing.T, command string) {
+	refuseForeignAddress(t, command)
 	var out testlog.Log
 	cmd := exec.Command("bash", "-c", "exec "+command)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = m.dir, m.env, &out, &out
@@ -255,7 +281,8 @@ func (m *manualCluster) background(t *testing.T, command string) {
 	m.jobs[command] = func() { _ = stop() } // the cleanup reports the error
 	t.Cleanup(func() {
 		err := stop()
-		if status, _ := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() == syscall.SIGTERM {
+		status, _ := cmd.ProcessState.Sys().(syscall.WaitStatus)
+		if status.Signal() == syscall.SIGTERM && strings.HasPrefix(command, "python3 ") {
 			err = nil // the short programs of the manual need not handle the signal
 		}
 		if err != nil || t.Failed() {

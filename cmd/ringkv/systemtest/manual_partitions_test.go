@@ -40,7 +40,7 @@ func testPartitionsGuide(t *testing.T) {
 		m.startSecondService(t, guide, i+1)
 	}
 	for _, block := range blocks(guide, "console") {
-		m.runConsole(t, m.onLoopback(t, block))
+		m.runConsole(t, block)
 	}
 
 	for _, node := range old.Nodes {
@@ -59,31 +59,27 @@ func securedEnv(t *testing.T) []string {
 	return append(os.Environ(), "PATH="+filepath.Dir(fleet.Binary(t))+":"+os.Getenv("PATH"), "RINGKV_SECRET_FILE="+fleet.SecretFile())
 }
 
-// onLoopback returns a text of the guide with the addresses of this test. Any other would reach somebody else's machine.
-func (m *manualCluster) onLoopback(t *testing.T, text string) string {
-	text = m.adapt(text)
-	if strings.Contains(text, "10.0.0.") {
-		t.Fatalf("an address is none of this test's:\n%s", text)
-	}
-	return text
-}
-
 // startSecondService writes the guide's settings and unit for the machine with a number. Then it does what systemd would do.
 func (m *manualCluster) startSecondService(t *testing.T, guide string, number int) {
 	settings := regexp.MustCompile(`(?m)^(\w+): 10.0.0.1:`).ReplaceAllString(blocks(guide, "yaml")[0], fmt.Sprintf("$1: 10.0.0.%d:", number))
 	settings = strings.Replace(settings, "name: n1", fmt.Sprint("name: n", number), 1)
+	refuseForeignAddress(t, m.adapt(settings))
 	inDir := strings.NewReplacer("/etc/ringkv/", m.dir+"/", "/var/lib/", m.dir+"/", "/etc/systemd/system/", m.dir+"/",
 		"/usr/lib/systemd/system/", m.dir+"/", "/usr/bin/", "")
 	for name, text := range map[string]string{
-		"ringkv-64.yaml": inDir.Replace(m.onLoopback(t, settings)), "ringkv.service": readFile(t, "deploy/systemd/ringkv.service"),
+		"ringkv-64.yaml": inDir.Replace(m.adapt(settings)), "ringkv.service": readFile(t, "deploy/systemd/ringkv.service"),
 	} {
 		if err := os.WriteFile(filepath.Join(m.dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	const enable = "systemctl enable --now " // the test must run nothing from here on, nor the other blocks: they change the machine
-	script, service, _ := strings.Cut(commandWith(t, guide, enable), enable)
-	unit, exitCode := m.shell(t, inDir.Replace(script)+"cat "+strings.TrimSpace(service)+".service", nil)
+	script, rest, _ := strings.Cut(commandWith(t, guide, enable), enable)
+	if strings.Contains(script, "systemctl") {
+		t.Fatalf("the test must not run systemctl:\n%s", script)
+	}
+	service := strings.Fields(rest)[0]
+	unit, exitCode := m.shell(t, inDir.Replace(script)+"cat "+service+".service", nil)
 	value := func(key string) string {
 		_, rest, _ := strings.Cut(unit, "\n"+key+"=")
 		line, _, _ := strings.Cut(rest, "\n")

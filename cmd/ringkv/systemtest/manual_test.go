@@ -30,10 +30,6 @@ const (
 func TestManual(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	pages, err := fs.Glob(os.DirFS(checkout), "docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	var running errgroup.Group
 	running.SetLimit(pagesAtOnce)
 	run := func(name string, test func(*testing.T)) {
@@ -48,11 +44,12 @@ func TestManual(t *testing.T) {
 	run("first service", func(t *testing.T) {
 		m := startManualCluster(t)
 		for _, page := range first {
+			t.Log(page)
 			m.runPage(t, readFile(t, page))
 		}
 	})
 	examples := 0
-	for _, page := range append(pages, "README.md") {
+	for _, page := range manualPages(t) {
 		text := readFile(t, page)
 		n := len(blocks(text, "(?:console|go|python)"))
 		examples += n
@@ -68,6 +65,14 @@ func TestManual(t *testing.T) {
 	if examples < minExamples {
 		t.Errorf("found %d examples, want at least %d", examples, minExamples)
 	}
+}
+
+func manualPages(t *testing.T) []string {
+	pages, err := fs.Glob(os.DirFS(checkout), "docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return append(pages, "README.md")
 }
 
 // firstGuides returns the pages of the numbered list with which the index of the manual begins.

@@ -26,7 +26,7 @@ const (
 )
 
 // twoSites is a source with the key shop/till and the archive archive-a, a standby that is up to date, and an operator who has the guide.
-// Neither the archiver nor the follower runs.
+// Neither the archiver nor the loader runs.
 type twoSites struct {
 	*manualCluster
 	t                   *testing.T
@@ -181,7 +181,7 @@ func loadHalfAStep(t *testing.T, c *client.Client, version command.Version) {
 // Before each line of the guides that suspends a source for a switchover, the last promotion is a dry run of the same one.
 func TestGuideTriesEachSwitchoverFirst(t *testing.T) {
 	switchovers := 0
-	for _, page := range []string{"docs/standby.md", failoverGuide, switchoverGuide, partitionsPage, standbyReference} {
+	for _, page := range manualPages(t) {
 		previous := ""
 		for _, line := range regexp.MustCompile(`(?m)ringkv standby promote .*$`).FindAllString(readFile(t, page), -1) {
 			if promote, _, suspends := strings.Cut(line, ` "$(ringkv suspend`); suspends {

@@ -116,10 +116,10 @@ func TestPagesAreShort(t *testing.T) {
 	}
 }
 
-// TestEveryGuideHasAnExample looks for the kinds of block that TestManual in cmd/ringkv/systemtest runs.
+// TestEveryGuideHasAnExample looks for an example whose output TestManual in cmd/ringkv/systemtest compares.
 func TestEveryGuideHasAnExample(t *testing.T) {
 	m := readManual(t)
-	example := regexp.MustCompile("(?m)^ *```(console|go|python)$")
+	example := regexp.MustCompile("(?m)^ *```console$|^ *// Output:$|^ *print\\(.*\\)  # ")
 	for _, page := range slices.Concat(m.first, m.guides) {
 		if !example.MatchString(readPage(t, page)) {
 			t.Errorf("the guide %s has no example that TestManual runs", page)
