@@ -60,7 +60,7 @@ func scale(ctx context.Context, flags *config) (*table, error) {
 	cfg := *flags
 	cfg.shapes = cfg.shapesOr(shape{1, 3}, shape{1, 6}, shape{1, 9}, shape{3, 3})
 	cfg.clients = cfg.clientCounts(32)
-	if slices.Equal(cfg.partitions, []int{1}) {
+	if len(cfg.partitions) == 1 {
 		cfg = *cfg.withShapes()
 	}
 	if len(cfg.clients) > 1 {
