@@ -1,4 +1,4 @@
-# Opens the Redis port of each node of docker-compose.yml, on loopback. docs/redis.md has the commands.
+# Opens the Redis port of each node of docker-compose.yml, on loopback. docs/redis-reference.md has the commands.
 #
 #   export COMPOSE_FILE=docker-compose.yml:docker-compose.redis.yml
 #   docker compose up -d            # or docker-compose up -d, 1.29 and later

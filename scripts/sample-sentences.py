@@ -2,7 +2,8 @@
 """Usage: scripts/sample-sentences.py SEED [COUNT]
 
 Prints 40 random sentences of the manual, or COUNT, each with its paragraph and its headings. Give them to a reader who has seen nothing else
-of ringkv, and ask what each sentence means. It draws from the prose and the list items of all pages for users, and skips tables and code.
+of ringkv, and ask what each sentence means. It draws from the prose and the list items of all guides and reference pages, and skips
+tables and code.
 """
 import random
 import re

@@ -39,7 +39,7 @@ class CommandTest(GroupTest):
 
 class TestStalls(CommandTest):
     def test_restore_of_database_0_beside_a_worker(self):
-        """The steps of docs/disaster.md, "I deleted the wrong keys". Nobody appends, as its warning demands."""
+        """The steps of docs/roll-back-a-group.md. Nobody appends, as its first step demands."""
         journals, entries = 200, 5
         for j in range(journals):
             txn = self.kv.txn()

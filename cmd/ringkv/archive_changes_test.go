@@ -148,7 +148,7 @@ func (a *testArchive) hasOutput(got string, lines ...string) {
 
 const bothSides = "gap between 2030-01-31T00:00:06.000Z (number 6) and 2030-01-31T00:00:08.000Z (number 7)"
 
-// feedCases hold the output and the exit codes of docs/history.md.
+// feedCases hold the output and the exit codes of docs/archive-reference.md.
 var feedCases = map[string]func(a *testArchive){
 	"lines": func(a *testArchive) {
 		a.hasOutput(a.start("changes", "--since", "2030-01-31T00:00:03Z", "--until", "5", "--initial").exits(cli.ExitOK),

@@ -204,7 +204,7 @@ func TestSlowReaderIsNotIdle(t *testing.T) {
 	})
 }
 
-// docs/redis.md: after UNKNOWN, ask for the status of the transaction that it names, and repeat the write after "aborted". So "committed"
+// The manual: after UNKNOWN, ask for the status of the transaction that it names, and repeat the write after "aborted". So "committed"
 // must mean that the write has happened. Here two clients write nothing, and share a commit with two that do.
 func TestUnknownNamesNoTransactionOfOthers(t *testing.T) {
 	tier.Long(t)

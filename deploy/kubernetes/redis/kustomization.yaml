@@ -1,5 +1,5 @@
 # Opens the Redis port: rediss://ringkv:6379 leads to any node that is ready, and the password is a token. Name this directory under
-# components in your kustomization. docs/redis.md has the commands.
+# components in your kustomization. docs/redis-reference.md has the commands.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
