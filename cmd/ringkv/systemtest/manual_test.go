@@ -38,7 +38,7 @@ func TestManual(t *testing.T) {
 			return nil
 		})
 	}
-	defer running.Wait() //nolint:errcheck // the subtests report their own failures
+	defer running.Wait()
 
 	first := firstGuides(t)
 	run("first service", func(t *testing.T) {
