@@ -1,15 +1,19 @@
 #!/usr/bin/env bash
 # Usage: scripts/performance.sh DIR [PART...]
 #
-# Measures this checkout for docs/performance.md, with five rounds of each load. It writes the output of each part to DIR/PART.txt, and
-# draws the page's two pictures into DIR. The page has the medians. All parts take over two hours, and need Linux, root, the package
-# redis-server, and a machine on which nothing else runs.
+# Measures this checkout, with five rounds of each load. It writes the output of each part to DIR/PART.txt, and draws two pictures into
+# DIR. It needs Linux, root, the package redis-server, and a machine on which nothing else runs.
 #
-# Parts: etcd postgres nodes orders hotkeys redis latency indexes consumers python standby partition vacuum
+# Without a PART it runs the parts for docs/performance.md, for the README, and for the table of shapes in docs/production.md:
+#   etcd postgres nodes orders hotkeys redis latency indexes consumers python standby
+# These parts are for docs/long-jobs.md, and run only if you name them:
+#   builds partition vacuum
+# Each of the two sets takes about two hours.
 set -euo pipefail
 
 readonly rounds=5
-readonly all_parts=(etcd postgres nodes orders hotkeys redis latency indexes consumers python standby partition vacuum)
+readonly usual_parts=(etcd postgres nodes orders hotkeys redis latency indexes consumers python standby)
+readonly all_parts=("${usual_parts[@]}" builds partition vacuum)
 
 compare() { scripts/compare-etcd.sh "$@" --rounds "$rounds"; }
 measure() { go test ./internal/test/measure -v -timeout 0 "$@"; }
@@ -22,14 +26,12 @@ part_redis() { scripts/compare-redis.sh --rounds "$rounds" --requests 15000; }
 part_standby() { measure -count "$rounds" -run 'TestStandby$' -standby-keys 1000000; }
 
 part_postgres() {
-	compare shop --seconds 4
-	scripts/compare-etcd.sh shop --rows state --partitions 64 --rounds 3 --seconds 30
+	compare shop --seconds 4 --partitions 64,16,1
+	compare shop --seconds 30 --partitions 64 --rows state
 }
 
-part_indexes() {
-	measure -count 1 -run TestIndexCosts -index-records 1000000 -index-rounds "$rounds"
-	measure -count 1 -run TestBuildOfAnIndex -index-build-records 1000000,3000000 -index-rounds 1
-}
+part_indexes() { measure -count 1 -run TestIndexCosts -index-records 1000000 -index-rounds "$rounds"; }
+part_builds() { measure -count 1 -run TestBuildOfAnIndex -index-build-records 1000000,3000000 -index-rounds "$rounds"; }
 
 part_latency() {
 	local round
@@ -67,7 +69,7 @@ fi
 mkdir -p "$1"
 dir=$(realpath "$1")
 shift
-[ $# -gt 0 ] || set -- "${all_parts[@]}"
+[ $# -gt 0 ] || set -- "${usual_parts[@]}"
 for part; do
 	[[ " ${all_parts[*]} " == *" $part "* ]] || { echo "unknown part $part: want one of ${all_parts[*]}" >&2 && exit 2; }
 done
