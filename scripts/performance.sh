@@ -23,7 +23,7 @@ part_nodes() { compare scale --seconds 2 --nodes 3,6,9 --plot "$dir/scale.svg"; 
 part_orders() { compare orders --seconds 2 --plot "$dir/orders.svg"; }
 part_hotkeys() { compare hotkeys --seconds 4 --rows hot,idempotent-hot,order,idempotent-order; }
 part_redis() { scripts/compare-redis.sh --rounds "$rounds" --requests 15000; }
-part_standby() { measure -count "$rounds" -run 'TestStandby$' -standby-keys 1000000; }
+part_standby() { measure -count "$rounds" -run 'TestStandby(Memory)?$' -standby-keys 1000000; }
 
 part_postgres() {
 	compare shop --seconds 4 --partitions 64,16,1
