@@ -31,7 +31,7 @@ part_postgres() {
 }
 
 part_indexes() { measure -count 1 -run TestIndexCosts -index-records 1000000 -index-rounds "$rounds"; }
-part_builds() { measure -count 1 -run TestBuildOfAnIndex -index-build-records 1000000,3000000 -index-rounds "$rounds"; }
+part_builds() { measure -count "$rounds" -run TestBuildOfAnIndex -index-build-records 1000000,3000000; }
 
 part_latency() {
 	local round

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,8 +28,8 @@ import (
 
 var (
 	indexRecords  = flag.Int("index-records", 0, "records that TestIndexCosts stores, such as 1000000; 0: it does not run")
-	buildRecords  = flag.String("index-build-records", "", "ascending numbers of records for TestBuildOfAnIndex, such as 1000000,3000000")
-	indexRounds   = flag.Int("index-rounds", 5, "rounds of TestIndexCosts and TestBuildOfAnIndex")
+	buildRecords  = flag.String("index-build-records", "", "numbers of records for TestBuildOfAnIndex, such as 1000000,3000000")
+	indexRounds   = flag.Int("index-rounds", 5, "rounds of TestIndexCosts")
 	indexProfiles = flag.String("index-profiles", "", "TestIndexCosts only writes CPU profiles of each kind of put into this directory")
 )
 
@@ -228,10 +229,30 @@ const (
 
 // TestBuildOfAnIndex builds an index of three fields on three nodes of 512 MiB, beside 1,000 puts a second over its records. It prints the
 // time, the longest put, the most memory of a node, and the CPU time for each record beyond that of the puts.
+//
+// Each build gets a new cluster. Nodes delete the entries of a dropped index in the background, and that work would count as the CPU time
+// of the puts.
 func TestBuildOfAnIndex(t *testing.T) {
 	if *buildRecords == "" {
 		t.Skip("needs -index-build-records")
 	}
+	for size := range strings.SplitSeq(*buildRecords, ",") {
+		records, err := strconv.Atoi(size)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Run(size, func(t *testing.T) {
+			s := startSmallShop(t)
+			s.load(records)
+			b := s.build()
+			t.Logf("%d records in %v, CPU %v each; the longest of %d puts took %v; a node had up to %d MiB",
+				records, b.took.Round(time.Second), b.cpu/time.Duration(records), b.puts, b.longest.Round(time.Millisecond), b.memory>>20)
+		})
+	}
+}
+
+// startSmallShop starts three nodes, each in a cgroup of buildNodeBytes.
+func startSmallShop(t *testing.T) *shop {
 	var cgroups [3]sizetest.Cgroup
 	for i := range cgroups {
 		cgroups[i] = sizetest.NewCgroup(t, buildNodeBytes)
@@ -241,20 +262,7 @@ func TestBuildOfAnIndex(t *testing.T) {
 		s.Use(cgroup.Confine(t, fleet.Binary(t)), i)
 	}
 	s.c = s.StartAll()
-	for size := range strings.SplitSeq(*buildRecords, ",") {
-		var records int
-		_, err := fmt.Sscan(size, &records)
-		s.must(err)
-		s.load(records)
-		var took, cpu []time.Duration
-		for range *indexRounds {
-			b := s.build()
-			took, cpu = append(took, b.took), append(cpu, b.cpu/time.Duration(records))
-			t.Logf("  %d records in %v, CPU %v each; the longest of %d puts took %v; a node had up to %d MiB",
-				records, b.took.Round(time.Second), b.cpu/time.Duration(records), b.puts, b.longest.Round(time.Millisecond), b.memory>>20)
-		}
-		t.Logf("%d records: %v, CPU %v each", records, medianOf(took).Round(time.Second), medianOf(cpu))
-	}
+	return s
 }
 
 // besidePuts is what happened while a function ran beside the puts.
@@ -263,14 +271,12 @@ type besidePuts struct {
 	puts, memory       int64
 }
 
-// build creates an index and drops it again. The CPU time that it returns is that of the build and its compactions alone.
+// build creates an index. The CPU time that it returns is that of the build and its compactions alone.
 func (s *shop) build() besidePuts {
 	x := sizetest.OrderIndexes("orders/")[0]
 	alone := s.besidePuts(func() { s.Pause(10 * time.Second) })
 	b := s.besidePuts(func() { s.must(s.c.CreateIndex(s.T.Context(), x)) })
 	b.cpu -= alone.cpu / time.Duration(alone.puts) * time.Duration(b.puts)
-	s.must(s.c.DropIndex(s.T.Context(), x.Name))
-	awaitQuiet(s)
 	return b
 }
 
