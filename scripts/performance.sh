@@ -8,7 +8,7 @@
 #   etcd postgres nodes orders hotkeys redis latency indexes consumers python standby
 # These parts are for docs/long-jobs.md, and run only if you name them:
 #   builds partition vacuum
-# Each of the two sets takes between two and two and a half hours.
+# The first set takes about two hours. The second takes about two and a half hours.
 set -euo pipefail
 
 readonly rounds=5
