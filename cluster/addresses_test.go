@@ -4,10 +4,10 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // n2 is down while n3 joins and becomes the only voter of the metadata group. n2 hears of n3 only by answering it.

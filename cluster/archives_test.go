@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/health"
-	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
 )

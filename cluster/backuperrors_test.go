@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/internal/backups"
-	"github.com/ringkv/ringkv/cluster/replica"
-	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/transport"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/cluster/network/transport"
+	"github.com/ringkv/ringkv/cluster/replication/replica"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/cluster/internal/backups"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // pausingWriter calls pause before it takes the first records.

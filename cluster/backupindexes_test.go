@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/cluster/internal/backups"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/internal/backup/backuplevel"
 	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/feature"

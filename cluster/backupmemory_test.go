@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/budget"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 func TestBackupsAndImportsAtOnceAreLimited(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/rangeread"
+	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/storage/command"
 )
 

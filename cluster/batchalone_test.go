@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/internal/rangeread"
+	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 )
 
 // A snapshot pauses the write, so that it leaves its batch.

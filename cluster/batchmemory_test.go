@@ -10,8 +10,8 @@ import (
 	"testing"
 	"weak"
 
-	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
 // A batch ends while its write waits for the worker, as behind a slow disk. Its request then gives its memory back to the budget, so the

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
 // A batch gets a small value and several large ones from another node, and drops the large ones. The small value that it keeps must not

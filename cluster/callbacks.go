@@ -3,13 +3,13 @@ package cluster
 import (
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/cluster/replica"
-	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/transport"
-	"github.com/ringkv/ringkv/cluster/wire"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/network/transport"
+	"github.com/ringkv/ringkv/cluster/network/wire"
+	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/replica"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )

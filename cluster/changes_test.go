@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/cluster/internal/backups"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/internal/backup/position"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )

@@ -10,9 +10,9 @@ import (
 	"net"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/formation"
-	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/members/formation"
+	"github.com/ringkv/ringkv/cluster/members/membership"
+	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/ring"

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/datadir"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // n1 acknowledges writes together with n3, and is then put back to an old image of its disk. It forms a majority with n2, which was

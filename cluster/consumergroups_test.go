@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/reports"
+	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/internal/consumers"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"

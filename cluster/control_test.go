@@ -3,9 +3,9 @@ package cluster
 import (
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/cluster/replica"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/replica"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // n3 is dead and removed, and has no partition. It votes in the metadata group until n4, which is down too, takes over.

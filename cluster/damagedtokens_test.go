@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
 )

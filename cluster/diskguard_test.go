@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/diskspace"
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // reserve is the disk reserve of the nodes of these tests, in bytes.

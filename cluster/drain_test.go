@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // While replicas move, the nodes that receive them stay ready, as does the one that gives them away.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // copyOf is the configuration of a node with a copy of another's data directory and ports of its own.

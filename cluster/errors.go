@@ -1,15 +1,15 @@
 package cluster
 
 import (
-	"github.com/ringkv/ringkv/cluster/diskspace"
-	"github.com/ringkv/ringkv/cluster/internal/backups"
-	"github.com/ringkv/ringkv/cluster/internal/keys"
-	"github.com/ringkv/ringkv/cluster/internal/local"
-	"github.com/ringkv/ringkv/cluster/internal/membership"
-	"github.com/ringkv/ringkv/cluster/internal/rangeread"
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/cluster/members/local"
+	"github.com/ringkv/ringkv/cluster/members/membership"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 

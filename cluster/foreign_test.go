@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 )
 
 const refusedGossip = "refused the gossip of another cluster"

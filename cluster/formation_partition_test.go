@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/network"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // cutNetwork carries the nodes' connections until it is cut in two, after so many writes.

@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/bootstrap"
-	"github.com/ringkv/ringkv/cluster/datadir"
-	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/members/bootstrap"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/storage/datasync"
 )
 

@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/datadir"
-	"github.com/ringkv/ringkv/cluster/health"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )

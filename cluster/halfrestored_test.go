@@ -7,8 +7,8 @@ import (
 	"io"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/internal/backups"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 )
 
 // TestReplicasOfAStuckDrain drains one of three nodes while another one is down. Its votes are still needed, and everybody must see that.

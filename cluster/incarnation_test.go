@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 )
 
 // A node stops if another process with its identity has got a higher number. A higher number of its own, whose answer was lost,

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/ringkv/ringkv/cluster/internal/indexes"
+	"github.com/ringkv/ringkv/cluster/requests/indexes"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 

@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/datadir"
-	"github.com/ringkv/ringkv/cluster/health"
-	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/jobs"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/jobs"
 )
 
 // slowTicks makes minutes of virtual time cheap.

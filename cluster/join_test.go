@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/bootstrap"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/members/bootstrap"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // propose has a node that reaches no other one handle steps of the bootstrap protocol, and stops it.

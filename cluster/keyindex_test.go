@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 type locked struct {

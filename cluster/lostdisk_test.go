@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // startEmpty starts a node without its volume, and returns its log.

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
+	"github.com/ringkv/ringkv/cluster/repair/lostkeys"
 )
 
 // Loss is what a damaged partition has lost on all replicas.

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/watch"
-	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"

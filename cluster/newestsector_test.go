@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
 )

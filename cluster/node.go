@@ -1,11 +1,11 @@
 // Package cluster is a node: it opens the disk and the connections, gives each part of the node what it needs, and stops them.
 //
-// What the nodes must agree on is decided elsewhere: members and placement by the metadata group (cluster/meta), what is
-// committed by raft (cluster/replica), what is stored by the state machine (storage). What a node knows of other nodes are
+// What the nodes must agree on is decided elsewhere: members and placement by the metadata group (cluster/replication/meta), what is
+// committed by raft (cluster/replication/replica), what is stored by the state machine (storage). What a node knows of other nodes are
 // hints: a wrong one costs a round trip, never a wrong answer.
 //
-// Requests take this way: api.go passes them to a part such as cluster/internal/keys, which has cluster/router find a node that
-// can answer. That node's cluster/executor executes the request on its replicas.
+// Requests take this way: api.go passes them to a part such as cluster/requests/keys, which has cluster/replication/router find a node that
+// can answer. That node's cluster/replication/executor executes the request on its replicas.
 package cluster
 
 import (
@@ -16,34 +16,34 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/diskspace"
-	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/formation"
-	"github.com/ringkv/ringkv/cluster/gossip"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/history"
-	"github.com/ringkv/ringkv/cluster/internal/backups"
-	"github.com/ringkv/ringkv/cluster/internal/balancer"
-	"github.com/ringkv/ringkv/cluster/internal/indexes"
-	"github.com/ringkv/ringkv/cluster/internal/keys"
-	"github.com/ringkv/ringkv/cluster/internal/listing"
-	"github.com/ringkv/ringkv/cluster/internal/local"
-	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
-	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/cluster/internal/query"
-	"github.com/ringkv/ringkv/cluster/internal/reports"
-	"github.com/ringkv/ringkv/cluster/internal/tokens"
-	"github.com/ringkv/ringkv/cluster/internal/upkeep"
-	"github.com/ringkv/ringkv/cluster/internal/vacuum"
-	"github.com/ringkv/ringkv/cluster/monitor"
-	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/scrub"
-	"github.com/ringkv/ringkv/cluster/selfcheck"
-	"github.com/ringkv/ringkv/cluster/transfer"
-	"github.com/ringkv/ringkv/cluster/transport"
-	"github.com/ringkv/ringkv/cluster/watch"
-	"github.com/ringkv/ringkv/internal/admission"
-	"github.com/ringkv/ringkv/internal/budget"
-	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/cluster/members/balancer"
+	"github.com/ringkv/ringkv/cluster/members/formation"
+	"github.com/ringkv/ringkv/cluster/members/local"
+	"github.com/ringkv/ringkv/cluster/members/membership"
+	"github.com/ringkv/ringkv/cluster/network/gossip"
+	"github.com/ringkv/ringkv/cluster/network/transport"
+	"github.com/ringkv/ringkv/cluster/repair/lostkeys"
+	"github.com/ringkv/ringkv/cluster/repair/scrub"
+	"github.com/ringkv/ringkv/cluster/repair/selfcheck"
+	"github.com/ringkv/ringkv/cluster/repair/upkeep"
+	"github.com/ringkv/ringkv/cluster/repair/vacuum"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
+	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/replication/transfer"
+	"github.com/ringkv/ringkv/cluster/requests/indexes"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/cluster/requests/reports"
+	"github.com/ringkv/ringkv/cluster/requests/tokens"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
+	"github.com/ringkv/ringkv/cluster/status/monitor"
+	"github.com/ringkv/ringkv/internal/load/admission"
+	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/changelog"
 	"github.com/ringkv/ringkv/storage/raftlog"

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/health"
-	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 

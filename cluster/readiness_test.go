@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // A restarted node is not ready before it has what was written while it was stopped. Its disk is nearly full at first, so that

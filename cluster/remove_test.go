@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/internal/local"
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/members/local"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // A running node that was removed stops with ErrLeft, which tells its supervisor not to restart it.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // Nodes that form a cluster together are ready before its feature level has risen to that of restores.

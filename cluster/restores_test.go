@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 func (c *testCluster) backup(prefix string) []byte {

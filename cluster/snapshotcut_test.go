@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/listing"
-	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/internal/budget"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )

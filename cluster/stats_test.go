@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 )
 
 // A scrape that a busy worker does not answer shows what the last one did: a counter that falls to 0 would look like a

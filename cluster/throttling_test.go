@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/cluster/status/health"
 )
 
 func TestHealthNamesANodeThatIsThrottledForMinutes(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/admission"
+	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/metric"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // n3 returns alone, so its replica of the metadata applies no expiry. One token was stored as builds up to 0.2.0 do it.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"

@@ -1,12 +1,12 @@
 package cluster
 
 import (
-	"github.com/ringkv/ringkv/cluster/internal/backups"
-	"github.com/ringkv/ringkv/cluster/internal/keys"
-	"github.com/ringkv/ringkv/cluster/internal/listing"
-	"github.com/ringkv/ringkv/cluster/internal/membership"
-	"github.com/ringkv/ringkv/cluster/internal/tokens"
-	"github.com/ringkv/ringkv/cluster/monitor"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/cluster/members/membership"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/cluster/requests/tokens"
+	"github.com/ringkv/ringkv/cluster/status/monitor"
 )
 
 // The types of requests and answers. The originals document their fields.

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
 // Traffic has the usage of this node's clients, for the server of this module.

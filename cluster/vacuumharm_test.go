@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
+	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/internal/tier"
-	"github.com/ringkv/ringkv/internal/vacuumstatus"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/command"
 )
 

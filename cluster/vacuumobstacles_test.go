@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/datadir"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/machine"
-	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 

@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"github.com/ringkv/ringkv/cluster/internal/vacuum"
+	"github.com/ringkv/ringkv/cluster/repair/vacuum"
 )
 
 // Vacuums starts, lists and cancels vacuums, for the server of this module.

@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
-	"github.com/ringkv/ringkv/internal/vacuumstatus"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/watch"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // TestWatchWhileChangesCannotBeKept gives the change log of a node a disk of its own, which is full: writes and reads go on,

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
 )
 
 // until reads events until it has n.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // Long values are not in the change log, but count towards the size of a read like the others.

@@ -28,10 +28,10 @@ fi
 if command -v mypy >/dev/null; then
 	mypy --strict --python-version 3.9 --cache-dir=/dev/null api/python/src
 	mypy --strict --python-version 3.9 --cache-dir=/dev/null api/python/*.py recipes scripts/tools/compare scripts/*.py
-	mypy --strict --ignore-missing-imports --no-site-packages --cache-dir=/dev/null scripts/redisclients cmd/ringkv/systemtest/testdata/httpclients
+	mypy --strict --ignore-missing-imports --no-site-packages --cache-dir=/dev/null scripts/redisclients internal/test/systemtest/testdata/httpclients
 fi
 if command -v pyflakes3 >/dev/null; then
-	pyflakes3 api/python recipes scripts/*.py scripts/tools/compare scripts/redisclients cmd/ringkv/systemtest/testdata/httpclients # names that nobody uses
+	pyflakes3 api/python recipes scripts/*.py scripts/tools/compare scripts/redisclients internal/test/systemtest/testdata/httpclients # names that nobody uses
 fi
 if command -v promtool >/dev/null; then
 	promtool check config --syntax-only deploy/prometheus/prometheus.yml

@@ -38,7 +38,7 @@ part_latency() {
 	for ((round = 0; round < rounds; round++)); do
 		go run ./cmd/ringkv bench put get txn-add --local --clients 1 --keys 500
 	done
-	LONG_TESTS=1 go test ./cmd/ringkv/systemtest -v -count "$rounds" -run 'TestFailover$'
+	LONG_TESTS=1 go test ./internal/test/systemtest -v -count "$rounds" -run 'TestFailover$'
 }
 
 part_consumers() {

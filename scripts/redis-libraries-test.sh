@@ -28,4 +28,4 @@ if [ "${#missing[@]}" -gt 0 ]; then
 	echo "Debian packages are missing: ${missing[*]}. Install them, or run this as root with --install" >&2
 	exit 1
 fi
-go test ./cmd/ringkv/systemtest -count=1 -run '^(TestRedisPrograms|TestRedisSettingsSendOnce)$' -all-redis-programs -v
+go test ./internal/test/systemtest -count=1 -run '^(TestRedisPrograms|TestRedisSettingsSendOnce)$' -all-redis-programs -v

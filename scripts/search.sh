@@ -19,16 +19,16 @@ all_parts=(seeds race fuzz system packages)
 
 # The long tests of these packages start real nodes, commands or a browser. Those rightly time out when they get no CPU, so nothing
 # runs beside them.
-process_packages=(./cmd/ringkv ./cmd/ringkv/internal/redissource ./api/web ./api/python ./cmd/ringkv/systemtest)
+process_packages=(./cmd/ringkv ./cmd/ringkv/redissource ./api/web ./api/python ./internal/test/systemtest)
 
 # These packages and their tests share no data between goroutines, so the race detector can find nothing there.
 sequential_packages=(
-	./api ./api/internal/batchwire ./api/internal/strictjson ./cluster/bootstrap ./cluster/meta ./cluster/readindex ./cluster/replica
-	./cluster/sim ./cluster/wire ./cmd/ringkv/importfile ./internal/codec ./ring ./storage/command ./storage/layout ./txn
+	./api ./api/internal/batchwire ./api/internal/strictjson ./cluster/members/bootstrap ./cluster/replication/meta ./cluster/replication/readindex ./cluster/replication/replica
+	./internal/test/sim ./cluster/network/wire ./cmd/ringkv/importfile ./internal/codec ./ring ./storage/command ./storage/layout ./txn
 )
 
 # In these the race detector gets only TestWholeNodes, and the tests whose names end with Concurrently.
-mostly_sequential_packages=(./api/internal/redis/script ./internal/test/wholetest ./storage)
+mostly_sequential_packages=(./api/redis/script ./internal/test/wholetest ./storage)
 
 # without PACKAGE...: copies the lines of standard input that name other packages.
 without() { grep -vxFf <(printf '%s\n' "$@"); }
@@ -58,7 +58,7 @@ part_packages() {
 	local binary=$work/ringkv
 	section containers scripts/container-test.sh "$binary"
 	[ -f "$binary" ] || binary=
-	section 'nodes with 512 MiB' go_test ./cmd/ringkv/internal/memorytest -containers -binary="$binary"
+	section 'nodes with 512 MiB' go_test ./internal/test/memorytest -containers -binary="$binary"
 	section 'Debian package' scripts/deb-test.sh ${binary:+"$binary"}
 	section Kubernetes go_test -C scripts/kubernetes . -binary="$binary"
 }

@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 
 product=('*.go' '*.js' '*.py' ':!*_test.go' ':!*/test*.py' ':!*/testdata/*' ':!scripts' ':!recipes')
 # Older commits have some of the packages of internal/test directly in internal.
-for support in cluster/sim txn/serial storage/{enginetest,raftlog/memfs} internal/{browser,memnet,mutation,register,s3test,sizetest,sortedmap,test,testlog,tier,watchcheck}; do
+for support in internal/test/sim internal/test/serial storage/{enginetest,raftlog/memfs} internal/{browser,memnet,mutation,register,s3test,sizetest,sortedmap,test,testlog,tier,watchcheck}; do
 	product+=(":!$support")
 done
 

@@ -2,7 +2,7 @@
 # Usage: scripts/standby_deploy.sh RINGKV FIRST_PORT
 #
 # Compares what "standby run" does with what the files in deploy/ assume, and prints a FAIL line for each mismatch. It uses six loopback
-# ports from FIRST_PORT on. TestStandbyDeploy in cmd/ringkv/systemtest runs it.
+# ports from FIRST_PORT on. TestStandbyDeploy in internal/test/systemtest runs it.
 set -u
 ringkv=$(realpath "$1") port=$2 work=$(mktemp -d) failed=0
 cd "$(dirname "$0")/.." || exit 2

@@ -7,5 +7,5 @@ cd "$(dirname "$0")/.."
 
 for way in -builds=today -builds=mixed -builds=oldest -secured; do
 	echo "=== $way"
-	LONG_TESTS=1 go test -count=1 -timeout 60m ./cmd/ringkv/systemtest "$way" "$@"
+	LONG_TESTS=1 go test -count=1 -timeout 60m ./internal/test/systemtest "$way" "$@"
 done

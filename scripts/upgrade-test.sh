@@ -20,4 +20,4 @@ if [ $# -eq 1 ]; then
 	}
 	released=(-released "$commit")
 fi
-exec go test -count=1 -timeout 15m ./cmd/ringkv/systemtest -run 'TestUpgrade$' -v ${released[@]+"${released[@]}"}
+exec go test -count=1 -timeout 15m ./internal/test/systemtest -run 'TestUpgrade$' -v ${released[@]+"${released[@]}"}

@@ -8,7 +8,7 @@ import (
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/internal/indexing"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 

@@ -11,7 +11,7 @@ import (
 // holds too.
 func (p *Partition) Standby() bool { return p.meta.Mode() == layout.Standby }
 
-// standby applies a step of a standby: see cluster/backup/DESIGN.md. A step that the state does not allow gives
+// standby applies a step of a standby: see cluster/requests/consistentcut/DESIGN.md. A step that the state does not allow gives
 // StatusConditionFailed, and changes nothing.
 func (p *Partition) standby(b engine.Batch, r *command.Restore) (command.Result, error) {
 	allowed := p.advanceStandby(r)

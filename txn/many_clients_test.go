@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/serial"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
-	"github.com/ringkv/ringkv/txn/serial"
 )
 
 // clients append to lists in transactions, read them, and query the status of transactions.

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/test/serial"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
-	"github.com/ringkv/ringkv/txn/serial"
 )
 
 // judge observes everything, and checks the invariants (PROTOCOL.md, section 9).

@@ -3,9 +3,9 @@ package txn_test
 import (
 	"strings"
 
+	"github.com/ringkv/ringkv/internal/test/serial"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
-	"github.com/ringkv/ringkv/txn/serial"
 )
 
 // In a run with ranges, each group's key has a tag, and is the only one that can exist in it. A count or a list of the tag reads the

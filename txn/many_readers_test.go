@@ -3,8 +3,8 @@ package txn_test
 import (
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/test/serial"
 	"github.com/ringkv/ringkv/storage/command"
-	"github.com/ringkv/ringkv/txn/serial"
 )
 
 // reader is a GET of one key, or a read-only transaction of several (PROTOCOL.md, section 7). It asks one group at a time.

@@ -12,7 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/test/testnet"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // keepAppending gives the journal {1} an entry every 20 ms until the test ends, and lets TTLs run meanwhile.

@@ -15,8 +15,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/testnet"
-	"github.com/ringkv/ringkv/internal/testlog"
 )
 
 func (m *market) status(name string) client.JournalStatus {

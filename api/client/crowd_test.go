@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/test/seed"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // modelCluster serves 2,000 requests a second in order of arrival, also those whose callers have gone. An answer takes latency more.

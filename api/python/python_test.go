@@ -13,7 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/internal/test/seed"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // TestPython runs the test_*.py files beside this one against real nodes. Arguments after -args select tests:

@@ -1,4 +1,4 @@
-"""Tests of consumer groups, trim and seek, against real nodes. cmd/ringkv/systemtest has a group of Go and Python workers under faults."""
+"""Tests of consumer groups, trim and seek, against real nodes. internal/test/systemtest has a group of Go and Python workers under faults."""
 
 # mypy: ignore-errors
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/admission"
+	"github.com/ringkv/ringkv/internal/load/admission"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/mediatype"
-	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/jsontext"
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
 // detached are the values of a JSON answer, in their order. The answer is encoded with an empty value in the place of each, and the

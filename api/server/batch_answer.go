@@ -10,7 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
 // batchAnswer sends the results of a batch: as one JSON object at the end, or as they become known.

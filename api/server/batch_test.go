@@ -13,8 +13,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/testnet"
-	"github.com/ringkv/ringkv/internal/testlog"
 )
 
 // batchOf returns the request for a batch of operations in JSON.

@@ -11,8 +11,8 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/jsondoc"
+	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
 // initialBody is the buffer size for a body of unknown length, in bytes.

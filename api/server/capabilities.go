@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/metric"
-	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/txn/service"
 )
 

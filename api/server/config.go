@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/api/server/conns"
 )
 
 // DefaultIdleTimeout is the default of Config.IdleTimeout. It is longer than the 60 to 600 s for which load balancers

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/server"
-	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
 )
 
 // idleWatches are watches without events.

@@ -20,7 +20,7 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/testnet"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 const accepted = "GET /v1/kv/a HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer right\r\n\r\n"

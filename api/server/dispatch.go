@@ -11,10 +11,10 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/server/internal/conns"
-	"github.com/ringkv/ringkv/internal/admission"
+	"github.com/ringkv/ringkv/api/server/conns"
+	"github.com/ringkv/ringkv/internal/load/admission"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/mediatype"
-	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // ServeHTTP answers one request, if its sender may send it.

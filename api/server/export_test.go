@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"syscall"
 
-	"github.com/ringkv/ringkv/api/server/internal/conns"
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/api/server/conns"
+	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
 // Memory returns the server's budget.

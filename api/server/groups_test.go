@@ -15,8 +15,8 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/machine"
+	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/testnet"
-	"github.com/ringkv/ringkv/internal/testlog"
 )
 
 const groupReport = `{"lag_ms":5,"max_lag_ms":60000,"workers":1}`

@@ -14,9 +14,9 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/jsontext"
-	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
 // isIndexQuery reports whether a path is that of a query. Its method is POST, but it writes nothing.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/internal/admission"
-	"github.com/ringkv/ringkv/internal/budget"
-	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/internal/load/admission"
+	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
 // listing is the decoded query of GET /v1/kv.

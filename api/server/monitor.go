@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/history"
-	"github.com/ringkv/ringkv/cluster/monitor"
+	"github.com/ringkv/ringkv/cluster/status/monitor"
 )
 
 // Monitor tells how the cluster is. Its methods must be safe for concurrent use. Errors: as Store.Get.

@@ -10,7 +10,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster/history"
-	"github.com/ringkv/ringkv/cluster/monitor"
+	"github.com/ringkv/ringkv/cluster/status/monitor"
 )
 
 // fakeMonitor answers as a healthy cluster of one node.

@@ -19,7 +19,7 @@ import (
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/internal/test/testnet"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // alone completes c for a node that runs in virtual time and has no peers.

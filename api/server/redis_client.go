@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/internal/redis/session"
-	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/api/redis/session"
+	"github.com/ringkv/ringkv/api/server/conns"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/mixedtls"
-	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // redisClient gives a connection to the Redis port the access control, the limits and the audit log of HTTP.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
 // A node logs at most hangUpLines hang-ups in hangUpPeriod. The next line counts those that were left out.

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
-	"github.com/ringkv/ringkv/api/internal/redis/session"
+	"github.com/ringkv/ringkv/api/redis/keyspace"
+	"github.com/ringkv/ringkv/api/redis/session"
 )
 
 // redisMetrics are the metrics of the Redis port.

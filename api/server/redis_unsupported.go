@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/ringkv/ringkv/api/internal/redis/session"
+	"github.com/ringkv/ringkv/api/redis/session"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"github.com/ringkv/ringkv/api/internal/redis/session"
-	"github.com/ringkv/ringkv/internal/budget"
-	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/api/redis/session"
+	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
 // reportCPU returns a function that reports the CPU time of an operation, with that of the garbage collector. Unlike ns/op, it does not

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/server"
-	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/api/server/conns"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 

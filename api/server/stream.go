@@ -11,8 +11,8 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // maxSnapshotStreams limits the streams that keep views open: the engines of all nodes cannot reclaim what those show. Config.WriteTimeout

@@ -12,9 +12,9 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/secret"
-	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/txn"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/api/server/conns"
 )
 
 // watchConn is the connection of a watch, hijacked from net/http. An idle watch then needs a third of the memory: it

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster/watch"
-	"github.com/ringkv/ringkv/internal/admission"
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
+	"github.com/ringkv/ringkv/internal/load/admission"
+	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // initialState sends the state with which a watch begins (watch.Copy). None of its events has an id: a client that resumed there would

@@ -13,8 +13,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/cluster/watch"
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
+	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/storage/change"
 )

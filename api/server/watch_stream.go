@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
 )
 
 // streamWatch sends events as text/event-stream until the watch ends, the client disconnects or the server stops. It sends the end of

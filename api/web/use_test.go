@@ -13,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/redisformat"
 	"github.com/ringkv/ringkv/internal/test/browser"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // TestUse does what people do on the page.

@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/ringkv/ringkv/internal/test/browser"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 var picturesFlag = flag.String("pictures", "", "directory that keeps the screenshots; default: a temporary one")

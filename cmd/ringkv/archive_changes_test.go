@@ -20,12 +20,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/test/archivetest"
 	"github.com/ringkv/ringkv/internal/test/s3test"
-	"github.com/ringkv/ringkv/internal/testlog"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/testlog"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // testArchive has a full backup with number 2, and files of changes with the numbers 3, 5 and 6.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
 // The newest file is a damaged copy of the full backup, a second later.

@@ -13,8 +13,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // asked contains every command that has the flag --node, with arguments and the expected exit code. The key k exists, and no

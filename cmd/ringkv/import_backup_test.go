@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
 func TestImportOfBackupNamesRestore(t *testing.T) {

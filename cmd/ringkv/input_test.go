@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
 func TestImportEndsWithItsContext(t *testing.T) {

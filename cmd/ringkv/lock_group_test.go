@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client/clienttest"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // lockedScript is "ringkv lock" as a process, with a script that has a child. The child ignores all signals that it can.

@@ -13,7 +13,7 @@ import (
 	"github.com/creack/pty"
 
 	"github.com/ringkv/ringkv/api/client/clienttest"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 const (

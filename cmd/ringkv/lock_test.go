@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client/clienttest"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
 // This test shows that a command is ended together with its child processes if its lock is lost, and that the error says so.

@@ -11,10 +11,10 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/watchdog"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/cmd/ringkv/serve"
+	"github.com/ringkv/ringkv/cmd/ringkv/watchdog"
 )
 
 // version is the number of a release. scripts/release.sh sets it with -ldflags.

@@ -24,9 +24,9 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/cmd/ringkv/serve"
 )
 
 func TestMain(m *testing.M) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client/clienttest"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
 // TestAnotherProgramAtTheFirstAddress stands for a web server on port 8080, the first of the default addresses.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
 // backupJob runs "ringkv backup" against a node that sends an empty backup.

@@ -19,10 +19,10 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client/clienttest"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cmd/ringkv/serve"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // eraseRow begins every progress line.

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/serve"
 )
 
 var writeCommands = flag.String("write-released-commands", "", "file that TestWriteReleasedCommands writes")

@@ -3,12 +3,12 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/datacmd"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/keycmd"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/opscmd"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/trycmd"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/datacmd"
+	"github.com/ringkv/ringkv/cmd/ringkv/keycmd"
+	"github.com/ringkv/ringkv/cmd/ringkv/opscmd"
+	"github.com/ringkv/ringkv/cmd/ringkv/serve"
+	"github.com/ringkv/ringkv/cmd/ringkv/trycmd"
 )
 
 const rootLong = `ringkv is a sharded, replicated key-value store.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/serve"
 )
 
 func TestConflictingDataEndsServeForGood(t *testing.T) {

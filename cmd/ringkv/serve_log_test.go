@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/serve"
 )
 
 // serveWith runs serve until it ends by itself, and returns its exit code and its output.

@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/serve"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/serve"
 )
 
 // Users export these variables in the shell in which they also run ringkv.

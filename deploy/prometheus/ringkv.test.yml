@@ -1,5 +1,5 @@
 # promtool test rules ringkv.test.yml: the expressions and windows of ringkv.rules.yml, with invented series.
-# TestAlerts in cmd/ringkv/systemtest has Prometheus watch real nodes with real faults.
+# TestAlerts in internal/test/systemtest has Prometheus watch real nodes with real faults.
 rule_files: [ringkv.rules.yml]
 evaluation_interval: 15s
 

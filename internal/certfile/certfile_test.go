@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/certfile"
-	"github.com/ringkv/ringkv/internal/testlog"
+	"github.com/ringkv/ringkv/internal/test/testlog"
 )
 
 // issued is a certificate in PEM with its key.

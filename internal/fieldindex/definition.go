@@ -1,5 +1,5 @@
 // Package fieldindex defines what an index is: its definition, the order of its fields, and the bounds of a query. The code says field
-// index where the key index could be meant too. The package is pure. storage/internal/indexing stores the entries, cluster/internal/indexes
+// index where the key index could be meant too. The package is pure. storage/indexing stores the entries, cluster/requests/indexes
 // stores the definitions, and cluster/internal/query reads the entries.
 //
 // A record is a key below the prefix of an index. Its position in the index is its encoded fields, followed by its key. Positions compare

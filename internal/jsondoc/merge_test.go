@@ -13,7 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/jsondoc"
 	"github.com/ringkv/ringkv/internal/test/seed"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // generator writes objects from so few names that a patch often names the members of a document, in the same or another spelling.

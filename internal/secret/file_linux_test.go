@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/secret"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // TestFileOfAnotherUser reads a secret as a container does whose user does not own the file.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/secret"
-	"github.com/ringkv/ringkv/internal/testlog"
+	"github.com/ringkv/ringkv/internal/test/testlog"
 )
 
 // TestWatch changes the file of a running node. Only contents that can be used are taken over, and the log says why others are not.

@@ -17,7 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/internal/test/fleet"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 func TestMain(m *testing.M) { os.Exit(fleet.Main(m)) }

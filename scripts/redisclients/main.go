@@ -1,5 +1,5 @@
 // Command redisclients uses go-redis, and Go libraries for locks, limits and sessions, against the Redis port at the given address. It exits
-// with 1 at the first wrong result. TestRedisPrograms in cmd/ringkv/systemtest runs it, and the other programs of this directory.
+// with 1 at the first wrong result. TestRedisPrograms in internal/test/systemtest runs it, and the other programs of this directory.
 package main
 
 import (

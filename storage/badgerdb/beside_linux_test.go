@@ -22,7 +22,7 @@ import (
 	"github.com/dgraph-io/ristretto/v2/z"
 
 	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
 )

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/jobs"
+	"github.com/ringkv/ringkv/storage/jobs"
 )
 
 const (

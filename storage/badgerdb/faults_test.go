@@ -13,10 +13,10 @@ import (
 
 	"github.com/dgraph-io/ristretto/v2/z"
 
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/internal/test/rot"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 const (

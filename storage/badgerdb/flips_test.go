@@ -17,7 +17,7 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 
 	"github.com/ringkv/ringkv/internal/test/rot"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/jobs"
 )
 
 // With the default --min-free-bytes a node takes deletes until 128 MiB are free, and nothing after that. So the engine must be able to free

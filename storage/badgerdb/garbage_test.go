@@ -13,8 +13,8 @@ import (
 	"time"
 	"weak"
 
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 var sweptMiB = flag.Int("swept-mib", 0, "size of the data in TestSweepAtFullSize")

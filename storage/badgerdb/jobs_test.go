@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/jobs"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
+	"github.com/ringkv/ringkv/internal/test/memfs"
+	"github.com/ringkv/ringkv/storage/jobs"
 )
 
 // Neither failure stops the engine or the scrub, so only the board can show that it lasts.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/test/rot"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 const emptyLog = 128 << 20 // length of a new log file

@@ -20,9 +20,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 // sparseTable returns a table of one block whose keys span the whole key space, as a commit of an idle node writes it.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/testlog"
+	"github.com/ringkv/ringkv/internal/test/testlog"
 )
 
 // filteredFS fails to tell which pages are cached, as the system call does under SystemCallFilter=@system-service.

@@ -16,7 +16,7 @@ import (
 	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/seed"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 

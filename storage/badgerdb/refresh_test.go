@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/internal/test/rot"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 // A running engine has the list of its tables in memory. Damage to MANIFEST must not outlast commits, a scrub and a clean stop.

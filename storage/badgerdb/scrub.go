@@ -8,8 +8,8 @@ import (
 	"fmt"
 
 	"github.com/ringkv/ringkv/internal/capability"
-	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/jobs"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
-	"github.com/ringkv/ringkv/internal/jobs"
+	"github.com/ringkv/ringkv/storage/jobs"
 )
 
 // summary is what the engine knows of a table without reading it.

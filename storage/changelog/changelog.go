@@ -30,9 +30,9 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/change"
+	"github.com/ringkv/ringkv/storage/jobs"
 )
 
 // Options configures a Log. Zero means the default.

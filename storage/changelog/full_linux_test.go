@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/changelog"

@@ -6,10 +6,10 @@ import (
 	"os"
 	"slices"
 
-	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/jobs"
 )
 
 // Write writes changes that are about to be committed. Readers see them after Publish. Write copies the changes' data. If the disk

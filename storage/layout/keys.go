@@ -34,7 +34,7 @@ const (
 	BucketRebuilt           Bucket = 0x50 // [0] → index of the last KindGiveUp that the state was rebuilt for; since level 8
 )
 
-// The buckets of the field indexes, which only IndexPartition has; since level 17. Package storage/internal/indexing has their formats.
+// The buckets of the field indexes, which only IndexPartition has; since level 17. Package storage/indexing has their formats.
 const (
 	BucketFieldEntry   Bucket = 0x11 // [index ID u64 BE][fields][key] → [partition u16 BE]
 	BucketFieldReverse Bucket = 0x12 // [partition u16 BE][key] → the index ID and the fields of each of its entries

@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/enginetest"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/enginetest"
 	"github.com/ringkv/ringkv/storage/memdb"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/raftlog"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 // sample returns a log of three segments as kill -9 leaves it, and its contents with and without the last batch.

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/storage/raftlog"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 const dir = "log"

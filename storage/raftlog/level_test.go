@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/storage/raftlog"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 func TestRaisedLevelIsKept(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/raftlog"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 // model is the expected contents of a log. Models are immutable.

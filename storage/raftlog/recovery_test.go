@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/storage/raftlog"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 // script runs the commands of a file in testdata/recovery. Each command is described at its method.

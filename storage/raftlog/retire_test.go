@@ -9,9 +9,9 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/raftlog"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 // anyMark matches the start of the data of an entry from marked.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/raftlog"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 const witnessPath = dir + "/SYNCED"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/internal/indexing"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 

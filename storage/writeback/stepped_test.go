@@ -8,9 +8,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/enginetest"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/enginetest"
 	"github.com/ringkv/ringkv/storage/memdb"
 	"github.com/ringkv/ringkv/storage/writeback"
 )

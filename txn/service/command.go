@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"

@@ -12,7 +12,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
-	"github.com/ringkv/ringkv/txn/internal/line"
+	"github.com/ringkv/ringkv/txn/line"
 )
 
 // contention knows the keys that this node's transactions over several groups write. It decides which groups are contended, which one is

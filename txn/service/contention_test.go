@@ -11,8 +11,8 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
-	"github.com/ringkv/ringkv/txn/internal/arbiter"
-	"github.com/ringkv/ringkv/txn/internal/line"
+	"github.com/ringkv/ringkv/txn/arbiter"
+	"github.com/ringkv/ringkv/txn/line"
 )
 
 type contentionTest struct {

@@ -6,7 +6,7 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn"
-	"github.com/ringkv/ringkv/txn/internal/line"
+	"github.com/ringkv/ringkv/txn/line"
 )
 
 // ticket is a request in the lines of this node. While it waits there, it holds no locks and writes no log entries. It is a line.Owner.

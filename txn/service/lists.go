@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )

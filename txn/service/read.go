@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/sched"
-	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"

@@ -10,7 +10,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
-	"github.com/ringkv/ringkv/txn/internal/arbiter"
+	"github.com/ringkv/ringkv/txn/arbiter"
 )
 
 // recovery is a transaction that this node finishes because its coordinator does not.

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
-	"github.com/ringkv/ringkv/internal/wholenode"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 	"github.com/ringkv/ringkv/txn/service"

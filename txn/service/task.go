@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/sched"
-	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/txn"
 )
 

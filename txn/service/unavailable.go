@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/sched"
-	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn"
 )

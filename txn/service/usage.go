@@ -3,7 +3,7 @@ package service
 import (
 	"context"
 
-	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )

@@ -21,7 +21,7 @@ func (s *Server) SetFarewell(response []byte) { s.farewell.Store(&response) }
 
 // skipsFarewell reports whether the sender of a request is a library that repeats a read by itself if its kept connection ends, but
 // returns a farewell to its program. With the farewell, a planned restart would fail more of its reads than a crash.
-// TestStandardClientsInARestart in cmd/ringkv/systemtest runs these libraries, and those that lose nothing by the farewell.
+// TestStandardClientsInARestart in internal/test/systemtest runs these libraries, and those that lose nothing by the farewell.
 func skipsFarewell(header http.Header) bool {
 	agent := header.Get("User-Agent")
 	if agent == "" {

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/cluster/network/transport"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringkv/ringkv/cluster/health"
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/replica"
+	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/ring"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/internal/replicacount"
-	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/ring"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/units"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 // Row is one key of a file, or what is wrong with it.

@@ -1,5 +1,5 @@
 // Package standby has the types and errors with which the HTTP server asks a node about its standby. The rules are in
-// cluster/backup/DESIGN.md, and cluster/internal/backups carries them out.
+// cluster/requests/consistentcut/DESIGN.md, and cluster/backup/backups carries them out.
 package standby
 
 import (

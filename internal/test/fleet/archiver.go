@@ -12,7 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/s3test"
-	"github.com/ringkv/ringkv/internal/testlog"
+	"github.com/ringkv/ringkv/internal/test/testlog"
 )
 
 // Archiver is a "ringkv archive run", or the "ringkv standby run" of NewFollower.

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/test/release"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 //nolint:gochecknoglobals // flags of go test

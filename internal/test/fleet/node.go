@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/testlog"
+	"github.com/ringkv/ringkv/internal/test/testlog"
 )
 
 // Node is one process of a fleet. A change of its settings takes effect at its next start.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // Way is how the nodes of a test run. It is also the name of a subtest, so that a test's name says how it ran.
@@ -40,7 +40,7 @@ func InWay(t *testing.T, test func(*testing.T), ways ...Way) {
 			if tier.DetectsRaces() {
 				race = " -race"
 			}
-			t.Logf("%s nodes. To repeat: go test ./cmd/ringkv/systemtest -count=1 -v%s -run '%s'",
+			t.Logf("%s nodes. To repeat: go test ./internal/test/systemtest -count=1 -v%s -run '%s'",
 				w, race, strings.ReplaceAll(t.Name(), "/", "$/"))
 			test(t)
 		})

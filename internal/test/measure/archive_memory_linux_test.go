@@ -17,7 +17,7 @@ var archiveDays = flag.Int("archive-days", 0, "days of files, 43,200 each, in th
 
 // TestArchiverOfAMonth starts an archiver on a target with many days of files, and waits until it has deleted the oldest day. Those files
 // are copies of the first full backup, because pruning reads only names and the base that it keeps.
-// TestMemoryDoesNotGrowWithKeep in internal/backup/archive is the small size.
+// TestMemoryDoesNotGrowWithKeep in cmd/ringkv/archive is the small size.
 func TestArchiverOfAMonth(t *testing.T) {
 	if *archiveDays < 2 {
 		t.Skip("it creates many files: give -archive-days a number, such as 31")

@@ -28,16 +28,16 @@ func areas() []area {
 		return patterns
 	}
 	return []area{
-		{"readindex", in("cluster/readindex", "*"), []string{"cluster/readindex"}},
+		{"readindex", in("cluster/replication/readindex", "*"), []string{"cluster/replication/readindex"}},
 		{
 			"reads",
-			slices.Concat(in("cluster/internal/keyread", "*"), in("cluster/executor", "reads view* follower batch leaderships request"),
-				in("cluster/internal/fanout", "*"), in("cluster/internal/pinned", "*"), in("cluster/internal/tokens", "tokens"),
-				in("cluster/internal/keys", "store txns read* batch* watchstart"),
-				in("cluster/internal/listing", "list* scan* snapshot snapshotlocal")),
+			slices.Concat(in("cluster/replication/keyread", "*"), in("cluster/replication/executor", "reads view* follower batch leaderships request"),
+				in("cluster/internal/fanout", "*"), in("cluster/requests/pinned", "*"), in("cluster/requests/tokens", "tokens"),
+				in("cluster/requests/keys", "store txns read* batch* watchstart"),
+				in("cluster/requests/listing", "list* scan* snapshot snapshotlocal")),
 			[]string{
-				"cluster/internal/keyread", "cluster/executor", "cluster/internal/fanout", "cluster/internal/pinned",
-				"cluster/internal/keys", "cluster/internal/listing", "cluster/internal/tokens", "cluster",
+				"cluster/replication/keyread", "cluster/replication/executor", "cluster/internal/fanout", "cluster/requests/pinned",
+				"cluster/requests/keys", "cluster/requests/listing", "cluster/requests/tokens", "cluster",
 			},
 		},
 		{"access", in("api/server", "access dispatch origin plain token longrequest"), []string{"api/server"}},
@@ -45,8 +45,8 @@ func areas() []area {
 		{
 			"damage",
 			slices.Concat(in("storage/badgerdb", "aside block cursor index large lost* mend rebuild remains salvage table view scrub"),
-				in("cluster/worker", "damage* giveup haltedlog losses repair")),
-			[]string{"storage/badgerdb", "cluster/worker", "cluster"},
+				in("cluster/replication/worker", "damage* giveup haltedlog losses repair")),
+			[]string{"storage/badgerdb", "cluster/replication/worker", "cluster"},
 		},
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // runTimeout ends a run that hangs. That is an error, not a conviction.

@@ -12,37 +12,37 @@ import (
 )
 
 // timeless are the packages that receive the time as a duration since the start of the node. Packages storage and
-// cluster/worker handle the deadlines of keys and locks.
+// cluster/replication/worker handle the deadlines of keys and locks.
 var timeless = []string{"ring", "txn",
 	"storage", "storage/change", "storage/command", "storage/layout", "storage/lease", "storage/locktable", "storage/memdb", "storage/snapshot",
-	"storage/internal/indexing", "internal/fieldindex",
-	"cluster/bootstrap", "cluster/hotkeys", "cluster/internal/leaders", "cluster/meta", "cluster/readindex", "cluster/replica", "cluster/worker", "cluster/worker/lockqueue"}
+	"storage/indexing", "internal/fieldindex",
+	"cluster/members/bootstrap", "internal/load/hotkeys", "cluster/replication/leaders", "cluster/replication/meta", "cluster/replication/readindex", "cluster/replication/replica", "cluster/replication/worker", "cluster/replication/lockqueue"}
 
 // wallClocks are the files that may convert wall-clock time to a number, and what for. Correctness must not depend on it, with
 // the one exception that docs/configuration.md states.
 var wallClocks = map[string]string{
-	"cluster/internal/backups/floor.go":   "the exception: the first version after a restore, so that a second restore of a file repeats none",
-	"cluster/internal/reports/reports.go": "the lag in a report, for a warning and a metric",
-	"cluster/internal/backups/standby.go": "the time of a standby's data, for a warning and a metric",
-	"storage/changelog/names.go":          "how long the names of changed keys stay; without them an archive copies more",
-	"internal/backup/archive/cursor.go":   "a file's name, in a cursor",
-	"internal/backup/archive/report.go":   "the identity of an archive, for a warning and a metric",
-	"cluster/internal/vacuum/vacuums.go":  "a metric",
-	"cluster/transfer/partial.go":         "a file's name",
-	"cluster/internal/tokens/tokens.go":   "the expiry of an access token on a node without a majority",
-	"txn/service/coordinate.go":           "the age of a transaction: who waits for whom",
-	"txn/internal/arbiter/message.go":     "the same for one that has waited for its turn",
-	"api/internal/redis/command/clock.go": "TIME, and absolute times of expiry from Redis clients, which become TTLs",
-	"internal/fieldindex/time.go":         "the time in a value, for its order",
-	"api/server/collector.go":             "a metric",
-	"cluster/stats.go":                    "a metric",
-	"api/server/http1/client.go":          "a deadline that is over",
-	"api/server/http1/secure.go":          "a deadline that is over",
-	"api/client/transport_lean.go":        "a deadline that is over",
-	"cmd/ringkv/bench/lock.go":            "a measurement within one process",
-	"scripts/tools/compare/program.go":    "a measurement within one machine",
-	"scripts/tools/compare/watchers.go":   "a measurement within one process",
-	"recipes/queue/main.go":               "the approximate order of jobs",
+	"cluster/backup/backups/floor.go":         "the exception: the first version after a restore, so that a second restore of a file repeats none",
+	"cluster/requests/reports/reports.go":     "the lag in a report, for a warning and a metric",
+	"cluster/backup/backups/standby.go":       "the time of a standby's data, for a warning and a metric",
+	"storage/changelog/names.go":              "how long the names of changed keys stay; without them an archive copies more",
+	"cmd/ringkv/archive/cursor.go":            "a file's name, in a cursor",
+	"cmd/ringkv/archive/report.go":            "the identity of an archive, for a warning and a metric",
+	"cluster/repair/vacuum/vacuums.go":        "a metric",
+	"cluster/replication/transfer/partial.go": "a file's name",
+	"cluster/requests/tokens/tokens.go":       "the expiry of an access token on a node without a majority",
+	"txn/service/coordinate.go":               "the age of a transaction: who waits for whom",
+	"txn/arbiter/message.go":                  "the same for one that has waited for its turn",
+	"api/redis/command/clock.go":              "TIME, and absolute times of expiry from Redis clients, which become TTLs",
+	"internal/fieldindex/time.go":             "the time in a value, for its order",
+	"api/server/collector.go":                 "a metric",
+	"cluster/stats.go":                        "a metric",
+	"api/server/http1/client.go":              "a deadline that is over",
+	"api/server/http1/secure.go":              "a deadline that is over",
+	"api/client/transport_lean.go":            "a deadline that is over",
+	"cmd/ringkv/bench/lock.go":                "a measurement within one process",
+	"scripts/tools/compare/program.go":        "a measurement within one machine",
+	"scripts/tools/compare/watchers.go":       "a measurement within one process",
+	"recipes/queue/main.go":                   "the approximate order of jobs",
 }
 
 // TestNoWallClockDecides shows that no decision of a running cluster depends on the wall clock, so that a clock that is wrong by an
@@ -88,7 +88,7 @@ func eachSource(t *testing.T, visit func(file string, src *ast.File)) {
 			return err
 		}
 		file, err := filepath.Rel(root, path)
-		if err != nil || strings.HasPrefix(filepath.ToSlash(file), "cluster/sim/") {
+		if err != nil || strings.HasPrefix(filepath.ToSlash(file), "internal/test/sim/") {
 			return err
 		}
 		src, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)

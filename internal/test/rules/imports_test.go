@@ -84,15 +84,15 @@ func TestImportTableRefuses(t *testing.T) {
 		{"its own system", "storage/badgerdb/db.go", "github.com/dgraph-io/badger/v4/options", nil},
 		{"own package from an external test", "ring/ring_test.go", module + "/ring", nil},
 		{"test library in a test", "ring/ring_test.go", "pgregory.net/rapid", nil},
-		{"test library in test support", "storage/enginetest/suite.go", "pgregory.net/rapid", nil},
+		{"test library in test support", "internal/test/enginetest/suite.go", "pgregory.net/rapid", nil},
 
 		{"upward", "storage/memdb/db.go", module + "/cluster", errNotBelow},
 		{"test support in the product", "cmd/ringkv/main.go", module + "/internal/test/memnet", errNotBelow},
 		{"a core with goroutines", "txn/txn.go", module + "/internal/routine", errNotListed},
 		{"the client pulling in the cluster", "api/client/client.go", module + "/cluster", errNotListed},
 		{"an example with more than the SDK", "recipes/queue/main.go", module + "/internal/routine", errNotListed},
-		{"one group of commands in another", "cmd/ringkv/internal/datacmd/import.go", module + "/cmd/ringkv/internal/keycmd", errOtherCommands},
-		{"the node in the commands for keys", "cmd/ringkv/internal/keycmd/get.go", module + "/cmd/ringkv/internal/serve", errOtherCommands},
+		{"one group of commands in another", "cmd/ringkv/datacmd/import.go", module + "/cmd/ringkv/internal/keycmd", errOtherCommands},
+		{"the node in the commands for keys", "cmd/ringkv/keycmd/get.go", module + "/cmd/ringkv/internal/serve", errOtherCommands},
 		{"someone else's system", "cluster/node.go", "github.com/dgraph-io/badger/v4", errNotImporter},
 		{"someone else's system in a test", "cluster/node_test.go", "github.com/dgraph-io/badger/v4", errNotImporter},
 		{"a name that only begins alike", "storage/badgerdb/db.go", "github.com/dgraph-io/badger/v40", errUnknownVendor},
@@ -113,7 +113,7 @@ var (
 	errUnknownPackage = errors.New("package is not in layers")
 	errNotBelow       = errors.New("it does not stand before the importer in layers")
 	errNotListed      = errors.New("not among the exact imports of the package")
-	errOtherCommands  = errors.New("commandImports does not allow it: move what both need to cmd/ringkv/internal/cli")
+	errOtherCommands  = errors.New("commandImports does not allow it: move what both need to cmd/ringkv/cli")
 	errNotImporter    = errors.New("vendors gives this module to other packages only")
 	errTestOnly       = errors.New("testVendors allows this module in _test.go files only")
 	errUnknownVendor  = errors.New("module is in neither vendors nor testVendors")

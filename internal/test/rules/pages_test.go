@@ -116,7 +116,7 @@ func TestPagesAreShort(t *testing.T) {
 	}
 }
 
-// TestEveryGuideHasAnExample looks for an example whose output TestManual in cmd/ringkv/systemtest compares.
+// TestEveryGuideHasAnExample looks for an example whose output TestManual in internal/test/systemtest compares.
 func TestEveryGuideHasAnExample(t *testing.T) {
 	m := readManual(t)
 	example := regexp.MustCompile("(?m)^ *```console$|^ *// Output:$|^ *print\\(.*\\)  # ")

@@ -10,7 +10,7 @@ import (
 )
 
 // virtualPackages have harnesses that run in virtual time, on a network in memory.
-var virtualPackages = []string{"api/client", "api/server", "cluster/transport", "txn/service"}
+var virtualPackages = []string{"api/client", "api/server", "cluster/network/transport", "txn/service"}
 
 // realSockets are the tests that call testnet.Real, and what they need the kernel's sockets or the real clock for.
 var realSockets = map[string]string{
@@ -23,11 +23,11 @@ var realSockets = map[string]string{
 	"api/server TestShutdownRefusesClientsBeforeItClosesTheListener": "the kernel must refuse new connections",
 	"api/server TestShutdownAnswersDuringTheTransition":              "the accept queue of a port with and without TLS",
 	"api/server TestProfiles":                                        "the CPU profiler runs on the real clock",
-	"cluster/transport TestStreamOverTCP":                            "streams with the default dialer",
-	"cluster/transport TestStreamOverTLS":                            "the same with TLS",
-	"cluster/transport TestTLS":                                      "HTTP between peers",
-	"cluster/transport TestNonblockingWrite":                         "a write to a full socket buffer",
-	"cluster/transport TestRenewTLS":                                 "a renewal waits on a mutex, which would stop virtual time",
+	"cluster/network/transport TestStreamOverTCP":                    "streams with the default dialer",
+	"cluster/network/transport TestStreamOverTLS":                    "the same with TLS",
+	"cluster/network/transport TestTLS":                              "HTTP between peers",
+	"cluster/network/transport TestNonblockingWrite":                 "a write to a full socket buffer",
+	"cluster/network/transport TestRenewTLS":                         "a renewal waits on a mutex, which would stop virtual time",
 }
 
 // opensSocket matches the functions and types that bypass package testnet.

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/freeport"
-	"github.com/ringkv/ringkv/internal/testlog"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/testlog"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // The server's only bucket and user.

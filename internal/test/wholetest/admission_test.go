@@ -20,8 +20,8 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/test/seed"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/internal/test/workload"
-	"github.com/ringkv/ringkv/internal/tier"
 )
 
 const (

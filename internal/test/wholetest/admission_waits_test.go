@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // checkPutsAreFast puts a key now and then for some time. On idle nodes that takes 2 ms.

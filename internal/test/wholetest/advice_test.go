@@ -95,7 +95,7 @@ func TestEveryProblemIsFollowedOrHasAReason(t *testing.T) {
 
 // problemCodes returns the codes in the source of health: the values of the field Code in all literals but those of a Check.
 func problemCodes(t *testing.T) []string {
-	paths, err := filepath.Glob("../../../cluster/health/*.go")
+	paths, err := filepath.Glob("../../../cluster/status/health/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/backup/archive"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/backup/archive"
-	"github.com/ringkv/ringkv/internal/backup/archive/target"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive/target"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // Overloaded nodes answer each other as late as distant ones. A cut then takes over a second, and 50 times that exceeds --max-lag.

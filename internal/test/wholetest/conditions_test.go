@@ -12,9 +12,9 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // A crowd makes transfers through the SDK with its defaults, and nothing is broken. What cannot finish in its time must be refused, so that

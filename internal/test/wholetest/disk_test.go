@@ -14,11 +14,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/datasync"
 	"github.com/ringkv/ringkv/storage/raftlog"
-	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 const plenty = 100 << 30 // free bytes

@@ -22,7 +22,7 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/test/filesearch"
 	"github.com/ringkv/ringkv/internal/test/seed"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // The tests of erasure put a unique mark into each key and value, and keep a model of the live keys. A run writes in every way

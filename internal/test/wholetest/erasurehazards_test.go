@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"

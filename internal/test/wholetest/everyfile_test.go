@@ -15,7 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/rot"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // stopsWith has the files without which a node does not start, and the message that docs/troubleshooting-nodes.md lists for each.

@@ -19,7 +19,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/test/seed"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 var cutRoundTrip = flag.Duration("cut-round-trip", 100*time.Millisecond, "between nodes in the tests of snapshots and backups at a distance")

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // Eight programs each change one key about every 3 s, by a function that takes 200 ms. That is no crowd, and the nodes are idle. A caller

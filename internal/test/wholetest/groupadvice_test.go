@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/backup/clientrestore"
-	"github.com/ringkv/ringkv/internal/backup/liverestore"
+	"github.com/ringkv/ringkv/cluster/backup/liverestore"
+	"github.com/ringkv/ringkv/cmd/ringkv/clientrestore"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 

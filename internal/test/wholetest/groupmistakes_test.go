@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/backup/archive"
-	"github.com/ringkv/ringkv/internal/backup/liverestore"
+	"github.com/ringkv/ringkv/cluster/backup/liverestore"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/internal/test/seed"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // mistakenPrefixes are what an operator deletes by mistake: all keys, journals, entries, a group, its positions, or its effects.

@@ -19,15 +19,15 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/cluster/datadir"
-	"github.com/ringkv/ringkv/internal/backup/archive"
-	"github.com/ringkv/ringkv/internal/backup/archive/target"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive/target"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/seed"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/internal/test/workload"
-	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var shrinkWrites = flag.Int("shrink-writes", 64, "the tests of archives beside heavy writes divide the writes and the change log by this; 1: full size")

@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster/datadir"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/test/check/querycheck"
 	"github.com/ringkv/ringkv/internal/test/rot"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/ring"

@@ -14,12 +14,12 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/test/check/querycheck"
+	"github.com/ringkv/ringkv/internal/test/serial"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/txn/serial"
 )
 
 // indexScene is a cluster for the scripted tests of indexes. Its history judges the pages of walk at the end.

@@ -21,10 +21,10 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/backup/archive"
-	"github.com/ringkv/ringkv/internal/backup/clientrestore"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
+	"github.com/ringkv/ringkv/cmd/ringkv/clientrestore"
 	"github.com/ringkv/ringkv/internal/test/seed"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // journalState is what a backup or the cluster has of a journal.

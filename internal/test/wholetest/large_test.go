@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/internal/test/workload"
-	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // distances says how far the nodes of a run are from each other, beside the latency of its network. Clients are near all nodes.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/release"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/internal/test/workload"
-	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var lifecycleFlag = flag.String("lifecycle", "", "NODES,PARTITIONS,ROUND-TRIP of TestLifecycle, such as 100,4096,2ms (default: 6,16,10ms)")

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/test/seed"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/internal/test/workload"
-	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var (

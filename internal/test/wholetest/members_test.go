@@ -13,11 +13,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/seed"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // quick gives a shape quick disks and links. s has the numbers of nodes, replicas and partitions.

@@ -18,10 +18,10 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/cluster/monitor"
-	"github.com/ringkv/ringkv/internal/backup/archive"
+	"github.com/ringkv/ringkv/cluster/status/monitor"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // A node is down while a command ends the refusal of keys. It returns with outdated replicas, and needs raft snapshots.

@@ -19,11 +19,11 @@ import (
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/memnet"
-	"github.com/ringkv/ringkv/internal/wholenode"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/seed"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/internal/test/workload"
-	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // grownShape is a cluster whose nodes have joined the first one, so that nearly all replicate with each other.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster/scrub"
+	"github.com/ringkv/ringkv/cluster/repair/scrub"
 	"github.com/ringkv/ringkv/internal/test/seed"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
-// snapshotRoundTrips is the bound of cluster/internal/rangecut/DESIGN.md.
+// snapshotRoundTrips is the bound of cluster/requests/rangecut/DESIGN.md.
 const snapshotRoundTrips = 54
 
 // sumAccounts expects that a snapshot of the accounts adds up to 0, and returns how long it took.
@@ -78,7 +78,7 @@ func TestLoopsOfSnapshotsStarveNobody(t *testing.T) {
 	})
 }
 
-// An archiver has one attempt for each file, and pauses for 50 to 55 times its length (A5 of cluster/backup/DESIGN.md).
+// An archiver has one attempt for each file, and pauses for 50 to 55 times its length (A5 of cluster/requests/consistentcut/DESIGN.md).
 func TestArchiverAdvancesBesideLoopsOfSnapshots(t *testing.T) {
 	const roundTrip, files = 100 * time.Millisecond, 3
 	const holdLimit = 200*time.Millisecond + 4*roundTrip

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster/datadir"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // Deleted and expired values leave the engine and the change log within two minutes, without further requests. The node restarts before it
-// has freed anything. The raft log is in memory here; cluster/worker tests it.
+// has freed anything. The raft log is in memory here; cluster/replication/worker tests it.
 func TestDeletedSpaceComesBack(t *testing.T) {
 	tier.Long(t)
 	const values, valueBytes = 800, 60 << 10 // short enough for the change log

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/backup/archive"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 )
 
 func (w *world) healthAt(n *node) api.Health {

@@ -14,8 +14,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/backup/archive"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 func parcelsByDepot(name string) api.Index {

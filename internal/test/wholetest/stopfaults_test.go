@@ -13,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/memnet"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // Two of five nodes do not reach each other, so a third relays their calls. That one stops, and two other relays remain.

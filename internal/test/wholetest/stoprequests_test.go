@@ -14,7 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // TestGracefulStopFailsNoOtherKindOfRequest covers the requests that TestGracefulStopsFailNoRequest does not send.

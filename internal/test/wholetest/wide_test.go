@@ -14,7 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // Admission lets all of them start, as after an outage. Their 19,200 prepares are in flight together. They need 8 fsyncs of virtual time,

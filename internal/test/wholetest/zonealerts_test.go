@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // The changes follow each other, so that an alert fires even if only several of them together outlast its "for".

@@ -20,8 +20,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/backup/archive"
-	"github.com/ringkv/ringkv/internal/backup/archive/target"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive/target"
 )
 
 // maxMoments of a run join the histories. More would only slow their checks down.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringkv/ringkv/txn/serial"
+	"github.com/ringkv/ringkv/internal/test/serial"
 )
 
 const transferPrefix = "transfer/"

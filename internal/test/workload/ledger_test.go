@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/txn/serial"
+	"github.com/ringkv/ringkv/internal/test/serial"
 )
 
 // A transfer of 10 runs from time 2 to time 4. Every state has the right total.

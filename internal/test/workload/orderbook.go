@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringkv/ringkv/txn/serial"
+	"github.com/ringkv/ringkv/internal/test/serial"
 )
 
 // order changes some stocks, takes 1 from a wallet, and sets its own key to 1. Stocks and wallets begin absent, which counts as 0.

@@ -14,7 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
-	"github.com/ringkv/ringkv/txn/serial"
+	"github.com/ringkv/ringkv/internal/test/serial"
 )
 
 // A directory is replaced by a new one after so many steps, or so many writes with an unknown outcome. That bounds the checker's search.

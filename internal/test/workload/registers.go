@@ -17,7 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/check/register"
-	"github.com/ringkv/ringkv/txn/serial"
+	"github.com/ringkv/ringkv/internal/test/serial"
 )
 
 // valueOf returns the value with a number and a length of at least 8. Every byte of it depends on both.

@@ -14,10 +14,10 @@ const listName = "new-names.txt"
 // mayGrow reports whether a package, named relative to the module, needs no reason for a new name: the wire types, the SDK, and the simulator,
 // whose external test reads every count.
 func mayGrow(pkg string) bool {
-	return pkg == "api" || pkg == "api/client" || strings.HasPrefix(pkg, "api/client/") || pkg == "cluster/sim"
+	return pkg == "api" || pkg == "api/client" || strings.HasPrefix(pkg, "api/client/") || pkg == "internal/test/sim"
 }
 
-// newNames returns the exported names of today that old lacks, sorted and relative to the module: "cluster/gossip", "cluster.Node" or
+// newNames returns the exported names of today that old lacks, sorted and relative to the module: "cluster/network/gossip", "cluster.Node" or
 // "cluster.Node.Level". A new package stands for all its names, and a new type for its methods and fields.
 func newNames(module string, old, today map[string]*types.Package) (names []string) {
 	for path, pkg := range today {

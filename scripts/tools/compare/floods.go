@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/admission"
+	"github.com/ringkv/ringkv/internal/load/admission"
 )
 
 const (

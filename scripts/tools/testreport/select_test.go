@@ -8,7 +8,7 @@ import (
 
 // treeOf returns a repository with the given files. Each imports the packages tier and helper.
 func treeOf(files map[string]string) fstest.MapFS {
-	const head = `package p; import ("` + module + `internal/tier"; "` + module + `internal/helper"); `
+	const head = `package p; import ("` + module + `internal/test/tier"; "` + module + `internal/helper"); `
 	tree := fstest.MapFS{}
 	for file, source := range files {
 		tree[file] = &fstest.MapFile{Data: []byte(head + source)}
@@ -37,11 +37,11 @@ func TestSelectionOfTheLongTier(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var out strings.Builder
 			err := printLong(&out, treeOf(map[string]string{
-				"a/a_test.go":               "func TestQuick(t *testing.T) {}; func TestX(t *testing.T) {" + c.test + "}",
-				"a/other_test.go":           c.other,
-				"b/b_test.go":               "func TestX(t *testing.T) { outer() }",
-				"internal/helper/helper.go": c.helper,
-				"internal/tier/tier.go":     "func Search(t testing.TB) { IsLong() }; func IsLong() {}",
+				"a/a_test.go":                "func TestQuick(t *testing.T) {}; func TestX(t *testing.T) {" + c.test + "}",
+				"a/other_test.go":            c.other,
+				"b/b_test.go":                "func TestX(t *testing.T) { outer() }",
+				"internal/helper/helper.go":  c.helper,
+				"internal/test/tier/tier.go": "func Search(t testing.TB) { IsLong() }; func IsLong() {}",
 			}))
 			if err != nil || out.String() != c.want {
 				t.Errorf("printed %q, %v; want %q", &out, err, c.want)

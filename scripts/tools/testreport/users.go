@@ -8,7 +8,7 @@ import (
 )
 
 // tierDir is the directory of package tier.
-const tierDir = "internal/tier"
+const tierDir = "internal/test/tier"
 
 // symbol stands for all declarations with one name in one directory: functions, methods, types, variables and constants. Without a name it
 // stands for the package as its importers see it.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/txn/serial"
+	"github.com/ringkv/ringkv/internal/test/serial"
 )
 
 func indexBy(field, kind string) api.Index {

@@ -1,0 +1,186 @@
+package backups
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/backup/liverestore"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/backup/backuplevel"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// maxNamedJournals limits the journals that the result of an import names, and with them its memory.
+const maxNamedJournals = 10_000
+
+// ImportedJournals says what an import has done about journals.
+type ImportedJournals struct {
+	Restarted      []string // journals that have started again and were left as they are, sorted; at most maxNamedJournals
+	RestartedCount uint64   // all of them
+	Entries        uint64   // that were written
+	CounterOmitted bool     // the prefix has selected entries without their counter
+}
+
+// selection is the keys of a spooled backup that begin with prefix, with into in its place.
+type selection struct {
+	file         *os.File
+	prefix, into []byte
+	header       backupfile.Header // set by eachItem
+}
+
+// Import writes the keys of a backup that begin with prefix, with into in its place. Keys that exist are left as they are, except the
+// counters of journals: see package liverestore. Nothing is written before the whole backup has been verified: until then it is in a
+// temporary file of this node. Nor is anything written if liverestore.Check refuses. After any error Import may be repeated.
+func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []byte) (Restored, error) {
+	if r.cfg.Router.State() == nil {
+		return Restored{}, router.ErrNotMember
+	}
+	defer r.running.Add(-1)
+	if err := r.enter(); err != nil {
+		return Restored{}, err
+	}
+	if err := r.refuseStandby(ctx); err != nil {
+		return Restored{}, err
+	}
+	file, err := r.spool(body)
+	if err != nil {
+		return Restored{}, err
+	}
+	defer func() { _ = file.Close() }()
+	s := &selection{file: file, prefix: prefix, into: into}
+	if err := s.eachItem(checkKeyLength); err != nil {
+		return Restored{}, err
+	}
+	if err := r.checkLevel(file, backuplevel.Selection{Prefix: prefix, Into: into}); err != nil {
+		return Restored{}, err
+	}
+	done, err := r.write(ctx, s)
+	switch {
+	case err != nil && done.Keys > 0:
+		err = fmt.Errorf("%w: %d keys were written; send the backup again for the others: %s", router.ErrUnknownOutcome, done.Keys, err.Error())
+	case errors.Is(err, liverestore.ErrTempFile):
+		err = fmt.Errorf("%w: %w", router.ErrUnavailable, err)
+	}
+	return done, err
+}
+
+func (r *Restorer) write(ctx context.Context, s *selection) (Restored, error) {
+	var restarted []string
+	live := r.newLiveCluster()
+	cfg := liverestore.Config{
+		Cluster: live, Workers: live.writers, TempDir: r.cfg.DataDir,
+		Prefix: string(s.prefix), Into: string(s.into), BackupPrefix: string(s.header.Prefix),
+		CheckSpace: func() error { return checkSpace(r.cfg.DiskUsage) },
+		Restarted: func(key string) {
+			if len(restarted) < maxNamedJournals {
+				restarted = append(restarted, key)
+			}
+		},
+	}
+	whole := &selection{file: s.file}
+	if err := liverestore.Check(ctx, cfg, whole.items); err != nil {
+		return Restored{}, err
+	}
+	res, err := liverestore.Run(ctx, cfg, s.items)
+	done := Restored{Keys: res.Keys, Bytes: res.Bytes, Skipped: res.Skipped}
+	if res.Restarted > 0 || res.Entries > 0 || res.CounterOmitted {
+		slices.Sort(restarted)
+		done.Journals = &ImportedJournals{Restarted: restarted, RestartedCount: res.Restarted, Entries: res.Entries, CounterOmitted: res.CounterOmitted}
+	}
+	return done, err
+}
+
+// spool copies a backup to a file without a name, which is gone when it is closed.
+func (r *Restorer) spool(body io.Reader) (*os.File, error) {
+	file, err := os.CreateTemp(r.cfg.DataDir, "import-*")
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", router.ErrUnavailable, err)
+	}
+	err = os.Remove(file.Name())
+	if err == nil {
+		_, err = io.Copy(struct{ io.Writer }{file}, &spaceGuard{body, r.cfg.DiskUsage})
+	}
+	if err == nil {
+		return file, nil
+	}
+	_ = file.Close()
+	if !errors.Is(err, diskspace.ErrFull) {
+		err = badBackup(err)
+	}
+	return nil, err
+}
+
+// spaceGuard ends a copy when the disk has too little space left.
+type spaceGuard struct {
+	r     io.Reader
+	usage func() worker.DiskUsage
+}
+
+// Read implements io.Reader.
+func (g *spaceGuard) Read(b []byte) (int, error) {
+	if err := checkSpace(g.usage); err != nil {
+		return 0, err
+	}
+	return g.r.Read(b)
+}
+
+func checkSpace(usage func() worker.DiskUsage) error {
+	if usage() >= worker.Tight {
+		return fmt.Errorf("%w: the backup needs space on this node until it is verified and its journals are sorted", diskspace.ErrFull)
+	}
+	return nil
+}
+
+// eachItem calls fn for the selected keys.
+func (s *selection) eachItem(fn func(it *command.RestoredItem) error) error {
+	if _, err := s.file.Seek(0, io.SeekStart); err != nil {
+		return fmt.Errorf("%w: %w", router.ErrUnavailable, err)
+	}
+	b, err := backupfile.NewReader(s.file)
+	if err != nil {
+		return badBackup(err)
+	}
+	defer b.Close()
+	s.header = b.Header
+	return eachRecord(b, func(r *command.RestoredRecord) error {
+		if r.Item == nil || !bytes.HasPrefix(r.Item.Key, s.prefix) {
+			return nil
+		}
+		r.Item.Key = slices.Concat(s.into, r.Item.Key[len(s.prefix):])
+		return fn(r.Item)
+	})
+}
+
+// items yields the selected keys, with copies of their values.
+func (s *selection) items(yield func(liverestore.Item, error) bool) {
+	stopped := errors.New("stopped")
+	err := s.eachItem(func(it *command.RestoredItem) error {
+		item := liverestore.Item{
+			Key: string(it.Key), Value: slices.Clone(it.Value), ContentType: it.ContentType, TTL: time.Duration(it.TTL) * time.Millisecond,
+			Version: uint64(it.Version),
+		}
+		if !yield(item, nil) {
+			return stopped
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, stopped) {
+		yield(liverestore.Item{}, err)
+	}
+}
+
+func checkKeyLength(it *command.RestoredItem) error {
+	if len(it.Key) == 0 || len(it.Key) > command.MaxKeyBytes {
+		return fmt.Errorf("%w: with the new prefix a key would be %d bytes long; it must be 1 to %d", ErrBadBackup, len(it.Key), command.MaxKeyBytes)
+	}
+	return nil
+}

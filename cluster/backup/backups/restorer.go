@@ -1,0 +1,352 @@
+package backups
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/internal/backup/standby"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+const (
+	// maxRestores is how many backups in a row may have the same ID, see restoreID.
+	maxRestores = 1 << 16
+	// loadBytes is about how many bytes of records one log entry has. Only a long value needs more.
+	loadBytes   = 256 << 10
+	loadRecords = 1024 // that one log entry has at most, since each record costs some writes
+	maxLoads    = 16   // log entries of loadBytes that are not applied yet, or as many bytes in shorter ones
+	maxSteps    = 512  // log entries that are not applied yet. With fewer, thousands of far partitions take minutes
+	// maxPendingBytes limits the records that wait for more of their partition. With many partitions it makes the entries shorter.
+	maxPendingBytes = 16 << 20
+	// maxTokenWrites is how many access tokens are stored at once. Clients wait for all of them.
+	maxTokenWrites = 64
+	// restoreStepTime is how long a partition may be without a leader.
+	restoreStepTime = 30 * time.Second
+	// firstLevelTime is how long a new cluster may take to reach the feature level of its builds: twice the time that members have to
+	// record them.
+	firstLevelTime = 10 * time.Second
+
+	// decider is the partition that decides which restore begins, and whether it is finished or undone: see cluster/requests/consistentcut/DESIGN.md.
+	decider ring.PartitionID = 0
+
+	undoCommand = `"ringkv restore --undo" (DELETE /v1/admin/restore)`
+)
+
+// errStepRefused is returned if a partition has answered a step with a status that has no meaning for it.
+var errStepRefused = errors.New("refused a part of the backup")
+
+// Restorer restores backups into this cluster. All of their state is in the partitions, so any node may continue.
+type Restorer struct {
+	cfg     Config
+	cluster restoreTarget
+	running atomic.Int64 // restores and imports
+	txns    atomic.Value // has the Transactor, once the node has one
+}
+
+// NewRestorer returns the Restorer of a node.
+func NewRestorer(cfg Config) *Restorer {
+	return &Restorer{cfg: cfg, cluster: newRoutedTarget(cfg)}
+}
+
+// Restored says what a restore brought.
+type Restored struct {
+	Keys, Bytes uint64
+	Skipped     uint64 // keys that an import left as they were
+	Indexes     int    // that a restore into an empty cluster has brought
+	// Journals is nil unless an import has something to report about journals.
+	Journals *ImportedJournals
+}
+
+// awaitLevel waits for the feature level of restores. A new cluster is ready some seconds before its level rises.
+func (r *Restorer) awaitLevel(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, firstLevelTime)
+	defer cancel()
+	for r.cfg.Level() < feature.Restores {
+		if !routine.Sleep(ctx, router.MaxPause) {
+			return fmt.Errorf("%w: finish the upgrade of the cluster first (ringkv upgrade finish)", router.ErrUnavailable)
+		}
+	}
+	return nil
+}
+
+// partitionsAt returns the number of partitions, if the cluster has a feature level.
+func (r *Restorer) partitionsAt(ctx context.Context, level feature.Level) (int, error) {
+	partitions := r.cluster.partitions()
+	if partitions == 0 {
+		return 0, router.ErrNotMember
+	}
+	if r.awaitLevel(ctx) != nil || r.cfg.Level() < level {
+		return 0, keys.ErrUpgradePending
+	}
+	return partitions, nil
+}
+
+// enter counts a restore or an import, also if it refuses it.
+func (r *Restorer) enter() error {
+	return tooMany(r.running.Add(1), r.cfg.Memory.Restores, "restores and imports")
+}
+
+// Restore restores a backup. It may be repeated with the same backup after any error.
+func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error) {
+	partitions := r.cluster.partitions()
+	if partitions == 0 {
+		return Restored{}, router.ErrNotMember
+	}
+	defer r.running.Add(-1)
+	if err := r.enter(); err != nil {
+		return Restored{}, err
+	}
+	if err := r.awaitLevel(ctx); err != nil {
+		return Restored{}, err
+	}
+	admitted, err := r.admit(body)
+	if err != nil {
+		return Restored{}, err
+	}
+	defer func() { _ = admitted.Close() }()
+	file, err := backupfile.NewReader(admitted)
+	if err != nil {
+		return Restored{}, badBackup(err)
+	}
+	defer file.Close()
+	if err := r.checkIndexes(&file.Header); err != nil {
+		return Restored{}, err
+	}
+	states, err := r.states(ctx, partitions)
+	if err != nil {
+		return Restored{}, err
+	}
+	id, err := restoreID(states, file.Header.ID)
+	if err != nil {
+		return Restored{}, err
+	}
+	l := loader{Restorer: r, id: id, loaded: make([]bool, partitions)}
+	if err := l.begin(ctx, states); err != nil {
+		return Restored{}, err
+	}
+	if err := l.restoreIndexes(ctx, &file.Header); err != nil {
+		return Restored{}, err
+	}
+	if err := l.load(ctx, file, command.Restore{Step: command.RestoreLoad, ID: id}); errors.Is(err, ErrBadBackup) {
+		return Restored{}, fmt.Errorf("%w; the restored keys stay: send a good copy, or delete them with %s", err, undoCommand)
+	} else if err != nil {
+		return Restored{}, err
+	}
+	if err := l.finish(ctx, file); err != nil {
+		return Restored{}, err
+	}
+	return Restored{Keys: file.Manifest.Keys, Bytes: file.Manifest.Bytes, Indexes: len(file.Header.Indexes)}, nil
+}
+
+// floor returns the number above which new versions begin. highest and created are those of a backup.
+func (r *Restorer) floor(highest uint64, created time.Time) (command.Version, error) {
+	now := time.Now()
+	if created.Sub(now) > clockSlack {
+		r.cfg.Logger.Warn("the backup is newer than this node's clock: another restore of it may reuse versions and fencing tokens",
+			"created", created, "clock", now.UTC())
+	}
+	return restoreFloor(highest, created, now)
+}
+
+// hasChanges reports whether a header is that of a file of changes, whose records may be deletions.
+func hasChanges(h *backupfile.Header) bool { return h.Format > backupfile.Version }
+
+// eachRecord calls fn for all records of a backup or a file of changes, up to the first error.
+func eachRecord(file *backupfile.Reader, fn func(*command.RestoredRecord) error) error {
+	visit := command.VisitRestored
+	if hasChanges(&file.Header) {
+		visit = command.VisitChanged
+	}
+	for {
+		records, err := file.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return badBackup(err)
+		}
+		if err := visit(records, fn); errors.Is(err, command.ErrMalformed) {
+			return badBackup(err)
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// badBackup keeps errors of the connection apart from those of the backup.
+func badBackup(err error) error {
+	for _, known := range []error{backupfile.ErrEmpty, backupfile.ErrForeign, backupfile.ErrCut, backupfile.ErrFailed, backupfile.ErrDamaged, backupfile.ErrChanges, command.ErrMalformed} {
+		if errors.Is(err, known) {
+			return fmt.Errorf("%w: %w", ErrBadBackup, err)
+		}
+	}
+	if newer := (*backupfile.NewerError)(nil); errors.As(err, &newer) {
+		return fmt.Errorf("%w: %w", ErrBadBackup, err)
+	}
+	return fmt.Errorf("%w: read the backup: %w", router.ErrUnavailable, err)
+}
+
+// states asks all partitions whether they have keys, and whether a backup is being restored.
+func (r *Restorer) states(ctx context.Context, partitions int) ([]command.Result, error) {
+	states := make([]command.Result, partitions)
+	err := r.each(ctx, partitions, func(ctx context.Context, p ring.PartitionID) (err error) {
+		states[p], err = r.step(ctx, p, command.Restore{Step: command.RestoreState, ID: 1})
+		return err
+	})
+	return states, err
+}
+
+// restoreID identifies this restore of a backup: that of an interrupted one, or a new one if the cluster is empty. The cluster may
+// have been emptied after an earlier restore of the same backup, whose ID partitions still have.
+func restoreID(states []command.Result, backupID uint64) (uint64, error) {
+	id, used := backupID, make(map[uint64]bool)
+	hasKeys := false
+	for i := range states {
+		st := &states[i]
+		used[uint64(st.Version)] = true
+		hasKeys = hasKeys || st.Count&command.RestoreHasKeys != 0
+		if st.Count&command.RestoreLoading == 0 {
+			continue
+		}
+		if isStandby(*st) {
+			return 0, errIsStandby
+		}
+		if uint64(st.Version)-backupID >= maxRestores {
+			return 0, fmt.Errorf("%w: another backup is being restored; send that one again, or cancel it with %s", ErrNotEmpty, undoCommand)
+		}
+		if slices.ContainsFunc(states, func(o command.Result) bool { return o.Version == st.Version && o.Count&command.RestoreGivenUp != 0 }) {
+			return 0, fmt.Errorf("%w: the earlier restore is not completely undone; wait for that, or retry %s", ErrNotEmpty, undoCommand)
+		}
+		return uint64(st.Version), nil
+	}
+	if hasKeys {
+		return 0, fmt.Errorf("%w: a backup can only be restored into a cluster without keys, and expired ones count for up to three minutes", ErrNotEmpty)
+	}
+	for used[id] {
+		id++
+	}
+	return id, nil
+}
+
+// eachAfterDecider is each, but the other partitions follow only when fn has succeeded for the decider.
+func (r *Restorer) eachAfterDecider(ctx context.Context, partitions int, fn func(ctx context.Context, p ring.PartitionID) error) error {
+	if err := fn(ctx, decider); err != nil {
+		return err
+	}
+	return r.each(ctx, partitions, func(ctx context.Context, p ring.PartitionID) error {
+		if p == decider {
+			return nil
+		}
+		return fn(ctx, p)
+	})
+}
+
+// each calls fn for every partition, some at a time.
+func (r *Restorer) each(ctx context.Context, partitions int, fn func(ctx context.Context, p ring.PartitionID) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxSteps)
+	for p := range ring.PartitionID(partitions) {
+		g.Go(func() error { return fn(ctx, p) })
+	}
+	return g.Wait()
+}
+
+// step has the leader of p apply a step. All steps may be repeated.
+func (r *Restorer) step(ctx context.Context, p ring.PartitionID, step command.Restore) (command.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
+	defer cancel()
+	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: r.levelOf(step.Step), Restore: &step})
+	res, err := r.cluster.apply(ctx, p, cmd)
+	switch {
+	case err != nil:
+		return res, fmt.Errorf("partition %d: %w", p, router.WriteError(err))
+	case res.Status == command.StatusConditionFailed && step.Step == command.StandbyLoad && statusOf(res).State == standby.Following:
+		return res, fmt.Errorf("%w: another request has completed this step", standby.ErrConflict)
+	case res.Status == command.StatusConditionFailed && step.Step.OfStandby():
+		return res, conflict(statusOf(res))
+	case res.Status == command.StatusConditionFailed:
+		return res, refusalOf(step.Step, p)
+	case res.Status != command.StatusRestored:
+		return res, fmt.Errorf("partition %d %w: %v", p, errStepRefused, res.Status)
+	}
+	return res, nil
+}
+
+// levelOf returns the feature level that the log entry of a step has.
+func (r *Restorer) levelOf(step command.RestoreStep) feature.Level {
+	switch level, undo := r.cfg.Level(), step == command.RestoreUndo; {
+	case step.OfStandby():
+		return feature.Standbys
+	case step == command.RestoreSeal, undo && level >= feature.ExclusiveRestores:
+		return feature.ExclusiveRestores
+	case undo && level >= feature.CompleteUndo:
+		return feature.CompleteUndo
+	}
+	return feature.Restores
+}
+
+// refusalOf says why a partition has refused a step.
+func refusalOf(step command.RestoreStep, p ring.PartitionID) error {
+	switch step {
+	case command.RestoreBegin:
+		return fmt.Errorf("%w: partition %d has got a key, or another restore or an undo has begun", ErrNotEmpty, p)
+	case command.RestoreUndo:
+		return errTooLateToUndo
+	}
+	return fmt.Errorf("%w: this restore was canceled, or another request has finished it", ErrNotEmpty)
+}
+
+// checkTokens returns an error if the access tokens of a backup must not be stored.
+func checkTokens(ctx context.Context, tokens []backupfile.Token) error {
+	if err := tokenRefusal(ctx); err != nil && len(tokens) > 0 {
+		return err
+	}
+	for _, t := range tokens {
+		if hash, err := hex.DecodeString(t.Hash); err != nil || len(hash) != 32 {
+			return badBackup(backupfile.ErrDamaged)
+		}
+	}
+	return nil
+}
+
+// restoreTokens stores the access tokens of the backup beside those that the cluster has.
+func (r *Restorer) restoreTokens(ctx context.Context, tokens []backupfile.Token) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxTokenWrites)
+	for _, t := range tokens {
+		w := keys.Write{Key: []byte(meta.TokenPrefix + t.Hash), Value: t.Rights, TTL: time.Duration(t.TTL) * time.Millisecond}
+		g.Go(func() error { return r.cluster.writeMeta(ctx, w) })
+	}
+	if err := g.Wait(); err != nil {
+		return fmt.Errorf("store access token: %w", err)
+	}
+	return nil
+}
+
+type tokenRefusalKey struct{}
+
+// RefuseTokens returns a context with which Restore fails with refusal if the backup has access tokens. It then stores none of them.
+func RefuseTokens(ctx context.Context, refusal error) context.Context {
+	return context.WithValue(ctx, tokenRefusalKey{}, refusal)
+}
+
+// tokenRefusal returns the error that RefuseTokens has set, or nil.
+func tokenRefusal(ctx context.Context) error {
+	refusal, _ := ctx.Value(tokenRefusalKey{}).(error)
+	return refusal
+}

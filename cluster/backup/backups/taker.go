@@ -1,0 +1,201 @@
+package backups
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/network/transport"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/internal/backup/backuplevel"
+	"github.com/ringkv/ringkv/internal/backup/position"
+	"github.com/ringkv/ringkv/internal/capability"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// reconnectTime is for how long a step is repeated while its node is out of reach. It is well below maxViewIdle.
+const reconnectTime = 15 * time.Second
+
+// Taker takes backups of the whole cluster.
+type Taker struct {
+	cfg  Config
+	ask  func(ctx context.Context, to ring.NodeID, r Request) ([]byte, error)
+	pace *pace
+
+	running, runningChanges atomic.Int64 // apart, because changes go on while a full backup streams
+}
+
+// NewTaker returns the Taker of the node that has these Views. ask has a node execute a step: it is Views.Ask.
+func NewTaker(cfg Config, views *Views, ask func(ctx context.Context, to ring.NodeID, r Request) ([]byte, error)) *Taker {
+	return &Taker{cfg: cfg, ask: ask, pace: &views.pace}
+}
+
+// taken is a backup whose views are open.
+type taken struct {
+	*Taker
+	id      uint64
+	state   *meta.State
+	shares  map[ring.NodeID][]worker.Led
+	viewed  []viewedPartition // by partition
+	settled map[ring.PartitionID][]consistentcut.Settled
+	held    time.Duration // of a paced cut: how long it may have held a node
+	changes bool          // only changes are read
+	planned bool          // the nodes have their readPlan
+}
+
+// backupError turns an error of a step, which may have been executed on another node, into one for the caller. No step has an effect on
+// clients, so that a backup can be repeated after any error.
+func backupError(err error) error {
+	switch {
+	case errors.Is(err, router.ErrMalformed):
+		return fmt.Errorf("%w: %w", keys.ErrUpgradePending, err)
+	case errors.Is(err, router.ErrUnavailable):
+		return err
+	}
+	return router.ReadError(err)
+}
+
+// Write writes a backup of the keys with a prefix. Everything is as of one moment between the call and the first byte. start is
+// called before that byte. Errors before it: ErrNotMember, ErrUnavailable, ErrOverloaded, ErrDiskFull, ErrUpgradePending,
+// ErrRestoring, engine.ErrCorrupt.
+func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer) error {
+	s := b.cfg.Router.State()
+	if s == nil {
+		return router.ErrNotMember
+	}
+	defer b.running.Add(-1)
+	if err := tooMany(b.running.Add(1), b.cfg.Memory.Backups, "backups"); err != nil {
+		return err
+	}
+	archives := b.cfg.Level() >= feature.Archives // before the cut, so that no node of an older build is in it
+	t, err := b.cut(ctx, s)
+	if err != nil {
+		return backupError(err)
+	}
+	defer t.close()
+	if err := t.settle(ctx); err != nil {
+		return err
+	}
+	sum := t.beforeSettling()
+	if archives {
+		if sum, err = t.plan(ctx, prefix, nil); err != nil {
+			return err
+		}
+	}
+	h := t.header()
+	var tokens []backupfile.Token
+	if len(prefix) > 0 {
+		h.Prefix, h.Position, h.Number = prefix, nil, 0
+	} else {
+		h.Keys, h.Bytes = sum.Keys, sum.Bytes
+		if tokens, err = b.tokens(ctx); err != nil {
+			return err
+		}
+		if err := b.addIndexes(ctx, &h); err != nil {
+			return err
+		}
+	}
+	out := start()
+	w, err := backupfile.NewWriter(out, h)
+	if err != nil {
+		return err
+	}
+	if err := t.stream(ctx, prefix, out, w); err != nil {
+		return err
+	}
+	return w.Close(uint64(sum.Highest), tokens)
+}
+
+// beforeSettling stands in for plan below feature.Archives.
+func (t *taken) beforeSettling() (sum planned) {
+	for i := range t.viewed {
+		v := &t.viewed[i]
+		sum.Keys, sum.Bytes, sum.Highest = sum.Keys+v.Keys, sum.Bytes+v.Bytes, max(sum.Highest, v.Revision)
+	}
+	return sum
+}
+
+func (t *taken) header() backupfile.Header {
+	h := backupfile.Header{ID: t.id, Cluster: t.state.ClusterID, Created: time.Now().UTC().Truncate(time.Second)}
+	h.Level = backuplevel.ForHeader(t.cfg.Level())
+	h.Suspension = t.suspension()
+	if t.planned {
+		p := t.position()
+		h.Position, h.Number = p.Append(nil), p.Number()
+	}
+	return h
+}
+
+// position is that of the views before settling (A1).
+func (t *taken) position() *position.Position {
+	p := &position.Position{Cluster: t.state.ClusterID, Restore: t.viewed[decider].Restore}
+	for i := range t.viewed {
+		p.Partitions = append(p.Partitions, t.viewed[i].Position)
+	}
+	return p
+}
+
+// stream sends the header, which w has written to out, and then the records. An archiver takes the time of a file from the header's
+// arrival (A6).
+func (t *taken) stream(ctx context.Context, prefix []byte, out io.Writer, w *backupfile.Writer) error {
+	if f, ok := out.(capability.Flusher); ok {
+		if err := f.Flush(); err != nil {
+			return err
+		}
+	}
+	err := t.copy(ctx, prefix, w)
+	if err != nil {
+		w.Fail(err)
+	}
+	return err
+}
+
+// askView has a node execute a step that reads its view. The view outlasts a connection, so the step is repeated after a broken one.
+func (t *taken) askView(ctx context.Context, to ring.NodeID, r Request) ([]byte, error) {
+	answer, err := t.ask(ctx, to, r)
+	for until := time.Now().Add(reconnectTime); t.mayRepeat(err) && time.Now().Before(until) && routine.Sleep(ctx, router.MaxPause); {
+		answer, err = t.ask(ctx, to, r)
+	}
+	return answer, err
+}
+
+// mayRepeat reports whether another attempt may succeed. An older build would answer a repeated read without checking its keys.
+func (t *taken) mayRepeat(err error) bool {
+	lost := errors.Is(err, transport.ErrConnLost) && t.cfg.Level() >= feature.RepeatedBlocks
+	return lost || errors.Is(err, transport.ErrUnreachable) || errors.Is(err, transport.ErrOverloaded) || errors.Is(err, router.ErrOverloaded)
+}
+
+func askBackup[T any](ctx context.Context, ask func(context.Context, ring.NodeID, Request) ([]byte, error), to ring.NodeID, r Request) (v T, err error) {
+	answer, err := ask(ctx, to, r)
+	if err != nil {
+		return v, err
+	}
+	return router.DecodeJSON[T](answer)
+}
+
+// tokens returns all access tokens.
+func (b *Taker) tokens(ctx context.Context) ([]backupfile.Token, error) {
+	items, err := b.cfg.Tokens.AtLeader(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read access tokens: %w", backupError(err))
+	}
+	var tokens []backupfile.Token
+	for _, it := range items {
+		tokens = append(tokens, backupfile.Token{
+			Hash: strings.TrimPrefix(string(it.Key), meta.TokenPrefix), Rights: json.RawMessage(it.Value), TTL: it.TTL.Milliseconds(),
+		})
+	}
+	return tokens, nil
+}

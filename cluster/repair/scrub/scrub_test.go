@@ -1,0 +1,65 @@
+package scrub_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/ringkv/ringkv/cluster/repair/scrub"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+	"github.com/ringkv/ringkv/storage/memdb"
+	"github.com/ringkv/ringkv/storage/writeback"
+)
+
+// tables are no Salvager.
+type tables struct{ damage error }
+
+func (t *tables) Scrub(context.Context, func(int) error) error { return t.damage }
+
+func TestCompactReplacesTablesThatCannotSalvage(t *testing.T) {
+	inner, err := memdb.NewDisk().Open(memdb.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := writeback.New(inner)
+	files := &tables{damage: engine.ErrCorrupt}
+	cfg := scrub.Config{Engine: e, Tables: files, Logger: slog.New(slog.DiscardHandler)}
+	for _, c := range []struct {
+		compact func()
+		damaged int
+	}{{nil, 1}, {func() { files.damage = nil }, 0}} {
+		cfg.Compact = c.compact
+		s := scrub.New(cfg)
+		s.Pass(t.Context())
+		if got := s.Stats().Damaged; got != c.damaged {
+			t.Errorf("with Compact: %t, %d are damaged after a pass, want %d", c.compact != nil, got, c.damaged)
+		}
+	}
+	if err := e.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestWrongIndexIsRebuiltAndCostsNoReplica(t *testing.T) {
+	e, rebuilds := writeback.New(memdb.New()), 0
+	s := scrub.New(scrub.Config{Engine: e, Tables: &tables{}, Logger: slog.New(slog.DiscardHandler), RebuildIndex: func() { rebuilds++ }})
+	if err := storage.CreateIndex(e); err != nil {
+		t.Fatal(err)
+	}
+	if s.Pass(t.Context()); rebuilds != 0 {
+		t.Fatal("a right index is rebuilt")
+	}
+	b := e.Batch()
+	if err := errors.Join(b.Set(layout.AppendItemKey(nil, layout.IndexPartition, []byte("k")), []byte{0, 1}), b.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	if s.Pass(t.Context()); rebuilds != 1 || s.Stats().Damaged != 0 {
+		t.Errorf("%d rebuilds, %d damaged replicas", rebuilds, s.Stats().Damaged)
+	}
+	if err := e.Close(); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,157 @@
+package worker_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/replica"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// withKeys starts the only node of a cluster at a feature level, and puts keys of which a step of the build takes about 30.
+func (m *testNode) withKeys(level feature.Level, keys int) {
+	m.t.Helper()
+	m.openDisks()
+	s, err := meta.Bootstrap("c", 2, 3, meta.Node{UUID: "u", Name: "a", Weight: 1})
+	if err := errors.Join(err, worker.Bootstrap(m.log, m.engine, s, 1, level)); err != nil {
+		m.t.Fatal(err)
+	}
+	m.open()
+	m.settle()
+	for i := range keys {
+		m.ask(put(ring.PartitionID(i%2), fmt.Sprintf("%04d%s", i, strings.Repeat("x", 1000)), "v"))
+	}
+	m.settle()
+}
+
+// indexedKeys returns the number of keys that the index finds, -1 if it is incomplete.
+func (m *testNode) indexedKeys() int {
+	m.t.Helper()
+	v := m.engine.View()
+	defer v.Close()
+	items, _, err := storage.ScanIndex(v, storage.IndexScanOptions{Partitions: func(ring.PartitionID) bool { return true }})
+	if _, wrong := storage.VerifyIndex(v, nil); wrong != nil {
+		m.t.Fatal(wrong)
+	}
+	if err != nil {
+		return -1
+	}
+	return len(items)
+}
+
+func (m *testNode) wantIndexed(ticks, keys int) {
+	m.t.Helper()
+	for range ticks {
+		m.worker.Tick(m.now)
+		m.settle()
+	}
+	if got := m.indexedKeys(); got != keys {
+		m.t.Fatalf("the index has %d keys after %d ticks, want %d", got, ticks, keys)
+	}
+}
+
+func TestNewClusterHasItsIndexAtOnce(t *testing.T) {
+	m := newTestNode(t)
+	m.withKeys(feature.KeyIndex, 3)
+	m.wantIndexed(0, 3)
+}
+
+func TestIndexIsBuiltFromItsLevelOnWhileTheNodeServes(t *testing.T) {
+	const keys = 700
+	m := newTestNode(t)
+	m.withKeys(feature.KeyIndex-1, keys)
+	m.worker.RebuildIndex()
+	m.wantIndexed(2, -1)
+	index := layout.PartitionRange(layout.IndexPartition)
+	err := m.engine.View().Scan(index.Start, index.End, true, func(_, _ []byte) (bool, error) {
+		return false, errors.New("the engine has records of the index, which an older build would leave stale")
+	})
+	if err := errors.Join(err, m.worker.Raise(feature.KeyIndex)); err != nil {
+		t.Fatal(err)
+	}
+	m.worker.SetDiskUsage(worker.Low, nil)
+	m.wantIndexed(5, -1)
+	m.worker.SetDiskUsage(worker.Normal, nil)
+	a := m.ask(put(0, "0", "before the position"))
+	m.wantIndexed(1, -1) // beside requests a tick allows only some steps
+	a.want(t, nil)
+	m.powerCut()
+	m.open()
+	m.wantIndexed(4, keys+1)
+}
+
+// recordedLosses implements worker.Losses, and fails no reads.
+type recordedLosses struct {
+	lost     []engine.KeyRange
+	onForget func(engine.KeyRange)
+}
+
+func (l *recordedLosses) Lost() []engine.KeyRange { return l.lost }
+func (l *recordedLosses) Salvage() error          { return nil }
+
+func (l *recordedLosses) RecordLost(r engine.KeyRange) error {
+	l.lost = append(l.lost, r)
+	return nil
+}
+
+func (l *recordedLosses) ForgetLost(r engine.KeyRange) error {
+	l.onForget(r)
+	l.lost = slices.DeleteFunc(l.lost, r.Overlaps)
+	return nil
+}
+
+func TestIndexIsDiscardedDurablyBeforeItsLossIsForgotten(t *testing.T) {
+	m, losses := newTestNode(t), &recordedLosses{}
+	m.losses = losses
+	m.withKeys(feature.KeyIndex, 10)
+	losses.onForget = func(engine.KeyRange) {
+		if m.indexedKeys() >= 0 {
+			t.Error("a loss is forgotten while the index counts as complete")
+		}
+	}
+	losses.lost = []engine.KeyRange{layout.IndexEntries()}
+	m.worker.MarkLosses()
+	if len(losses.lost) > 0 || m.worker.Damaged(0) || m.worker.Damaged(1) || m.worker.Damaged(ring.MetaPartition) {
+		t.Fatalf("the losses are %v, or a replica counts as damaged", losses.lost)
+	}
+	m.rng = rand.New(worstCase{})
+	m.powerCut()
+	m.open()
+	m.wantIndexed(0, -1)
+	m.wantIndexed(2, 10)
+}
+
+// The replacement of a replica cannot find the entries of its lost items.
+func TestIndexIsRebuiltAfterItemsWereLost(t *testing.T) {
+	m, losses := newTestNode(t), &recordedLosses{onForget: func(engine.KeyRange) {}}
+	m.losses = losses
+	m.openDisks()
+	if err := errors.Join(m.tryOpen(2), m.worker.Raise(feature.KeyIndex)); err != nil {
+		t.Fatal(err)
+	}
+	m.install("first", 20, 3)
+	m.wantIndexed(1, 1)
+	item, b := layout.AppendItemKey(nil, 0, []byte("k")), m.engine.Batch()
+	if err := errors.Join(b.Delete(item), b.Commit(), losses.RecordLost(engine.KeyRange{Start: item, End: append(item, 0)})); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.worker.DestroyReplica(0, m.replicaID(0)); err != nil {
+		t.Fatal(err)
+	}
+	m.wantIndexed(2, 0)
+}
+
+func (m *testNode) replicaID(p ring.PartitionID) replica.ID {
+	state, _ := m.log.HardState(p)
+	return replica.ID(state.Replica)
+}

@@ -1,0 +1,96 @@
+package worker_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// A node handles each call on a goroutine of its own, so a release can overtake its request.
+func TestReservationAfterItsReleaseDelaysNobody(t *testing.T) {
+	m, x := ready(t), keyIn(0, "x")
+	which := worker.Reservation{Node: 2, Ticket: 1, Limit: time.Second}
+	m.worker.EndReservation(0, which)
+	late := m.ask(&worker.Op{Kind: worker.Read, Keys: [][]byte{[]byte(x)}, Exact: true, Reserve: &which})
+	write := m.ask(put(0, x, "1"))
+	m.settle()
+	write.want(t, nil)
+	late.want(t, worker.ErrLocked)
+}
+
+// reserveX asks for a reservation of the key x in a partition.
+func reserveX(p ring.PartitionID) *worker.Op {
+	op := read(p, "x")
+	op.Exact, op.Reserve = true, &worker.Reservation{Node: 2, Ticket: 1, Limit: time.Second}
+	return op
+}
+
+func TestReservationDelaysOnlyWriters(t *testing.T) {
+	m, both, reservation := ready(t), []ring.PartitionID{0, 1}, reserveX(0)
+	m.askAndSettle(reservation)
+	defer reservation.View.Close()
+	for i, ordered := range []bool{false, true} {
+		reader := txnPart{p: 0, seq: uint64(1 + i), gets: []string{"x"}, groups: both, ordered: ordered}
+		if got := m.vote(reader); got != command.ReplyYes {
+			t.Fatalf("a reader gets %v", got)
+		}
+		m.askAndSettle(reader.commit())
+	}
+	write := m.askAndWait(put(0, keyIn(0, "x"), "1"))
+	m.worker.EndReservation(0, *reservation.Reserve)
+	m.settle()
+	write.want(t, nil)
+}
+
+// Readers pass a reservation, so a stream of them would keep it waiting until its limit. Here a request for x waits for a lock on y.
+func TestReservationWaitsOnlyForWriters(t *testing.T) {
+	both := []ring.PartitionID{0, 1}
+	for name, waiter := range map[string]txnPart{
+		"reader": {p: 0, seq: 2, gets: []string{"x", "y"}, groups: both, ordered: true},
+		"writer": {p: 0, seq: 2, puts: []string{"x", "y"}, groups: both, ordered: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, holder, reservation := ready(t), txnPart{p: 0, seq: 1, puts: []string{"y"}, groups: both}, reserveX(0)
+			m.vote(holder)
+			m.askAndWait(waiter.op())
+			granted := m.ask(reservation)
+			m.settle()
+			if reservation.Waited != (name == "writer") {
+				t.Errorf("the reservation has waited: %v", reservation.Waited)
+			}
+			if name == "writer" {
+				granted.wantPending(t)
+				m.askAndSettle(holder.commit())
+				m.askAndSettle(waiter.commit())
+			}
+			granted.want(t, nil)
+			reservation.View.Close()
+		})
+	}
+}
+
+// A reader may wait for the locks that the transaction has in partition 0, and the holder of the reservation for that reader.
+func TestPrepareWithLocksWaitsBrieflyForAReservation(t *testing.T) {
+	both := []ring.PartitionID{0, 1}
+	for name, c := range map[string]struct {
+		p       ring.PartitionID
+		attempt command.Attempt
+		refused bool
+	}{"without locks": {0, 2, false}, "with locks": {1, 2, true}, "a late attempt": {1, 9, false}} {
+		t.Run(name, func(t *testing.T) {
+			m, reservation := ready(t), reserveX(c.p)
+			m.askAndSettle(reservation)
+			defer reservation.View.Close()
+			prepare := m.askAndWait(txnPart{p: c.p, seq: 1, attempt: c.attempt, puts: []string{"x"}, groups: both}.op())
+			m.passTicks(100 * time.Millisecond)
+			if !c.refused {
+				prepare.wantPending(t)
+				m.passTicks(200 * time.Millisecond)
+			}
+			prepare.wantReply(t, command.ReplyNo, command.ReasonConflict)
+		})
+	}
+}

@@ -1,0 +1,87 @@
+package listing
+
+import (
+	"encoding/binary"
+
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/rangeread"
+	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// The messages of snapshots, by the rules of codec.go.
+
+// appendMarks encodes their number, and of each the partition and the index.
+func appendMarks(dst []byte, marks []rangeread.Mark) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(marks)))
+	for _, m := range marks {
+		dst = codec.AppendUvarints(dst, uint64(m.Partition), m.Index)
+	}
+	return dst
+}
+
+func nextMarks(d *codec.Decoder) []rangeread.Mark {
+	marks := make([]rangeread.Mark, d.Count(2))
+	for i := range marks {
+		marks[i] = rangeread.Mark{Partition: keys.NextPartition(d), Index: d.Uvarint()}
+	}
+	return marks
+}
+
+// encodeSnapshotRequest encodes a byte for the step, the ID, the marks and the scanRequest.
+func encodeSnapshotRequest(p ring.PartitionID, r snapshotRequest) []byte {
+	dst := append(router.AppendPartition(nil, p), byte(r.step))
+	return r.append(appendMarks(binary.AppendUvarint(dst, r.id), r.marks))
+}
+
+func decodeSnapshotRequest(b []byte) (req snapshotRequest, err error) {
+	d := codec.NewDecoder(b)
+	req.step, req.id, req.marks = snapshotStep(d.Enum(byte(stepPage))), d.Uvarint(), nextMarks(&d)
+	if d.Next(2); d.Err != nil {
+		return snapshotRequest{}, router.ErrMalformed
+	}
+	req.scanRequest, err = decodeScanRequest(d.Rest)
+	return req, err
+}
+
+// The flags of a snapshotResponse.
+const (
+	snapshotChanged   = 1 << iota
+	snapshotWitnessed // only if the request has witnessed
+)
+
+// encodeSnapshotResponse encodes a byte of flags, the marks, and the scanResponse with omit and sizes.
+func encodeSnapshotResponse(r snapshotResponse) []byte {
+	witnessed := r.testimony.self.Node != 0 || len(r.testimony.needs) > 0
+	flags := snapshotChanged*codec.BoolByte(r.changed) | snapshotWitnessed*codec.BoolByte(witnessed)
+	return r.append(appendMarks([]byte{flags}, r.marks), &scanRequest{omit: true, sizes: true, witnessed: witnessed})
+}
+
+func decodeSnapshotResponse(b []byte) (resp snapshotResponse, err error) {
+	d := codec.NewDecoder(b)
+	flags := d.Enum(snapshotChanged | snapshotWitnessed)
+	if resp.changed, resp.marks = flags&snapshotChanged != 0, nextMarks(&d); d.Err != nil {
+		return snapshotResponse{}, router.ErrMalformed
+	}
+	resp.scanResponse, err = decodeScanResponse(d.Rest, &scanRequest{omit: true, sizes: true, witnessed: flags&snapshotWitnessed != 0})
+	return resp, err
+}
+
+// encodeNotice encodes a byte for the kind, the ID, Start, and End if there is one.
+func encodeNotice(n notice) []byte {
+	dst := binary.AppendUvarint(append(router.AppendPartition(nil, 0), byte(n.kind)), n.id)
+	if dst = codec.AppendBytes(dst, n.keys.Start); n.keys.End != nil {
+		dst = codec.AppendBytes(dst, n.keys.End)
+	}
+	return dst
+}
+
+func decodeNotice(b []byte) (n notice, err error) {
+	d := codec.NewDecoder(b)
+	n.kind, n.id, n.keys.Start = noticeKind(d.Enum(byte(noticeClose))), d.Uvarint(), d.Bytes()
+	if len(d.Rest) > 0 {
+		n.keys.End = d.Bytes()
+	}
+	return keys.Decoded(&d, n)
+}

@@ -1,0 +1,43 @@
+package listing
+
+import (
+	"encoding/hex"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/requests/rangeread"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+)
+
+// Nodes of released builds read these bytes. A round trip would not notice if both sides changed.
+func TestEncodingsStayTheSame(t *testing.T) {
+	item := Item{
+		Item:      storage.Item{Key: []byte("k"), Value: []byte("v"), ContentType: "t", Version: 300, Omitted: 5, Size: 6},
+		Partition: 7, TTL: time.Second,
+	}
+	scan := &scanRequest{
+		List:       List{Start: []byte("a"), End: []byte("b"), Limit: 2, MaxBytes: 300, KeysOnly: true, Reverse: true, Delimiter: "/", PrefixBytes: 1},
+		partitions: []ring.PartitionID{1, 258}, omit: true, sizes: true,
+	}
+	page := scanResponse{notLed: []ring.PartitionID{3}, leaders: []ring.NodeID{4}}
+	page.Items, page.Next = []Item{item}, []byte("n")
+	step := snapshotRequest{scanRequest{List: List{Limit: 1}}, stepVerify, 9, []rangeread.Mark{{Partition: 2, Index: 300}}}
+	for name, c := range map[string]struct {
+		got  []byte
+		want string
+	}{
+		"scan":            {scan.append(nil), "00003f02ac0201610162012f010200010102"},
+		"plain scan":      {(&scanRequest{List: List{Limit: 1}}).append(nil), "0000000100000000"},
+		"scan by index":   {(&scanRequest{List: List{Limit: 1}, entries: 17}).append(nil), "000040010000001100"},
+		"snapshot step":   {encodeSnapshotRequest(1, step), "000101090102ac020000000100000000"},
+		"snapshot answer": {encodeSnapshotResponse(snapshotResponse{page, step.marks, true}), "010102ac0201016e010304ac02e80707016b017401760506"},
+		"pause":           {encodeNotice(notice{noticePause, 9, rangeread.Range{Start: []byte("a"), End: []byte("b")}}), "0000000901610162"},
+		"page":            {page.append(nil, scan), "01016e010304ac02e80707016b017401760506"},
+		"last page":       {new(scanResponse).append(nil, scan), "0000"},
+	} {
+		if got := hex.EncodeToString(c.got); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}

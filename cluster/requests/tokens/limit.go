@@ -1,0 +1,62 @@
+package tokens
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// checkLimit refuses a limit that older nodes would ignore.
+func (t *Tokens) checkLimit(maxWork int64) error {
+	if maxWork != 0 && t.cfg.Level() < feature.TokenLimits {
+		return keys.ErrUpgradePending
+	}
+	return nil
+}
+
+// Limit sets the limit of the token with this ID, and keeps its permissions and its end. Errors: ErrNotFound, ErrUpgradePending,
+// worker.ErrSuspended.
+func (t *Tokens) Limit(ctx context.Context, id string, maxWork int64) (Token, error) {
+	if err := cmp.Or(t.checkSuspension(), t.checkLimit(maxWork)); err != nil {
+		return Token{}, err
+	}
+	for {
+		token, err := t.tryLimit(ctx, id, maxWork)
+		if _, changed := errors.AsType[*keys.ConditionError](err); !changed {
+			return token, err
+		}
+	}
+}
+
+// tryLimit writes on the condition that the record is unchanged, so it never brings back a token that was revoked meanwhile.
+func (t *Tokens) tryLimit(ctx context.Context, id string, maxWork int64) (Token, error) {
+	item, err := t.withID(ctx, id)
+	if err != nil {
+		return Token{}, err
+	}
+	stored, err := decodeToken(item)
+	if err != nil {
+		return Token{}, err
+	}
+	stored.MaxWork = maxWork
+	token, valid := stored.at(time.Now())
+	if !valid {
+		return Token{}, engine.ErrNotFound
+	}
+	w := keys.Write{Key: item.Key, KeepTTL: true, Cond: command.Condition{IfMatch: []command.Version{item.Version}}}
+	if w.Value, err = json.Marshal(&stored); err != nil {
+		return Token{}, err
+	}
+	if _, err := t.store.WriteMeta(ctx, w); err != nil {
+		return Token{}, fmt.Errorf("store access token: %w", err)
+	}
+	return token, nil
+}

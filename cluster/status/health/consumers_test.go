@@ -1,0 +1,97 @@
+package health_test
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/status/health"
+	"github.com/ringkv/ringkv/internal/consumers"
+)
+
+func group(positions string, lag time.Duration, workers, failing, stopped int) consumers.Group {
+	return consumers.Group{Positions: positions, Figures: consumers.Figures{Lag: lag, MaxLag: time.Minute, Workers: workers, Failing: failing, Stopped: stopped}}
+}
+
+func TestConsumerGroups(t *testing.T) {
+	silent, zero, stopped := group("my group/", 5*time.Minute, 0, 0, 0), group("a/\x00/", time.Hour, 0, 0, 0), group("a/", 0, 1, 0, 2)
+	silent.SilentFor, zero.SilentFor, stopped.StoppedFor = 4*time.Minute, time.Hour, time.Hour
+	var all []consumers.Group
+	for i := range consumers.MaxGroups {
+		all = append(all, group(fmt.Sprint(i, "/"), time.Duration(2+i%7)*time.Minute, 1, 0, i%2))
+	}
+	for name, c := range map[string]struct {
+		groups []consumers.Group
+		want   string
+	}{
+		"none":         {nil, ""},
+		"at its limit": {[]consumers.Group{group("a/", time.Minute, 1, 3, 0)}, "ok: 1 monitored, 0 behind, 0 with stopped journals"},
+		"behind": {[]consumers.Group{group("a/", 3*time.Minute, 2, 3, 0), group("b/", 0, 1, 0, 0)}, `warning: 2 monitored, 1 behind, 0 with stopped journals
+group_behind for 2m0s: The consumer group a/ is 3 minutes behind, with 2 workers.
+Appends succeed and entries are kept, but their handling is late. Its last report has 3 failing journals.
+- journal list PREFIX --positions a/ --problems
+- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- Fix what fails. If nothing does, check that the workers do not keep restarting, or start more.`},
+		"silent": {[]consumers.Group{silent}, `warning: 1 monitored, 1 behind, 0 with stopped journals
+group_behind for 4m0s: No worker of the consumer group $'my\x20group/' has reported for 4 minutes.
+Appends succeed and entries are kept, but their handling is late.
+- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- Check that the group's workers run and reach the cluster. Start them if not.
+- journal list PREFIX --positions $'my\x20group/' --problems
+- journal forget --positions $'my\x20group/'`},
+		"a zero byte": {[]consumers.Group{zero}, `warning: 1 monitored, 1 behind, 0 with stopped journals
+group_behind for 59m0s: No worker of the consumer group $'a/\x00/' has reported for 60 minutes.
+Appends succeed and entries are kept, but their handling is late.
+- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- Check that the group's workers run and reach the cluster. Start them if not.
+- journal list PREFIX --positions $'a/\x00/' --problems
+- If the group is gone, make the cluster forget it. Use DELETE /v1/consumer-groups, since a command can't take a zero byte.`},
+		"stopped": {[]consumers.Group{stopped}, `warning: 1 monitored, 0 behind, 1 with stopped journals
+group_stopped for 1h0m0s: The consumer group a/ has stopped at 2 journals.
+The entries of a stopped journal wait for an operator. Other journals go on.
+- journal list PREFIX --positions a/ --problems
+- If the group's positions were deleted by mistake and are not restored yet, resume nothing: the group would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- journal resume PREFIX --positions a/
+- journal forget --positions a/`},
+		"all": {all, `warning: 256 monitored, 256 behind, 128 with stopped journals
+group_behind for 7m0s: 256 consumer groups are behind.
+Appends succeed and entries are kept, but their handling is late.
+- Do the following for each group P: 0/, 1/, 2/, 3/ and 252 others. The dashboard and "ringkv status --json" list all.
+- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- Check that the group's workers run and reach the cluster. Start them if not.
+- journal list PREFIX --positions P --problems
+- journal forget --positions P
+group_stopped for 0s: 128 consumer groups have stopped journals.
+The entries of a stopped journal wait for an operator. Other journals go on.
+- Do the following for each group P: 1/, 3/, 5/, 7/ and 124 others. The dashboard and "ringkv status --json" list all.
+- journal list PREFIX --positions P --problems
+- If the group's positions were deleted by mistake and are not restored yet, resume nothing: the group would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- journal resume PREFIX --positions P
+- journal forget --positions P`},
+	} {
+		f := cluster(3)
+		f.ConsumerGroups = c.groups
+		if got := groupsText(health.Judge(f)); got != c.want {
+			t.Errorf("%s:\n%s\nwant\n%s", name, got, c.want)
+		}
+	}
+}
+
+// groupsText has the check of consumer groups and all problems. A step is its action, if it has one.
+func groupsText(r health.Report) string {
+	var lines []string
+	if i := slices.IndexFunc(r.Checks, func(c health.Check) bool { return c.Code == "consumer_groups" }); i >= 0 {
+		lines = append(lines, fmt.Sprintf("%s: %s", r.Checks[i].State, r.Checks[i].Summary))
+	}
+	for i := range r.Problems {
+		p := &r.Problems[i]
+		lines = append(lines, fmt.Sprintf("%s for %v: %s", p.Code, now.Sub(p.Since), p.Summary), p.Effect)
+		for _, s := range p.Steps {
+			lines = append(lines, "- "+cmp.Or(s.Action, s.Text))
+		}
+	}
+	return strings.Join(lines, "\n")
+}

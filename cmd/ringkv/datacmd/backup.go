@@ -1,0 +1,121 @@
+package datacmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+)
+
+func (a *app) backupCommand() *cobra.Command {
+	var prefix string
+	cmd := a.StreamCommand(&cobra.Command{
+		Use:   "backup FILE|-",
+		Short: "Back up the whole cluster to a file",
+		Long: `Write everything that the cluster stores to a file, or with - to standard
+output: keys, idempotency keys, access tokens and the definitions of indexes.
+The backup is a consistent snapshot of the whole cluster. Clients can read and
+write while it is taken.
+It needs the permission "backup", from "ringkv token create NAME --backup".
+
+FILE is replaced only when the backup is complete. Symbolic links are followed.
+If the command fails while it writes to standard output, a pipe or a device, do
+not use what was written. Output for a slow reader is buffered in TMPDIR.`,
+		Example: cli.Examples("ringkv backup ringkv.backup", "ringkv backup - | ssh safe 'cat > ringkv.backup'", "ringkv backup verify ringkv.backup"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
+			return a.backup(ctx, c, prefix, args[0])
+		}),
+		ValidArgsFunction: cli.CompleteFiles,
+	})
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this prefix, without idempotency keys, access tokens and indexes")
+	cmd.AddCommand(a.verifyCommand())
+	return cmd
+}
+
+func (a *app) verifyCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:               "verify FILE|-",
+		Short:             "Check that a backup is complete and undamaged",
+		Long:              "Read a whole backup, and check that it is complete and undamaged. This needs no cluster.",
+		Example:           cli.Examples("ringkv backup verify ringkv.backup"),
+		Args:              cli.UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: cli.CompleteFiles,
+		RunE: func(_ *cobra.Command, args []string) error {
+			if isArchive(args[0]) {
+				return errors.New(`a directory or a bucket is no backup file: check an archive with "ringkv archive verify TARGET"`)
+			}
+			in, _, err := a.openBackup(args[0])
+			if err != nil {
+				return err
+			}
+			defer func() { _ = in.Close() }()
+			h, m, err := a.checkBackup(in, "verified")
+			if err != nil {
+				return fmt.Errorf("%s: %w", args[0], err)
+			}
+			has := contentsWithIndexes(m.Keys, m.Bytes, len(h.Indexes))
+			return a.Printf("complete: %s, taken %s from cluster %s\n", has, h.Created.Format(time.RFC3339), h.Cluster)
+		},
+	}
+}
+
+// backup writes a backup to a file, and verifies it on the way.
+func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string) error {
+	var h backupfile.Header
+	var m backupfile.Manifest
+	fetch := func(out io.Writer) error {
+		in, err := c.Backup(ctx, prefix)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = in.Close() }()
+		h, m, err = a.checkBackup(io.TeeReader(in, out), "written")
+		return cutStream(err)
+	}
+	write := func(out io.Writer) error { return cli.WithBacklog(ctx, out, 0, fetch) }
+	if name == cli.Stream || a.IsStdout(name) {
+		return write(a.Stdout)
+	}
+	if err := cli.ToFile(ctx, name, write); err != nil {
+		return fmt.Errorf("no backup was written: %w", err)
+	}
+	return a.Printf("%s: %s\n", name, contentsWithIndexes(m.Keys, m.Bytes, len(h.Indexes)))
+}
+
+// cutStream explains the end of a backup that comes from a node and not from a file.
+func cutStream(err error) error {
+	if errors.Is(err, backupfile.ErrCut) {
+		return errors.New("the node has stopped or the connection broke: run the command again")
+	}
+	return err
+}
+
+// checkBackup reads a backup to its end.
+func (a *app) checkBackup(r io.Reader, done string) (backupfile.Header, backupfile.Manifest, error) {
+	p := a.NewProgress(done)
+	defer p.End()
+	return backupfile.Verify(r, func(h *backupfile.Header, bytes int) { p.Add(bytes, int64(h.Bytes)) })
+}
+
+func contents(keys, bytes uint64) string {
+	return fmt.Sprintf("%d keys, %s", keys, cli.Size(int64(bytes)))
+}
+
+// contentsWithIndexes is contents, with the number of indexes unless that is 0.
+func contentsWithIndexes(keys, bytes uint64, indexes int) string {
+	switch indexes {
+	case 0:
+		return contents(keys, bytes)
+	case 1:
+		return contents(keys, bytes) + ", 1 index"
+	}
+	return fmt.Sprintf("%s, %d indexes", contents(keys, bytes), indexes)
+}

@@ -1,0 +1,296 @@
+package datacmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/importfile"
+	"github.com/ringkv/ringkv/cmd/ringkv/redissource"
+)
+
+// importFlags are the flags of import.
+type importFlags struct {
+	encoding               string
+	format                 string
+	keyColumn, valueColumn string
+	prefix                 string
+	ifAbsent               bool
+	skipBad                bool
+	partial                bool
+	dryRun                 bool
+}
+
+func (a *app) importCommand() *cobra.Command {
+	var f importFlags
+	cmd := a.StreamCommand(&cobra.Command{
+		Use:   "import FILE|-|URL",
+		Short: "Import keys from a file or from a running Redis",
+		Long: `Import the keys and values of a file, or with - of standard input. The command
+detects these formats:
+
+  JSON lines   from "ringkv export", or objects such as {"key":"a","value":"1"}
+  JSON array   of such objects
+  CSV          from a spreadsheet, separated by commas, semicolons or tabs. The
+               first line names the columns key and value. The columns ttl (24h,
+               7d, or a number of seconds) and content_type are optional
+  Consul       from "consul kv export". Without "flags" it cannot be told from a
+               JSON array: give --format consul, so that its base64 is decoded
+  etcd         from "etcdctl get --prefix -w json"
+
+If the key and the value have other names in a CSV or JSON file, give these with
+--key-column and --value-column.
+
+Values are stored as they are written: 01067 and 0,5 stay text.
+
+The output of "ringkv list --values" and of --column is not for import, which
+would store its escapes and apostrophes. To copy keys, use "ringkv export".
+
+The whole file is checked first. If a row cannot be imported, the command prints
+its line and writes nothing, unless --skip-bad is given. It also reports the
+other lines and columns that it skips. Standard input is first copied to a file
+in TMPDIR.
+
+To import from a running Redis, give redis://[USER@]HOST[:PORT], rediss:// for
+TLS, or unix:///PATH. Stop its writers first. The command imports strings,
+hashes, sets and sorted sets, with their databases and TTLs. /N after the port
+selects one database. The password is read from REDISCLI_AUTH. All keys are
+checked and copied to TMPDIR first. To import a dump.rdb, load it into a
+redis-server.
+
+The import is not atomic. If it fails midway, you can safely run it again. If a
+key occurs more than once, its last row wins, or with --if-absent its first.`,
+		Example: cli.Examples(
+			"ringkv import data.ndjson", "ringkv import prices.csv --prefix price/ --dry-run",
+			"ringkv import prices.csv --key-column article --value-column price", "consul kv export | ringkv import - --if-absent",
+			"ringkv import redis://127.0.0.1:6379 --dry-run"),
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if redissource.IsURL(args[0]) {
+				return a.importRedis(cmd, &f, args[0])
+			}
+			if err := f.check(); err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			in, err := a.openImport(cmd.Context(), args[0], f.dryRun)
+			if err != nil {
+				return err
+			}
+			defer in.close()
+			return a.runImport(cmd, &f, args[0], in)
+		},
+		ValidArgsFunction: cli.CompleteFiles,
+	})
+	cmd.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8 or UTF-16, such as windows-1252")
+	cmd.Flags().StringVar(&f.format, "format", "", "consul: the values are base64, as Consul writes them (default: detected)")
+	cmd.Flags().StringVar(&f.keyColumn, "key-column", "key", "name of the column, or of the JSON member, with the keys")
+	cmd.Flags().StringVar(&f.valueColumn, "value-column", "value", "name of the column, or of the JSON member, with the values")
+	cmd.Flags().StringVar(&f.prefix, "prefix", "", "prefix to add to every key")
+	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "skip keys that already exist")
+	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "skip and report rows that cannot be imported")
+	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or values, one node of a Redis Cluster, or a Redis that clients write to")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file or the Redis server")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
+	return cmd
+}
+
+func (f *importFlags) check() error {
+	if _, err := importfile.Encoding(f.encoding); f.encoding != "" && err != nil {
+		return fmt.Errorf("--encoding: %w", err)
+	}
+	switch key, value := strings.TrimSpace(f.keyColumn), strings.TrimSpace(f.valueColumn); {
+	case f.format != "" && !strings.EqualFold(f.format, "consul"):
+		return fmt.Errorf("--format %q: only consul needs this flag. Leave it out: CSV, JSON and exports of etcd are recognised", f.format)
+	case key == "" || value == "":
+		return errors.New("--key-column and --value-column need the name of a column")
+	case strings.EqualFold(key, value):
+		return fmt.Errorf("--key-column and --value-column are both %q: name two columns", key)
+	case f.format != "" && (key != "key" || value != "value"):
+		return errors.New("the names in an export of Consul are fixed: leave out --key-column and --value-column")
+	}
+	return nil
+}
+
+func (f *importFlags) reader(file io.Reader) *importfile.Reader {
+	r := importfile.New(file, f.encoding)
+	r.KeyColumn, r.ValueColumn, r.Consul = f.keyColumn, f.valueColumn, f.format != ""
+	return r
+}
+
+// runImport checks a file, and then writes its keys.
+func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *importInput) error {
+	found, err := a.checkImport(cmd.Context(), f, in.first)
+	if cli.Interrupted(cmd.Context(), err) {
+		return err
+	}
+	if failed := (*spoolError)(nil); errors.As(err, &failed) {
+		return failed
+	}
+	if err != nil {
+		return &cli.CodedError{Code: cli.ExitUsage, Err: fmt.Errorf("%s: nothing was written: %w", name, err)}
+	}
+	if f.dryRun {
+		return a.printImported(f, "would import", client.ImportResult{Written: found.keys}, found)
+	}
+	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+		if err := found.need.check(ctx, c); err != nil {
+			return err
+		}
+		if err := a.checkRights(ctx, c, f, f.items(in.again, found.keys)); err != nil {
+			return err
+		}
+		p := a.NewKeyProgress("imported")
+		defer p.End()
+		result, err := c.Import(ctx, f.items(in.again, found.keys), client.ImportOptions{
+			IfAbsent: f.ifAbsent, Progress: func(r client.ImportResult) { p.Set(int64(r.Written+r.Existed), int64(found.keys)) },
+		})
+		p.End()
+		if err != nil {
+			return found.interrupted(result, err)
+		}
+		return a.printImported(f, "imported", result, found)
+	})
+}
+
+// fileCheck is what the first reading of a file or a server has found.
+type fileCheck struct {
+	format    string
+	unit      string // what bad counts: rows or keys
+	keys, bad int    // keys includes repeated
+	repeated  int    // rows whose key an earlier row has
+	uncounted bool   // the file has too many rows to tell how many are repeated
+	expired   int    // of the keys, before they could be written
+	need      levelNeed
+}
+
+// interrupted returns the error of an import that has failed while it wrote.
+func (found *fileCheck) interrupted(done client.ImportResult, err error) error {
+	unit := "keys"
+	if found.repeated > 0 || found.uncounted {
+		unit = "rows"
+	}
+	return fmt.Errorf("%d of %d %s were imported; run the import again, which is safe: %w", done.Written, found.keys, unit, err)
+}
+
+// maxBadRows is how many bad rows are printed if they stop the import.
+const maxBadRows = 20
+
+// checkImport reads the whole file. It prints bad rows, which are an error without --skip-bad.
+func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (fileCheck, error) {
+	found := fileCheck{unit: "rows"}
+	var counter keyCounter
+	r := f.reader(file)
+	p := a.NewKeyProgress("checked")
+	defer p.End()
+	for row, err := range r.Rows() {
+		if err == nil {
+			err = ctx.Err()
+		}
+		if errors.Is(err, importfile.ErrPartial) {
+			if !f.partial {
+				return found, fmt.Errorf("%w: export it again without that flag, or import it as it is with --allow-partial", err)
+			}
+			break
+		}
+		if err != nil {
+			return found, err
+		}
+		if err := f.prepare(&row); err == nil {
+			found.keys++
+			counter.add(row.Item.Key)
+			found.need.add(&row.Item)
+			p.Set(int64(found.keys), 0)
+			continue
+		} else if found.bad++; found.bad <= maxBadRows || f.skipBad {
+			p.End()
+			_, _ = fmt.Fprintf(a.Stderr, "ringkv: line %d: %v\n", row.Line, err)
+		}
+	}
+	p.End()
+	for _, note := range r.Notes() {
+		_, _ = fmt.Fprintf(a.Stderr, "ringkv: %s\n", note)
+	}
+	repeated, known := counter.repeated()
+	found.format, found.repeated, found.uncounted = r.Format(), repeated, !known
+	switch {
+	case found.bad > 0 && !f.skipBad:
+		return found, fmt.Errorf("%d of %d rows cannot be imported: fix them, or leave them out with --skip-bad", found.bad, found.bad+found.keys)
+	case found.keys == 0 && found.bad == 0 && found.format != "JSON lines": // which then are a whole export of no keys
+		return found, fmt.Errorf("it has no keys (read as %s)", found.format)
+	}
+	return found, nil
+}
+
+// prepare adds the prefix to the key of a row. It returns why the row cannot be imported.
+func (f *importFlags) prepare(row *importfile.Row) error {
+	if row.Err != nil || f.prefix == "" {
+		return row.Err
+	}
+	row.Item.Key = f.prefix + row.Item.Key
+	return importfile.Check(&row.Item)
+}
+
+// errChanged is returned if a file has other rows when it is read again.
+var errChanged = errors.New("the file was changed during the import")
+
+// items reads the file again, and yields its valid rows. The check has found so many keys.
+func (f *importFlags) items(file io.ReadSeeker, keys int) iter.Seq2[client.Item, error] {
+	return func(yield func(client.Item, error) bool) {
+		if _, err := file.Seek(0, io.SeekStart); err != nil {
+			yield(client.Item{}, err)
+			return
+		}
+		left := keys
+		for row, err := range f.reader(file).Rows() {
+			bad := err == nil && f.prepare(&row) != nil
+			if bad && f.skipBad || f.partial && errors.Is(err, importfile.ErrPartial) {
+				continue
+			}
+			if left--; bad || err != nil || left < 0 {
+				err = errors.Join(errChanged, err)
+			}
+			if !yield(row.Item, err) || err != nil {
+				return
+			}
+		}
+		if left > 0 {
+			yield(client.Item{}, errChanged)
+		}
+	}
+}
+
+// printImported prints the result in keys. r counts rows: a repeated key was written again, or with --if-absent has existed.
+func (a *app) printImported(f *importFlags, verb string, r client.ImportResult, found fileCheck) error {
+	unit := " keys"
+	if f.ifAbsent && !f.dryRun {
+		r.Existed = max(r.Existed-found.repeated, 0) // a key may have expired between two of its rows
+	} else if r.Written -= found.repeated; found.uncounted {
+		unit = " rows"
+	}
+	parts := []string{verb + " " + strconv.Itoa(r.Written) + unit}
+	if f.ifAbsent && !f.dryRun {
+		parts = append(parts, strconv.Itoa(r.Existed)+" existed")
+	}
+	if found.bad > 0 {
+		parts = append(parts, strconv.Itoa(found.bad)+" bad "+found.unit+" skipped")
+	}
+	if found.expired > 0 {
+		parts = append(parts, strconv.Itoa(found.expired)+" expired meanwhile")
+	}
+	return a.PrintResult(struct {
+		Imported int    `json:"imported"`
+		Existed  int    `json:"existed"`
+		Skipped  int    `json:"skipped"`
+		Expired  int    `json:"expired,omitempty"`
+		Format   string `json:"format"`
+		DryRun   bool   `json:"dry_run,omitempty"`
+	}{r.Written, r.Existed, found.bad, found.expired, found.format, f.dryRun}, "%s (%s)\n", strings.Join(parts, ", "), found.format)
+}

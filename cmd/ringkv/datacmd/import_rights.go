@@ -1,0 +1,93 @@
+package datacmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/liverestore"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+)
+
+// checkRights returns an error unless the token may import all items. Nodes see one batch at a time, so they would refuse midway.
+// It reads the items only for a token with limited rights.
+func (a *app) checkRights(ctx context.Context, c *client.Client, f *importFlags, items iter.Seq2[client.Item, error]) error {
+	token, err := a.limitedToken(ctx, c)
+	if token == nil {
+		return err
+	}
+	return checkItems(ctx, token, items, func(it *client.Item) (key, remedy string) {
+		if f.ifAbsent {
+			return it.Key, "use another token, or leave out --if-absent"
+		}
+		return "", ""
+	})
+}
+
+// checkRestoreRights is checkRights for a restore that writes the keys itself. readBackup must call its argument with the backup, and is
+// not called if the token covers the whole prefix. It sets m.unreadable.
+func (a *app) checkRestoreRights(ctx context.Context, c *client.Client, m *move, readBackup func(func(io.Reader) error) error) error {
+	if !m.writesItems() {
+		return nil
+	}
+	into := cmp.Or(m.into, m.prefix)
+	token, err := a.limitedToken(ctx, c)
+	if token == nil || covers(token.Read, into) && covers(token.Write, into) {
+		return err
+	}
+	m.unreadable = func(key string) bool { return !covers(token.Read, key) }
+	return readBackup(func(backup io.Reader) error {
+		return checkItems(ctx, token, m.items(backup), func(it *client.Item) (key, remedy string) {
+			key = liverestore.KeyToRead(it.Key, it.Value, into)
+			if key == "" && !m.overwrite {
+				return it.Key, "use a token that covers all keys"
+			}
+			return key, "it may be the counter of a journal, which a restore must not lower; use a token that may also read it"
+		})
+	})
+}
+
+// limitedToken returns the command's token, or nil if the command may do everything.
+func (a *app) limitedToken(ctx context.Context, c *client.Client) (*api.Token, error) {
+	if a.TokenPath() == "" && a.Getenv(cli.TokenVariable) == "" {
+		return nil, nil
+	}
+	token, err := c.OwnToken(ctx)
+	if token.Admin || errors.Is(err, api.ErrNotReady) { // a cluster without access control can be behind a proxy with TLS
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &token, nil
+}
+
+// checkItems returns an error unless the token may write all items, and read the key that toRead returns for each. That may be "".
+func checkItems(
+	ctx context.Context, token *api.Token, items iter.Seq2[client.Item, error], toRead func(*client.Item) (key, remedy string),
+) error {
+	const lacks = "nothing was written: %w: the token %q lacks the permission %q for %.200q: %s"
+	for item, err := range items {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		if !covers(token.Write, item.Key) {
+			return fmt.Errorf(lacks, api.ErrForbidden, token.Name, "write", item.Key, "use a token that covers all keys")
+		}
+		if key, remedy := toRead(&item); key != "" && !covers(token.Read, key) {
+			return fmt.Errorf(lacks, api.ErrForbidden, token.Name, "read", key, remedy)
+		}
+	}
+	return nil
+}
+
+func covers(prefixes []string, key string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+}

@@ -1,0 +1,505 @@
+package datacmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/backup/liverestore"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive/target"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/clientrestore"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/internal/redisformat"
+)
+
+const restoreLong = `Restore a backup, or with --at a restore point of an archive, into a cluster
+that contains no keys. The cluster may have any number of nodes, partitions and
+replicas. It gets the indexes of the backup in place of its own.
+
+Clients cannot use the cluster until the restore is complete. If the command is
+interrupted, run it again with the same backup or restore point. Or cancel the
+restore with --undo, which deletes the keys restored so far, and returns to the
+cluster's own indexes. At a standby, --undo deletes all keys, so it asks first,
+or needs --yes.
+
+With --prefix or --into, the command adds the keys with a prefix to a cluster
+that is in use. Existing keys are not changed, unless you add --overwrite.
+--into replaces --prefix by another prefix. This kind of restore is not atomic.
+It creates and drops no index.
+
+It never lowers the counter of a journal, and leaves equal entries as they are.
+If a journal has started again since the backup, the command names it, and exits
+with 4. It restores nothing of that journal, unless you add --overwrite.
+
+It restores journals after all other keys, so positions and effects come first.
+--overwrite deletes no key and is not atomic, so a consumer group whose
+positions or effects it replaces needs a rollback. That can lose the effects of
+all entries that were trimmed or deleted since the restore point, and what other
+clients have written to the same keys. If you accept that, stop the workers,
+take a new backup, and delete the group's positions and effects first.
+
+If it can see that a consumer group would repeat effects, it writes nothing, and
+says what to do instead. For example, the prefix may cover deleted journals but
+omit their positions. --allow-repeats restores anyway.
+
+--database N does the same for the keys of one Redis database, for example to
+undo a FLUSHDB. Database 0 contains all keys that are in no other database.
+--prefix and --into then name prefixes within that database. --all-keys selects
+all databases.
+
+With --at and --prefix, --database or --all-keys, TTLs are shortened by the age
+of the restore point. Keys that have expired since then are skipped. With
+--keep-ttl or --into, keys get the TTLs that they had at the restore point.
+
+` + targetHelp
+
+func (a *app) restoreCommand() *cobra.Command {
+	var (
+		undo     bool
+		yes      bool
+		database int
+		move     move
+		from     archiveFlags
+	)
+	cmd := a.StreamCommand(&cobra.Command{
+		Use:   "restore FILE|-|TARGET",
+		Short: "Restore a backup, or a restore point of an archive",
+		Long:  restoreLong,
+		Example: cli.Examples("ringkv restore ringkv.backup", "ssh safe 'cat ringkv.backup' | ringkv restore -", "ringkv restore ringkv.backup --prefix shop/ --into old-shop/",
+			"ringkv restore /mnt/safe/ringkv --at latest", "ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --prefix shop/",
+			"ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --database 0", "ringkv restore --undo"),
+		Args: cli.UsageArgs(func(cmd *cobra.Command, args []string) error {
+			if undo {
+				return cobra.NoArgs(cmd, args)
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		}),
+		ValidArgsFunction: cli.CompleteFiles,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if yes && !undo {
+				return cli.UsageError(cmd, errYesWithoutUndo)
+			}
+			if move.allKeys && cmd.Flags().Changed("prefix") {
+				return cli.UsageError(cmd, errors.New("--all-keys and --prefix exclude each other: leave one out"))
+			}
+			if cmd.Flags().Changed("database") {
+				if err := move.selectDatabase(database); err != nil {
+					return cli.UsageError(cmd, err)
+				}
+			}
+			if move.overwrite && !move.isPartial() {
+				return cli.UsageError(cmd, errors.New("--overwrite needs --prefix, --into, --database or --all-keys: without them, a restore needs an empty cluster"))
+			}
+			if move.allowRepeats && !move.isPartial() {
+				return cli.UsageError(cmd, errors.New("--allow-repeats needs --prefix, --into, --database or --all-keys: an empty cluster has no consumer groups"))
+			}
+			if move.overwrite {
+				a.Warn(overwriteWarning) // before the source is verified, which leaves time for Ctrl-C
+			}
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+				switch {
+				case undo:
+					return a.undoRestore(ctx, c, yes)
+				case cmd.Flags().Changed("at") || cmd.Flags().Changed("key-file") || isArchive(args[0]):
+					return a.restoreArchive(cmd, c, args[0], &from, move)
+				}
+				return a.restore(ctx, c, args[0], move)
+			})
+		},
+	})
+	cmd.Flags().StringVar(&move.prefix, "prefix", "", "add only the keys with this prefix to the existing data")
+	cmd.Flags().StringVar(&move.into, "into", "", "prefix that replaces --prefix (default: the same)")
+	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into, --database or --all-keys, also replace keys that exist; consumer groups need a rollback first, which can lose effects (see above)")
+	cmd.Flags().BoolVar(&move.allowRepeats, "allow-repeats", false, "restore even if a consumer group would repeat effects")
+	cmd.Flags().IntVar(&database, "database", 0, "add only the keys of this Redis database, 0 to 15, to the existing data")
+	cmd.Flags().BoolVar(&move.allKeys, "all-keys", false, "add the keys of all Redis databases to the existing data")
+	cmd.Flags().BoolVar(&move.keepTTL, "keep-ttl", false, "use the TTLs of the restore point, even for keys that have expired since")
+	cmd.Flags().BoolVar(&undo, "undo", false, "cancel an interrupted restore, and delete its keys")
+	cmd.Flags().BoolVar(&yes, "yes", false, "with --undo: delete the keys of a standby without a question")
+	from.addAt(cmd)
+	from.addKeyFile(cmd)
+	number := cmd.Flags().Lookup("database")
+	number.Value = cli.IntegerValue{Value: number.Value} // 010 is database 10, not 8
+	for _, other := range []string{"prefix", "into", "at", "database", "all-keys", "keep-ttl"} {
+		cmd.MarkFlagsMutuallyExclusive("undo", other)
+	}
+	return cmd
+}
+
+// isArchive reports whether an argument is a directory or a bucket.
+func isArchive(name string) bool {
+	info, err := os.Stat(name)
+	if err != nil {
+		return target.IsURL(name)
+	}
+	return info.IsDir() && name != cli.Stream
+}
+
+// openBackup opens a file, or standard input. length is 0 if it is not known.
+func (a *app) openBackup(name string) (in io.ReadCloser, length int64, err error) {
+	if name == cli.Stream {
+		return io.NopCloser(a.Stdin), 0, nil
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	return f, info.Size(), nil
+}
+
+// move says which keys to write beside those of a cluster. The zero value restores everything into an empty one.
+type move struct {
+	prefix, into string
+	allKeys      bool
+	database0    bool // only keys of Redis database 0, which no prefix selects
+	overwrite    bool
+	keepTTL      bool
+	allowRepeats bool // the flag is set, or the command has checked the consumer groups
+
+	backupPrefix string                // with which the backup was taken
+	olderNodes   bool                  // the import of a node may lack the rules for journals and consumer groups
+	unreadable   func(key string) bool // reports the keys that the token may not read; may be nil
+}
+
+// selectDatabase limits m to a Redis database. Its prefixes become prefixes within that database.
+func (m *move) selectDatabase(n int) error {
+	switch {
+	case m.allKeys:
+		return errors.New("--all-keys and --database exclude each other: leave out --all-keys to restore one database")
+	case n < 0 || n >= redisformat.Databases:
+		return fmt.Errorf("--database %d: want 0 to %d", n, redisformat.Databases-1)
+	}
+	root := redisformat.Database(n).Prefix()
+	m.prefix, m.database0 = root+m.prefix, n == 0
+	if m.into != "" {
+		m.into = root + m.into
+	}
+	return nil
+}
+
+// selects reports whether a key with the prefix is restored.
+func (m move) selects(key []byte) bool { return !m.database0 || redisformat.DatabaseOf(key) == 0 }
+
+func (m move) isPartial() bool { return m.prefix != "" || m.into != "" || m.allKeys || m.database0 }
+
+// shortensTTLs reports whether the keys of a moment return to where clients use them. An expired session or lock must not be valid there.
+func (m move) shortensTTLs() bool { return m.isPartial() && m.into == "" && !m.keepTTL }
+
+// writesItems reports whether the command writes the keys itself. A node's import replaces no key, and selects only by a prefix.
+func (m move) writesItems() bool {
+	return m.overwrite || m.database0 || m.allKeys && m.into == "" || m.olderNodes
+}
+
+// checkNodes sets olderNodes, if that decides who writes the keys.
+func (m *move) checkNodes(ctx context.Context, c *client.Client) error {
+	if !m.isPartial() || m.writesItems() {
+		return nil
+	}
+	cluster, err := c.Cluster(ctx)
+	upgrade := cli.UpgradeOf(&cluster)
+	m.olderNodes = max(upgrade.Level, upgrade.Next) < uint32(feature.CheckedImports)
+	return err
+}
+
+// restore verifies a file before it sends it.
+func (a *app) restore(ctx context.Context, c *client.Client, name string, m move) error {
+	in, length, err := a.openBackup(name)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = in.Close() }()
+	file, isFile := in.(*os.File)
+	isFile = isFile && cli.IsRegular(file)
+	if isFile {
+		err = a.verifyFirst(name, file, file, &m)
+	} else if m.writesItems() {
+		err = &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
+	}
+	if err == nil {
+		err = m.checkNodes(ctx, c)
+	}
+	if err != nil {
+		return err
+	}
+	if isFile || !m.olderNodes {
+		return a.restoreVerified(ctx, c, in, length, m)
+	}
+	copied, err := spool(ctx, in, false)
+	if err != nil {
+		return err
+	}
+	defer copied.close()
+	if err := a.verifyFirst(name, copied.first, copied.again, &m); err != nil {
+		return err
+	}
+	return a.restoreVerified(ctx, c, copied.again, length, m)
+}
+
+// verifyFirst reads a backup to its end, and rewinds the file from which it is read again.
+func (a *app) verifyFirst(name string, backup io.Reader, again io.Seeker, m *move) error {
+	header, _, err := a.checkBackup(backup, "verified")
+	if err != nil {
+		return fmt.Errorf("%s: %w\nNothing was restored", name, err)
+	}
+	m.backupPrefix = string(header.Prefix)
+	_, err = again.Seek(0, io.SeekStart)
+	return err
+}
+
+// restoreVerified restores a backup that the command has verified, or that a node verifies.
+func (a *app) restoreVerified(ctx context.Context, c *client.Client, in io.Reader, length int64, m move) error {
+	if file, ok := in.(*os.File); ok { // the command writes the keys itself only from a file
+		readFile := func(check func(io.Reader) error) error { return check(io.NewSectionReader(file, 0, math.MaxInt64)) }
+		if err := a.checkRestoreRights(ctx, c, &m, readFile); err != nil {
+			return err
+		}
+		if m.writesItems() { // otherwise the node checks the same file
+			if err := m.checkGroups(ctx, c, readFile); err != nil {
+				return err
+			}
+		}
+	}
+	backup, release, err := m.admitBackup(ctx, c, in)
+	defer release()
+	if err != nil {
+		return err
+	}
+	p := a.NewProgress("restored")
+	p.Total = length
+	report := &restoreReport{stderr: a.Stderr, overwrite: m.overwrite}
+	err = m.send(ctx, c, io.TeeReader(backup, p), report)
+	if p.End(); err != nil {
+		return err
+	}
+	return a.printReport(report)
+}
+
+// restoreArchive merges a moment once to check it, and again to send it.
+func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, f *archiveFlags, m move) error {
+	ctx := cmd.Context()
+	moment, err := a.openMoment(cmd, name, f, a.Stdout)
+	if err != nil {
+		return err
+	}
+	if err := m.askFirst(ctx, c); err != nil {
+		return m.adviseMoment(err, f.at, moment)
+	}
+	if err := a.checkMoment(ctx, moment, a.Stdout); err != nil {
+		return fmt.Errorf("%w\nNothing was restored", err)
+	}
+	moment.Select(m.selects)
+	if m.shortensTTLs() {
+		moment.ShortenTTLs(time.Now)
+		moment.MarkExpired(liverestore.HasEntryForm) // they show which keys are journals
+		if ahead := time.Until(moment.Time); ahead > time.Second {
+			_, _ = fmt.Fprintf(a.Stderr, "the restore point is %v ahead of this machine's clock, so TTLs are not shortened\n",
+				ahead.Round(time.Second))
+		}
+	}
+	if err := m.checkNodes(ctx, c); err != nil {
+		return m.adviseMoment(err, f.at, moment)
+	}
+	readMoment := func(check func(io.Reader) error) error { return checkMerged(ctx, moment, m.prefix, check) }
+	if err := a.checkRestoreRights(ctx, c, &m, readMoment); err != nil {
+		return m.adviseMoment(err, f.at, moment)
+	}
+	if err := m.admitMoment(ctx, c, moment); err != nil {
+		return m.adviseMoment(err, f.at, moment)
+	}
+	readAll := func(check func(io.Reader) error) error { return checkMerged(ctx, moment, "", check) }
+	if err := m.checkGroups(ctx, c, readAll); err != nil { // a node gets only the keys with the prefix, so it cannot see the other positions
+		return m.adviseMoment(err, f.at, moment)
+	}
+	var written archive.Contents
+	backup, w := io.Pipe()
+	merging, stop := context.WithCancel(ctx)
+	defer stop()
+	merged := make(chan error, 1)
+	go func() {
+		var err error
+		written, err = a.writeMoment(merging, moment, w, m.prefix, "restored")
+		merged <- err
+		w.CloseWithError(err)
+	}()
+	report := &restoreReport{stderr: a.Stderr, overwrite: m.overwrite}
+	err = m.send(ctx, c, backup, report)
+	stop()
+	_ = backup.Close()
+	failed := <-merged
+	if err == nil {
+		if written.Expired > 0 {
+			report.addf("skipped %d keys that have expired since the restore point; --keep-ttl restores them", written.Expired)
+		}
+		return a.printReport(report)
+	}
+	if failed != nil && !errors.Is(failed, io.ErrClosedPipe) && !errors.Is(failed, context.Canceled) && !errors.Is(err, failed) {
+		err = fmt.Errorf("%w\n%w", failed, err)
+	}
+	return m.adviseMoment(err, f.at, moment)
+}
+
+// askFirst finds a wrong --node, and a cluster that has keys, before a merge that may take hours. The node decides again when the backup
+// arrives. So a listing may fail, as it does after an interrupted restore.
+func (m move) askFirst(ctx context.Context, c *client.Client) error {
+	if _, err := c.Cluster(ctx); err != nil || m.isPartial() {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	for _, err := range c.List(ctx, client.ListOptions{KeysOnly: true, Limit: 1}) {
+		if err == nil {
+			return fmt.Errorf("%w: a whole restore point can only be restored into a cluster without keys", api.ErrNotEmpty)
+		}
+	}
+	return nil
+}
+
+// adviseMoment adds to the error of a restore how to select the same moment again.
+func (m move) adviseMoment(err error, at string, moment *archive.Moment) error {
+	if m.isPartial() && strings.EqualFold(strings.TrimSpace(at), "latest") {
+		return fmt.Errorf("%w\nTo retry the command, give --at %s: latest may be another restore point by then",
+			err, archive.FormatTime(moment.Time))
+	}
+	return err
+}
+
+// send sends a backup to the cluster, and reports what that brought.
+func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
+	backup, indexes := peekIndexes(backup)
+	if m.isPartial() && len(indexes) > 0 {
+		defer report.addf(indexesLeftOutNote, indexNames(indexes))
+	}
+	switch {
+	case m.writesItems():
+		return m.writeItems(ctx, c, backup, report)
+	case m.isPartial():
+		done, err := c.ImportBackupWith(ctx, backup, client.ImportBackupOptions{Prefix: m.prefix, Into: m.into, AllowRepeats: m.allowRepeats})
+		report.addf("restored %s; %d existed and were left as they are", contents(done.Keys, done.Bytes), done.Skipped)
+		report.addJournals(done.Journals)
+		return err
+	}
+	own, _ := c.Indexes(ctx) // a cluster that cannot list them is restored all the same
+	done, err := c.Restore(ctx, backup)
+	report.addf("restored %s", contentsWithIndexes(done.Keys, done.Bytes, done.Indexes))
+	for _, x := range own {
+		if indexes != nil && !slices.ContainsFunc(indexes, func(d fieldindex.Definition) bool { return d.Name == x.Name }) {
+			report.addf(indexDroppedNote, x.Name)
+		}
+	}
+	if done.Indexes < len(indexes) {
+		report.addf(indexesIgnoredNote, indexNames(indexes))
+	}
+	return err
+}
+
+// peekIndexes returns the definitions in the header of a backup. whole yields the backup from its start.
+func peekIndexes(backup io.Reader) (whole io.Reader, _ []fieldindex.Definition) {
+	var header bytes.Buffer
+	file, err := backupfile.NewReader(io.TeeReader(backup, &header))
+	whole = io.MultiReader(&header, backup)
+	if err != nil {
+		return whole, nil // the restore names what is wrong
+	}
+	defer file.Close()
+	return whole, file.Header.Indexes
+}
+
+func indexNames(indexes []fieldindex.Definition) string {
+	names := make([]string, len(indexes))
+	for i := range indexes {
+		names[i] = string(cli.AppendPlain(nil, indexes[i].Name))
+	}
+	return strings.Join(names, ", ")
+}
+
+// checkGroups returns an error if a restore into a live cluster would make a consumer group repeat effects. readBackup must call its
+// argument with all keys of the backup, and return its result.
+func (m *move) checkGroups(ctx context.Context, c *client.Client, readBackup func(func(io.Reader) error) error) error {
+	if !m.isPartial() || m.allowRepeats {
+		return nil
+	}
+	whole := move{database0: m.database0}
+	err := clientrestore.Check(ctx, c, func(yield func(client.Item, error) bool) {
+		_ = readBackup(func(backup io.Reader) error { // the items include any error of reading
+			whole.items(backup)(yield)
+			return nil
+		})
+	}, m.options())
+	switch {
+	case errors.Is(err, api.ErrForbidden):
+		return fmt.Errorf("nothing was restored: %w\nUse a token that may read the group's positions and journals. %s", err, liverestore.Override)
+	case err != nil && !liverestore.IsRefusal(err):
+		return fmt.Errorf("%w\nNothing was restored", adviseTempDir(err))
+	}
+	m.allowRepeats = true
+	return err
+}
+
+func (m move) options() clientrestore.Options {
+	return clientrestore.Options{
+		Prefix: m.prefix, Into: cmp.Or(m.into, m.prefix), BackupPrefix: m.backupPrefix, Overwrite: m.overwrite, Unreadable: m.unreadable,
+	}
+}
+
+func adviseTempDir(err error) error {
+	if errors.Is(err, liverestore.ErrTempFile) {
+		return fmt.Errorf("%w; set TMPDIR to a directory with enough space", err)
+	}
+	return err
+}
+
+func (m move) writeItems(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
+	options := m.options()
+	options.Restarted = report.name
+	done, err := clientrestore.Run(ctx, c, m.items(backup), options)
+	switch {
+	case err != nil:
+		return report.interrupted(fmt.Errorf("%d keys were restored; run the command again, which is safe: %w", done.Keys, adviseTempDir(err)))
+	case !m.overwrite:
+		report.addf("restored %d keys; %d existed and were left as they are", done.Keys, done.Skipped)
+	case done.Skipped > 0:
+		report.addf("restored %d keys; those that existed were replaced, except %d counters and equal entries of journals", done.Keys, done.Skipped)
+	default:
+		report.addf("restored %d keys; those that existed were replaced", done.Keys)
+	}
+	report.addJournals(&api.RestoredJournals{Entries: done.Entries, CounterOmitted: done.CounterOmitted})
+	return nil
+}
+
+// items yields the selected keys of a backup, under their new names.
+func (m move) items(backup io.Reader) iter.Seq2[client.Item, error] {
+	return func(yield func(client.Item, error) bool) {
+		for item, err := range archive.Items(backup, m.prefix, m.prefix) {
+			if err == nil && !m.selects([]byte(item.Key)) {
+				continue
+			}
+			if err == nil {
+				item.Key = cmp.Or(m.into, m.prefix) + item.Key[len(m.prefix):]
+			}
+			if !yield(item, err) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package datacmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
+)
+
+var errYesWithoutUndo = errors.New("--yes is only for --undo: leave it out")
+
+// undoRestore cancels a restore, or gives a standby up. After the loss of the source and its archive, a standby is the only copy.
+func (a *app) undoRestore(ctx context.Context, c *client.Client, yes bool) error {
+	if yes {
+		return c.GiveUpRestore(ctx)
+	}
+	s, err := standbyOf(ctx, c)
+	if err != nil {
+		return err
+	}
+	if s.State == api.StandbyFollowing && s.Applied != nil {
+		a.Warn(fmt.Sprintf("this cluster is a standby with the data of %s. If its source and the archive are lost, it has the only copy",
+			archive.FormatTime(s.Applied.Time)))
+		if err := a.Confirm(ctx, "Delete all its keys?"); err != nil {
+			return err
+		}
+	}
+	return c.GiveUpRestore(ctx)
+}
+
+// undoSuspension resumes the cluster. It has no connection to its standbys, so only the operator knows whether one has taken over.
+func (a *app) undoSuspension(ctx context.Context, c *client.Client, yes bool) error {
+	s, err := standbyOf(ctx, c)
+	if err != nil {
+		return err
+	}
+	if s.State != api.StandbyNone && s.State != api.StandbyPromoted {
+		return errors.New("this cluster is a standby, and is not suspended: give --node the nodes of the source")
+	}
+	if !yes {
+		a.Warn(`if a standby has been promoted, both clusters will take writes. Stop "ringkv standby promote", and check "ringkv status" ` +
+			"at each standby")
+		if err := a.Confirm(ctx, "Resume this cluster?"); err != nil {
+			return err
+		}
+	}
+	return c.EndSuspension(ctx)
+}
+
+// standbyOf is Client.StandbyProgress, but also works with a cluster that is too old to be a standby.
+func standbyOf(ctx context.Context, c *client.Client) (api.Standby, error) {
+	s, err := c.StandbyProgress(ctx)
+	if errors.Is(err, api.ErrUpgradePending) || errors.Is(err, api.ErrNoRoute) {
+		return api.Standby{State: api.StandbyNone}, nil
+	}
+	return s, err
+}

@@ -1,0 +1,119 @@
+package keycmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+)
+
+func (a *app) indexCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "index",
+		Short: "Create, list and drop indexes of JSON fields",
+		Long: `An index orders the keys below a prefix, its records, by fields of their JSON
+values. The cluster maintains it with every write. "ringkv query" reads it.`,
+		Example: cli.Examples("ringkv index create due --prefix orders/ --field /due:time", "ringkv index list", "ringkv index drop due"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(a.indexCreateCommand(), a.indexListCommand(), a.indexDropCommand())
+	return cmd
+}
+
+func (a *app) indexListCommand() *cobra.Command {
+	cmd := a.ClientCommand(&cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List the indexes with their progress",
+		Long: `List the indexes that the token may query. With the permission admin or monitor,
+list all.
+
+SIZE is that of one replica of the entries, before compression. MISFITS counts
+the records whose fields do not fit their types, up to 1000. STATE names the
+nodes that are still building the index.`,
+		Example: cli.Examples("ringkv index list", "ringkv index list --json"),
+		Args:    cli.UsageArgs(cobra.NoArgs),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, _ []string) error {
+			all, err := c.Indexes(ctx)
+			if err != nil {
+				return err
+			}
+			return a.PrintResult(api.IndexList{Indexes: all}, "%s", cli.Table("NAME\tPREFIX\tFIELDS\tSIZE\tMISFITS\tSTATE\n", all, indexLine))
+		}),
+	})
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func indexLine(s *api.IndexStatus) string {
+	prefix := plain(s.Prefix)
+	if s.Prefix == "" {
+		prefix = "(all)"
+	}
+	fields := make([]string, len(s.Fields))
+	for i, f := range s.Fields {
+		fields[i] = plain(f.Field + ":" + f.Type)
+	}
+	return strings.Join([]string{s.Name, prefix, strings.Join(fields, " "), cli.Size(s.Bytes), cli.MisfitCount(s), cli.IndexState(s)}, "\t")
+}
+
+// describeIndex returns what an index orders. It names each type, because a mistyped one becomes a part of the name of a text field.
+func describeIndex(x *api.Index) string {
+	records := "the keys below " + plain(x.Prefix)
+	if x.Prefix == "" {
+		records = "all keys"
+	}
+	fields := make([]string, len(x.Fields))
+	for i, f := range x.Fields {
+		fields[i] = fmt.Sprintf("%s (%s)", plain(f.Field), f.Type)
+	}
+	return records + " by " + strings.Join(fields, ", ")
+}
+
+// listedIndex returns the index with a name, or nil if the node does not list it.
+func listedIndex(ctx context.Context, c *client.Client, name string) (x *api.IndexStatus, _ error) {
+	all, err := c.Indexes(ctx)
+	if i := slices.IndexFunc(all, func(s api.IndexStatus) bool { return s.Name == name }); i >= 0 {
+		x = &all[i]
+	}
+	return x, err
+}
+
+func (a *app) indexDropCommand() *cobra.Command {
+	return a.ClientCommand(&cobra.Command{
+		Use:        "drop NAME",
+		SuggestFor: []string{"delete", "remove", "rm"},
+		Short:      "Drop an index",
+		Long: `Drop an index. No record is deleted. Within 5 seconds, queries of the index fail
+on all nodes. To get it back, create it again and wait for its build.
+
+The command succeeds even if there is no such index. It needs the permission
+admin.`,
+		Example: cli.Examples("ringkv index drop due"),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		RunE:    a.Run(func(ctx context.Context, c *client.Client, args []string) error { return a.dropIndex(ctx, c, args[0]) }),
+	})
+}
+
+// dropIndex prints the definition that it has dropped, so that a mistake can be undone.
+func (a *app) dropIndex(ctx context.Context, c *client.Client, name string) error {
+	x, err := listedIndex(ctx, c, name)
+	if err != nil {
+		return err
+	}
+	if err := c.DropIndex(ctx, name); err != nil {
+		return err
+	}
+	if x == nil {
+		a.Note(`there was no index %s; "ringkv index list" shows the indexes`, name)
+		return nil
+	}
+	return a.Printf("dropped %s, which ordered %s\n", name, describeIndex(&x.Index))
+}

@@ -1,0 +1,120 @@
+package keycmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/groupkeys"
+)
+
+// journalsAtOnce is the number of journals that trim, delete and resume work on at a time.
+const journalsAtOnce = 16
+
+const positionsUsage = "the folder of the group's positions, such as points/at/"
+
+func (a *app) journalCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "journal",
+		Short: "List, trim, delete and resume journals and their consumer groups",
+		Long: `List, trim and delete journals, and resume those at which a consumer group has
+stopped.
+
+PREFIX is a folder of journals, such as ledger/ for ledger/{7} and ledger/{8}.
+--positions names a consumer group by the folder of its positions, as in the
+call of Consume in Go or Python. "ringkv tail" prints the entries of a journal.`,
+		Example: cli.Examples("ringkv journal list ledger/ --positions points/at/",
+			"ringkv journal trim --prefix ledger/ --keep 1000 --positions points/at/", "ringkv journal resume ledger/ --positions points/at/"),
+		Args: cli.UsageArgs(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalDeleteCommand(), a.journalResumeCommand(), a.journalForgetCommand())
+	return cmd
+}
+
+// refuseJournalKey refuses the key of a journal as PREFIX. The client would advise adding a "/", which selects the journal's entries.
+func refuseJournalKey(prefix string) error {
+	folder := prefix[:strings.LastIndex(prefix, "/")+1]
+	if folder == "" || !strings.HasSuffix(prefix, "}") {
+		return nil
+	}
+	return fmt.Errorf("%q looks like the key of one journal: give its folder %q", prefix, folder)
+}
+
+func hasProblem(j client.JournalStatus, kind client.ProblemKind) bool {
+	return j.Problem != nil && j.Problem.Kind == kind
+}
+
+// warnOfUnknownGroup is for a group that has no position in a journal, or in any journal of a folder.
+func (a *app) warnOfUnknownGroup(positions, journals string) {
+	a.Warn(fmt.Sprintf("the group %q has no position in %q: check --positions for a typo, unless the group is new. "+
+		"If its positions were deleted by mistake, start no worker, and %s", positions, journals, groupkeys.FollowDisasterSteps))
+}
+
+// warnOfUnknownJournals is for positions without journals. A wrong folder looks like deleted journals, whose remedy rewinds the group.
+func (a *app) warnOfUnknownJournals(positions, journals string) {
+	a.Warn(fmt.Sprintf("there is no journal at %q: check PREFIX for a typo before you change a position of the group %q", journals, positions))
+}
+
+// hasStoredFolder reports whether the group has group/journals. Only then does the SDK refuse a wrong folder of journals.
+func hasStoredFolder(ctx context.Context, c *client.Client, positions string) (bool, error) {
+	_, err := c.Get(ctx, positions+groupkeys.Journals)
+	if errors.Is(err, client.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// entryAfter returns the entry that follows a position; the zero Entry at the end of the journal.
+func entryAfter(ctx context.Context, c *client.Client, key string, after client.JournalPosition) (client.Entry, error) {
+	for entry, err := range c.Entries(ctx, key, after) {
+		return entry, err
+	}
+	return client.Entry{}, nil
+}
+
+// entryAt returns the entry with this number; the zero Entry if it is absent.
+func entryAt(ctx context.Context, c *client.Client, key string, number int64) (client.Entry, error) {
+	if number == 0 {
+		return client.Entry{}, nil
+	}
+	item, err := c.Get(ctx, client.EntryKey(key, number))
+	if errors.Is(err, client.ErrNotFound) {
+		return client.Entry{}, nil
+	}
+	return client.Entry{Position: client.JournalPosition{Number: number, Version: item.Version}, Value: item.Value}, err
+}
+
+// resumeLine returns the command that resumes a group's journals, with further arguments.
+func resumeLine(g client.Group, more ...string) string {
+	return journalLine(append([]string{"resume", g.Journals, "--positions", g.Positions}, more...)...)
+}
+
+// journalLine returns "ringkv journal" with these arguments, for a shell.
+func journalLine(args ...string) string {
+	words := append([]string{"ringkv", "journal"}, args...)
+	for i, word := range words {
+		if !shellWord.MatchString(word) {
+			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// shellWord matches what needs no quotes in a shell.
+var shellWord = regexp.MustCompile(`^[\w./:-]+$`)
+
+func plain(text string) string { return string(cli.AppendPlain(nil, text)) }
+
+func countedEntries(n int64) string {
+	if n == 1 {
+		return "1 entry"
+	}
+	return fmt.Sprintf("%d entries", n)
+}
