@@ -242,8 +242,8 @@ func TestClientsStaySmall(t *testing.T) {
 			continue // standard library
 		}
 		switch name {
-		case "github.com/ringkv/ringkv/api", "github.com/ringkv/ringkv/api/internal/strictjson", "github.com/ringkv/ringkv/internal/mediatype",
-			"github.com/ringkv/ringkv/api/internal/jsontext", "github.com/ringkv/ringkv/ring", "github.com/cespare/xxhash/v2",
+		case "github.com/ringkv/ringkv/api", "github.com/ringkv/ringkv/api/internal/strictjson", "github.com/ringkv/ringkv/internal/keyformat",
+			"github.com/ringkv/ringkv/ring", "github.com/cespare/xxhash/v2",
 			"github.com/ringkv/ringkv/internal/jsondoc":
 		default:
 			t.Errorf("package api pulls in %s", name)

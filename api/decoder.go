@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/internal/strictjson"
-	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // decoder decodes one request strictly. It has the values and checks that several kinds of requests share.
@@ -166,7 +166,7 @@ func (d *decoder) contentType() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if size := d.size(text); size > mediatype.MaxJoined(MaxContentTypeBytes) {
+	if size := d.size(text); size > keyformat.MaxJoinedMediaType(MaxContentTypeBytes) {
 		return "", &LimitError{What: d.Pointer(), Limit: MaxContentTypeBytes, Actual: int64(size)}
 	}
 	contents, err := d.contents(text)
@@ -174,11 +174,11 @@ func (d *decoder) contentType() (string, error) {
 		return "", err
 	}
 	stored := string(contents)
-	mediaType, coding := mediatype.Split(stored)
+	mediaType, coding := keyformat.SplitMediaType(stored)
 	if size := max(len(mediaType), len(coding)); size > MaxContentTypeBytes {
 		return "", &LimitError{What: d.Pointer(), Limit: MaxContentTypeBytes, Actual: int64(size)}
 	}
-	if !mediatype.IsValid(stored) {
+	if !keyformat.IsMediaType(stored) {
 		return "", d.ErrorAt("must be a media type, such as text/plain")
 	}
 	return stored, nil

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/ringkv/ringkv/api/internal/jsontext"
+	"github.com/ringkv/ringkv/api/internal/strictjson"
 )
 
 // appendText appends a JSON string member: name with b itself, or name_b64 with b in base64 if b is not UTF-8.
@@ -25,7 +25,7 @@ func appendText(dst []byte, name string, b []byte) []byte {
 
 // appendString appends b, which must be valid UTF-8, as a JSON string.
 func appendString[T string | []byte](dst []byte, b T) []byte {
-	return append(jsontext.AppendEscaped(append(dst, '"'), b), '"')
+	return append(strictjson.AppendEscaped(append(dst, '"'), b), '"')
 }
 
 // appendOptionalString appends a comma and a member with a string, unless that is empty.

@@ -15,7 +15,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/backups"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -163,19 +162,19 @@ func TestChangesRefuseOtherPositions(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		a := c.beginArchive()
-		for name, change := range map[string]func(*position.Position){
-			"another cluster":      func(p *position.Position) { p.Cluster += "x" },
-			"other partitions":     func(p *position.Position) { p.Partitions = p.Partitions[:2] },
-			"directories put back": func(p *position.Position) { p.Partitions[3].Applied += 1000 },
+		for name, change := range map[string]func(*backupfile.Position){
+			"another cluster":      func(p *backupfile.Position) { p.Cluster += "x" },
+			"other partitions":     func(p *backupfile.Position) { p.Partitions = p.Partitions[:2] },
+			"directories put back": func(p *backupfile.Position) { p.Partitions[3].Applied += 1000 },
 		} {
-			p, err := position.Parse(a.header.Position)
+			p, err := backupfile.ParsePosition(a.header.Position)
 			c.must("parse", err)
 			change(p)
-			if _, err := c.changes(0, &archived{header: backupfile.Header{Position: p.Append(nil)}}, t.Fail); !errors.Is(err, position.ErrOtherHistory) {
+			if _, err := c.changes(0, &archived{header: backupfile.Header{Position: p.Append(nil)}}, t.Fail); !errors.Is(err, backupfile.ErrOtherHistory) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		if _, err := c.changes(0, new(archived), t.Fail); !errors.Is(err, position.ErrMalformed) {
+		if _, err := c.changes(0, new(archived), t.Fail); !errors.Is(err, backupfile.ErrMalformedPosition) {
 			t.Errorf("no position: %v", err)
 		}
 
@@ -195,7 +194,7 @@ func TestChangesRefuseOtherPositions(t *testing.T) {
 		}
 		_, err = c.nodes[0].Restore(t.Context(), bytes.NewReader(file))
 		c.must("restore", err)
-		if _, err := c.changes(0, a, t.Fail); !errors.Is(err, position.ErrOtherHistory) {
+		if _, err := c.changes(0, a, t.Fail); !errors.Is(err, backupfile.ErrOtherHistory) {
 			t.Errorf("after a restore: %v", err)
 		}
 	})
@@ -227,7 +226,7 @@ func TestLargeChanges(t *testing.T) {
 		}
 		put(3, 64)
 		c.loseChangeLog(0, c.partitionOfKey("{a}"))
-		if _, err := c.changes(0, a, t.Fail); !errors.Is(err, position.ErrTooOld) {
+		if _, err := c.changes(0, a, t.Fail); !errors.Is(err, backupfile.ErrTooOld) {
 			t.Errorf("with 65 MiB to copy: %v", err)
 		}
 	})

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/requests/reports"
-	"github.com/ringkv/ringkv/internal/consumers"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -28,7 +27,7 @@ func newGroupCluster(t *testing.T, nodes, replicas int) *testCluster {
 	return c
 }
 
-func (c *testCluster) reportGroup(i int, positions string, f consumers.Figures, p consumers.Precision) error {
+func (c *testCluster) reportGroup(i int, positions string, f reports.Figures, p reports.Precision) error {
 	return c.nodes[i%len(c.nodes)].ConsumerGroups().Report(c.t.Context(), positions, f, p)
 }
 
@@ -68,28 +67,28 @@ func TestConsumerGroupFallsBehind(t *testing.T) {
 
 func groupFallsBehind(c *testCluster) {
 	next := 0
-	report := func(lag time.Duration, workers, failing, stopped int, p consumers.Precision) {
+	report := func(lag time.Duration, workers, failing, stopped int, p reports.Precision) {
 		c.t.Helper()
 		next++
-		f := consumers.Figures{Lag: lag * time.Second, MaxLag: 20 * time.Second, Workers: workers, Failing: failing, Stopped: stopped}
+		f := reports.Figures{Lag: lag * time.Second, MaxLag: 20 * time.Second, Workers: workers, Failing: failing, Stopped: stopped}
 		c.must("report", c.reportGroup(next, groupPositions, f, p))
 	}
 	const behind, stopped = "The consumer group points/at/ is ", "The consumer group points/at/ has stopped at "
 	c.wantGroup("")
-	report(2, 2, 0, 0, consumers.NothingExact)
+	report(2, 2, 0, 0, reports.NothingExact)
 	c.wantGroup("lag=3 max=20 workers=2 failing=0 stopped=0")
-	report(30, 3, 4, 2, consumers.AllExact)
+	report(30, 3, 4, 2, reports.AllExact)
 	c.wantGroup("lag=31 max=20 workers=3 failing=4 stopped=2", behind+"31 seconds behind, with 3 workers.", stopped+"2 journals.")
-	report(0, 1, 5, 0, consumers.NothingExact)
+	report(0, 1, 5, 0, reports.NothingExact)
 	c.wantGroup("lag=32 max=20 workers=3 failing=5 stopped=2", behind+"32 seconds behind, with 3 workers.", stopped+"2 journals.")
-	report(1, 1, 0, 1, consumers.CountsExact)
+	report(1, 1, 0, 1, reports.CountsExact)
 	c.wantGroup("lag=33 max=20 workers=1 failing=0 stopped=1", behind+"33 seconds behind, with 1 worker.", stopped+"1 journal.")
 	if got := c.nodes[0].ConsumerGroups().List()[0].StoppedFor; got.Round(time.Second) != 3*time.Second {
 		c.t.Errorf("stopped for %v", got)
 	}
-	report(50, 1, 0, 0, consumers.CountsExact)
+	report(50, 1, 0, 0, reports.CountsExact)
 	c.wantGroup("lag=51 max=20 workers=1 failing=0 stopped=0", behind+"51 seconds behind, with 1 worker.")
-	report(0, 2, 0, 0, consumers.AllExact)
+	report(0, 2, 0, 0, reports.AllExact)
 	time.Sleep(13 * time.Second)
 	c.wantGroup("lag=14 max=20 workers=2 failing=0 stopped=0")
 	time.Sleep(time.Second)
@@ -111,12 +110,12 @@ func TestRacingLowerBoundsHideNothing(t *testing.T) {
 		for round := 1; round <= 6; round++ {
 			var reporters sync.WaitGroup
 			for i := range 6 {
-				f := consumers.Figures{MaxLag: time.Minute}
+				f := reports.Figures{MaxLag: time.Minute}
 				if i == round-1 {
 					f.Lag, f.Stopped = time.Duration(round)*time.Hour, round
 				}
 				reporters.Go(func() {
-					if err := c.reportGroup(i, groupPositions, f, consumers.NothingExact); err != nil {
+					if err := c.reportGroup(i, groupPositions, f, reports.NothingExact); err != nil {
 						t.Error(err)
 					}
 				})
@@ -135,37 +134,37 @@ func TestConsumerGroupsRaceForTheLastPlaces(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newGroupCluster(t, 2, 2)
 		report := func(i int) error {
-			return c.reportGroup(i, fmt.Sprint(i, "/"), consumers.Figures{MaxLag: time.Hour}, consumers.AllExact)
+			return c.reportGroup(i, fmt.Sprint(i, "/"), reports.Figures{MaxLag: time.Hour}, reports.AllExact)
 		}
 		wantGroups := func(want int) {
 			t.Helper()
 			time.Sleep(time.Second)
-			if got := len(c.nodes[1].ConsumerGroups().List()); got != want || got > consumers.MaxGroups {
+			if got := len(c.nodes[1].ConsumerGroups().List()); got != want || got > reports.MaxGroups {
 				t.Fatalf("%d groups, want %d", got, want)
 			}
 		}
 		var accepted atomic.Int64
 		var reporters sync.WaitGroup
-		for i := range consumers.MaxGroups + 8 {
+		for i := range reports.MaxGroups + 8 {
 			reporters.Go(func() {
 				if err := report(i); err == nil {
 					accepted.Add(1)
-				} else if !errors.Is(err, consumers.ErrTooMany) {
+				} else if !errors.Is(err, reports.ErrTooManyGroups) {
 					t.Error(err)
 				}
 			})
-			if i == consumers.MaxGroups-3 {
+			if i == reports.MaxGroups-3 {
 				reporters.Wait()
 			}
 		}
 		reporters.Wait()
 		wantGroups(int(accepted.Load()))
-		for i := consumers.MaxGroups - 2; i < consumers.MaxGroups+8; i++ {
+		for i := reports.MaxGroups - 2; i < reports.MaxGroups+8; i++ {
 			_ = report(i) // the refused ones try again
 		}
-		wantGroups(consumers.MaxGroups)
+		wantGroups(reports.MaxGroups)
 		c.must("report a known one", report(7))
-		if err := report(1000); !errors.Is(err, consumers.ErrTooMany) {
+		if err := report(1000); !errors.Is(err, reports.ErrTooManyGroups) {
 			t.Errorf("one more: %v", err)
 		}
 		c.must("forget", c.nodes[0].ConsumerGroups().Forget(t.Context(), "7/"))
@@ -181,11 +180,11 @@ func TestConsumerGroupsBesideFullDisks(t *testing.T) {
 		c.fill(tight, 0, 1)
 		c.fill(none, 2)
 		for i := range c.nodes {
-			c.must("report", c.reportGroup(i, groupPositions, consumers.Figures{MaxLag: time.Minute, Workers: i}, consumers.AllExact))
+			c.must("report", c.reportGroup(i, groupPositions, reports.Figures{MaxLag: time.Minute, Workers: i}, reports.AllExact))
 			c.wantGroup(fmt.Sprintf("lag=1 max=60 workers=%d failing=0 stopped=0", i))
 		}
 		c.fill(none, 1)
-		if err := c.reportGroup(0, groupPositions, consumers.Figures{MaxLag: time.Minute}, consumers.AllExact); !errors.Is(err, ErrDiskFull) {
+		if err := c.reportGroup(0, groupPositions, reports.Figures{MaxLag: time.Minute}, reports.AllExact); !errors.Is(err, ErrDiskFull) {
 			t.Errorf("a report to two full disks of three: %v", err)
 		}
 		c.must("forget", c.nodes[0].ConsumerGroups().Forget(t.Context(), groupPositions))
@@ -196,8 +195,8 @@ func TestReportFromTheFutureHidesNoDeadGroup(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		c := newGroupCluster(t, 1, 1)
-		f := consumers.Figures{MaxLag: time.Minute, Workers: 1}
-		c.must("report", c.reportGroup(0, groupPositions, f, consumers.AllExact))
+		f := reports.Figures{MaxLag: time.Minute, Workers: 1}
+		c.must("report", c.reportGroup(0, groupPositions, f, reports.AllExact))
 		n := c.nodes[0]
 		table := reports.Table[map[string]any]{Prefix: "consumer-group/", Store: n.store, Member: n.proc.IsMember, View: n.engine.View}
 		for name, report := range table.All() {
@@ -206,7 +205,7 @@ func TestReportFromTheFutureHidesNoDeadGroup(t *testing.T) {
 			c.must("put", err)
 		}
 		c.wantGroup("lag=10800 max=60 workers=0 failing=0 stopped=0", "No worker of the consumer group points/at/ has reported for 3 hours.")
-		c.must("report", c.reportGroup(0, groupPositions, f, consumers.CountsExact))
+		c.must("report", c.reportGroup(0, groupPositions, f, reports.CountsExact))
 		c.wantGroup("lag=1 max=60 workers=1 failing=0 stopped=0")
 	})
 }
@@ -220,7 +219,7 @@ func TestConsumerGroupsWaitForTheirFeatureLevel(t *testing.T) {
 		r.start(1)
 		r.awaitReady()
 		groups := r.running[1].ConsumerGroups()
-		if err := groups.Report(t.Context(), groupPositions, consumers.Figures{MaxLag: time.Minute}, consumers.AllExact); !errors.Is(err, ErrUpgradePending) {
+		if err := groups.Report(t.Context(), groupPositions, reports.Figures{MaxLag: time.Minute}, reports.AllExact); !errors.Is(err, ErrUpgradePending) {
 			t.Errorf("report: %v", err)
 		}
 		if err := groups.Forget(t.Context(), groupPositions); !errors.Is(err, ErrUpgradePending) {

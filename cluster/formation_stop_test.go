@@ -8,7 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/members/bootstrap"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 // A node that stopped after the cluster was formed, and before it had begun as its member, goes on there.
@@ -32,7 +32,7 @@ func TestStopAfterForming(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := datasync.ReplaceFile(filepath.Join(dir, "forming.json"), stored); err != nil {
+		if err := disk.ReplaceFile(filepath.Join(dir, "forming.json"), stored); err != nil {
 			t.Fatal(err)
 		}
 		n := start(t, cfg)

@@ -17,8 +17,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backups"
-	"github.com/ringkv/ringkv/cluster/history"
-	"github.com/ringkv/ringkv/cluster/internal/query"
 	"github.com/ringkv/ringkv/cluster/members/balancer"
 	"github.com/ringkv/ringkv/cluster/members/formation"
 	"github.com/ringkv/ringkv/cluster/members/local"
@@ -112,7 +110,7 @@ type Node struct {
 	watches     *keys.WatchSource
 	tokens      *tokens.Tokens
 	indexes     *indexes.Registry
-	queries     *query.Reader
+	queries     *indexes.Reader
 	backupViews *backups.Views
 	backups     *backups.Taker
 	archives    *backups.Archives
@@ -124,7 +122,7 @@ type Node struct {
 	readiness   *upkeep.Readiness
 
 	timings   timings
-	recorder  history.Recorder
+	recorder  monitor.Recorder
 	traffic   *traffic.Board
 	lastStats atomic.Pointer[workerStats]
 

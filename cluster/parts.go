@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ringkv/ringkv/cluster/backup/backups"
-	"github.com/ringkv/ringkv/cluster/internal/query"
+	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/members/balancer"
 	"github.com/ringkv/ringkv/cluster/members/formation"
 	"github.com/ringkv/ringkv/cluster/members/membership"
@@ -30,7 +30,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/cluster/status/monitor"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
-	"github.com/ringkv/ringkv/internal/backup/standby"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -116,7 +115,7 @@ func (n *Node) buildIndexes() {
 		Router: n.router, Executor: n.executor, Store: n.store, View: n.engine.View, Level: n.peers.ClusterLevel, Alive: n.liveness.Alive,
 		Behind: n.tokens.Behind,
 	})
-	n.queries = query.New(query.Config{
+	n.queries = indexes.NewReader(indexes.ReaderConfig{
 		Router: n.router, Executor: n.executor, Lister: n.lister, Known: n.indexes.Known, Corrupt: n.scrubber.Report, Logger: n.logger,
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replicacheck"
+	"github.com/ringkv/ringkv/cluster/repair/selfcheck"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/status/health"
@@ -53,7 +53,7 @@ func alterOffline(dir string, p ring.PartitionID, key string) error {
 }
 
 // compare compares the replicas of p at its leader.
-func (c *testCluster) compare(p ring.PartitionID) (r replicacheck.Result) {
+func (c *testCluster) compare(p ring.PartitionID) (r selfcheck.Result) {
 	c.t.Helper()
 	c.wait("a comparison", func() bool {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/backup/standby"
+	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 )

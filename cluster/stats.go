@@ -10,7 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/repair/selfcheck"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/consumers"
+	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -145,7 +145,7 @@ func (n *Node) Metrics(ctx context.Context) []metric.Sample {
 	defer v.Close()
 	index, err := layout.ReadIndexState(v)
 	all := append(st.Metrics(), n.traffic.Gate.Metrics()...)
-	all = append(all, consumers.Metrics(n.consumers.List())...)
+	all = append(all, reports.GroupMetrics(n.consumers.List())...)
 	all = append(all, n.indexes.Metrics(ctx)...)
 	all = append(all, n.vacuums.Metrics()...)
 	return append(all, metric.Flag("ringkv_key_index_complete", err == nil && index.Phase == layout.IndexComplete,

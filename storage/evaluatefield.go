@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/ringkv/ringkv/internal/jsondoc"
-	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -20,7 +20,7 @@ func (e *evaluation) document(w *pendingWrite) (doc []byte, err error) {
 		e.tooLarge = true
 		return nil, nil
 	}
-	if _, coding := mediatype.Split(string(w.contentType)); coding != "" {
+	if _, coding := keyformat.SplitMediaType(string(w.contentType)); coding != "" {
 		return nil, nil
 	}
 	if w.written {

@@ -4,7 +4,6 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/internal/derived"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -16,7 +15,7 @@ type txnVerifier struct {
 	p      *Partition // newly opened, which has checked that no locks conflict (I12)
 	bodies uint64     // expected number of chunks of bodies
 
-	idempotencyExpiries, responseChunks derived.Records
+	idempotencyExpiries, responseChunks layout.DerivedRecords
 }
 
 func (v *verifier) txns(meta *layout.Meta) error {

@@ -6,7 +6,6 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/internal/derived"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/lease"
 )
@@ -31,7 +30,7 @@ type verifier struct {
 	r                engine.Reader
 	id               ring.PartitionID
 	tally            layout.Tally
-	expiries, chunks derived.Records
+	expiries, chunks layout.DerivedRecords
 	p                *Partition   // newly opened
 	expired          layout.Tally // the expired part of tally
 	deferred         int

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/internal/derived"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -58,12 +57,12 @@ func VerifyIndex(r engine.Reader, from []byte) (next []byte, err error) {
 }
 
 // readIndexPart returns some keys with their partitions, and the key after them. entries is nil if the index is incomplete.
-func readIndexPart(r engine.Reader, from []byte, maxBytes int) (entries *derived.Records, next []byte, err error) {
+func readIndexPart(r engine.Reader, from []byte, maxBytes int) (entries *layout.DerivedRecords, next []byte, err error) {
 	state, err := layout.ReadIndexState(r)
 	if err != nil || state.Phase != layout.IndexComplete {
 		return nil, nil, err
 	}
-	entries = new(derived.Records)
+	entries = new(layout.DerivedRecords)
 	size, part := 0, itemRange(layout.IndexPartition, from, nil)
 	err = r.Scan(part.Start, part.End, false, func(k, value []byte) (bool, error) {
 		key := k[layout.PrefixBytes:]

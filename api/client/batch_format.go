@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
-	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // batchOp returns the operation that stands for the request of cl, a get, put or delete. It returns false if the request has an option
@@ -34,7 +34,7 @@ func setHeader(op *api.BatchOp, name, value string) bool {
 	switch {
 	case name == api.HeaderContentType:
 		op.ContentType = value
-		return mediatype.IsValid(value) && len(value) <= api.MaxContentTypeBytes
+		return keyformat.IsMediaType(value) && len(value) <= api.MaxContentTypeBytes
 	case op.IfVersion != nil:
 		return false
 	case name == api.HeaderIfNoneMatch:

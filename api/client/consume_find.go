@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -192,7 +192,7 @@ func (w *worker) awaitFolder(ctx context.Context) error {
 		}
 		if time.Since(reported) >= stallTime {
 			reported = time.Now()
-			cause := errors.New(groupkeys.JournalsGone(w.group.Positions))
+			cause := errors.New(keyformat.JournalsGone(w.group.Positions))
 			w.report(JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause})
 		}
 		if !routine.Sleep(ctx, maxPause) {

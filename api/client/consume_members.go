@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // groupMembers divides the journals among the workers of a group by rendezvous hashing. A worker always counts itself, even if its key has
@@ -76,7 +76,7 @@ func (w *worker) watches() bool {
 func (w *worker) announce(ctx context.Context) error {
 	value, err := json.Marshal(w.figures())
 	if err == nil {
-		mediaType := api.TypeJSON + mediatype.HolderParameter + w.members.self
+		mediaType := api.TypeJSON + keyformat.HolderParameter + w.members.self
 		_, err = w.c.put(ctx, w.c.putCall(w.memberKey(), value, TTL(w.memberTTL()), ContentType(mediaType)))
 	}
 	return err

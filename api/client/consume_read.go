@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 const (
@@ -104,7 +104,7 @@ func (w *worker) readEntries(ctx context.Context, short []*turnStart) (folderSto
 		}
 		ends[i+1] = len(keys)
 	}
-	results := w.getBriefly(ctx, append(keys, w.group.Positions+groupkeys.Journals))
+	results := w.getBriefly(ctx, append(keys, w.group.Positions+keyformat.GroupJournals))
 	for i, s := range short {
 		s.view = viewOf(s.status, results[ends[i]:ends[i+1]])
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // ErrKeyLost is returned when an ephemeral key was deleted or overwritten by somebody else, or could not be renewed in time.
@@ -31,7 +31,7 @@ type Ephemeral struct {
 	key    string
 	value  []byte
 	ttl    time.Duration
-	holder string // mediatype.HolderParameter with this key's text
+	holder string // keyformat.HolderParameter with this key's text
 
 	life    context.Context //nolint:containedctx // ends when the key is lost or closed, with that cause
 	end     context.CancelCauseFunc
@@ -57,7 +57,7 @@ func (c *Client) PutEphemeral(ctx context.Context, key string, value []byte, ttl
 		invalid := &api.InvalidError{Where: "ttl", Detail: fmt.Sprintf("is %v: must be at least %v, so that the key can be renewed", ttl, api.MinLockTTL)}
 		return nil, &Error{Op: opEphemeral, Key: key, Outcome: api.Aborted, Err: invalid}
 	}
-	e := &Ephemeral{c: c, key: key, value: bytes.Clone(value), ttl: ttl, holder: mediatype.HolderParameter + rand.Text(), stopped: make(chan struct{})}
+	e := &Ephemeral{c: c, key: key, value: bytes.Clone(value), ttl: ttl, holder: keyformat.HolderParameter + rand.Text(), stopped: make(chan struct{})}
 	sent, err := e.create(ctx)
 	if err != nil {
 		return nil, err

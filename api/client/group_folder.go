@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // The positions of a group have only the names of their journals. With two folders of journals they would be mixed up, so a group stores
@@ -24,7 +24,7 @@ func (c *Client) claimFolder(ctx context.Context, g *Group) error {
 			break
 		}
 	}
-	_, err := c.Put(ctx, g.Positions+groupkeys.Journals, []byte(c.pathOf(g)), IfAbsent())
+	_, err := c.Put(ctx, g.Positions+keyformat.GroupJournals, []byte(c.pathOf(g)), IfAbsent())
 	if errors.Is(err, ErrConditionFailed) {
 		_, err = c.checkStoredFolder(ctx, g)
 	}
@@ -33,7 +33,7 @@ func (c *Client) claimFolder(ctx context.Context, g *Group) error {
 
 // checkStoredFolder reports whether the group has stored a folder. Errors: *Error; *InvalidError if that is not g.Journals.
 func (c *Client) checkStoredFolder(ctx context.Context, g *Group) (stored bool, _ error) {
-	item, err := c.Get(ctx, g.Positions+groupkeys.Journals)
+	item, err := c.Get(ctx, g.Positions+keyformat.GroupJournals)
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
@@ -45,7 +45,7 @@ func (c *Client) checkStoredFolder(ctx context.Context, g *Group) (stored bool, 
 		Where: fmt.Sprintf("the group %q", g.Positions),
 		Detail: fmt.Sprintf("consumes the journals in %q, not those in %q: correct the folder, or give it positions of its own. "+
 			"If the stored folder is wrong, or the journals have moved, stop the workers and delete the key %q", strings.TrimPrefix(followPath(c.space.full(g.Positions), path), string(c.space)),
-			g.Journals, g.Positions+groupkeys.Journals),
+			g.Journals, g.Positions+keyformat.GroupJournals),
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // ImportOptions are the options of Import. The zero value writes every item.
@@ -55,10 +55,10 @@ func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts 
 // importOp returns the operation that writes an item. Errors: *api.InvalidError, *api.LimitError.
 func importOp(it *Item, space keySpace) (api.TxnOp, error) {
 	op := api.TxnOp{
-		Kind: api.OpPut, Key: []byte(it.Key), Value: it.Value, TTL: it.TTL, ContentType: mediatype.Join(it.ContentType, it.ContentEncoding),
+		Kind: api.OpPut, Key: []byte(it.Key), Value: it.Value, TTL: it.TTL, ContentType: keyformat.JoinMediaType(it.ContentType, it.ContentEncoding),
 	}
 	if op.ContentType == "" && it.ContentEncoding != "" {
-		op.ContentType = mediatype.Join(api.TypeOctetStream, it.ContentEncoding)
+		op.ContentType = keyformat.JoinMediaType(api.TypeOctetStream, it.ContentEncoding)
 	}
 	if it.TTL < 0 || it.TTL > api.MaxTTL {
 		return op, &api.InvalidError{Where: "ttl", Detail: fmt.Sprintf("is %v: must be 1ms to %v", it.TTL, api.MaxTTL)}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/internal/idempotency"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -23,7 +23,7 @@ func (k partitionKeys) next(of []byte) string {
 	p, random := k.ring.Partition(of), rand.Text()
 	for i := range 16 * k.ring.Partitions() {
 		key := random + strconv.Itoa(i)
-		if hash := idempotency.Hash(k.principal, key); k.ring.Partition(hash[:]) == p {
+		if hash := keyformat.IdempotencyHash(k.principal, key); k.ring.Partition(hash[:]) == p {
 			return key
 		}
 	}
@@ -44,7 +44,7 @@ func (c *Client) principal(ctx context.Context) string {
 			continue
 		}
 		var self api.Token
-		if v.err != nil || json.Unmarshal(v.resp.body, &self) != nil || self.ID == idempotency.Operator {
+		if v.err != nil || json.Unmarshal(v.resp.body, &self) != nil || self.ID == keyformat.OperatorPrincipal {
 			return ""
 		}
 		return self.ID

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/api/internal/idempotency"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -52,7 +52,7 @@ func checkOnePartition(t *testing.T, token, id, principal string) {
 			t.Fatal(err)
 		}
 		once := <-sent
-		hash := idempotency.Hash(principal, once)
+		hash := keyformat.IdempotencyHash(principal, once)
 		if got, want := rg.Partition(hash[:]), rg.Partition([]byte(key)); once == "" || got != want {
 			t.Errorf("%s: the record of %q is in partition %d, want %d", key, once, got, want)
 		}

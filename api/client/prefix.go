@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // Count returns the number of keys with a prefix, which may be empty. Like a listing, it is not a snapshot. Errors: *Error.
@@ -67,7 +67,7 @@ func deleteItem(item *Item) (bulkItem, error) {
 	}
 	op := deleteOp(item.Key)
 	unchanged := api.TxnCondition{Test: api.TestVersion, Key: op.Key, Version: item.Version}
-	return bulkItem{op: op, when: unchanged, leads: strings.HasSuffix("/"+item.Key, "/"+groupkeys.Journals)}, nil
+	return bulkItem{op: op, when: unchanged, leads: strings.HasSuffix("/"+item.Key, "/"+keyformat.GroupJournals)}, nil
 }
 
 // delete deletes those keys of a batch that still have their versions. Because of these conditions the request may be repeated after an

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/timetext"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 // Seek returns the position before the first entry whose stamp is at or after t, for Entries or Follow. If no entry is that late, it
@@ -100,7 +100,7 @@ func (e Entry) stamp(name string) (_ time.Time, dateOnly bool, _ error) {
 	if day, err := time.Parse(time.DateOnly, strings.TrimSpace(text)); err == nil {
 		return day, true, nil
 	}
-	t, err := timetext.Parse(text, "a date")
+	t, err := units.Time(text, "a date")
 	if err != nil {
 		return t, false, &api.InvalidError{Where: where, Detail: fmt.Sprintf("has the unreadable stamp %.80s: %v", members[name], err)}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/internal/idempotency"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // askForCredential adds the header that a response with status 401 needs. A browser then asks for a password.
@@ -29,7 +29,7 @@ type access struct {
 }
 
 // operator is the ID and name of the sender that knows the cluster's secret.
-const operator = idempotency.Operator
+const operator = keyformat.OperatorPrincipal
 
 // authenticate returns the rights of a credential. Errors: api.ErrUnauthorized; others if this node cannot tell.
 func (a *access) authenticate(ctx context.Context, credential string) (*api.Token, error) {

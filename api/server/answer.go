@@ -12,7 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/internal/jsontext"
+	"github.com/ringkv/ringkv/api/internal/strictjson"
 	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
@@ -99,7 +99,7 @@ func (d detached) length(text []byte) int64 {
 // encodedLen returns by how many bytes the JSON member of a value is longer than emptyValue.
 func encodedLen(value []byte) int {
 	if utf8.Valid(value) {
-		return jsontext.EscapedLen(value)
+		return strictjson.EscapedLen(value)
 	}
 	return len("_b64") + base64.StdEncoding.EncodedLen(len(value))
 }
@@ -111,7 +111,7 @@ func (d detached) write(w io.Writer, text []byte, buf *[]byte) error {
 	for _, value := range d {
 		var head []byte
 		head, text, _ = bytes.Cut(text, []byte(emptyValue))
-		name, encode := `"value":"`, jsontext.AppendEscaped[[]byte]
+		name, encode := `"value":"`, strictjson.AppendEscaped[[]byte]
 		if !utf8.Valid(value) {
 			name, encode = `"value_b64":"`, base64.StdEncoding.AppendEncode
 		}

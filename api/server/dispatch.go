@@ -12,9 +12,9 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/conns"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/traffic"
-	"github.com/ringkv/ringkv/internal/mediatype"
 )
 
 // ServeHTTP answers one request, if its sender may send it.
@@ -77,7 +77,7 @@ func isRenewal(r *http.Request) bool {
 		return r.Method == http.MethodPut || r.Method == http.MethodDelete
 	}
 	isUpdate := r.Method == http.MethodPut && r.Header.Get(api.HeaderIfNoneMatch) != "*"
-	return isUpdate && r.ContentLength >= 0 && mediatype.IsSmallEphemeral(r.Header.Get("Content-Type"), int(r.ContentLength))
+	return isUpdate && r.ContentLength >= 0 && keyformat.IsSmallEphemeral(r.Header.Get("Content-Type"), int(r.ContentLength))
 }
 
 // admitClient is admit for a connection that needs a place.

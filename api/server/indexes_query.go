@@ -13,7 +13,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/internal/jsontext"
+	"github.com/ringkv/ringkv/api/internal/strictjson"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/load/budget"
@@ -139,7 +139,7 @@ func appendQueryPage(dst []byte, items []Item, x *fieldindex.Index, cursor *quer
 	if text, b64 := textOrBase64(x.Prefix); b64 != "" {
 		dst = append(append(dst, `,"prefix_b64":"`...), b64...)
 	} else {
-		dst = jsontext.AppendEscaped(append(dst, `,"prefix":"`...), text)
+		dst = strictjson.AppendEscaped(append(dst, `,"prefix":"`...), text)
 	}
 	return append(dst, "\"}\n"...)
 }

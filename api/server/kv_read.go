@@ -9,10 +9,10 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
-	"github.com/ringkv/ringkv/internal/mediatype"
 )
 
 const (
@@ -93,7 +93,7 @@ func setItemHeader(h http.Header, item *Item, status int) {
 		text = strconv.AppendInt(text, api.TTLMillis(item.TTL), 10)
 	}
 	all := string(text)
-	mediaType, coding := mediatype.Split(item.ContentType)
+	mediaType, coding := keyformat.SplitMediaType(item.ContentType)
 	values := []string{all[:tag], all[tag:partition], all[partition:length], all[length:], mediaType}
 
 	h[api.HeaderETag] = values[0:1:1]

@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster/history"
+	"github.com/ringkv/ringkv/cluster/status/monitor"
 )
 
 // metrics are the metrics of HTTP requests.
@@ -69,7 +69,7 @@ type routeMetrics struct {
 	method, route string
 	admin         bool              // a change that only administrators may make
 	traced        bool              // its requests count for their clients, and may be slow
-	recorder      *history.Recorder // nil if requests of this route do not count as load
+	recorder      *monitor.Recorder // nil if requests of this route do not count as load
 	timed         bool              // their latencies do count
 	byStatus      [maxStatus]atomic.Pointer[statusMetrics]
 }
@@ -113,7 +113,7 @@ func (m *metrics) loadOf(method string, r *route, monitor Monitor) *routeMetrics
 
 // record counts one request in the history.
 func (m *routeMetrics) record(status int, took time.Duration) {
-	r := history.Request{Failed: status >= http.StatusInternalServerError}
+	r := monitor.Request{Failed: status >= http.StatusInternalServerError}
 	if m.timed {
 		r.Took = max(took, 1)
 		m.all.background.requests.Add(1)

@@ -8,14 +8,13 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/status/monitor"
 )
 
 // Monitor tells how the cluster is. Its methods must be safe for concurrent use. Errors: as Store.Get.
 type Monitor interface {
 	// Recorder counts the requests of this node's clients.
-	Recorder() *history.Recorder
+	Recorder() *monitor.Recorder
 	// Outage says which requests fail because nodes are down, and what helps; "" if all partitions have a majority. It does not wait
 	// for other nodes.
 	Outage() string

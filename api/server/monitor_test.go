@@ -9,18 +9,17 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
-	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/status/monitor"
 )
 
 // fakeMonitor answers as a healthy cluster of one node.
 type fakeMonitor struct {
-	recorder history.Recorder
+	recorder monitor.Recorder
 	minutes  int
 	outage   string
 }
 
-func (f *fakeMonitor) Recorder() *history.Recorder { return &f.recorder }
+func (f *fakeMonitor) Recorder() *monitor.Recorder { return &f.recorder }
 
 func (f *fakeMonitor) Local(context.Context) monitor.Local {
 	return monitor.Local{
@@ -110,14 +109,14 @@ func TestMonitorRoutes(t *testing.T) {
 func TestLoadIsCounted(t *testing.T) {
 	m, store := &fakeMonitor{}, newFakeStore()
 	s := newServer(t, server.Config{}, store, server.WithMonitor(m))
-	end := time.Now().Truncate(history.Step)
-	count := func(requests ...call) history.Sample {
+	end := time.Now().Truncate(monitor.HistoryStep)
+	count := func(requests ...call) monitor.Sample {
 		for _, r := range requests {
 			do(t, s, r)
 		}
 		m.recorder.EndStep(end, 0)
 		got := *m.recorder.Until(end, 1)[0]
-		end = end.Add(history.Step)
+		end = end.Add(monitor.HistoryStep)
 		return got
 	}
 	put := call{method: "PUT", target: "/v1/kv/a", body: "x"}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/internal/mixedtls"
+	"github.com/ringkv/ringkv/internal/network"
 )
 
 // secure returns the server's side of a new connection, which may have to use TLS.
@@ -18,7 +18,7 @@ func (c *Config) secure(conn net.Conn) net.Conn {
 	case c.TLS == nil:
 		return conn
 	case c.AcceptPlain:
-		return mixedtls.Server(conn, c.TLS)
+		return network.MixedTLSServer(conn, c.TLS)
 	}
 	return tls.Server(conn, c.TLS)
 }
@@ -27,7 +27,7 @@ type mixedKey struct{}
 
 // rememberMixed lets needsCredential find the connection of a request.
 func rememberMixed(ctx context.Context, conn net.Conn) context.Context {
-	if c, ok := conn.(*mixedtls.Conn); ok {
+	if c, ok := conn.(*network.MixedTLSConn); ok {
 		return context.WithValue(ctx, mixedKey{}, c)
 	}
 	return ctx
@@ -38,12 +38,12 @@ func (a *access) needsCredential(r *http.Request) bool {
 	if a.cfg.Authenticate == nil {
 		return false
 	}
-	mixed, _ := r.Context().Value(mixedKey{}).(*mixedtls.Conn)
+	mixed, _ := r.Context().Value(mixedKey{}).(*network.MixedTLSConn)
 	return a.guards(mixed) || strings.HasPrefix(r.URL.Path, api.PathTokens)
 }
 
 // guards reports whether the client of a connection must prove its rights. mixed is the connection if that may be without TLS, else nil.
-func (a *access) guards(mixed *mixedtls.Conn) bool {
+func (a *access) guards(mixed *network.MixedTLSConn) bool {
 	return a.cfg.Authenticate != nil && (mixed == nil || mixed.Secured())
 }
 

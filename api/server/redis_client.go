@@ -12,7 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api/redis/session"
 	"github.com/ringkv/ringkv/api/server/conns"
 	"github.com/ringkv/ringkv/internal/load/traffic"
-	"github.com/ringkv/ringkv/internal/mixedtls"
+	"github.com/ringkv/ringkv/internal/network"
 )
 
 // redisClient gives a connection to the Redis port the access control, the limits and the audit log of HTTP.
@@ -70,7 +70,7 @@ func (c *redisClient) ShouldEnd() bool {
 }
 
 func (c *redisClient) needsCredential() bool {
-	mixed, _ := c.sock.(*mixedtls.Conn)
+	mixed, _ := c.sock.(*network.MixedTLSConn)
 	return c.server.access.guards(mixed)
 }
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // mockKeys are the keys of an invented cluster.
@@ -49,9 +49,9 @@ func newKeys() *mockKeys {
 	k.put("acct/fees", mockItem{value: "1310", kind: "text/plain"})
 	k.put(markup, mockItem{value: markup, kind: "text/html"})
 	k.put("photo", mockItem{value: "\xff\xd8\xff\xe0\x00\x10JFIF\x00 and more bytes than one line", kind: "image/jpeg"})
-	k.put("user:7", mockItem{value: "3:age,1:7,4:name,4:Zoë,4:note,8:a,1:b,\n\x00,5:photo,2:\xff\xd8,", kind: redisformat.Hash})
-	k.put("user:7:scores", mockItem{value: "3:ada,2:10,3:bob,3:9.5,3:eve,3:inf,3:joe,4:-inf,", kind: redisformat.SortedSet})
-	k.put("user:7:tags", mockItem{value: "3:new,3:vip,", kind: redisformat.Set})
+	k.put("user:7", mockItem{value: "3:age,1:7,4:name,4:Zoë,4:note,8:a,1:b,\n\x00,5:photo,2:\xff\xd8,", kind: keyformat.RedisHash})
+	k.put("user:7:scores", mockItem{value: "3:ada,2:10,3:bob,3:9.5,3:eve,3:inf,3:joe,4:-inf,", kind: keyformat.RedisSortedSet})
+	k.put("user:7:tags", mockItem{value: "3:new,3:vip,", kind: keyformat.RedisSet})
 	k.events = nil
 	return k
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/browser"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -207,8 +207,8 @@ const changeIsDisabled = `[...document.querySelectorAll("button")].find(b => b.i
 
 func collections(t *testing.T, m *mock, tab *browser.Tab) {
 	m.keys.mu.Lock()
-	m.keys.put("odd", mockItem{value: "1:a,", kind: redisformat.Hash})
-	m.keys.put("cut", mockItem{value: "1:a,5:b,", kind: redisformat.Set})
+	m.keys.put("odd", mockItem{value: "1:a,", kind: keyformat.RedisHash})
+	m.keys.put("cut", mockItem{value: "1:a,5:b,", kind: keyformat.RedisSet})
 	m.keys.mu.Unlock()
 	for _, c := range []struct {
 		key, says string
@@ -237,7 +237,7 @@ func becomesHash(t *testing.T, m *mock, tab *browser.Tab) {
 	tab.Click("Change…")
 	fill(tab, "dialog[open] textarea", "4")
 	m.keys.mu.Lock()
-	m.keys.put("stock/low", mockItem{value: "1:a,1:b,", kind: redisformat.Hash})
+	m.keys.put("stock/low", mockItem{value: "1:a,1:b,", kind: keyformat.RedisHash})
 	m.keys.mu.Unlock()
 	tab.Click("Save")
 	tab.UntilText("Not saved: stock/low has changed.")

@@ -1,6 +1,6 @@
 // Package fieldindex defines what an index is: its definition, the order of its fields, and the bounds of a query. The code says field
 // index where the key index could be meant too. The package is pure. storage/indexing stores the entries, cluster/requests/indexes
-// stores the definitions, and cluster/internal/query reads the entries.
+// stores the definitions, and cluster/requests/indexes reads the entries.
 //
 // A record is a key below the prefix of an index. Its position in the index is its encoded fields, followed by its key. Positions compare
 // as bytes. They are stored, sent between nodes and handed out in cursors, so no release may change an encoding. encoding.go has the

@@ -6,8 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/internal/jsondoc"
-	"github.com/ringkv/ringkv/internal/mediatype"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // An encoded field is tagNull, or tagValue and one of these:
@@ -62,8 +61,8 @@ func (e *Encoder) Encode(indexes []*Index, value []byte, contentType string, yie
 }
 
 func mayBeJSON(contentType string) bool {
-	_, coding := mediatype.Split(contentType)
-	return coding == "" && contentType != redisformat.Hash && contentType != redisformat.Set && contentType != redisformat.SortedSet
+	_, coding := keyformat.SplitMediaType(contentType)
+	return coding == "" && contentType != keyformat.RedisHash && contentType != keyformat.RedisSet && contentType != keyformat.RedisSortedSet
 }
 
 // encodeFields sets e.fields, and reports whether the record is a misfit.

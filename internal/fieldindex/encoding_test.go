@@ -15,8 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/internal/fieldindex"
-	"github.com/ringkv/ringkv/internal/mediatype"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
@@ -134,8 +133,8 @@ func TestFieldsOfRecords(t *testing.T) {
 		{"no JSON", `{"a":"x"`, "", `{}`, true},
 		{"empty", ``, "", `{}`, true},
 		{"too deep", `{"a":"x","c":` + strings.Repeat("[", 200) + strings.Repeat("]", 200) + `}`, "", `{}`, true},
-		{"a content encoding", `{"a":"x"}`, mediatype.Join("application/json", "gzip"), `{}`, true},
-		{"a Redis hash", `{"a":"x"}`, redisformat.Hash, `{}`, true},
+		{"a content encoding", `{"a":"x"}`, keyformat.JoinMediaType("application/json", "gzip"), `{}`, true},
+		{"a Redis hash", `{"a":"x"}`, keyformat.RedisHash, `{}`, true},
 	} {
 		want, _ := encode(x, tt.sameAs, "")
 		if got, misfit := encode(x, tt.value, tt.contentType); !bytes.Equal(got, want) || misfit != tt.misfit {

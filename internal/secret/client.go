@@ -6,7 +6,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/ringkv/ringkv/internal/textfile"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 // TrustCA returns the configuration for HTTPS to servers whose certificates are signed by one of the authorities in text, which is in
@@ -14,7 +14,7 @@ import (
 func TrustCA(text []byte) (*tls.Config, error) {
 	cfg := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 	ours := true
-	blocks, err := textfile.PEM(text)
+	blocks, err := userfile.PEM(text)
 	if err != nil {
 		return nil, err
 	}

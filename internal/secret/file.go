@@ -9,8 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringkv/ringkv/internal/dirsync"
-	"github.com/ringkv/ringkv/internal/textfile"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 // maxFileBytes is far more than a file in a rotation has.
@@ -27,7 +26,7 @@ func Create(path string) (Secret, error) {
 	}
 	s := New()
 	_, err = fmt.Fprintln(f, s.Line())
-	if err = errors.Join(err, f.Sync(), f.Close(), dirsync.Sync(filepath.Dir(path))); err != nil {
+	if err = errors.Join(err, f.Sync(), f.Close(), userfile.SyncDir(filepath.Dir(path))); err != nil {
 		return Secret{}, errors.Join(fmt.Errorf("write the secret file: %w", err), os.Remove(path))
 	}
 	return s, nil
@@ -56,7 +55,7 @@ func Read(path string) ([]Secret, error) {
 	if err := CheckMode("secret file", path, info); err != nil {
 		return nil, err
 	}
-	text, err := textfile.ReadAll(f, maxFileBytes)
+	text, err := userfile.ReadAll(f, maxFileBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read the secret file %s: %w", path, err)
 	}
@@ -69,14 +68,14 @@ func Read(path string) ([]Secret, error) {
 
 // ReadToken returns the access token in a file. Empty lines and comments are ignored. Errors name the file, and never its contents.
 func ReadToken(path string) (string, error) {
-	text, err := textfile.Read(path, maxFileBytes)
+	text, err := userfile.Read(path, maxFileBytes)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		failed.Path = Redact(failed.Path) // the token itself may have been given in place of its file
 	}
 	if err != nil {
 		return "", err
 	}
-	lines, err := textfile.Lines(text)
+	lines, err := userfile.Lines(text)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
@@ -93,5 +92,5 @@ func ReadToken(path string) (string, error) {
 // ReadCA returns the text of a file with certificates for TrustCA. Errors name the file.
 func ReadCA(path string) ([]byte, error) {
 	const maxBytes = 8 << 20 // a system's bundle has less than 1 MiB
-	return textfile.Read(path, maxBytes)
+	return userfile.Read(path, maxBytes)
 }

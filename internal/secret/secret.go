@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringkv/ringkv/internal/textfile"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 const (
@@ -77,7 +77,7 @@ func (s Secret) derive(purpose string, n int) []byte {
 // Parse returns the secrets of a file, one for each line. The first one signs, all are accepted. Blank lines and lines that begin
 // with # are ignored. Errors: ErrInvalid with the number of the line, never with its text.
 func Parse(text []byte) ([]Secret, error) {
-	lines, err := textfile.Lines(text)
+	lines, err := userfile.Lines(text)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}

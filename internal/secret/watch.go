@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/internal/textfile"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 // pollInterval is how often Watch reads the file. It takes over new contents at the second reading, because the file may be in the
@@ -19,7 +19,7 @@ const pollInterval = 2 * time.Second
 func (k *Keys) Watch(ctx context.Context, path string, log *slog.Logger, changed func([]Secret)) {
 	var (
 		last  []Secret // at the last reading, nil after an error
-		fault textfile.Fault
+		fault userfile.Fault
 	)
 	for range routine.Ticks(ctx, pollInterval) {
 		secrets, err := Read(path)

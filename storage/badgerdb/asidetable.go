@@ -8,7 +8,6 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -58,7 +57,7 @@ func (a *asideTable) find(key []byte) (newest y.ValueStruct, sure bool, err erro
 	if !a.reader.mayHave(y.Hash(key)) {
 		return newest, a.reader.err == nil, a.reader.err
 	}
-	sure, err = a.each(keyrange.Only(key), func(versioned []byte, value y.ValueStruct) {
+	sure, err = a.each(engine.OnlyKey(key), func(versioned []byte, value y.ValueStruct) {
 		value.Version = y.ParseTs(versioned)
 		newest = newer(newest, value)
 	})

@@ -36,9 +36,9 @@ func nameOf(path string) string {
 
 func inDir(name, dir string) bool { return (filepath.Dir(name) == asideDir) == (dir == asideDir) }
 
-// disk is a fileSystem with two directories. memfs has the contents of the files. The names are kept here, since memfs cannot rename, and
+// testDisk is a fileSystem with two directories. memfs has the contents of the files. The names are kept here, since memfs cannot rename, and
 // since the tests choose which changes of names a power cut keeps. A disk must be used by one goroutine at a time.
-type disk struct {
+type testDisk struct {
 	// before, if set, is called before each call. If it returns an error, the call fails with it.
 	before func(op memfs.Op, path string) error
 
@@ -61,8 +61,8 @@ func (d directory) apply(change directory) {
 type image map[string][]byte
 
 // newDisk returns a disk on which an image is durable.
-func newDisk(files image) *disk {
-	d := &disk{names: directory{}}
+func newDisk(files image) *testDisk {
+	d := &testDisk{names: directory{}}
 	d.attach(memfs.New())
 	for name, content := range files {
 		d.names[name] = d.newPath(name)
@@ -72,29 +72,29 @@ func newDisk(files image) *disk {
 	return d
 }
 
-func (d *disk) attach(contents *memfs.FS) {
+func (d *testDisk) attach(contents *memfs.FS) {
 	d.contents, contents.Fail, contents.ForgetFailedSyncs = contents, d.call, true
 }
 
-func (d *disk) newPath(name string) string {
+func (d *testDisk) newPath(name string) string {
 	d.files++
 	return fmt.Sprintf("/%d/%s", d.files, name)
 }
 
-func (d *disk) call(op memfs.Op, path string) error {
+func (d *testDisk) call(op memfs.Op, path string) error {
 	if d.before == nil {
 		return nil
 	}
 	return d.before(op, filepath.Base(path))
 }
 
-func (d *disk) change(c directory) {
+func (d *testDisk) change(c directory) {
 	d.names.apply(c)
 	d.unsynced = append(d.unsynced, c)
 }
 
 // find returns the path in memfs of the file that a call needs.
-func (d *disk) find(op memfs.Op, path string) (string, error) {
+func (d *testDisk) find(op memfs.Op, path string) (string, error) {
 	found, ok := d.names[nameOf(path)]
 	if err := d.call(op, path); err != nil || ok {
 		return found, err
@@ -102,23 +102,23 @@ func (d *disk) find(op memfs.Op, path string) (string, error) {
 	return "", &os.PathError{Op: string(op), Path: path, Err: os.ErrNotExist}
 }
 
-func (d *disk) MkdirAll(dir string) error { return d.call(opMkdir, dir) }
+func (d *testDisk) MkdirAll(dir string) error { return d.call(opMkdir, dir) }
 
-func (d *disk) Lock(path string) (io.Closer, error) {
+func (d *testDisk) Lock(path string) (io.Closer, error) {
 	if err := d.call(opLock, path); err != nil {
 		return nil, err
 	}
 	return d.contents.Lock(path)
 }
 
-func (d *disk) List(dir string) ([]string, error) {
+func (d *testDisk) List(dir string) ([]string, error) {
 	if err := d.call(memfs.OpList, dir); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(d.names)), func(name string) bool { return !inDir(name, dir) }), nil
 }
 
-func (d *disk) Create(path string) (raftlog.File, error) {
+func (d *testDisk) Create(path string) (raftlog.File, error) {
 	name := nameOf(path)
 	if d.names[name] != "" {
 		return nil, &os.PathError{Op: "create", Path: path, Err: os.ErrExist}
@@ -135,7 +135,7 @@ func (d *disk) Create(path string) (raftlog.File, error) {
 	return diskFile{f, d, name}, err
 }
 
-func (d *disk) Open(path string) (raftlog.File, error) {
+func (d *testDisk) Open(path string) (raftlog.File, error) {
 	found, err := d.find(memfs.OpOpen, path)
 	if err != nil {
 		return nil, err
@@ -146,9 +146,9 @@ func (d *disk) Open(path string) (raftlog.File, error) {
 	return diskFile{f, d, path}, err
 }
 
-func (d *disk) OpenReader(path string, _ bool) (reader, error) { return d.Open(path) }
+func (d *testDisk) OpenReader(path string, _ bool) (reader, error) { return d.Open(path) }
 
-func (d *disk) ReadFile(path string) ([]byte, error) {
+func (d *testDisk) ReadFile(path string) ([]byte, error) {
 	found, err := d.find(memfs.OpRead, path)
 	if err != nil {
 		return nil, err
@@ -156,7 +156,7 @@ func (d *disk) ReadFile(path string) ([]byte, error) {
 	return d.contents.Content(found), nil
 }
 
-func (d *disk) Remove(path string) error {
+func (d *testDisk) Remove(path string) error {
 	_, err := d.find(memfs.OpRemove, path)
 	if err == nil {
 		d.change(directory{nameOf(path): ""})
@@ -164,7 +164,7 @@ func (d *disk) Remove(path string) error {
 	return err
 }
 
-func (d *disk) Rename(from, to string) error {
+func (d *testDisk) Rename(from, to string) error {
 	found, err := d.find(opRename, from)
 	if err == nil {
 		d.change(directory{nameOf(from): "", nameOf(to): found})
@@ -172,7 +172,7 @@ func (d *disk) Rename(from, to string) error {
 	return err
 }
 
-func (d *disk) Link(from, to string) error {
+func (d *testDisk) Link(from, to string) error {
 	found, err := d.find(opLink, from)
 	if err == nil && d.names[nameOf(to)] != "" {
 		return &os.PathError{Op: "link", Path: to, Err: os.ErrExist}
@@ -183,7 +183,7 @@ func (d *disk) Link(from, to string) error {
 	return err
 }
 
-func (d *disk) SyncDir(dir string) error {
+func (d *testDisk) SyncDir(dir string) error {
 	if err := d.call(memfs.OpSyncDir, dir); err != nil {
 		return err
 	}
@@ -200,15 +200,15 @@ func (d *disk) SyncDir(dir string) error {
 // diskFile is a file whose Close can fail.
 type diskFile struct {
 	raftlog.File
-	disk *disk
+	disk *testDisk
 	path string
 }
 
 func (f diskFile) Close() error { return errors.Join(f.disk.call(opClose, f.path), f.File.Close()) }
 
 // killed returns a copy as the next process finds it after kill -9: nothing is lost, and nothing more is durable.
-func (d *disk) killed() *disk {
-	c := &disk{files: d.files, names: maps.Clone(d.names), synced: maps.Clone(d.synced), unsynced: slices.Clone(d.unsynced)}
+func (d *testDisk) killed() *testDisk {
+	c := &testDisk{files: d.files, names: maps.Clone(d.names), synced: maps.Clone(d.synced), unsynced: slices.Clone(d.unsynced)}
 	c.attach(d.contents.Clone())
 	return c
 }
@@ -220,7 +220,7 @@ func (loseAll) Uint64() uint64 { return 0 }
 
 // powerCuts calls visit with images that a power cut may leave. The unsynced changes of names are all lost, all kept, or kept at random, or
 // one is lost alone, or kept alone. The unsynced writes are all lost, all kept, or torn at random.
-func (d *disk) powerCuts(rng *rand.Rand, visit func(how string, files image)) {
+func (d *testDisk) powerCuts(rng *rand.Rand, visit func(how string, files image)) {
 	lost, torn := d.contents.Clone(), d.contents.Clone()
 	lost.Crash(rand.New(loseAll{}))
 	torn.Crash(rng)

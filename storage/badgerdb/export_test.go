@@ -12,7 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -49,7 +49,7 @@ func smallPolicy() policy {
 
 // OpenSmall opens an engine that compacts after a few KB.
 func OpenSmall(dir string) (*Engine, error) {
-	return open(Config{Dir: dir}, newOSFS(), smallPolicy(), datasync.FreeBytes)
+	return open(Config{Dir: dir}, newOSFS(), smallPolicy(), disk.FreeBytes)
 }
 
 // OldEngine writes a directory as the first release did: through a badger.DB, with its logs.

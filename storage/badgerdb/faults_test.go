@@ -94,7 +94,7 @@ type operation struct {
 type trial struct {
 	*Engine // nil while it is closed
 	t       *testing.T
-	disk    *disk
+	disk    *testDisk
 	rng     *rand.Rand
 	seed    maphash.Seed
 	checked map[uint64]picture // what Open has found in images, by their hashes; shared by the trials of a test
@@ -115,7 +115,7 @@ func (tr *trial) must(err error) {
 }
 
 // on returns a trial with the same promises, and a closed engine on another disk.
-func (tr *trial) on(d *disk, fault string) *trial {
+func (tr *trial) on(d *testDisk, fault string) *trial {
 	next := *tr
 	next.Engine, next.disk, next.story = nil, d, tr.story+"; "+fault
 	return &next

@@ -413,14 +413,14 @@ func TestLossEndsWithItsTable(t *testing.T) {
 
 // badCache is a disk whose page cache damages the index of a table. Direct reads find it intact.
 type badCache struct {
-	*disk
+	*testDisk
 	table *tableFile
 	kind  rot.Kind
 }
 
 func (fs badCache) OpenReader(path string, direct bool) (reader, error) {
 	if direct || path != fs.table.path {
-		return fs.disk.OpenReader(path, direct)
+		return fs.testDisk.OpenReader(path, direct)
 	}
 	contents := fs.table.contents()
 	fs.kind.Apply(contents, fs.table.index.at)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
-	"github.com/ringkv/ringkv/internal/bitflip"
+	"github.com/ringkv/ringkv/internal/codec"
 )
 
 // This file finds out which keys a damaged block had. Without that, all keys between its first one and that of the next block are lost,
@@ -30,7 +30,7 @@ func (r *remnant) mendCompressed(stored []byte, index *indexReader) {
 		plain []byte
 	)
 	fixed := bytes.Clone(stored)
-	bitflip.Correct(fixed, bitflip.Between(0, len(fixed)), func() bool {
+	codec.CorrectBit(fixed, codec.BitsBetween(0, len(fixed)), func() bool {
 		if data, ok := r.decompress(plain, fixed); ok {
 			plain = data
 			b, _, _ = intactBlock(plain)
@@ -70,13 +70,13 @@ func (r *remnant) accept(b *block, at int, index *indexReader) {
 
 // correctBit returns the intact block that differs from data in one bit, or nil, and the position of the byte with that bit.
 func correctBit(data []byte) (b *block, at int) {
-	candidates := bitflip.Between(len(data)-maxChecksumBytes-lengthBytes, len(data)) // of the checksum itself
+	candidates := codec.BitsBetween(len(data)-maxChecksumBytes-lengthBytes, len(data)) // of the checksum itself
 	if body, message, ok := cutSized(data); ok && len(message) > 1 {
 		sum, _ := binary.Uvarint(message[1:])
-		candidates = append(candidates, bitflip.Locate(body, uint32(sum))...)
+		candidates = append(candidates, codec.LocateBit(body, uint32(sum))...)
 	}
 	fixed := bytes.Clone(data)
-	bit, ok := bitflip.Correct(fixed, candidates, func() bool {
+	bit, ok := codec.CorrectBit(fixed, candidates, func() bool {
 		b, _, _ = intactBlock(fixed)
 		return b != nil
 	})
@@ -92,7 +92,7 @@ func (t *tableFile) loadIndexOfCopy() bool {
 	if loads() {
 		return true
 	}
-	_, ok := bitflip.Correct(t.data, bitflip.Between(len(t.data)-2*lengthBytes-maxChecksumBytes, len(t.data)), loads)
+	_, ok := codec.CorrectBit(t.data, codec.BitsBetween(len(t.data)-2*lengthBytes-maxChecksumBytes, len(t.data)), loads)
 	return ok
 }
 

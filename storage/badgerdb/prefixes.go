@@ -4,7 +4,6 @@ import (
 	"bytes"
 
 	"github.com/ringkv/ringkv/internal/codec"
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -67,7 +66,7 @@ func (p prefixes) narrow(ranges []engine.KeyRange) (parts []engine.KeyRange) {
 		}
 		for _, r := range ranges {
 			if r.Overlaps(group) {
-				parts = append(parts, keyrange.Overlap(r, group))
+				parts = append(parts, engine.Overlap(r, group))
 			}
 		}
 	}

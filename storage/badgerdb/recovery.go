@@ -7,7 +7,6 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 
 	"github.com/ringkv/ringkv/internal/capability"
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -152,7 +151,7 @@ func (r *recovery) explains(tables []*asideTable, l *loss, key []byte) (bool, er
 		if a.maxVersion != l.version {
 			continue
 		}
-		if intact, err := a.each(keyrange.Only(key), nil); err != nil || !intact {
+		if intact, err := a.each(engine.OnlyKey(key), nil); err != nil || !intact {
 			return err == nil, err
 		}
 	}
@@ -204,7 +203,7 @@ func (r *recovery) keysAside(within engine.KeyRange) (keys [][]byte, err error) 
 	for _, l := range r.tree.lossesSince(r.era).overlapping(within) {
 		tables, err := r.tablesOf(&l)
 		for i := 0; i < len(tables) && err == nil; i++ {
-			_, err = tables[i].each(keyrange.Overlap(l.KeyRange, within), collect)
+			_, err = tables[i].each(engine.Overlap(l.KeyRange, within), collect)
 		}
 		if err != nil {
 			return nil, err

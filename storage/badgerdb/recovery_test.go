@@ -13,7 +13,6 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -303,7 +302,7 @@ func TestRecoveryTrustsNoDeletedChunk(t *testing.T) {
 	head, chunk := []byte(modelKey(0)), []byte(modelKey(1))
 	must(t, e.WriteAll([]engine.Write{{Key: head, Value: []byte("a")}, {Key: chunk, Deleted: true}}))
 	must(t, e.WriteAll(writesOf(2, 3, 'b')))
-	must(t, e.RecordLost(keyrange.Only(chunk)))
+	must(t, e.RecordLost(engine.OnlyKey(chunk)))
 	r := e.view().Recovery().(*recovery)
 	defer r.Close()
 	if _, err := r.Recover(chunk, head); !errors.Is(err, engine.ErrCorrupt) {

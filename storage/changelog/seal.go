@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 // Seal ends the active file, so that DropSealed can remove the changes so far without rewriting a file. It must not be called between
@@ -73,5 +73,5 @@ func removeFiles(dir string, stays func(number uint64) bool) error {
 			err = errors.Join(err, failed)
 		}
 	}
-	return errors.Join(err, datasync.SyncDir(dir))
+	return errors.Join(err, disk.SyncDir(dir))
 }

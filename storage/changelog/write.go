@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/change"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 	"github.com/ringkv/ringkv/storage/jobs"
 )
 
@@ -69,7 +69,7 @@ func (l *Log) append(records []stagedRecord) error {
 	}
 	before := s.size
 	if s.size += int64(len(l.buf)); s.size/writeBackBytes > before/writeBackBytes {
-		datasync.StartWrite(s.file)
+		disk.StartWrite(s.file)
 	}
 	if l.failing {
 		l.failing = false

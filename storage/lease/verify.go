@@ -3,7 +3,6 @@ package lease
 import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/internal/derived"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -34,7 +33,7 @@ type verifier struct {
 	r        engine.Reader
 	id       ring.PartitionID
 	meta     *layout.Meta
-	expiries derived.Records
+	expiries layout.DerivedRecords
 	awaited  map[string]bool // the names that have waiters, until their leases are found
 
 	checkHeld func(name string) error // gets the name that a waiter waits for

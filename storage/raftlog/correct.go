@@ -1,6 +1,6 @@
 package raftlog
 
-import "github.com/ringkv/ringkv/internal/bitflip"
+import "github.com/ringkv/ringkv/internal/codec"
 
 // CorrectBit corrects one flipped bit in the contents of a segment, in the header or the record at the offset of a CorruptError. It reports
 // whether the checksums hold afterwards. Other damage can pass for one bit, so this is for rescuing data from a copy: a node must not vote
@@ -11,7 +11,7 @@ func CorrectBit(segment []byte, offset int64) (ok bool) {
 	}
 	info, hasHeader := parseSegmentInfo(segment)
 	if !hasHeader {
-		_, ok = bitflip.Correct(segment, bitflip.Between(0, min(segmentHeaderBytes, len(segment))), func() bool {
+		_, ok = codec.CorrectBit(segment, codec.BitsBetween(0, min(segmentHeaderBytes, len(segment))), func() bool {
 			_, ok := parseSegmentInfo(segment)
 			return ok
 		})
@@ -24,9 +24,9 @@ func CorrectBit(segment []byte, offset int64) (ok bool) {
 	}
 	if r, hasHeader := parseRecordInfo(record, info.seed()); hasHeader && r.size() <= len(record) {
 		body := record[recordHeaderBytes:r.size()]
-		_, ok = bitflip.Correct(body, bitflip.Locate(body, r.crc), intact)
+		_, ok = codec.CorrectBit(body, codec.LocateBit(body, r.crc), intact)
 	} else {
-		_, ok = bitflip.Correct(record, bitflip.Between(0, recordHeaderBytes), intact)
+		_, ok = codec.CorrectBit(record, codec.BitsBetween(0, recordHeaderBytes), intact)
 	}
 	return ok
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/storage/filelock"
+	"github.com/ringkv/ringkv/storage/disk"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
@@ -234,7 +234,7 @@ func TestOpenRefusals(t *testing.T) {
 	}
 	fs := newFS()
 	l := open(t, fs, small)
-	if _, err := raftlog.Open(fs, dir, small); !errors.Is(err, filelock.ErrLocked) {
+	if _, err := raftlog.Open(fs, dir, small); !errors.Is(err, disk.ErrLocked) {
 		t.Errorf("open twice: %v", err)
 	}
 	if err := l.Close(); err != nil {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/ringkv/ringkv/storage/filelock"
+	"github.com/ringkv/ringkv/storage/disk"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
@@ -59,7 +59,7 @@ func TestOnTheOperatingSystem(t *testing.T) {
 func TestDirectoryIsLockedWhileOpen(t *testing.T) {
 	dir := t.TempDir()
 	l := openOS(t, dir)
-	if _, err := raftlog.Open(raftlog.OS(), dir, raftlog.Options{}); !errors.Is(err, filelock.ErrLocked) {
+	if _, err := raftlog.Open(raftlog.OS(), dir, raftlog.Options{}); !errors.Is(err, disk.ErrLocked) {
 		t.Fatalf("opened twice: %v", err)
 	}
 	if err := l.Close(); err != nil {

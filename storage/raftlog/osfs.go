@@ -4,8 +4,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/ringkv/ringkv/storage/datasync"
-	"github.com/ringkv/ringkv/storage/filelock"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 // OS returns the operating system's file system.
@@ -15,7 +14,7 @@ type osFS struct{}
 
 type osFile struct{ *os.File }
 
-func (osFS) MkdirAll(dir string) error { return datasync.MkdirAll(dir, 0o700) }
+func (osFS) MkdirAll(dir string) error { return disk.MkdirAll(dir, 0o700) }
 
 func (osFS) List(dir string) ([]string, error) {
 	list, err := os.ReadDir(dir)
@@ -43,11 +42,11 @@ func openFile(path string, flags int) (File, error) {
 
 func (osFS) Remove(path string) error { return os.Remove(path) }
 
-func (osFS) SyncDir(dir string) error { return datasync.SyncDir(dir) }
+func (osFS) SyncDir(dir string) error { return disk.SyncDir(dir) }
 
-func (osFS) Lock(path string) (io.Closer, error) { return filelock.Lock(path) }
+func (osFS) Lock(path string) (io.Closer, error) { return disk.LockFile(path) }
 
-func (f osFile) Sync() error { return datasync.Sync(f.File) }
+func (f osFile) Sync() error { return disk.Sync(f.File) }
 
 func (f osFile) Size() (int64, error) {
 	info, err := f.Stat()

@@ -14,7 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/codec"
-	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // The first byte of an operation has its kind in the lowest two bits, and flags.
@@ -119,7 +119,7 @@ func nextOp(d *codec.Decoder) (op api.BatchOp) {
 // checkOp checks the operation with this index. malformed is the error of its decoding.
 func checkOp(op *api.BatchOp, malformed error, index int, maxValueBytes int64) error {
 	where := func(member string) string { return fmt.Sprintf("/ops/%d%s", index, member) }
-	mediaType, coding := mediatype.Split(op.ContentType)
+	mediaType, coding := keyformat.SplitMediaType(op.ContentType)
 	switch typeBytes := max(len(mediaType), len(coding)); {
 	case malformed != nil:
 		return &api.InvalidError{Where: where(""), Detail: "is malformed: " + malformed.Error()}
@@ -131,7 +131,7 @@ func checkOp(op *api.BatchOp, malformed error, index int, maxValueBytes int64) e
 		return &api.LimitError{What: where("/value"), Limit: maxValueBytes, Actual: int64(len(op.Value))}
 	case typeBytes > api.MaxContentTypeBytes:
 		return &api.LimitError{What: where("/content_type"), Limit: api.MaxContentTypeBytes, Actual: int64(typeBytes)}
-	case op.ContentType != "" && !mediatype.IsValid(op.ContentType):
+	case op.ContentType != "" && !keyformat.IsMediaType(op.ContentType):
 		return &api.InvalidError{Where: where("/content_type"), Detail: "must be a media type, such as text/plain"}
 	case op.KeepTTL && op.TTL != 0:
 		return &api.InvalidError{Where: where("/keepttl"), Detail: "cannot be combined with ttl"}

@@ -9,14 +9,14 @@ import (
 
 	"github.com/ringkv/ringkv/api/redis/keyspace"
 	"github.com/ringkv/ringkv/api/redis/resp"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // The content types of collections. Every other value is a string.
 const (
-	hashType      = redisformat.Hash
-	setType       = redisformat.Set
-	sortedSetType = redisformat.SortedSet
+	hashType      = keyformat.RedisHash
+	setType       = keyformat.RedisSet
+	sortedSetType = keyformat.RedisSortedSet
 )
 
 const stringName = "string"
@@ -139,9 +139,9 @@ func cutNetstring(data []byte) (text, rest []byte, ok bool) {
 // add appends an element to data.
 func (c *collection) add(e element) {
 	c.index(len(c.data))
-	c.data = redisformat.AppendNetstring(c.data, e.name)
+	c.data = keyformat.AppendNetstring(c.data, e.name)
 	if c.hasValues() {
-		c.data = redisformat.AppendNetstring(c.data, e.value)
+		c.data = keyformat.AppendNetstring(c.data, e.value)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/ringkv/ringkv/api/redis/keyspace"
 	"github.com/ringkv/ringkv/api/redis/resp"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 func sortedSetCommands() []Spec {
@@ -78,10 +78,10 @@ func (c *collection) score(name []byte) (float64, bool) {
 }
 
 func (c *collection) setScore(name []byte, score float64) {
-	c.set(name, edit{value: redisformat.AppendScore(nil, score), exists: true})
+	c.set(name, edit{value: keyformat.AppendScore(nil, score), exists: true})
 }
 
-func replyScore(score float64) resp.Value { return resp.Double(redisformat.AppendScore(nil, score)) }
+func replyScore(score float64) resp.Value { return resp.Double(keyformat.AppendScore(nil, score)) }
 
 func zscore(_ *keyspace.View, c *collection, args Args) resp.Value {
 	if score, found := c.score(args[2]); found {

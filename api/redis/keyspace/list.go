@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/budget"
-	"github.com/ringkv/ringkv/internal/redisformat"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -55,7 +55,7 @@ type Listed struct {
 
 // Listing selects keys of one database.
 type Listing struct {
-	Database redisformat.Database
+	Database keyformat.RedisDatabase
 	Scope    Scope                         // of the stored keys
 	Pattern  Pattern                       // of the keys as the client names them
 	HasType  func(contentType string) bool // nil for all types
@@ -67,7 +67,7 @@ func (db *DB) Scan(ctx context.Context, l Listing, from []byte, count int) (keys
 	root := l.Database.Prefix()
 	prefix := root + l.Pattern.prefix()
 	s := l.Scope.And(Scope{prefix[:min(len(prefix), api.MaxKeyBytes)]})
-	if other := redisformat.DatabaseOf(from); l.Database == 0 && other != 0 { // one page skips that database, whatever its size
+	if other := keyformat.RedisDatabaseOf(from); l.Database == 0 && other != 0 { // one page skips that database, whatever its size
 		from = []byte(other.Prefix())
 		from[len(from)-1]++
 	}
@@ -84,7 +84,7 @@ func (db *DB) Scan(ctx context.Context, l Listing, from []byte, count int) (keys
 	}
 	for _, it := range page {
 		key := it.Key[len(root):]
-		if ctx.Err() == nil && redisformat.DatabaseOf(it.Key) == l.Database && (l.HasType == nil || l.HasType(it.ContentType)) && l.Pattern.Match(key) {
+		if ctx.Err() == nil && keyformat.RedisDatabaseOf(it.Key) == l.Database && (l.HasType == nil || l.HasType(it.ContentType)) && l.Pattern.Match(key) {
 			keys = append(keys, key)
 		}
 	}

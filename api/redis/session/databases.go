@@ -8,7 +8,7 @@ import (
 	"github.com/ringkv/ringkv/api/redis/keyspace"
 	"github.com/ringkv/ringkv/api/redis/resp"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 var (
@@ -18,15 +18,15 @@ var (
 
 // databaseOf returns the database that a SELECT names. Its errors are no replies, so the other commands of a transaction or a script do not
 // run in the wrong database.
-func (c *Commands) databaseOf(args command.Args) (redisformat.Database, error) {
+func (c *Commands) databaseOf(args command.Args) (keyformat.RedisDatabase, error) {
 	n, ok := resp.ParseInt(args[1])
-	if !ok || n < 0 || n >= redisformat.Databases {
+	if !ok || n < 0 || n >= keyformat.RedisDatabases {
 		return 0, errNoDatabase
 	}
-	return redisformat.Database(n), c.checkDatabase(redisformat.Database(n))
+	return keyformat.RedisDatabase(n), c.checkDatabase(keyformat.RedisDatabase(n))
 }
 
-func (c *Commands) checkDatabase(d redisformat.Database) error {
+func (c *Commands) checkDatabase(d keyformat.RedisDatabase) error {
 	if d == 0 {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (s *Session) selectDespite(ctx context.Context, c *call, failure error) (re
 }
 
 // selected returns the database of the next command.
-func (s *Session) selected() redisformat.Database {
+func (s *Session) selected() keyformat.RedisDatabase {
 	if s.multi != nil {
 		return s.multi.database
 	}
@@ -80,7 +80,7 @@ func (c *call) useStoredKeys(where command.KeyArgs) {
 	}
 }
 
-func storedKeys(database redisformat.Database, keys [][]byte) [][]byte {
+func storedKeys(database keyformat.RedisDatabase, keys [][]byte) [][]byte {
 	if database == 0 {
 		return keys
 	}

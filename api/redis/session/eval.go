@@ -9,9 +9,9 @@ import (
 	"github.com/ringkv/ringkv/api/redis/keyspace"
 	"github.com/ringkv/ringkv/api/redis/resp"
 	"github.com/ringkv/ringkv/api/redis/script"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
-	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
 const (
@@ -55,7 +55,7 @@ func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (s
 	return s.scriptStep(compiled, c.database, keys, args), nil
 }
 
-func (s *Session) scriptStep(compiled *script.Script, database redisformat.Database, keys, args [][]byte) step {
+func (s *Session) scriptStep(compiled *script.Script, database keyformat.RedisDatabase, keys, args [][]byte) step {
 	return func(v *keyspace.View) (reply resp.Value) {
 		ctx := v.Context()
 		selected := database // a SELECT holds until the script ends
@@ -151,7 +151,7 @@ func (c *Commands) takeScriptPlace(request *traffic.Request, canceled <-chan str
 }
 
 // callFromScript is redis.call.
-func (s *Session) callFromScript(v *keyspace.View, from *script.Script, selected *redisformat.Database, args command.Args) (resp.Value, error) {
+func (s *Session) callFromScript(v *keyspace.View, from *script.Script, selected *keyformat.RedisDatabase, args command.Args) (resp.Value, error) {
 	c, err := s.find(&resp.Command{Args: args}, *selected, false)
 	if _, ok := errors.AsType[arityError](err); ok {
 		return resp.Error("ERR Wrong number of args calling Redis command from script"), nil

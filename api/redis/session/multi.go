@@ -8,7 +8,7 @@ import (
 	"github.com/ringkv/ringkv/api/redis/command"
 	"github.com/ringkv/ringkv/api/redis/keyspace"
 	"github.com/ringkv/ringkv/api/redis/resp"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 const (
@@ -31,7 +31,7 @@ type multi struct {
 	memory int64
 	failed error // the reply to EXEC, since a command was not queued
 
-	database redisformat.Database // of the next command, and of the session after EXEC
+	database keyformat.RedisDatabase // of the next command, and of the session after EXEC
 }
 
 // queues reports whether a command waits for EXEC.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/ringkv/ringkv/api/redis/keyspace"
 	"github.com/ringkv/ringkv/api/redis/resp"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/traffic"
-	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
 // Client is a connection as the node's access control and metrics know it. The errors of its methods match the sentinels of package api.
@@ -49,7 +49,7 @@ type Session struct {
 	send   func(resp.Value, resp.Version)
 	id     int64
 
-	database     redisformat.Database
+	database     keyformat.RedisDatabase
 	selectFailed bool // see selectDB
 
 	version   resp.Version

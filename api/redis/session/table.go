@@ -11,7 +11,7 @@ import (
 	"github.com/ringkv/ringkv/api/redis/command"
 	"github.com/ringkv/ringkv/api/redis/keyspace"
 	"github.com/ringkv/ringkv/api/redis/resp"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // Commands is what all sessions of a node share. It is safe for concurrent use.
@@ -113,7 +113,7 @@ type call struct {
 
 	keys     [][]byte       // of a command of package command, and of WATCH
 	access   command.Access // to these; see accessTo
-	database redisformat.Database
+	database keyformat.RedisDatabase
 	copied   int64 // memory of the copies that useStoredKeys has made
 }
 
@@ -142,7 +142,7 @@ func (e arityError) Unwrap() error { return e.error }
 
 // find returns the call of a command in a database. alone is false in a transaction, a script or a merge. Beside an error the call has
 // a handler too, but no keys.
-func (c *Commands) find(cmd *resp.Command, database redisformat.Database, alone bool) (call, error) {
+func (c *Commands) find(cmd *resp.Command, database keyformat.RedisDatabase, alone bool) (call, error) {
 	found := call{handler: c.lookup(cmd.Args), Command: cmd, database: database}
 	if found.handler == nil {
 		found.handler = &handler{name: "unknown"}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/backup/position"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -34,7 +34,7 @@ func (l *stepLog) Names(_ ring.PartitionID, after, upTo uint64, _ int) (keys [][
 func TestRepeatedBlockOfChangesMissesNoKey(t *testing.T) {
 	large := "z" + strings.Repeat(".", pieceBytes) // ends a piece
 	log := &stepLog{entries: [][]string{{"k1", "k2", "k3", large}, {"changed later"}}, step: 1}
-	part := viewPart{meta: layout.Meta{Applied: 2}, reader: viewOfKeys(t), since: new(position.Partition)}
+	part := viewPart{meta: layout.Meta{Applied: 2}, reader: viewOfKeys(t), since: new(backupfile.PartitionPosition)}
 	read := func(from backupPosition) (next backupPosition, records []byte, done bool) {
 		var out openBlock
 		done, err := part.readChanged(log, &from, &out)

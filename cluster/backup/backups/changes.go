@@ -12,7 +12,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -34,13 +33,13 @@ func (b *Taker) WriteChanges(ctx context.Context, encoded []byte, start func() i
 	case b.cfg.Level() < feature.Archives:
 		return keys.ErrUpgradePending
 	}
-	since, err := position.Parse(encoded)
+	since, err := backupfile.ParsePosition(encoded)
 	if err != nil {
 		return err
 	}
 	if since.Cluster != s.ClusterID || len(since.Partitions) != s.Partitions {
 		// An archiver looks for "is of cluster" with its id, to tell a wrong address from a rollback.
-		return fmt.Errorf("%w: it is of cluster %q, and this is %q", position.ErrOtherHistory, since.Cluster, s.ClusterID)
+		return fmt.Errorf("%w: it is of cluster %q, and this is %q", backupfile.ErrOtherHistory, since.Cluster, s.ClusterID)
 	}
 	defer b.runningChanges.Add(-1)
 	if err := tooMany(b.runningChanges.Add(1), b.cfg.Memory.Backups+1, "backups of changes"); err != nil {
@@ -78,7 +77,7 @@ func (b *Taker) awaitLeaders(ctx context.Context) (*meta.State, error) {
 	return b.cfg.Router.State(), err
 }
 
-func (t *taken) writeChanges(ctx context.Context, since *position.Position, start func() io.Writer) error {
+func (t *taken) writeChanges(ctx context.Context, since *backupfile.Position, start func() io.Writer) error {
 	if err := t.settle(ctx); err != nil {
 		return err
 	}
@@ -90,7 +89,7 @@ func (t *taken) writeChanges(ctx context.Context, since *position.Position, star
 		return err
 	}
 	if plan.WholeBytes > maxWholeBytes {
-		return fmt.Errorf("%w in %d partitions with %d MiB; take a full backup", position.ErrTooOld, len(plan.Whole), plan.WholeBytes>>20)
+		return fmt.Errorf("%w in %d partitions with %d MiB; take a full backup", backupfile.ErrTooOld, len(plan.Whole), plan.WholeBytes>>20)
 	}
 	tokens, err := t.tokens(ctx)
 	if err != nil {
@@ -113,14 +112,14 @@ func (t *taken) writeChanges(ctx context.Context, since *position.Position, star
 }
 
 // follows returns ErrOtherHistory unless since is in the past of now.
-func follows(now, since *position.Position) error {
+func follows(now, since *backupfile.Position) error {
 	if !now.SameHistory(since) {
-		return fmt.Errorf("%w: a backup was restored into the cluster since then", position.ErrOtherHistory)
+		return fmt.Errorf("%w: a backup was restored into the cluster since then", backupfile.ErrOtherHistory)
 	}
 	for p, then := range since.Partitions {
 		if applied := now.Partitions[p].Applied; applied < then.Applied {
 			return fmt.Errorf("%w: partition %d was at entry %d then and is at %d now, so its data directories were rolled back",
-				position.ErrOtherHistory, p, then.Applied, applied)
+				backupfile.ErrOtherHistory, p, then.Applied, applied)
 		}
 	}
 	return nil

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
@@ -127,7 +126,7 @@ func (t *taken) openViews(ctx context.Context) error {
 // eachNode calls fn for all nodes that have a view, at once.
 func (t *taken) eachNode(ctx context.Context, fn func(ctx context.Context, node ring.NodeID, led []worker.Led) error) error {
 	nodes := slices.Collect(maps.Keys(t.shares))
-	return fanout.Each(ctx, len(nodes), func(ctx context.Context, i int) error { return fn(ctx, nodes[i], t.shares[nodes[i]]) })
+	return router.FanOutOrFail(ctx, len(nodes), func(ctx context.Context, i int) error { return fn(ctx, nodes[i], t.shares[nodes[i]]) })
 }
 
 // close closes the views. Nodes that do not hear it close theirs later.

@@ -8,13 +8,13 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/backup/backuplevel"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // admit returns the backup for a whole restore, unless it has keys that need a higher feature level. If only its records can tell, admit
 // copies it to a temporary file first.
 func (r *Restorer) admit(body io.Reader) (io.ReadCloser, error) {
-	if r.cfg.Level() >= redisformat.Level {
+	if r.cfg.Level() >= keyformat.RedisLevel {
 		return io.NopCloser(body), nil
 	}
 	var all backuplevel.Selection
@@ -41,11 +41,11 @@ func (r *Restorer) admit(body io.Reader) (io.ReadCloser, error) {
 
 // checkLevel returns an error if a selected key of a backup needs a higher feature level.
 func (r *Restorer) checkLevel(file io.ReaderAt, selected backuplevel.Selection) error {
-	if r.cfg.Level() >= redisformat.Level {
+	if r.cfg.Level() >= keyformat.RedisLevel {
 		return nil
 	}
 	switch err := selected.Check(io.NewSectionReader(file, 0, math.MaxInt64)); {
-	case errors.As(err, new(*redisformat.LevelError)):
+	case errors.As(err, new(*keyformat.LevelError)):
 		return fmt.Errorf("%w: %w", keys.ErrUpgradePending, err)
 	case err != nil:
 		return badBackup(err)

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -21,7 +21,7 @@ import (
 type readPlan struct {
 	Prefix  []byte                                       `json:",omitempty"`
 	Settled map[ring.PartitionID][]consistentcut.Settled `json:",omitempty"`
-	Since   []position.Partition                         `json:",omitempty"` // for each partition of the view, if only changes are read
+	Since   []backupfile.PartitionPosition               `json:",omitempty"` // for each partition of the view, if only changes are read
 }
 
 // planned is what the views have once their transactions are settled.
@@ -33,7 +33,7 @@ type planned struct {
 }
 
 // plan sends each node its readPlan, and adds up the answers. since is nil for a full backup.
-func (t *taken) plan(ctx context.Context, prefix []byte, since *position.Position) (sum planned, err error) {
+func (t *taken) plan(ctx context.Context, prefix []byte, since *backupfile.Position) (sum planned, err error) {
 	var mu sync.Mutex // guards sum
 	err = t.eachNode(ctx, func(ctx context.Context, node ring.NodeID, led []worker.Led) error {
 		plan := readPlan{Prefix: prefix, Settled: make(map[ring.PartitionID][]consistentcut.Settled)}

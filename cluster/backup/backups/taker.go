@@ -18,7 +18,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/backup/backuplevel"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -139,8 +138,8 @@ func (t *taken) header() backupfile.Header {
 }
 
 // position is that of the views before settling (A1).
-func (t *taken) position() *position.Position {
-	p := &position.Position{Cluster: t.state.ClusterID, Restore: t.viewed[decider].Restore}
+func (t *taken) position() *backupfile.Position {
+	p := &backupfile.Position{Cluster: t.state.ClusterID, Restore: t.viewed[decider].Restore}
 	for i := range t.viewed {
 		p.Partitions = append(p.Partitions, t.viewed[i].Position)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
 	"github.com/ringkv/ringkv/cluster/requests/pinned"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -72,9 +71,9 @@ type viewedPartition struct {
 	Keys, Bytes uint64
 	Revision    command.Version
 	InDoubt     []*command.InDoubtTxn
-	Position    position.Partition // older builds send neither this nor Restore
-	Restore     uint64             `json:",omitempty"`
-	Suspension  uint64             `json:",omitempty"` // the epoch
+	Position    backupfile.PartitionPosition // older builds send neither this nor Restore
+	Restore     uint64                       `json:",omitempty"`
+	Suspension  uint64                       `json:",omitempty"` // the epoch
 
 	node ring.NodeID // that has the view
 }
@@ -131,10 +130,10 @@ type viewPart struct {
 	worker.Led
 	meta layout.Meta // before settling; describe reads it
 
-	reader      engine.Reader       // the view in which the settled transactions have committed; nil before settle
-	settledKeys [][]byte            // that they have changed
-	since       *position.Partition // nil: all keys are read
-	piece       *piece              // that is being read
+	reader      engine.Reader                 // the view in which the settled transactions have committed; nil before settle
+	settledKeys [][]byte                      // that they have changed
+	since       *backupfile.PartitionPosition // nil: all keys are read
+	piece       *piece                        // that is being read
 	counted     keyCount
 }
 
@@ -286,7 +285,7 @@ func (v *backupView) describe() ([]byte, error) {
 		}
 		o := viewedPartition{
 			Partition: part.Partition, Revision: m.Revision, Restore: m.Restore.ID, Suspension: m.Suspension,
-			Position: position.Partition{Applied: m.Applied, AppliedClock: m.Clock, Clock: part.Clock},
+			Position: backupfile.PartitionPosition{Applied: m.Applied, AppliedClock: m.Clock, Clock: part.Clock},
 		}
 		o.Keys, o.Bytes = m.Live()
 		if part.Decided != m.Applied { // opening a partition takes several scans, which most of them can do without

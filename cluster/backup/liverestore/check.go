@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -298,6 +298,6 @@ func (c *check) wasFinished(ctx context.Context, g *consumer, sides *comparison)
 	if sides.live.Version != 0 {
 		return false, nil
 	}
-	it, err := c.Cluster.Get(ctx, g.positions+groupkeys.Journals)
+	it, err := c.Cluster.Get(ctx, g.positions+keyformat.GroupJournals)
 	return it.Version != 0 && it.Version == g.version, err
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -36,7 +36,7 @@ func (tc *checkCase) check(t *testing.T, c Cluster) error {
 	backup := parse(tc.backup)
 	for i := range backup {
 		backup[i].Version = 311
-		if strings.HasSuffix(backup[i].Key, groupkeys.Journals) {
+		if strings.HasSuffix(backup[i].Key, keyformat.GroupJournals) {
 			backup[i].Version = 1
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -31,7 +31,7 @@ type consumer struct {
 
 // consumerOf returns the consumer group whose key group/journals an item is, or nil.
 func consumerOf(it *Item) *consumer {
-	positions, ok := strings.CutSuffix(it.Key, groupkeys.Journals)
+	positions, ok := strings.CutSuffix(it.Key, keyformat.GroupJournals)
 	if !ok || !strings.HasSuffix(positions, "/") {
 		return nil
 	}
@@ -104,8 +104,8 @@ func viewFolder(ctx context.Context, cluster Cluster, folder string) (view folde
 	if err != nil || len(names) == 0 {
 		return view, err
 	}
-	if len(names) == searchedNames || slices.Contains(names, folder+folderOf(groupkeys.Journals)) {
-		it, err := cluster.Get(ctx, folder+groupkeys.Journals)
+	if len(names) == searchedNames || slices.Contains(names, folder+folderOf(keyformat.GroupJournals)) {
+		it, err := cluster.Get(ctx, folder+keyformat.GroupJournals)
 		view.consumer = consumerOf(&it)
 		if err != nil || view.consumer != nil {
 			return view, err
@@ -114,7 +114,7 @@ func viewFolder(ctx context.Context, cluster Cluster, folder string) (view folde
 	for _, name := range names {
 		own := name[len(folder):]
 		isJournal := strings.Contains(own, "{") // a tag names a journal
-		if strings.HasSuffix(own, "/") && !isJournal && len(name+groupkeys.Journals) <= command.MaxKeyBytes {
+		if strings.HasSuffix(own, "/") && !isJournal && len(name+keyformat.GroupJournals) <= command.MaxKeyBytes {
 			view.subfolders = append(view.subfolders, name)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -121,7 +121,7 @@ func TestMemoryOfTheCheckIsBounded(t *testing.T) {
 			yield(Item{Key: fmt.Sprintf("at/{%d}", j), Value: []byte("1.311")}, nil)
 			c.sample()
 		}
-		yield(Item{Key: "at/" + groupkeys.Journals, Value: []byte("../shop/")}, nil)
+		yield(Item{Key: "at/" + keyformat.GroupJournals, Value: []byte("../shop/")}, nil)
 	}
 	err := Check(t.Context(), Config{Cluster: c, Workers: 64, TempDir: t.TempDir(), Prefix: "shop/", Into: "shop/"}, backup)
 	t.Logf("at most %d MiB", c.peak>>20)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/members/bootstrap"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 // change is a change of the record of promises and votes. Run makes it, and stores the record before anybody hears of it.
@@ -102,7 +102,7 @@ func saveRecord(dir string, r bootstrap.Record) error {
 	if err != nil {
 		return fmt.Errorf("encode votes: %w", err)
 	}
-	if err := datasync.ReplaceFile(filepath.Join(dir, recordFile), b); err != nil {
+	if err := disk.ReplaceFile(filepath.Join(dir, recordFile), b); err != nil {
 		return fmt.Errorf("write votes: %w", err)
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 // ErrConflictingLog is why a node stopped, and does not start again, whose replica has committed other entries than its leader.
@@ -23,7 +23,7 @@ func noteConflict(err error, dir string) error {
 		return err
 	}
 	err = conflictingLog(conflict.Error(), dir)
-	if failed := datasync.ReplaceFile(datadir.Conflict(dir), []byte(conflict.Error()+"\n")); failed != nil {
+	if failed := disk.ReplaceFile(datadir.Conflict(dir), []byte(conflict.Error()+"\n")); failed != nil {
 		return fmt.Errorf("%w. Do not start it again on this directory; noting that there failed: %w", err, failed)
 	}
 	return err

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/network/gossip"
 	"github.com/ringkv/ringkv/cluster/network/transport"
@@ -56,7 +55,7 @@ func NewAddressCheck(p *local.Process, r *router.Router, t *transport.Transport,
 // check asks who is at the address of the node with a UUID, and records the answers of other nodes.
 func (c *AddressCheck) check(ctx context.Context, addr, uuid string) {
 	targets := c.resolve(ctx, addr)
-	fanout.All(checkConnections*len(targets), func(i int) {
+	router.FanOut(checkConnections*len(targets), func(i int) {
 		// A kept connection would give the same answer again, and would take the next snapshot to that node.
 		who, err := c.duplicates.askOver(ctx, targets[i%len(targets)], closeConnection)
 		if err != nil || who.UUID == "" || who.UUID == uuid {
@@ -128,7 +127,7 @@ func (c *AddressCheck) nameOf(s *meta.State, uuid string) string {
 func (c *AddressCheck) Watch() {
 	for range routine.Ticks(c.proc.Context(), checkInterval) {
 		suspects := c.suspects()
-		fanout.All(len(suspects), func(i int) { c.check(c.proc.Context(), suspects[i].Peer, suspects[i].UUID) })
+		router.FanOut(len(suspects), func(i int) { c.check(c.proc.Context(), suspects[i].Peer, suspects[i].UUID) })
 		c.expire(suspects)
 	}
 }

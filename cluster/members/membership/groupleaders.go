@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
@@ -57,7 +56,7 @@ func (g *Groups) askLeaders(ctx context.Context, groups []ring.PartitionID, foun
 	defer cancel()
 	shares := g.router.Shares(groups, rand.N(MaxReplicas)) // where no leader is known, each call tries another replica
 	answers := make([]groupMembers, len(shares))
-	left, _ := fanout.Round(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
+	left, _ := router.AskShares(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
 		answers[i] = g.askLeader(ctx, shares[i])
 		answered := func(p ring.PartitionID) bool { _, ok := answers[i][p]; return ok }
 		return slices.DeleteFunc(slices.Clone(shares[i].Partitions), answered), nil
@@ -71,7 +70,7 @@ func (g *Groups) askLeaders(ctx context.Context, groups []ring.PartitionID, foun
 // awaitMembers repeats Members for the groups that are missing. It returns those too, once ctx ends or one has lost its majority.
 func (g *Groups) awaitMembers(ctx context.Context, groups []ring.PartitionID) (found groupMembers, missing []ring.PartitionID) {
 	found, missing = make(groupMembers), groups
-	loop := fanout.NewLoop(g.router, router.MaxPause)
+	loop := router.NewRounds(g.router, router.MaxPause)
 	for {
 		missing = g.askLeaders(ctx, missing, found)
 		if len(missing) == 0 || loop.Next(ctx, missing) != nil {
@@ -82,7 +81,7 @@ func (g *Groups) awaitMembers(ctx context.Context, groups []ring.PartitionID) (f
 
 // askLeader returns the members of those groups of a share that its node confirms to lead.
 func (g *Groups) askLeader(ctx context.Context, share router.Share) map[ring.PartitionID]worker.Members {
-	if !fanout.Understands(g.router, share.Node, feature.GroupQueries) {
+	if !router.Understands(g.router, share.Node, feature.GroupQueries) {
 		return g.askForEach(ctx, share)
 	}
 	answer, err := router.CallNode(ctx, g.router, share.Node, &g.query, 0, groupsQuery{Led: share.Partitions})
@@ -146,8 +145,8 @@ func (g *Groups) Lost(ctx context.Context, s *meta.State, dead ring.NodeID, part
 	ctx, cancel := context.WithTimeout(ctx, g.router.Allow(answerTime, answerRoundTrips))
 	defer cancel()
 	answers := make([]groupsAnswer, len(others))
-	err := fanout.Each(ctx, len(others), func(ctx context.Context, i int) (err error) {
-		if !fanout.Understands(g.router, others[i].ID, feature.GroupQueries) {
+	err := router.FanOutOrFail(ctx, len(others), func(ctx context.Context, i int) (err error) {
+		if !router.Understands(g.router, others[i].ID, feature.GroupQueries) {
 			return errOlderBuild
 		}
 		answers[i], err = router.CallNode(ctx, g.router, others[i].ID, &g.query, 0, groupsQuery{Survey: true})

@@ -10,8 +10,8 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
+	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/cluster/status/monitor"
-	"github.com/ringkv/ringkv/internal/idlenodes"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -97,7 +97,7 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 		_, isMember := now.Node(n.ID)
 		return n.State == meta.Draining || isMember && !m.liveness.Alive(n.ID)
 	})
-	p.Note = idlenodes.Note(next.Partitions, next.Replicas, len(takers))
+	p.Note = health.IdleNodesNote(next.Partitions, next.Replicas, len(takers))
 	return p, nil
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
-	"github.com/ringkv/ringkv/internal/zones"
+	"github.com/ringkv/ringkv/cluster/status/health"
 )
 
 // zoneWarnings says if the loss of one zone would stop a group after a change, unless the cluster has too few zones or replicas both
@@ -34,7 +34,7 @@ func zoneRemedy(s *meta.State) string {
 	members := s.Present()
 	layout := layoutOf(members)
 	if layout.Unfit(s.Replicas) {
-		return fmt.Sprintf("That takes an odd number of replicas, at least %d.", zones.Least)
+		return fmt.Sprintf("That takes an odd number of replicas, at least %d.", health.LeastZones)
 	}
 	for _, zone := range layout.Names {
 		if !slices.ContainsFunc(members, func(n meta.Node) bool { return n.Zone == zone && n.State != meta.Draining && !n.Down }) {
@@ -44,8 +44,8 @@ func zoneRemedy(s *meta.State) string {
 	return "To get that protection, start more nodes in the zones that have the fewest."
 }
 
-func layoutOf(members []meta.Node) zones.Layout {
-	return zones.Of(members, func(n *meta.Node) (string, string) { return n.Name, n.Zone })
+func layoutOf(members []meta.Node) health.ZoneLayout {
+	return health.ZoneLayoutOf(members, func(n *meta.Node) (string, string) { return n.Name, n.Zone })
 }
 
 // vitalZones returns the zones without which some group has no majority, once all replicas are where s places them.
@@ -54,5 +54,5 @@ func vitalZones(s *meta.State) []string {
 		n, _ := s.Node(id.Node())
 		return n.Zone, true
 	}
-	return zones.Vital(locate, append(slices.Clip(s.Placement), s.MetaVoters)...)
+	return health.VitalZones(locate, append(slices.Clip(s.Placement), s.MetaVoters)...)
 }

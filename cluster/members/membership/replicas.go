@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ringkv/ringkv/cluster/internal/replicacount"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
@@ -73,8 +72,8 @@ func CheckReplicas(replicas int) error {
 }
 
 // checkReplicaChange returns why the cluster cannot go from the State now to next, which has another number of replicas.
-func (m *Members) checkReplicaChange(ctx context.Context, now, next *meta.State) (replicacount.Change, error) {
-	c := replicacount.Change{Now: now, Next: next}
+func (m *Members) checkReplicaChange(ctx context.Context, now, next *meta.State) (countChange, error) {
+	c := countChange{Now: now, Next: next}
 	if err := m.upgrades.requireReplicaChanges(ctx); err != nil {
 		return c, err
 	}

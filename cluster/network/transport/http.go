@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/mixedtls"
+	"github.com/ringkv/ringkv/internal/network"
 )
 
 const (
@@ -33,7 +33,7 @@ func (t *Transport) newServer() *http.Server {
 func (t *Transport) serve() {
 	ln := t.cfg.Listener
 	if t.cfg.TLS != nil {
-		listen := mixedtls.Listen
+		listen := network.ListenMixedTLS
 		if !t.cfg.AcceptPlain {
 			listen, ln = tls.NewListener, recordListener{ln}
 		}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/mixedtls"
+	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -136,7 +136,7 @@ func (t *Transport) acceptStream(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this connection cannot be upgraded", http.StatusBadRequest)
 		return
 	}
-	conn = mixedtls.Unwrap(conn)
+	conn = network.UnwrapMixedTLS(conn)
 	defer conn.Close()
 	if buffered.Reader.Buffered() > 0 { // a dialer must wait for the response before it sends
 		return

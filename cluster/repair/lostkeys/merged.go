@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -32,7 +31,7 @@ func (m *merged) Get(key []byte) ([]byte, error) {
 	if !errors.Is(err, engine.ErrCorrupt) {
 		return value, err
 	}
-	only := keyrange.Only(key)
+	only := engine.OnlyKey(key)
 	for _, read := range m.sources {
 		pg, err := read(only)
 		if err != nil {
@@ -42,7 +41,7 @@ func (m *merged) Get(key []byte) ([]byte, error) {
 			return pg.Records[0].Value, nil
 		}
 	}
-	if keyrange.InAny(m.base.lost, key) && !m.Lost(only) {
+	if engine.InAny(m.base.lost, key) && !m.Lost(only) {
 		return nil, engine.ErrNotFound
 	}
 	return nil, err
@@ -55,7 +54,7 @@ func (m *merged) Scan(start, end []byte, _ bool, fn func(key, value []byte) (boo
 		switch {
 		case m.ctx.Err() != nil:
 			return false, context.Cause(m.ctx)
-		case unreadable && keyrange.InAny(m.base.lost, key):
+		case unreadable && engine.InAny(m.base.lost, key):
 			return true, nil
 		case unreadable:
 			if value, err = m.Get(key); errors.Is(err, engine.ErrCorrupt) {
@@ -67,7 +66,7 @@ func (m *merged) Scan(start, end []byte, _ bool, fn func(key, value []byte) (boo
 		more, err = fn(key, value)
 		return more, err
 	})
-	for _, hole := range keyrange.Intersect(m.base.lost, keys) {
+	for _, hole := range engine.Intersect(m.base.lost, keys) {
 		if err == nil && more {
 			more, err = m.fill(hole, fn)
 		}
@@ -113,7 +112,7 @@ func takeFirst(cursors []cursor) (first *record, err error) {
 				return nil, err
 			}
 			if n := len(c.page.Records); n > 0 {
-				c.rest.Start = keyrange.Only(c.page.Records[n-1].Key).End
+				c.rest.Start = engine.OnlyKey(c.page.Records[n-1].Key).End
 			}
 		}
 		if len(c.page.Records) > 0 && (first == nil || bytes.Compare(c.page.Records[0].Key, first.Key) < 0) {

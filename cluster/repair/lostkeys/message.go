@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
@@ -103,7 +102,7 @@ func (s *Service) askAll(ctx context.Context, nodes []ring.NodeID, p ring.Partit
 	defer cancel()
 	var mu sync.Mutex // guards answers
 	answers := make(map[ring.NodeID]response)
-	fanout.All(len(nodes), func(i int) {
+	router.FanOut(len(nodes), func(i int) {
 		if a, err := s.call(ctx, nodes[i], p, r); err == nil {
 			mu.Lock()
 			defer mu.Unlock()

@@ -21,11 +21,10 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/snapshot"
@@ -67,7 +66,7 @@ func link(file, name string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(os.Link(file, name), datasync.SyncDir(dir), datasync.SyncDir(filepath.Dir(dir)))
+	return errors.Join(os.Link(file, name), disk.SyncDir(dir), disk.SyncDir(filepath.Dir(dir)))
 }
 
 // build reads the partition once to count, since a snapshot begins with its counts. With r.Through it reads it again to write the snapshot.
@@ -176,7 +175,7 @@ func (s *Service) merge(ctx context.Context, base *replicaView, r *request) (m *
 			outdated = append(outdated, s.name(id))
 			continue
 		}
-		m.lost = keyrange.Intersect(m.lost, first.Lost...)
+		m.lost = engine.Intersect(m.lost, first.Lost...)
 		m.sources = append(m.sources, func(keys engine.KeyRange) (page, error) {
 			pg, err := ask(false, keys)
 			if err == nil && pg.Outdated {
@@ -196,11 +195,11 @@ func describe(m *merged, rebuilt *storage.Rebuilt, outdated []string) Loss {
 	}
 	if l.Keys > 0 {
 		start, end := layout.BucketRange(l.Partition, layout.BucketItem)
-		for _, r := range keyrange.Intersect(m.lost, engine.KeyRange{Start: start, End: end}) {
+		for _, r := range engine.Intersect(m.lost, engine.KeyRange{Start: start, End: end}) {
 			l.Ranges = append(l.Ranges, Range{r.Start[layout.PrefixBytes:], r.End[layout.PrefixBytes:]})
 		}
 		for _, key := range rebuilt.BrokenKeys {
-			l.Ranges = append(l.Ranges, Range(keyrange.Only(key)))
+			l.Ranges = append(l.Ranges, Range(engine.OnlyKey(key)))
 		}
 		slices.SortFunc(l.Ranges, func(a, b Range) int { return bytes.Compare(a.Start, b.Start) })
 		l.Ranges, l.MoreRanges = l.Ranges[:min(len(l.Ranges), maxRanges)], len(l.Ranges) >= maxRanges
@@ -238,7 +237,7 @@ func (s *Service) write(state rebuiltState) (transfer.File, error) {
 		return transfer.File{}, err
 	}
 	w := bufio.NewWriterSize(spaceWriter{f, s.cfg.Disk}, 256<<10)
-	err = errors.Join(snapshot.Write(state, p, w), w.Flush(), f.Sync(), f.Close(), datasync.SyncDir(dir))
+	err = errors.Join(snapshot.Write(state, p, w), w.Flush(), f.Sync(), f.Close(), disk.SyncDir(dir))
 	var file transfer.File
 	if err == nil {
 		file, err = s.cfg.Files.Open(filepath.Base(path))

@@ -12,7 +12,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/capability"
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -76,7 +75,7 @@ func (v *replicaView) close() {
 // lost returns the ranges of the state of p that this node has lost.
 func (s *Service) lost(p ring.PartitionID) []engine.KeyRange {
 	start, end := layout.StateRange(p)
-	return keyrange.Intersect(s.cfg.Tables.Lost(), engine.KeyRange{Start: start, End: end})
+	return engine.Intersect(s.cfg.Tables.Lost(), engine.KeyRange{Start: start, End: end})
 }
 
 var errMoreDamage = errors.New("more damage was found meanwhile; try again")
@@ -162,7 +161,7 @@ func (s *Service) read(ctx context.Context, p ring.PartitionID, r *request) (pag
 		return out, nil
 	}
 	size := 0
-	for _, keys := range keyrange.Intersect([]engine.KeyRange{r.Keys}, layout.PartitionRange(p)) {
+	for _, keys := range engine.Intersect([]engine.KeyRange{r.Keys}, layout.PartitionRange(p)) {
 		err = v.scan(keys, func(key, value []byte, unreadable bool) (bool, error) {
 			if !unreadable && current(key) {
 				out.Records = append(out.Records, record{slices.Clone(key), slices.Clone(value)})

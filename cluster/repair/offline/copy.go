@@ -15,7 +15,7 @@ import (
 	"syscall"
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 // lockFiles are locked by a running node. The names are those of packages badgerdb and raftlog.
@@ -165,7 +165,7 @@ func checkRoom(dir, temp string) error {
 			return err
 		}
 	}
-	free, err := datasync.FreeBytes(temp)
+	free, err := disk.FreeBytes(temp)
 	if err == nil && free < need {
 		return fmt.Errorf("a copy of %s needs %d MiB, and %s has %d MiB free: name another directory with --temp-dir", dir, need>>20, temp, free>>20)
 	}

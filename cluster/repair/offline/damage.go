@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/internal/capability"
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -56,7 +55,7 @@ func (l *losses) close() {
 
 // hides reports whether the newest version of a key may be lost.
 func (l *losses) hides(key []byte) bool {
-	if !keyrange.InAny(l.ranges, key) || slices.ContainsFunc(l.corrected, func(k []byte) bool { return bytes.Equal(k, key) }) {
+	if !engine.InAny(l.ranges, key) || slices.ContainsFunc(l.corrected, func(k []byte) bool { return bytes.Equal(k, key) }) {
 		return false
 	}
 	if l.strict == nil {
@@ -91,7 +90,7 @@ func (d *damage) margin() command.Version {
 // sure reports whether the replica has the newest version of an engine key, or knows that there is none.
 func (m *member) sure(key []byte) bool {
 	d := m.damage
-	return d == nil || !d.torn[string(key)] && (!keyrange.InAny(d.doubt, key) || !d.hides(key))
+	return d == nil || !d.torn[string(key)] && (!engine.InAny(d.doubt, key) || !d.hides(key))
 }
 
 func (m *member) metaLost() bool { return m.damage != nil && m.damage.metaLost }
@@ -115,7 +114,7 @@ func (n *Node) openRemains(id ring.PartitionID, all *losses) (*member, error) {
 	}
 	state := stateRange(id)
 	d := &damage{losses: *all, metaLost: metaLost}
-	d.ranges, d.cause = keyrange.Intersect(all.ranges, state), &lossError{id, lostIn(all.ranges, id)}
+	d.ranges, d.cause = engine.Intersect(all.ranges, state), &lossError{id, lostIn(all.ranges, id)}
 	switch lost := len(d.ranges) > 0 || d.metaLost; {
 	case errors.Is(err, errNoReplica) && !d.metaLost:
 		return nil, err
@@ -218,7 +217,7 @@ type guardedBatch struct {
 var errGuarded = fmt.Errorf("%w: an entry needs a lost record", engine.ErrCorrupt)
 
 func (b guardedBatch) Get(key []byte) ([]byte, error) {
-	if keyrange.InAny(b.lost, key) {
+	if engine.InAny(b.lost, key) {
 		return nil, errGuarded
 	}
 	return b.Batch.Get(key)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -44,9 +43,9 @@ func doubtOf(m *member) doubt {
 	for _, key := range m.damage.guessed {
 		switch layout.Bucket(key[layout.PrefixBytes-1]) {
 		case layout.BucketItem:
-			d.guessed = append(d.guessed, keyrange.Only(key))
+			d.guessed = append(d.guessed, engine.OnlyKey(key))
 		case layout.BucketItemChunk:
-			d.guessed = append(d.guessed, keyrange.Only(layout.AppendItemKey(nil, m.id, key[layout.PrefixBytes:len(key)-chunkNumberBytes])))
+			d.guessed = append(d.guessed, engine.OnlyKey(layout.AppendItemKey(nil, m.id, key[layout.PrefixBytes:len(key)-chunkNumberBytes])))
 		}
 	}
 	return d

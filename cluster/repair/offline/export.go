@@ -10,7 +10,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/internal/fieldindex"
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -41,7 +40,7 @@ func (x *exporter) partition(ctx context.Context, m *member) (err error) {
 	view := m.node.Engine.View()
 	defer view.Close()
 	clock, leftOut := m.meta().Clock, doubt{partition: m.id}
-	readable := readableItems{view, m.id, func(key []byte) { leftOut.keys = append(leftOut.keys, keyrange.Only(bytes.Clone(key))) }}
+	readable := readableItems{view, m.id, func(key []byte) { leftOut.keys = append(leftOut.keys, engine.OnlyKey(bytes.Clone(key))) }}
 	for from, more := []byte(nil), true; more; more = from != nil {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -33,7 +32,7 @@ func (n *Node) lost() []engine.KeyRange {
 // lostIn returns those of the lost ranges that overlap a partition. Its layout.DamageMark has no keys, and counts only if no other range
 // says where the damage is.
 func lostIn(lost []engine.KeyRange, id ring.PartitionID) []engine.KeyRange {
-	ranges := keyrange.Intersect(lost, layout.PartitionRange(id))
+	ranges := engine.Intersect(lost, layout.PartitionRange(id))
 	if len(ranges) == 1 {
 		return ranges
 	}

@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -39,10 +38,10 @@ func (m *member) patch(ctx context.Context, others []*member) (uncertain int, he
 	}
 	d := m.damage
 	for _, key := range d.corrected {
-		if !keyrange.InAny(d.doubt, key) {
+		if !engine.InAny(d.doubt, key) {
 			continue
 		}
-		d.doubt, d.guessed = without(d.doubt, keyrange.Only(key)), append(d.guessed, key)
+		d.doubt, d.guessed = without(d.doubt, engine.OnlyKey(key)), append(d.guessed, key)
 	}
 	if err := p.dropTorn(); err != nil {
 		return 0, nil, err
@@ -144,10 +143,10 @@ func (p *patcher) dropTorn() error {
 
 // doubtedItems returns the ranges of engine keys in which items may be missing or outdated.
 func (m *member) doubtedItems() []engine.KeyRange {
-	ranges := keyrange.Intersect(m.damage.doubt, bucketRange(m.id, layout.BucketItem, layout.BucketItem))
+	ranges := engine.Intersect(m.damage.doubt, bucketRange(m.id, layout.BucketItem, layout.BucketItem))
 	for _, key := range slices.Sorted(maps.Keys(m.damage.torn)) {
-		if !keyrange.InAny(m.damage.doubt, []byte(key)) {
-			ranges = append(ranges, keyrange.Only([]byte(key)))
+		if !engine.InAny(m.damage.doubt, []byte(key)) {
+			ranges = append(ranges, engine.OnlyKey([]byte(key)))
 		}
 	}
 	return ranges

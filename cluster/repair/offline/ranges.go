@@ -1,7 +1,6 @@
 package offline
 
 import (
-	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -20,9 +19,9 @@ func bucketRange(id ring.PartitionID, first, last layout.Bucket) engine.KeyRange
 // without returns the parts of ranges that are in none of the others, in their order.
 func without(ranges []engine.KeyRange, others ...engine.KeyRange) []engine.KeyRange {
 	for _, o := range others {
-		rest := keyrange.Intersect(ranges, engine.KeyRange{End: o.Start})
+		rest := engine.Intersect(ranges, engine.KeyRange{End: o.Start})
 		if o.End != nil {
-			rest = append(rest, keyrange.Intersect(ranges, engine.KeyRange{Start: o.End})...)
+			rest = append(rest, engine.Intersect(ranges, engine.KeyRange{Start: o.End})...)
 		}
 		ranges = rest
 	}

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
-	"github.com/ringkv/ringkv/cluster/replicacheck"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
@@ -30,27 +28,27 @@ var ErrNotCompared = errors.New("the replicas cannot be compared now")
 
 // Compare compares the replicas of a partition that this node leads, and tells all voters the result. It takes as long as they need
 // to hash their state.
-func (c *Checker) Compare(ctx context.Context, p ring.PartitionID) (replicacheck.Result, error) {
+func (c *Checker) Compare(ctx context.Context, p ring.PartitionID) (Result, error) {
 	voters, err := executor.Ask(ctx, c.cfg.Executor, func(w *worker.Worker) []ring.NodeID { return w.CheckedVoters(p) })
 	if err != nil {
-		return replicacheck.Result{}, err
+		return Result{}, err
 	}
 	if len(voters) < 2 {
 		c.reportComparison(p, true) // there is nothing to compare
-		return replicacheck.Result{}, ErrNotCompared
+		return Result{}, ErrNotCompared
 	}
 	cmd := command.Append(nil, &command.Command{Kind: command.KindCheck, Level: feature.ReplicaChecks})
 	applied, err := c.cfg.Executor.Apply(ctx, p, cmd)
 	if err != nil {
-		return replicacheck.Result{}, fmt.Errorf("compare partition %d: %w", p, err)
+		return Result{}, fmt.Errorf("compare partition %d: %w", p, err)
 	}
 	index := uint64(applied.Version)
-	answers := make([]replicacheck.Answer, len(voters))
-	fanout.All(len(voters), func(i int) { answers[i] = c.ask(ctx, voters[i], p, index) })
+	answers := make([]Answer, len(voters))
+	router.FanOut(len(voters), func(i int) { answers[i] = c.ask(ctx, voters[i], p, index) })
 	if ctx.Err() != nil {
-		return replicacheck.Result{}, context.Cause(ctx)
+		return Result{}, context.Cause(ctx)
 	}
-	r := replicacheck.Compare(len(voters), answers)
+	r := Compare(len(voters), answers)
 	c.reportComparison(p, r.Compared >= 2)
 	if r.Compared < 2 {
 		return r, ErrNotCompared
@@ -59,12 +57,12 @@ func (c *Checker) Compare(ctx context.Context, p ring.PartitionID) (replicacheck
 		c.cfg.Logger.Error("the replicas of a partition differ", "partition", p, "index", index, "unequal", c.names(r.Unequal),
 			"majority", c.names(r.Majority), "replace", r.Replace)
 	}
-	fanout.All(len(voters), func(i int) { c.tell(ctx, voters[i], p, question{index, &outcome{r.Unequal, r.Majority, r.Replace}}) })
+	router.FanOut(len(voters), func(i int) { c.tell(ctx, voters[i], p, question{index, &outcome{r.Unequal, r.Majority, r.Replace}}) })
 	return r, nil
 }
 
 // ask waits for the hash of one voter, as long as it makes progress.
-func (c *Checker) ask(ctx context.Context, voter ring.NodeID, p ring.PartitionID, index uint64) replicacheck.Answer {
+func (c *Checker) ask(ctx context.Context, voter ring.NodeID, p ring.PartitionID, index uint64) Answer {
 	for last := time.Now(); time.Since(last) < patience; {
 		a, err := c.call(ctx, voter, p, question{Index: index})
 		switch {
@@ -78,7 +76,7 @@ func (c *Checker) ask(ctx context.Context, voter ring.NodeID, p ring.PartitionID
 			break
 		}
 	}
-	return replicacheck.Answer{Node: voter}
+	return Answer{Node: voter}
 }
 
 // tell does not repeat: a voter that does not hear it hears the next one.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replicacheck"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -103,7 +102,7 @@ func (r guardedReader) Scan(start, end []byte, keysOnly bool, fn func(key, value
 
 // hashOf waits a while for the hash of p as of an index.
 func (c *Checker) hashOf(ctx context.Context, p ring.PartitionID, index uint64) answer {
-	a := answer{Answer: replicacheck.Answer{Node: c.cfg.Self(), Format: storage.HashFormat, Build: c.cfg.Build}}
+	a := answer{Answer: Answer{Node: c.cfg.Self(), Format: storage.HashFormat, Build: c.cfg.Build}}
 	c.mu.Lock()
 	h := c.hashes[p]
 	c.mu.Unlock()

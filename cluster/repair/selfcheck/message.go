@@ -3,7 +3,6 @@ package selfcheck
 import (
 	"context"
 
-	"github.com/ringkv/ringkv/cluster/replicacheck"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -22,7 +21,7 @@ type outcome struct {
 
 // answer is a voter's answer, as JSON. Without a hash and a flag, the voter has none for this index and will not get one.
 type answer struct {
-	replicacheck.Answer
+	Answer
 	Behind  bool `json:"behind,omitempty"`  // the entry is not applied yet
 	Hashing bool `json:"hashing,omitempty"` // the hash is not ready yet
 }

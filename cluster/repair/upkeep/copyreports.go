@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
@@ -56,7 +55,7 @@ func (c *CopyReports) Run() {
 	var before []transfer.Copy
 	for routine.Sleep(c.proc.Context(), copyReportEvery) {
 		now := c.snapshots.Copies()
-		fanout.All(len(now), func(i int) { c.report(now[i], gainedShare(now[i], before)) })
+		router.FanOut(len(now), func(i int) { c.report(now[i], gainedShare(now[i], before)) })
 		before = now
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
@@ -63,7 +63,7 @@ func (r *Repairer) keepReplica(p ring.PartitionID, path string) error {
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	return datasync.SyncDir(dir)
+	return disk.SyncDir(dir)
 }
 
 // keepForGood gives a file with the state of p a name that no other has, and returns that.
@@ -76,7 +76,7 @@ func keepForGood(file string, p ring.PartitionID) (string, error) {
 			if err := os.Rename(file, path); err != nil {
 				return "", err
 			}
-			return path, datasync.SyncDir(dir)
+			return path, disk.SyncDir(dir)
 		case err != nil:
 			return "", err
 		}

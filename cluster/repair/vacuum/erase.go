@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -19,12 +18,12 @@ var errRewound = errors.New("has repaired damaged data meanwhile")
 // sealState is what a member knows of the last time that it sealed its change log.
 type sealState struct {
 	id      uint64 // request.Seal
-	rewinds uint64 // inventory.Node.Rewinds
+	rewinds uint64 // worker.Inventory.Rewinds
 }
 
 // seal starts a new file of the change log once the indexes are applied, and reports how far the old files reach.
 func (r *taskRun) seal(ctx context.Context) (result, error) {
-	inv, err := r.untilWorker(ctx, func(w *worker.Worker, inv *inventory.Node) string {
+	inv, err := r.untilWorker(ctx, func(w *worker.Worker, inv *worker.Inventory) string {
 		waiting := r.behind(w, inv)
 		if waiting == "" {
 			r.Changes.Seal()
@@ -37,7 +36,7 @@ func (r *taskRun) seal(ctx context.Context) (result, error) {
 
 // sync waits until this node needs no entry up to the indexes any more.
 func (r *taskRun) sync(ctx context.Context) error {
-	_, err := r.untilWorker(ctx, func(_ *worker.Worker, inv *inventory.Node) string {
+	_, err := r.untilWorker(ctx, func(_ *worker.Worker, inv *worker.Inventory) string {
 		for _, g := range inv.Replicas {
 			if g.Dispensable < r.Indexes[g.Partition] {
 				return "waits until all replicas of " + partitionName(g.Partition) + " have stored the cut"
@@ -50,7 +49,7 @@ func (r *taskRun) sync(ctx context.Context) error {
 
 // cut deletes the files of both logs that have entries up to the indexes. From then on no repair can go back behind those.
 func (r *taskRun) cut(ctx context.Context) (result, error) {
-	inv, err := r.untilWorker(ctx, func(w *worker.Worker, _ *inventory.Node) string {
+	inv, err := r.untilWorker(ctx, func(w *worker.Worker, _ *worker.Inventory) string {
 		if !w.CutLog(r.Indexes) {
 			return "waits until all replicas have stored the cut"
 		}
@@ -67,7 +66,7 @@ func (r *taskRun) cut(ctx context.Context) (result, error) {
 	if err := r.Changes.DropSealed(); err != nil {
 		return result{}, fmt.Errorf("cannot cut its change log: %w", err)
 	}
-	_, err = r.untilWorker(ctx, func(_ *worker.Worker, inv *inventory.Node) string {
+	_, err = r.untilWorker(ctx, func(_ *worker.Worker, inv *worker.Inventory) string {
 		if inv.Retiring {
 			return "deletes the old segments of its raft log"
 		}
@@ -82,7 +81,7 @@ func (r *taskRun) compact(ctx context.Context) error {
 		return err
 	}
 	var syncErr error
-	before, err := r.untilWorker(ctx, func(w *worker.Worker, inv *inventory.Node) string {
+	before, err := r.untilWorker(ctx, func(w *worker.Worker, inv *worker.Inventory) string {
 		waiting := r.pendingCleanup(w, inv)
 		if waiting == "" {
 			syncErr = w.Sync() // the tables must have all deletions, and the memtables none
@@ -121,7 +120,7 @@ func (r *taskRun) formerReplica() (waiting string, _ error) {
 }
 
 // pendingCleanup returns what compact waits for: an installation, the deletion of a former replica, or the build of an index.
-func (r *taskRun) pendingCleanup(w *worker.Worker, inv *inventory.Node) string {
+func (r *taskRun) pendingCleanup(w *worker.Worker, inv *worker.Inventory) string {
 	if waiting := r.behind(w, inv); waiting != "" {
 		return waiting
 	}

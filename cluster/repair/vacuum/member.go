@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
@@ -154,9 +153,9 @@ func (r *taskRun) until(ctx context.Context, look func() (waiting string, err er
 }
 
 // untilWorker is until for a look that runs on the worker's goroutine. It returns the inventory of the last one.
-func (r *taskRun) untilWorker(ctx context.Context, look func(*worker.Worker, *inventory.Node) (waiting string)) (inventory.Node, error) {
+func (r *taskRun) untilWorker(ctx context.Context, look func(*worker.Worker, *worker.Inventory) (waiting string)) (worker.Inventory, error) {
 	type seen struct {
-		inventory inventory.Node
+		inventory worker.Inventory
 		waiting   string
 	}
 	var last seen
@@ -170,6 +169,6 @@ func (r *taskRun) untilWorker(ctx context.Context, look func(*worker.Worker, *in
 	return last.inventory, err
 }
 
-func (m *member) inventory(ctx context.Context) (inventory.Node, error) {
+func (m *member) inventory(ctx context.Context) (worker.Inventory, error) {
 	return executor.Ask(ctx, m.Executor, (*worker.Worker).Inventory)
 }

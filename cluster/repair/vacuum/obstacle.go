@@ -10,7 +10,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
@@ -39,9 +38,9 @@ func (m *member) obstacle(ctx context.Context, placement uint64) (string, error)
 
 // lossObstacle looks for lost ranges. The engine also lists the mark of each damaged or halted replica as one, but replicaObstacle names
 // those.
-func (m *member) lossObstacle(inv *inventory.Node) string {
+func (m *member) lossObstacle(inv *worker.Inventory) string {
 	for _, lost := range m.Tables.Lost() {
-		isMark := slices.ContainsFunc(inv.Replicas, func(r inventory.Replica) bool {
+		isMark := slices.ContainsFunc(inv.Replicas, func(r worker.InventoryReplica) bool {
 			mark := layout.DamageMark(r.Partition)
 			return r.Condition != replica.Healthy && bytes.Equal(lost.Start, mark.Start) && bytes.Equal(lost.End, mark.End)
 		})
@@ -52,7 +51,7 @@ func (m *member) lossObstacle(inv *inventory.Node) string {
 	return ""
 }
 
-func (m *member) replicaObstacle(s *meta.State, inv *inventory.Node) string {
+func (m *member) replicaObstacle(s *meta.State, inv *worker.Inventory) string {
 	lacking := m.placed(s)
 	for _, r := range inv.Replicas {
 		switch name := partitionName(r.Partition); {

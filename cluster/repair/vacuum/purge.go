@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -37,11 +36,11 @@ func (r *taskRun) purge(ctx context.Context) error {
 
 // awaitEach calls look for each replica until that has once returned "" for it. Otherwise look says what the task waits for.
 func (r *taskRun) awaitEach(
-	ctx context.Context, all []inventory.Replica, look func(engine.View, *inventory.Replica) (string, error),
+	ctx context.Context, all []worker.InventoryReplica, look func(engine.View, *worker.InventoryReplica) (string, error),
 ) error {
 	left := slices.Clone(all)
 	return r.until(ctx, func() (waiting string, _ error) {
-		var still []inventory.Replica
+		var still []worker.InventoryReplica
 		for i := range left {
 			v := r.View()
 			text, err := look(v, &left[i])
@@ -60,9 +59,9 @@ func (r *taskRun) awaitEach(
 
 // awaitTxns waits until the transactions that are prepared now are decided. With committed, it waits until their records are gone, and
 // those of the committed ones too. The first look at a replica finds them, and later ones add none.
-func (r *taskRun) awaitTxns(ctx context.Context, replicas []inventory.Replica, committed bool) error {
+func (r *taskRun) awaitTxns(ctx context.Context, replicas []worker.InventoryReplica, committed bool) error {
 	awaited := make(map[ring.PartitionID]map[command.TxnID]bool)
-	return r.awaitEach(ctx, replicas, func(v engine.View, g *inventory.Replica) (waiting string, _ error) {
+	return r.awaitEach(ctx, replicas, func(v engine.View, g *worker.InventoryReplica) (waiting string, _ error) {
 		earlier, known := awaited[g.Partition]
 		still := make(map[command.TxnID]bool)
 		err := storage.ScanTxns(v, g.Partition, func(t command.TxnID, state command.TxnState) {
@@ -81,7 +80,7 @@ func (r *taskRun) awaitTxns(ctx context.Context, replicas []inventory.Replica, c
 
 // expiredItems looks for an item whose deadline is not after the replica's clock, and for the name of such an item in the expiry threshold.
 // The index of expiry times has each item with a TTL until that is purged. No key expires in a standby.
-func (r *taskRun) expiredItems(v engine.View, g *inventory.Replica) (waiting string, _ error) {
+func (r *taskRun) expiredItems(v engine.View, g *worker.InventoryReplica) (waiting string, _ error) {
 	m, err := layout.ReadMeta(v, g.Partition)
 	if err != nil {
 		return "", err
@@ -114,7 +113,7 @@ func (r *taskRun) responses(ctx context.Context) (result, error) {
 		return result{}, err
 	}
 	found := result{Responses: make(map[ring.PartitionID]command.Millis)}
-	err = r.awaitEach(ctx, inv.Replicas, func(v engine.View, g *inventory.Replica) (string, error) {
+	err = r.awaitEach(ctx, inv.Replicas, func(v engine.View, g *worker.InventoryReplica) (string, error) {
 		start, end := layout.BucketRange(g.Partition, layout.BucketIdempotencyExpiry)
 		if r.Responses != nil {
 			end = layout.IdempotencyExpiryKey(g.Partition, r.Responses[g.Partition]+1, nil)

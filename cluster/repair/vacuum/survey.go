@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -23,7 +22,7 @@ func (r *taskRun) survey(ctx context.Context) (result, error) {
 	return found, err
 }
 
-func applied(inv *inventory.Node) indexes {
+func applied(inv *worker.Inventory) indexes {
 	all := make(indexes)
 	for _, g := range inv.Replicas {
 		all[g.Partition] = g.Applied
@@ -32,7 +31,7 @@ func applied(inv *inventory.Node) indexes {
 }
 
 // behind returns what a task waits for if this node still has a former replica, or has not applied the indexes of the request.
-func (r *taskRun) behind(_ *worker.Worker, inv *inventory.Node) string {
+func (r *taskRun) behind(_ *worker.Worker, inv *worker.Inventory) string {
 	if waiting := r.leftover(slices.Sorted(maps.Keys(applied(inv)))); waiting != "" {
 		return waiting
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 // Identity says which node the data directory belongs to. It is written before anything else, without a cluster, and again when
@@ -42,7 +42,7 @@ func (id Identity) sum() (string, error) {
 // Load reads the identity of the node called name. It creates a missing directory, and gives an empty one a new identity. A
 // directory with data but without an identity is refused.
 func Load(dir, name string) (Identity, error) {
-	if err := datasync.MkdirAll(dir, 0o700); err != nil {
+	if err := disk.MkdirAll(dir, 0o700); err != nil {
 		return Identity{}, fmt.Errorf("create data directory: %w", err)
 	}
 	b, err := os.ReadFile(filepath.Join(dir, identityFile))
@@ -116,7 +116,7 @@ func (id Identity) Save(dir string) error {
 	if err != nil {
 		return fmt.Errorf("encode node identity: %w", err)
 	}
-	if err := datasync.ReplaceFile(filepath.Join(dir, identityFile), append(b, '\n')); err != nil {
+	if err := disk.ReplaceFile(filepath.Join(dir, identityFile), append(b, '\n')); err != nil {
 		return fmt.Errorf("write node identity: %w", err)
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 // ErrFull is returned for writes that need space while the disk has too little. Nothing was written.
@@ -28,7 +28,7 @@ type Monitor struct {
 }
 
 // Free returns the free bytes that a file system leaves to its ordinary users.
-func Free(dir string) (int64, error) { return datasync.FreeBytes(dir) }
+func Free(dir string) (int64, error) { return disk.FreeBytes(dir) }
 
 // New measures the disk of dir. measure returns its free bytes; nil: Free.
 func New(dir string, reserve int64, measure func(dir string) (int64, error)) (*Monitor, error) {

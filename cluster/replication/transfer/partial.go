@@ -13,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
@@ -47,7 +47,7 @@ func (d *Dir) receive(ctx context.Context, p ring.PartitionID, r io.Reader, entr
 	tee := &teeReader{from: r, store: func(b []byte) error { return f.write(ctx, b) }}
 	meta, err := snapshot.Verify(tee)
 	if err = cmp.Or(tee.failed, err); err == nil {
-		err = errors.Join(f.w.Sync(), f.w.Close(), datasync.SyncDir(d.path))
+		err = errors.Join(f.w.Sync(), f.w.Close(), disk.SyncDir(d.path))
 	}
 	if err != nil {
 		f.discard()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -313,7 +313,7 @@ func TestRenewalOfAnEphemeralKeyNeverWaits(t *testing.T) {
 	m := copying(t)
 	m.askMany(40)
 	c := command.Command{
-		Kind: command.KindPut, Key: []byte("e"), Value: make([]byte, 4<<10), TTL: 1000, ContentType: "text/plain" + mediatype.HolderParameter + "a",
+		Kind: command.KindPut, Key: []byte("e"), Value: make([]byte, 4<<10), TTL: 1000, ContentType: "text/plain" + keyformat.HolderParameter + "a",
 	}
 	renewal := m.ask(&worker.Op{Kind: worker.Write, Data: command.Append(nil, &c)})
 	m.progress(0)

@@ -4,18 +4,17 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/ringkv/ringkv/cluster/internal/inventory"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // Inventory describes the replicas. The next Turn returns its error.
-func (w *Worker) Inventory() inventory.Node {
+func (w *Worker) Inventory() Inventory {
 	w.err = cmp.Or(w.err, w.fields.refresh()) // an installation or a deletion may have ended since the last tick
-	inv := inventory.Node{Indexing: !w.indexer.complete() || w.fields.pending(), Retiring: w.cfg.Log.Retiring(), Rewinds: w.replicas.rewinds}
+	inv := Inventory{Indexing: !w.indexer.complete() || w.fields.pending(), Retiring: w.cfg.Log.Retiring(), Rewinds: w.replicas.rewinds}
 	for _, g := range w.replicas.sorted {
 		inv.Standby = inv.Standby || g.part.Standby()
-		inv.Replicas = append(inv.Replicas, inventory.Replica{
+		inv.Replicas = append(inv.Replicas, InventoryReplica{
 			Partition: g.id, Condition: g.rep.Condition(), Installing: g.installing() || g.pins > 0, Serving: g.rep.Serving(),
 			Term: g.rep.Term(), Clock: g.clockNow(), Applied: g.rep.AppliedIndex(), Dispensable: g.dispensable(),
 		})

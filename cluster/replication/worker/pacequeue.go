@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/replica"
-	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -48,7 +48,7 @@ func renews(data []byte) bool {
 	case kind == command.KindAcquireLease:
 		return c.Lease.Retried
 	}
-	return c.Renewal || c.TTL > 0 && mediatype.IsSmallEphemeral(c.ContentType, len(c.Value))
+	return c.Renewal || c.TTL > 0 && keyformat.IsSmallEphemeral(c.ContentType, len(c.Value))
 }
 
 // delayPaced charges a write to the copies, or queues it until they have credit. It reports whether it has queued the write.

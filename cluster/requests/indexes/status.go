@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
-	"github.com/ringkv/ringkv/cluster/internal/query"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
@@ -92,7 +90,7 @@ func (r *Registry) count(set fieldindex.Set, partitions []ring.PartitionID) map[
 	}
 	all := make(map[fieldindex.ID]indexCounts)
 	for _, x := range set.Indexes {
-		misfits, _ := query.CountMisfits(v, x, partitions)
+		misfits, _ := CountMisfits(v, x, partitions)
 		all[x.ID] = indexCounts{bytes[x.ID], misfits}
 	}
 	return all
@@ -127,7 +125,7 @@ func (r *Registry) askAll(ctx context.Context, q question) []nodeAnswer {
 			answers = append(answers, nodeAnswer{node: n.Name})
 		}
 	}
-	fanout.All(len(ids), func(i int) {
+	router.FanOut(len(ids), func(i int) {
 		if rep, err := router.CallNode(ctx, r.cfg.Router, ids[i], &r.method, 0, q); err == nil {
 			answers[i].report = &rep
 		}

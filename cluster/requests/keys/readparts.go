@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/codec"
@@ -81,7 +80,7 @@ func (t *Txns) byLeader(reads []executor.KeysRead) (all []*leaderParts) {
 		leader := t.cfg.Router.Leader(r.Partition)
 		n := slices.IndexFunc(all, func(a *leaderParts) bool { return a.leader == leader })
 		if n < 0 {
-			if leader == 0 || !fanout.Understands(t.cfg.Router, leader, feature.PartReads) {
+			if leader == 0 || !router.Understands(t.cfg.Router, leader, feature.PartReads) {
 				continue
 			}
 			n, all = len(all), append(all, &leaderParts{leader: leader})

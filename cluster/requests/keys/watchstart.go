@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
@@ -16,7 +15,7 @@ import (
 // AppliedIndexes implements watch.Cluster. It asks each leading node once (L2), and then one by one for the partitions that are left.
 func (s *WatchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
 	indexes, left := s.askLeaders(ctx, nil)
-	err := fanout.Each(ctx, len(left), func(ctx context.Context, i int) (err error) {
+	err := router.FanOutOrFail(ctx, len(left), func(ctx context.Context, i int) (err error) {
 		indexes[left[i]], err = s.AppliedIndex(ctx, left[i])
 		return err
 	})
@@ -40,9 +39,9 @@ func (s *WatchSource) askLeaders(ctx context.Context, asked []ring.PartitionID) 
 		return nil, nil
 	}
 	shares := s.cfg.Router.Shares(asked, 0)
-	left, _ = fanout.Round(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
+	left, _ = router.AskShares(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
 		node, partitions := shares[i].Node, shares[i].Partitions
-		if !fanout.Understands(s.cfg.Router, node, feature.WatchStarts) {
+		if !router.Understands(s.cfg.Router, node, feature.WatchStarts) {
 			return partitions, nil
 		}
 		got, err := router.CallNode(ctx, s.cfg.Router, node, &s.appliedIndexes, 0, partitions)

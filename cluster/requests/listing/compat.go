@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
@@ -20,7 +19,7 @@ func (r *Lister) sendScan(ctx context.Context, to ring.NodeID, req *scanRequest)
 	if req.order != nil {
 		return r.sendOrdered(ctx, to, req)
 	}
-	req.sizes = req.KeysOnly && fanout.Understands(r.cfg.Router, to, feature.SmallListings)
+	req.sizes = req.KeysOnly && router.Understands(r.cfg.Router, to, feature.SmallListings)
 	b, err := r.cfg.Router.Send(ctx, to, router.NumberScan, req.append(nil))
 	if req.sizes && errors.Is(router.DecodeError(req.partitions[0], err), router.ErrMalformed) {
 		req.sizes = false

@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/pinned"
@@ -143,7 +142,7 @@ func (r *Lister) scanAll(ctx context.Context, partitions []ring.PartitionID, l L
 	)
 	claim := budget.Of(ctx)
 	open, ask, before := partitions, l, claim.Bytes()
-	loop := fanout.NewLoop(r.cfg.Router, router.MinPause)
+	loop := router.NewRounds(r.cfg.Router, router.MinPause)
 	for {
 		got, rest, err := r.scanLeaders(ctx, r.cfg.Router.Shares(open, loop.Attempt), ask, entries, open == nil && loop.Attempt == 0)
 		switch {
@@ -183,18 +182,18 @@ func (r *Lister) scanLeaders(
 	}
 	var mu sync.Mutex // guards testimonies
 	parts = make([]Page, len(shares))
-	rest, err = fanout.Round(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
+	rest, err = router.AskShares(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
 		to, ps := shares[i].Node, shares[i].Partitions
 		var t testimony
 		scan := func(l List) (Page, []ring.PartitionID, error) {
-			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1 && fanout.Understands(r.cfg.Router, to, feature.SmallListings)}
-			if l.order != nil || len(ps) > 1 && fanout.Understands(r.cfg.Router, to, feature.KeyIndex) {
+			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1 && router.Understands(r.cfg.Router, to, feature.SmallListings)}
+			if l.order != nil || len(ps) > 1 && router.Understands(r.cfg.Router, to, feature.KeyIndex) {
 				req.entries = entries
 			}
 			req.witnessed = witnessed
 			return r.scanNode(ctx, to, req, &t)
 		}
-		if l.Delimiter != "" && !fanout.Understands(r.cfg.Router, to, feature.FoldedListings) {
+		if l.Delimiter != "" && !router.Understands(r.cfg.Router, to, feature.FoldedListings) {
 			scan = folderWalk{scan, ps}.run
 		}
 		got, left, err := scan(l.share(len(ps), total))
@@ -225,14 +224,14 @@ func (l *List) share(some, all int) List {
 // scanNode asks one node for its partitions. It returns those that must be asked for again. It sets t if the node answers.
 func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest, t *testimony) (Page, []ring.PartitionID, error) {
 	ps := req.partitions
-	if req.Reverse && !fanout.Understands(r.cfg.Router, to, feature.ReversedListings) {
+	if req.Reverse && !router.Understands(r.cfg.Router, to, feature.ReversedListings) {
 		return Page{}, nil, keys.ErrUpgradePending
 	}
 	resp, err := r.scanAt(ctx, to, req)
 	if (req.omit || req.Delimiter != "" || req.entries > 0) && errors.Is(err, router.ErrMalformed) {
 		return Page{}, ps, nil // its build was just replaced by an older one, which the next attempt knows
 	}
-	again := fanout.Reroute(r.cfg.Router, router.Share{Node: to, Partitions: ps}, resp.notLed, resp.leaders, err)
+	again := router.Reroute(r.cfg.Router, router.Share{Node: to, Partitions: ps}, resp.notLed, resp.leaders, err)
 	switch {
 	case err == nil:
 		*t = resp.testimony

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
@@ -129,7 +128,7 @@ func (s *SnapshotStream) page(ctx context.Context, l List) (Page, error) {
 	for _, share := range s.shares {
 		total += len(share.Partitions)
 	}
-	err := fanout.Each(ctx, len(s.shares), func(ctx context.Context, i int) error {
+	err := router.FanOutOrFail(ctx, len(s.shares), func(ctx context.Context, i int) error {
 		node, ps := s.shares[i].Node, s.shares[i].Partitions
 		req := snapshotRequest{step: stepPage, id: s.id, scanRequest: scanRequest{List: l.share(len(ps), total), partitions: ps, entries: l.entries()}}
 		req.MaxBytes = max(l.MaxBytes/len(s.shares), 1)
@@ -200,7 +199,7 @@ func (s *snapshotRead) ask(ctx context.Context, to ring.NodeID, req snapshotRequ
 
 // stepError returns what a node's answer or error means for the attempt, and updates the router.
 func (s *snapshotRead) stepError(asked router.Share, resp *snapshotResponse, err error) error {
-	again := fanout.Reroute(s.lister.cfg.Router, asked, resp.notLed, resp.leaders, err)
+	again := router.Reroute(s.lister.cfg.Router, asked, resp.notLed, resp.leaders, err)
 	switch {
 	case len(again) > 0:
 		return s.noLeader(again)

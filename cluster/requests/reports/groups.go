@@ -14,7 +14,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
-	"github.com/ringkv/ringkv/internal/consumers"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -68,12 +67,12 @@ func (g *Groups) checkLevel() error {
 	return nil
 }
 
-// Report stores a report. It may be repeated. Errors: ErrNotMember, ErrUpgradePending, consumers.ErrTooMany, diskspace.ErrFull, and those
+// Report stores a report. It may be repeated. Errors: ErrNotMember, ErrUpgradePending, ErrTooManyGroups, diskspace.ErrFull, and those
 // of a write.
 //
 // It reads the last report linearizably, and writes on the condition of its version. Otherwise a lagging replica, or a report that races
 // at another node, could replace a warning by a lower bound.
-func (g *Groups) Report(ctx context.Context, positions string, f consumers.Figures, p consumers.Precision) error {
+func (g *Groups) Report(ctx context.Context, positions string, f Figures, p Precision) error {
 	if err := g.checkLevel(); err != nil {
 		return err
 	}
@@ -101,16 +100,16 @@ func (g *Groups) Report(ctx context.Context, positions string, f consumers.Figur
 }
 
 // follow completes s by the stored report that it replaces.
-func (s *storedGroup) follow(value []byte, p consumers.Precision) {
+func (s *storedGroup) follow(value []byte, p Precision) {
 	var last storedGroup
 	if json.Unmarshal(value, &last) != nil {
 		return
 	}
 	age := max(last.Age(), 0).Milliseconds()
-	if p != consumers.AllExact {
+	if p != AllExact {
 		s.Lag = max(s.Lag, last.Lag+age)
 	}
-	if p == consumers.NothingExact {
+	if p == NothingExact {
 		s.Workers = max(s.Workers, last.Workers)
 		s.Failing = max(s.Failing, last.Failing)
 		s.Stopped = max(s.Stopped, last.Stopped)
@@ -123,23 +122,23 @@ func (s *storedGroup) follow(value []byte, p consumers.Precision) {
 // create stores the first report of a group, and returns false if another came first. It counts the groups again afterwards, because
 // several may have raced for the last place.
 func (g *Groups) create(ctx context.Context, name string, s storedGroup) (bool, error) {
-	if err := g.checkCount(ctx, consumers.MaxGroups-1); err != nil {
+	if err := g.checkCount(ctx, MaxGroups-1); err != nil {
 		return false, err
 	}
 	stored, err := g.table.Put(ctx, name, s, command.Condition{IfNoneMatchAny: true})
-	if stored && errors.Is(g.checkCount(ctx, consumers.MaxGroups), consumers.ErrTooMany) {
-		return false, errors.Join(consumers.ErrTooMany, g.table.Forget(ctx, name))
+	if stored && errors.Is(g.checkCount(ctx, MaxGroups), ErrTooManyGroups) {
+		return false, errors.Join(ErrTooManyGroups, g.table.Forget(ctx, name))
 	}
 	return stored, err
 }
 
-// checkCount returns consumers.ErrTooMany if the leader has more than limit groups.
+// checkCount returns ErrTooManyGroups if the leader has more than limit groups.
 func (g *Groups) checkCount(ctx context.Context, limit int) error {
 	start := []byte(groupPrefix)
 	page, err := g.lister.ListIn(ctx, []ring.PartitionID{ring.MetaPartition},
 		listing.List{Start: start, End: storage.PastFolder(start, false), Limit: limit + 1, MaxBytes: 1 << 20, KeysOnly: true})
 	if len(page.Items) > limit {
-		return consumers.ErrTooMany
+		return ErrTooManyGroups
 	}
 	return err
 }
@@ -156,10 +155,10 @@ func (g *Groups) Forget(ctx context.Context, positions string) error {
 //
 // A report from the future is as old as it is far ahead. If it counted as new, a clock that was ahead by an hour would hide the end of
 // a group for that hour. Now it does so for at most twice the MaxLag, around the time in the report.
-func (g *Groups) List() (list []consumers.Group) {
+func (g *Groups) List() (list []Group) {
 	for _, s := range g.table.All() {
 		age := s.Age().Abs()
-		known := consumers.Group{Positions: string(s.Positions), Figures: consumers.Figures{Workers: s.Workers, Failing: s.Failing, Stopped: s.Stopped}}
+		known := Group{Positions: string(s.Positions), Figures: Figures{Workers: s.Workers, Failing: s.Failing, Stopped: s.Stopped}}
 		known.Lag, known.MaxLag = s.Lags(age)
 		if age > min(maxSilence, known.MaxLag) {
 			known.SilentFor, known.Workers = age, 0
@@ -169,6 +168,6 @@ func (g *Groups) List() (list []consumers.Group) {
 		}
 		list = append(list, known)
 	}
-	slices.SortFunc(list, func(a, b consumers.Group) int { return strings.Compare(a.Positions, b.Positions) })
+	slices.SortFunc(list, func(a, b Group) int { return strings.Compare(a.Positions, b.Positions) })
 	return list
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringkv/ringkv/internal/consumers"
+	"github.com/ringkv/ringkv/cluster/requests/reports"
 )
 
 const (
@@ -21,7 +21,7 @@ func checkConsumers(f *Facts) (Check, []Problem) {
 	var behind, stopped groupProblems
 	for i := range f.ConsumerGroups {
 		g := &f.ConsumerGroups[i]
-		name := consumers.Name(g.Positions)
+		name := reports.GroupName(g.Positions)
 		if g.Lag > g.MaxLag {
 			behind.add(name, Problem{
 				Code: "group_behind", State: Warning, Since: f.Now.Add(g.MaxLag - g.Lag), Summary: lagSummary(name, g),
@@ -40,14 +40,14 @@ func checkConsumers(f *Facts) (Check, []Problem) {
 		behind.grouped("are behind", effectOfLag, lagSteps("P", true)), stopped.grouped("have stopped journals", effectOfStop, stopSteps("P")))
 }
 
-func lagSummary(name string, g *consumers.Group) string {
+func lagSummary(name string, g *reports.Group) string {
 	if g.SilentFor > 0 {
 		return fmt.Sprintf("No worker of the consumer group %s has reported for %s.", name, about(g.SilentFor))
 	}
 	return fmt.Sprintf("The consumer group %s is %s behind, with %s.", name, about(g.Lag), count(g.Workers, "worker"))
 }
 
-func failingJournals(g *consumers.Group) string {
+func failingJournals(g *reports.Group) string {
 	if g.Failing == 0 {
 		return ""
 	}

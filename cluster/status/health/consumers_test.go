@@ -8,48 +8,48 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/cluster/status/health"
-	"github.com/ringkv/ringkv/internal/consumers"
 )
 
-func group(positions string, lag time.Duration, workers, failing, stopped int) consumers.Group {
-	return consumers.Group{Positions: positions, Figures: consumers.Figures{Lag: lag, MaxLag: time.Minute, Workers: workers, Failing: failing, Stopped: stopped}}
+func group(positions string, lag time.Duration, workers, failing, stopped int) reports.Group {
+	return reports.Group{Positions: positions, Figures: reports.Figures{Lag: lag, MaxLag: time.Minute, Workers: workers, Failing: failing, Stopped: stopped}}
 }
 
 func TestConsumerGroups(t *testing.T) {
 	silent, zero, stopped := group("my group/", 5*time.Minute, 0, 0, 0), group("a/\x00/", time.Hour, 0, 0, 0), group("a/", 0, 1, 0, 2)
 	silent.SilentFor, zero.SilentFor, stopped.StoppedFor = 4*time.Minute, time.Hour, time.Hour
-	var all []consumers.Group
-	for i := range consumers.MaxGroups {
+	var all []reports.Group
+	for i := range reports.MaxGroups {
 		all = append(all, group(fmt.Sprint(i, "/"), time.Duration(2+i%7)*time.Minute, 1, 0, i%2))
 	}
 	for name, c := range map[string]struct {
-		groups []consumers.Group
+		groups []reports.Group
 		want   string
 	}{
 		"none":         {nil, ""},
-		"at its limit": {[]consumers.Group{group("a/", time.Minute, 1, 3, 0)}, "ok: 1 monitored, 0 behind, 0 with stopped journals"},
-		"behind": {[]consumers.Group{group("a/", 3*time.Minute, 2, 3, 0), group("b/", 0, 1, 0, 0)}, `warning: 2 monitored, 1 behind, 0 with stopped journals
+		"at its limit": {[]reports.Group{group("a/", time.Minute, 1, 3, 0)}, "ok: 1 monitored, 0 behind, 0 with stopped journals"},
+		"behind": {[]reports.Group{group("a/", 3*time.Minute, 2, 3, 0), group("b/", 0, 1, 0, 0)}, `warning: 2 monitored, 1 behind, 0 with stopped journals
 group_behind for 2m0s: The consumer group a/ is 3 minutes behind, with 2 workers.
 Appends succeed and entries are kept, but their handling is late. Its last report has 3 failing journals.
 - journal list PREFIX --positions a/ --problems
 - If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
 - Fix what fails. If nothing does, check that the workers do not keep restarting, or start more.`},
-		"silent": {[]consumers.Group{silent}, `warning: 1 monitored, 1 behind, 0 with stopped journals
+		"silent": {[]reports.Group{silent}, `warning: 1 monitored, 1 behind, 0 with stopped journals
 group_behind for 4m0s: No worker of the consumer group $'my\x20group/' has reported for 4 minutes.
 Appends succeed and entries are kept, but their handling is late.
 - If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
 - Check that the group's workers run and reach the cluster. Start them if not.
 - journal list PREFIX --positions $'my\x20group/' --problems
 - journal forget --positions $'my\x20group/'`},
-		"a zero byte": {[]consumers.Group{zero}, `warning: 1 monitored, 1 behind, 0 with stopped journals
+		"a zero byte": {[]reports.Group{zero}, `warning: 1 monitored, 1 behind, 0 with stopped journals
 group_behind for 59m0s: No worker of the consumer group $'a/\x00/' has reported for 60 minutes.
 Appends succeed and entries are kept, but their handling is late.
 - If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
 - Check that the group's workers run and reach the cluster. Start them if not.
 - journal list PREFIX --positions $'a/\x00/' --problems
 - If the group is gone, make the cluster forget it. Use DELETE /v1/consumer-groups, since a command can't take a zero byte.`},
-		"stopped": {[]consumers.Group{stopped}, `warning: 1 monitored, 0 behind, 1 with stopped journals
+		"stopped": {[]reports.Group{stopped}, `warning: 1 monitored, 0 behind, 1 with stopped journals
 group_stopped for 1h0m0s: The consumer group a/ has stopped at 2 journals.
 The entries of a stopped journal wait for an operator. Other journals go on.
 - journal list PREFIX --positions a/ --problems

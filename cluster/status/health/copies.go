@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/ringkv/ringkv/internal/copying"
 )
 
 // A copy of longCopyBytes takes longCopySeconds at the default rate. Health omits a copy that it knows to be shorter.
@@ -17,13 +15,13 @@ const (
 
 // checkPaced finds a copy for which writes wait. The leader reports that, so it does not matter whether the receiving node answers.
 func checkPaced(f *Facts) (Check, []Problem) {
-	paced := slices.DeleteFunc(slices.Clone(f.Copies), func(c copying.Copy) bool { return !c.Paced })
+	paced := slices.DeleteFunc(slices.Clone(f.Copies), func(c Copy) bool { return !c.Paced })
 	if len(paced) == 0 {
 		return Check{}, nil
 	}
 	c, others := &paced[0], ""
 	name := f.Nodes[c.Node].Name
-	if more := countIf(paced, func(other copying.Copy) bool { return other.Partition != c.Partition }); more > 0 {
+	if more := countIf(paced, func(other Copy) bool { return other.Partition != c.Partition }); more > 0 {
 		others = fmt.Sprintf("That also holds for %s of other partitions.", either(more == 1, "a copy", fmt.Sprint(more, " copies")))
 	}
 	return Check{}, []Problem{{
@@ -40,33 +38,33 @@ func checkPaced(f *Facts) (Check, []Problem) {
 
 // copyProgress tells the progress of the largest copy that takes long, or that may have kept its node from answering.
 func copyProgress(f *Facts) string {
-	long := slices.DeleteFunc(slices.Clone(f.Copies), func(c copying.Copy) bool {
-		measured := c.Phase == copying.Receiving || c.Phase == copying.Installing
+	long := slices.DeleteFunc(slices.Clone(f.Copies), func(c Copy) bool {
+		measured := c.Phase == Receiving || c.Phase == Installing
 		return measured && c.Total < longCopyBytes && c.SecondsLeft < longCopySeconds
 	})
 	if len(long) == 0 {
 		return ""
 	}
-	c := slices.MaxFunc(long, func(a, b copying.Copy) int { return cmp.Compare(a.Total, b.Total) })
+	c := slices.MaxFunc(long, func(a, b Copy) int { return cmp.Compare(a.Total, b.Total) })
 	return progressOf(f, &c)
 }
 
-func progressOf(f *Facts, c *copying.Copy) string {
+func progressOf(f *Facts, c *Copy) string {
 	name := f.Nodes[c.Node].Name
-	if c.Phase == copying.Unreported {
+	if c.Phase == Unreported {
 		return fmt.Sprintf("%s is receiving a copy of partition %d.", name, c.Partition)
 	}
-	if c.Phase == copying.Replaying {
+	if c.Phase == Replaying {
 		return fmt.Sprintf("%s has a copy of partition %d, and catches up with the writes since then.", name, c.Partition)
 	}
 	percent := 100 * c.Done / max(c.Total, 1)
-	if c.Phase == copying.Receiving && percent >= 99 { // the estimate omits idempotency keys, so much more may follow
+	if c.Phase == Receiving && percent >= 99 { // the estimate omits idempotency keys, so much more may follow
 		return fmt.Sprintf("%s has received %s of partition %d.", name, size(c.Done), c.Partition)
 	}
 	left := ""
 	if c.SecondsLeft > 0 && f.SecondsLeft <= 0 { // otherwise the sentence before tells the time
 		left = ", about " + about(time.Duration(c.SecondsLeft*float64(time.Second))) + " left"
 	}
-	verb := either(c.Phase == copying.Receiving, "received", "installed")
+	verb := either(c.Phase == Receiving, "received", "installed")
 	return fmt.Sprintf("%s has %s %d %% of partition %d (%s)%s.", name, verb, percent, c.Partition, size(c.Total), left)
 }

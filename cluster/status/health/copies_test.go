@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/status/health"
-	"github.com/ringkv/ringkv/internal/copying"
 	"github.com/ringkv/ringkv/internal/load/admission"
 )
 
@@ -50,21 +49,21 @@ func TestWhatCountsAsACopy(t *testing.T) {
 		"a large replica is received": {
 			3, func(f *health.Facts) {
 				f.Partitions[0].Voters = []int{0, 1}
-				f.Copies = []copying.Copy{{Partition: 1, Node: 1, Total: 1e8}, {Node: 2, Done: 4e9, Total: 1e10, SecondsLeft: 480}}
+				f.Copies = []health.Copy{{Partition: 1, Node: 1, Total: 1e8}, {Node: 2, Done: 4e9, Total: 1e10, SecondsLeft: 480}}
 			},
 			[]string{"n3 has received 40 % of partition 0 (10 GB), about 8 minutes left."}, []string{"slowed", "partition 1"},
 		},
 		"it is larger than its estimate": {
 			3, func(f *health.Facts) {
 				f.Partitions[0].Voters = []int{0, 1}
-				f.Copies = []copying.Copy{{Node: 2, Done: 4e9, Total: 4e9, SecondsLeft: 120}}
+				f.Copies = []health.Copy{{Node: 2, Done: 4e9, Total: 4e9, SecondsLeft: 120}}
 			},
 			[]string{"n3 has received 4.0 GB of partition 0."}, []string{"100 %", "left."},
 		},
 		"a repair is installed": {
 			3, func(f *health.Facts) {
 				damage(f, 0)
-				f.Copies = []copying.Copy{{Phase: copying.Installing, Done: 9e9, Total: 1e10}}
+				f.Copies = []health.Copy{{Phase: health.Installing, Done: 9e9, Total: 1e10}}
 			},
 			[]string{"n1 has installed 90 % of partition 0 (10 GB)."}, nil,
 		},
@@ -75,7 +74,7 @@ func TestWhatCountsAsACopy(t *testing.T) {
 		"writes wait for a replay": {
 			3, func(f *health.Facts) {
 				f.Partitions[0].Behind = []int{2}
-				f.Copies = []copying.Copy{{Node: 2, Phase: copying.Replaying, Paced: true}}
+				f.Copies = []health.Copy{{Node: 2, Phase: health.Replaying, Paced: true}}
 			},
 			[]string{"n3 has a copy of partition 0, and catches up", "Writes to that partition are slowed"}, []string{"All is well"},
 		},

@@ -7,9 +7,8 @@ package health
 import (
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
-	"github.com/ringkv/ringkv/internal/consumers"
-	"github.com/ringkv/ringkv/internal/copying"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/traffic"
@@ -30,14 +29,14 @@ type Facts struct {
 	// ZonesPending says that the placement ignores zones until every node has one.
 	ZonesPending bool
 	// ConsumerGroups are the monitored ones, by their positions.
-	ConsumerGroups []consumers.Group
+	ConsumerGroups []reports.Group
 	// Indexes are the field indexes, ordered by name. Their Bytes and Misfits are not set.
 	Indexes []fieldindex.Status
 	// UnequalReplicas are the partitions whose replicas differ; nil if they were not compared.
 	UnequalReplicas *int
 	// SecondsLeft is the time until all moves have ended, 0 if it is not known.
 	SecondsLeft float64
-	Copies      []copying.Copy
+	Copies      []Copy
 	// WritesPaced says that writes have waited for a copy in the last seconds, even if that copy has ended.
 	WritesPaced bool
 	// Unreached says for how long a node has had no connection to another one. Both keys are indexes in Nodes.

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/copying"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
@@ -152,7 +151,7 @@ func (f *Facts) obstacle(node int, p fieldindex.Progress) buildObstacle {
 		return obstacleNone
 	case n.Figures != nil && n.Figures.DamagedReplicas > 0:
 		return obstacleDamage
-	case slices.ContainsFunc(f.Copies, func(c copying.Copy) bool { return c.Node == node }):
+	case slices.ContainsFunc(f.Copies, func(c Copy) bool { return c.Node == node }):
 		return obstacleCopy
 	}
 	return obstacleUnknown

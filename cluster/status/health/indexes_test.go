@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/status/health"
-	"github.com/ringkv/ringkv/internal/copying"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
@@ -90,8 +89,8 @@ func TestStepsForIndexesFitTheCause(t *testing.T) {
 		"it builds beside damage": {refusing, func(f *health.Facts) { f.Nodes[0].Figures.DamagedReplicas = 1 }, "Wait until the entries are built"},
 		"a full disk":             {refusing, func(f *health.Facts) { f.Nodes[0].Figures.DiskLevel = 1 }, "Free space on the disk of n1,"},
 		"damage":                  {stuck, func(f *health.Facts) { f.Nodes[0].Figures.DamagedReplicas = 1 }, "Follow the steps for the damaged"},
-		"a copy":                  {stuck, func(f *health.Facts) { f.Copies = []copying.Copy{{Node: 0}} }, "Wait until the copies to n1"},
-		"a copy to another node":  {stuck, func(f *health.Facts) { f.Copies = []copying.Copy{{Node: 1}} }, "Look at the log of n1,"},
+		"a copy":                  {stuck, func(f *health.Facts) { f.Copies = []health.Copy{{Node: 0}} }, "Wait until the copies to n1"},
+		"a copy to another node":  {stuck, func(f *health.Facts) { f.Copies = []health.Copy{{Node: 1}} }, "Look at the log of n1,"},
 		"old metadata":            {fieldindex.Progress{Unknown: true}, func(*health.Facts) {}, "Look at the network between n1 and"},
 		"a node is down":          {refusing, func(f *health.Facts) { stop(f, 2) }, "Start n3."},
 	} {

@@ -1,8 +1,6 @@
 package health
 
-import "github.com/ringkv/ringkv/internal/idlenodes"
-
 // checkPartitions has a check only while there are too few partitions for the nodes. That is no problem: no request and no data is at risk.
 func checkPartitions(f *Facts) (Check, []Problem) {
-	return Check{Code: "partitions", State: OK, Summary: idlenodes.Note(len(f.Partitions), f.Replicas, f.takers())}, nil
+	return Check{Code: "partitions", State: OK, Summary: IdleNodesNote(len(f.Partitions), f.Replicas, f.takers())}, nil
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/status/health"
-	"github.com/ringkv/ringkv/internal/copying"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/storage/jobs"
 )
@@ -142,6 +141,6 @@ var everyProblem = []func(f *health.Facts){
 		f.Nodes[1].Figures.Shortage = &traffic.Shortage{Refused: []traffic.Incidents{{Client: "shop", Count: 1}}}
 	},
 	func(f *health.Facts) { f.UnequalReplicas = new(1) },
-	func(f *health.Facts) { f.Copies = []copying.Copy{{Paced: true}} },
+	func(f *health.Facts) { f.Copies = []health.Copy{{Paced: true}} },
 	func(f *health.Facts) { f.Nodes[1].Figures.DamagedReplicas = 1 },
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/backup/standby"
+	"github.com/ringkv/ringkv/cluster/backup/standby"
 )
 
 // Standby is how far a standby has followed its archive.

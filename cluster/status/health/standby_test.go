@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/status/health"
-	"github.com/ringkv/ringkv/internal/backup/standby"
 )
 
 func TestStandby(t *testing.T) {

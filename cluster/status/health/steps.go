@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-
-	"github.com/ringkv/ringkv/internal/zones"
 )
 
 // This file has the steps that start, stop or drain a node. Several rules give them, and whether they are safe depends on the whole cluster.
@@ -31,7 +29,7 @@ func (f *Facts) canDrain(node int, added ...string) bool {
 	others := append(f.zonesWhere(func(i int, n *Node) bool {
 		return i != node && n.Alive && n.Sick == nil && n.diskLevel() == 0 && (n.Figures == nil || n.Figures.FsyncSlowSince.IsZero())
 	}), added...)
-	return len(others) >= f.Replicas && len(f.layout().Missing) == 0 && zones.MostInOne(others, f.Replicas) <= f.mostInOneZone()
+	return len(others) >= f.Replicas && len(f.layout().Missing) == 0 && MostInOneZone(others, f.Replicas) <= f.mostInOneZone()
 }
 
 // zonesWhere returns the zone of each node that matches and is not drained.
@@ -44,7 +42,7 @@ func (f *Facts) zonesWhere(match func(i int, n *Node) bool) (all []string) {
 
 // mostInOneZone is how many replicas of a partition one zone may have while all members run. added is as for canDrain.
 func (f *Facts) mostInOneZone(added ...string) int {
-	return zones.MostInOne(append(f.zonesWhere(func(int, *Node) bool { return true }), added...), f.Replicas)
+	return MostInOneZone(append(f.zonesWhere(func(int, *Node) bool { return true }), added...), f.Replicas)
 }
 
 // moreSpace is what to do about a node that lacks disk space. Zones come before shares, so only a node of its zone can be sure to relieve it.
@@ -80,7 +78,7 @@ func (f *Facts) startMissingNodes(missing int) Step {
 	switch {
 	case missing > 1:
 		step.Text += " Give the zones about equal numbers of nodes, and use at least three if you can."
-	case takersIn(emptiest) > 0 && (len(names) < zones.Least || f.layout().Unfit(f.Replicas)):
+	case takersIn(emptiest) > 0 && (len(names) < LeastZones || f.layout().Unfit(f.Replicas)):
 		step.Text = "Start another node in a new zone with --join."
 	default:
 		step.Text = "Start another node in zone " + emptiest + " with --join."

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
-	"github.com/ringkv/ringkv/internal/backup/standby"
 )
 
 func TestVacuumsHaveALineEach(t *testing.T) {

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/ringkv/ringkv/internal/zones"
 )
 
 // checkMissingZones finds members without a zone beside others that have one.
@@ -55,7 +53,7 @@ func checkVitalZones(f *Facts) (Check, []Problem) {
 
 // whyDependent says why groups depend on the vital zones, and what ends that.
 func (f *Facts) whyDependent(groups []*Partition, vital []string) (cause string, steps []Step) {
-	placedSo := func(p *Partition) bool { return len(zones.Vital(f.placedVoter, p.Target)) > 0 }
+	placedSo := func(p *Partition) bool { return len(VitalZones(f.placedVoter, p.Target)) > 0 }
 	if !slices.ContainsFunc(groups, placedSo) {
 		if down := f.awaitedNodes(groups); len(down) > 0 {
 			return f.whyWaiting(down)
@@ -118,7 +116,7 @@ func (f *Facts) replaceZones() []Step {
 	lost := slices.DeleteFunc(slices.Clone(layout.Names), func(zone string) bool {
 		return slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Zone == zone && n.Alive && !n.Draining })
 	})
-	if !layout.Protects(f.Replicas) || len(layout.Names)-len(lost) >= zones.Least {
+	if !layout.Protects(f.Replicas) || len(layout.Names)-len(lost) >= LeastZones {
 		return nil
 	}
 	return []Step{{Text: "Before you remove a node, start one in zone " + list(lost, "or") + ", or in a new zone. " +
@@ -139,7 +137,7 @@ func tooFewZones(f *Facts) string {
 		return ""
 	}
 	return fmt.Sprintf("The loss of zone %s would make keys unavailable: surviving that takes %d zones and %d replicas.",
-		list(slices.Sorted(maps.Keys(byZone)), "or"), zones.Least, zones.Least)
+		list(slices.Sorted(maps.Keys(byZone)), "or"), LeastZones, LeastZones)
 }
 
 // dependent returns the groups that depend on a zone, in all and by zone. counts reports whether a voter counts as running. Groups
@@ -158,7 +156,7 @@ func (f *Facts) dependent(counts func(p *Partition, node int) bool) (groups []*P
 			return f.Nodes[node].Zone, counts(p, node)
 		}
 		voters := slices.Concat(p.Voters, slices.Repeat([]int{left}, p.Left))
-		vital := zones.Vital(locate, voters, zones.Former(voters, p.Incoming, p.Outgoing))
+		vital := VitalZones(locate, voters, FormerVoters(voters, p.Incoming, p.Outgoing))
 		if len(vital) > 0 {
 			groups = append(groups, p)
 		}
@@ -177,8 +175,8 @@ func (f *Facts) expectedVoters() func(*Partition, int) bool {
 
 func (f *Facts) placedVoter(node int) (zone string, runs bool) { return f.Nodes[node].Zone, true }
 
-func (f *Facts) layout() zones.Layout {
-	return zones.Of(f.Nodes, func(n *Node) (string, string) { return n.Name, n.Zone })
+func (f *Facts) layout() ZoneLayout {
+	return ZoneLayoutOf(f.Nodes, func(n *Node) (string, string) { return n.Name, n.Zone })
 }
 
 // describeGroups returns "3 of 64 partitions", "the metadata group", or both.

@@ -3,12 +3,12 @@ package monitor
 import (
 	"github.com/ringkv/ringkv/cluster/replication/transfer"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/copying"
+	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // copiesOf returns the copies of replicas that are under way, whatever their cause: a move, a long absence or a repair.
-func copiesOf(answers []answer) (copies []copying.Copy) {
+func copiesOf(answers []answer) (copies []health.Copy) {
 	paced := pacedPartitions(answers)
 	for i := range answers {
 		for _, g := range answers[i].groups() {
@@ -20,11 +20,11 @@ func copiesOf(answers []answer) (copies []copying.Copy) {
 			continue
 		}
 		for _, c := range answers[i].report.Copies {
-			phase := copying.Receiving
+			phase := health.Receiving
 			if c.Installing {
-				phase = copying.Installing
+				phase = health.Installing
 			}
-			copies = append(copies, copying.Copy{
+			copies = append(copies, health.Copy{
 				Partition: int(c.Partition), Node: i, Phase: phase, Done: c.Bytes, Total: c.Total, SecondsLeft: secondsLeftOf(&c), Paced: paced[c.Partition],
 			})
 		}
@@ -46,18 +46,18 @@ func pacedPartitions(answers []answer) map[ring.PartitionID]bool {
 }
 
 // copiesOfLeader returns the copies that only a leader tells of. A slow link may keep the member itself from answering in time.
-func copiesOfLeader(g *worker.GroupMembers, answers []answer) (copies []copying.Copy) {
-	add := func(id ring.NodeID, phase copying.Phase) {
+func copiesOfLeader(g *worker.GroupMembers, answers []answer) (copies []health.Copy) {
+	add := func(id ring.NodeID, phase health.CopyPhase) {
 		node := indexOf(answers, id)
-		if node >= 0 && answers[node].alive && (phase == copying.Replaying || answers[node].report == nil) {
-			copies = append(copies, copying.Copy{Partition: int(g.Partition), Node: node, Phase: phase, Total: int64(g.Bytes), Paced: g.Paced})
+		if node >= 0 && answers[node].alive && (phase == health.Replaying || answers[node].report == nil) {
+			copies = append(copies, health.Copy{Partition: int(g.Partition), Node: node, Phase: phase, Total: int64(g.Bytes), Paced: g.Paced})
 		}
 	}
 	for _, id := range g.Replaying {
-		add(id, copying.Replaying)
+		add(id, health.Replaying)
 	}
 	for _, id := range g.Receiving {
-		add(id, copying.Unreported)
+		add(id, health.Unreported)
 	}
 	return copies
 }

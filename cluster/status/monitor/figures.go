@@ -4,25 +4,24 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
 const (
-	minute       = int(time.Minute / history.Step) // in steps
-	slowFsync    = 100 * time.Millisecond          // of the 99th percentile of a step
-	slowSteps    = 3                               // in a row, with fsyncs, until the disk counts as slow
-	enoughFsyncs = 5                               // of a step, for a percentile
-	usualSteps   = 5 * 60 / 10                     // with fsyncs, until the usual percentile is known
-	trendSteps   = 2 * minute * 5                  // until a trend of the disk space is known
-	trendParts   = 4                               // of the samples; the free space must fall from each to the next
+	minute       = int(time.Minute / HistoryStep) // in steps
+	slowFsync    = 100 * time.Millisecond         // of the 99th percentile of a step
+	slowSteps    = 3                              // in a row, with fsyncs, until the disk counts as slow
+	enoughFsyncs = 5                              // of a step, for a percentile
+	usualSteps   = 5 * 60 / 10                    // with fsyncs, until the usual percentile is known
+	trendSteps   = 2 * minute * 5                 // until a trend of the disk space is known
+	trendParts   = 4                              // of the samples; the free space must fall from each to the next
 )
 
 // nodeFigures are this node's figures at present.
 func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
-	f := m.recorded(now.Truncate(history.Step).Round(0))
+	f := m.recorded(now.Truncate(HistoryStep).Round(0))
 	f.DiskFree, f.DiskReserve, f.DiskLevel = m.cfg.Disk.FreeBytes(), m.cfg.Disk.Reserve(), int(m.cfg.Disk.Usage())
 	f.DamagedReplicas, f.UnequalPartitions = m.cfg.Damaged(), m.cfg.Unequal()
 	mode := m.cfg.Executor.LedMode()
@@ -60,7 +59,7 @@ func (m *Monitor) measureData() {
 	size := m.cfg.DataBytes()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.dataBytes = append(m.dataBytes[max(0, len(m.dataBytes)-history.Steps):], size)
+	m.dataBytes = append(m.dataBytes[max(0, len(m.dataBytes)-HistorySteps):], size)
 }
 
 // growth is by how much the sizes of consecutive steps rose in the last span.
@@ -69,7 +68,7 @@ func growth(sizes []int64, span time.Duration) int64 {
 		return 0
 	}
 	last := len(sizes) - 1
-	return sizes[last] - sizes[max(0, last-int(span/history.Step))]
+	return sizes[last] - sizes[max(0, last-int(span/HistoryStep))]
 }
 
 // recorded are the figures that come from the recorder. They change with every step.
@@ -77,7 +76,7 @@ func (m *Monitor) recorded(end time.Time) health.Figures {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !end.Equal(m.figured) {
-		samples := m.cfg.Recorder.Until(end, history.Steps)
+		samples := m.cfg.Recorder.Until(end, HistorySteps)
 		if samples[len(samples)-1] == nil { // the step has ended just now, and is stored in a moment
 			return m.figures
 		}
@@ -88,7 +87,7 @@ func (m *Monitor) recorded(end time.Time) health.Figures {
 }
 
 // summarize judges the samples of the last hour. The last one ended at end, and is not nil.
-func summarize(samples []*history.Sample, end time.Time, reserve int64) health.Figures {
+func summarize(samples []*Sample, end time.Time, reserve int64) health.Figures {
 	var f health.Figures
 	summarizeFsyncs(&f, samples, end)
 	summarizeRefusals(&f, samples, end)
@@ -101,12 +100,12 @@ func summarize(samples []*history.Sample, end time.Time, reserve int64) health.F
 }
 
 // startOf is when step i began.
-func startOf(i int, samples []*history.Sample, end time.Time) time.Time {
-	return end.Add(-time.Duration(len(samples)-i) * history.Step)
+func startOf(i int, samples []*Sample, end time.Time) time.Time {
+	return end.Add(-time.Duration(len(samples)-i) * HistoryStep)
 }
 
-func summarizeFsyncs(f *health.Figures, samples []*history.Sample, end time.Time) {
-	var recent []history.Counts
+func summarizeFsyncs(f *health.Figures, samples []*Sample, end time.Time) {
+	var recent []Counts
 	var usual []time.Duration
 	slow, broken := 0, false
 	for i := len(samples) - 1; i >= 0; i-- {
@@ -132,7 +131,7 @@ func summarizeFsyncs(f *health.Figures, samples []*history.Sample, end time.Time
 			}
 		}
 	}
-	if sum := history.Sum(recent...); sum.Total() >= enoughFsyncs {
+	if sum := Sum(recent...); sum.Total() >= enoughFsyncs {
 		f.Fsync, _ = sum.Percentile(.99)
 	}
 	if len(usual) >= usualSteps {
@@ -141,7 +140,7 @@ func summarizeFsyncs(f *health.Figures, samples []*history.Sample, end time.Time
 	}
 }
 
-func summarizeRefusals(f *health.Figures, samples []*history.Sample, end time.Time) {
+func summarizeRefusals(f *health.Figures, samples []*Sample, end time.Time) {
 	last := -1
 	for i := len(samples) - 1; i >= 0; i-- {
 		s := samples[i]
@@ -161,7 +160,7 @@ func summarizeRefusals(f *health.Figures, samples []*history.Sample, end time.Ti
 }
 
 // denied returns how many requests were refused for their token during the samples.
-func denied(samples []*history.Sample) (n int) {
+func denied(samples []*Sample) (n int) {
 	for _, s := range samples {
 		if s != nil {
 			n += int(s.Denied)
@@ -173,8 +172,8 @@ func denied(samples []*history.Sample) (n int) {
 // forecast sets the time until the free space falls below the reserve, if it falls steadily and there are enough samples. The storage
 // takes and frees space in bursts, so each part of the samples counts with the most that was free in it. The pace is the slowest from one
 // part to the next, so that one large file is no trend.
-func forecast(f *health.Figures, samples []*history.Sample, reserve int64) {
-	first := slices.IndexFunc(samples, func(s *history.Sample) bool { return s != nil })
+func forecast(f *health.Figures, samples []*Sample, reserve int64) {
+	first := slices.IndexFunc(samples, func(s *Sample) bool { return s != nil })
 	if samples = samples[first:]; len(samples) < trendSteps {
 		return
 	}
@@ -191,11 +190,11 @@ func forecast(f *health.Figures, samples []*history.Sample, reserve int64) {
 	if pace <= free[0]/2000 || left <= 0 { // it is the usual noise
 		return
 	}
-	f.DiskFullIn = time.Duration(float64(left) / float64(pace) * float64(part) * float64(history.Step))
-	f.DiskTrend, f.DiskUsed = time.Duration(len(samples))*history.Step, samples[0].DiskFree-samples[len(samples)-1].DiskFree
+	f.DiskFullIn = time.Duration(float64(left) / float64(pace) * float64(part) * float64(HistoryStep))
+	f.DiskTrend, f.DiskUsed = time.Duration(len(samples))*HistoryStep, samples[0].DiskFree-samples[len(samples)-1].DiskFree
 }
 
-func mostFree(samples []*history.Sample) int64 {
+func mostFree(samples []*Sample) int64 {
 	most := int64(0)
 	for _, s := range samples {
 		if s != nil {

@@ -3,23 +3,21 @@ package monitor
 import (
 	"testing"
 	"time"
-
-	"github.com/ringkv/ringkv/cluster/history"
 )
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
 // record returns an hour of samples. change changes each; i counts back from 1, the newest.
-func record(change func(r *history.Recorder, i int) (diskFree int64)) []*history.Sample {
-	var r history.Recorder
-	for i := history.Steps; i > 0; i-- {
+func record(change func(r *Recorder, i int) (diskFree int64)) []*Sample {
+	var r Recorder
+	for i := HistorySteps; i > 0; i-- {
 		free := change(&r, i)
-		r.EndStep(noon.Add(-time.Duration(i-1)*history.Step), free)
+		r.EndStep(noon.Add(-time.Duration(i-1)*HistoryStep), free)
 	}
-	return r.Until(noon, history.Steps)
+	return r.Until(noon, HistorySteps)
 }
 
-func fsyncs(r *history.Recorder, n int, d time.Duration) {
+func fsyncs(r *Recorder, n int, d time.Duration) {
 	for range n {
 		r.Fsync.Observe(d)
 	}
@@ -37,7 +35,7 @@ func TestSlowFsyncs(t *testing.T) {
 		{"until a minute ago", func(i int) bool { return i > 6 }, 0},
 		{"always", func(int) bool { return true }, time.Hour},
 	} {
-		f := summarize(record(func(r *history.Recorder, i int) int64 {
+		f := summarize(record(func(r *Recorder, i int) int64 {
 			d := 2 * time.Millisecond
 			if tt.slow(i) {
 				d = 200 * time.Millisecond
@@ -53,7 +51,7 @@ func TestSlowFsyncs(t *testing.T) {
 			t.Errorf("%s: slow since %v, want %v", tt.name, f.FsyncSlowSince, want)
 		}
 	}
-	idle := summarize(record(func(r *history.Recorder, i int) int64 {
+	idle := summarize(record(func(r *Recorder, i int) int64 {
 		if i > 60 {
 			fsyncs(r, 10, time.Second)
 		}
@@ -65,9 +63,9 @@ func TestSlowFsyncs(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	f := summarize(record(func(r *history.Recorder, i int) int64 {
+	f := summarize(record(func(r *Recorder, i int) int64 {
 		if i == 3 || i == 5 || i == 40 {
-			r.Count(history.Request{Failed: true, Refused: true})
+			r.Count(Request{Failed: true, Refused: true})
 		}
 		return 1 << 30
 	}), noon, 1<<20)
@@ -77,8 +75,8 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestDenials(t *testing.T) {
-	f := summarize(record(func(r *history.Recorder, i int) int64 {
-		if i == 1 || i == 6 || i == 7 || i == history.Steps {
+	f := summarize(record(func(r *Recorder, i int) int64 {
+		if i == 1 || i == 6 || i == 7 || i == HistorySteps {
 			r.CountDenied(2)
 		}
 		return 1 << 30
@@ -101,7 +99,7 @@ func TestDiskForecast(t *testing.T) {
 		{"one large file", func(i int) int64 { return 40*gib + int64(min(1, i/100))*20*gib }, 0},
 		{"6 GiB an hour", func(i int) int64 { return 10*gib + int64(i)*gib/60 }, 100 * time.Minute},
 	} {
-		f := summarize(record(func(_ *history.Recorder, i int) int64 { return tt.free(i) }), noon, 0)
+		f := summarize(record(func(_ *Recorder, i int) int64 { return tt.free(i) }), noon, 0)
 		if off := f.DiskFullIn - tt.want; off.Abs() > tt.want/2 {
 			t.Errorf("%s: full in %v, want %v", tt.name, f.DiskFullIn, tt.want)
 		}
@@ -109,14 +107,14 @@ func TestDiskForecast(t *testing.T) {
 }
 
 func TestForecastNamesItsSpan(t *testing.T) {
-	samples := record(func(_ *history.Recorder, i int) int64 { return 1e9 * int64(100+i) })
-	clear(samples[:history.Steps-20*minute]) // the node has run for 20 minutes
+	samples := record(func(_ *Recorder, i int) int64 { return 1e9 * int64(100+i) })
+	clear(samples[:HistorySteps-20*minute]) // the node has run for 20 minutes
 	if f := summarize(samples, noon, 0); f.DiskTrend != 20*time.Minute || f.DiskUsed != 119e9 || f.DiskFullIn.Round(time.Second) != 1060*time.Second {
 		t.Errorf("%+v", f)
 	}
 	m, size := &Monitor{}, int64(0)
 	m.cfg.DataBytes = func() int64 { size += 1000; return size }
-	for range 2 * history.Steps {
+	for range 2 * HistorySteps {
 		m.measureData()
 	}
 	if short, long := growth(m.dataBytes, 20*time.Minute), growth(m.dataBytes, time.Hour); short != 120_000 || long != 360_000 {

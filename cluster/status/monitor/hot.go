@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
@@ -30,7 +29,7 @@ func (m *Monitor) measureLoad() {
 	for p := range counted {
 		counted[p] = m.cfg.Executor.Requests(ring.PartitionID(p))
 		if m.counted != nil {
-			load[p] = float64(counted[p]-m.counted[p]) / history.Step.Seconds()
+			load[p] = float64(counted[p]-m.counted[p]) / HistoryStep.Seconds()
 		}
 	}
 	for len(load) > 0 && load[len(load)-1] == 0 { // an idle node reports nothing

@@ -15,8 +15,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/ringkv/ringkv/cluster/history"
-	"github.com/ringkv/ringkv/cluster/internal/fanout"
+	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/network/transport"
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
@@ -25,10 +24,9 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/transfer"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
-	"github.com/ringkv/ringkv/internal/backup/standby"
-	"github.com/ringkv/ringkv/internal/consumers"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/load/traffic"
@@ -54,7 +52,7 @@ type Config struct {
 	Router   *router.Router
 	Executor *executor.Executor
 	Disk     *diskspace.Monitor
-	Recorder *history.Recorder // of the node's requests and fsyncs
+	Recorder *Recorder // of the node's requests and fsyncs
 
 	Alive     func(id ring.NodeID) bool // whether some node reaches another one
 	LowDisk   func() []ring.NodeID      // nodes that run, and whose disks are nearly full
@@ -71,7 +69,7 @@ type Config struct {
 
 	Archives          func() []health.Archive
 	Vacuums           func() []vacuumstatus.Vacuum
-	ConsumerGroups    func() []consumers.Group
+	ConsumerGroups    func() []reports.Group
 	Standby           func() health.Standby // without Keys
 	CertificateExpiry func() time.Time      // of HTTPS; nil: the node has no certificate that expires
 	MetadataBehind    func() time.Duration  // see health.Figures
@@ -134,7 +132,7 @@ func (m *Monitor) hasLevel(l feature.Level) bool { return m.cfg.Level != nil && 
 // Run ends a step of the recorder every 10 s, until the node stops.
 func (m *Monitor) Run() {
 	m.measureThrottling()
-	for routine.Sleep(m.cfg.Context, time.Until(time.Now().Truncate(history.Step).Add(history.Step))) {
+	for routine.Sleep(m.cfg.Context, time.Until(time.Now().Truncate(HistoryStep).Add(HistoryStep))) {
 		m.measureData()
 		m.refreshGroups()
 		m.cfg.Recorder.EndStep(time.Now(), m.cfg.Disk.FreeBytes())
@@ -169,14 +167,14 @@ type report struct {
 
 	IndexBytes map[ring.PartitionID]int64 `json:"index_bytes,omitempty"` // with Sizes: see indexBytes
 
-	Samples   []*history.Sample `json:"samples,omitempty"` // of the steps in question, null for those that are not known
-	DiskFree  int64             `json:"disk_free,omitempty"`
-	DataBytes int64             `json:"data_bytes,omitempty"`
+	Samples   []*Sample `json:"samples,omitempty"` // of the steps in question, null for those that are not known
+	DiskFree  int64     `json:"disk_free,omitempty"`
+	DataBytes int64     `json:"data_bytes,omitempty"`
 }
 
 // report answers a query about this node.
 func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (report, error) {
-	if q.Steps < 0 || q.Steps > history.Steps {
+	if q.Steps < 0 || q.Steps > HistorySteps {
 		return report{}, router.ErrMalformed
 	}
 	r := report{Version: m.cfg.Version}
@@ -245,7 +243,7 @@ func (m *Monitor) ask(ctx context.Context, s *meta.State, q query) []answer {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	out := m.members(s)
-	fanout.All(len(out), func(i int) {
+	router.FanOut(len(out), func(i int) {
 		if out[i].alive {
 			m.askNode(ctx, &out[i], q)
 		}

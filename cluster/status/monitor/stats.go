@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 )
 
@@ -36,7 +35,7 @@ type Series struct {
 }
 
 // MaxMinutes is the longest time that Stats covers.
-const MaxMinutes = int(history.Steps * history.Step / time.Minute)
+const MaxMinutes = int(HistorySteps * HistoryStep / time.Minute)
 
 // settleTime is how long after a step the nodes certainly have its figures.
 const settleTime = 500 * time.Millisecond
@@ -47,8 +46,8 @@ func (m *Monitor) Stats(ctx context.Context, minutes int) (Stats, error) {
 	if !m.cfg.Member() || s == nil {
 		return Stats{}, router.ErrNotMember
 	}
-	steps := minutes * int(time.Minute/history.Step)
-	out := Stats{End: time.Now().Add(-settleTime).Truncate(history.Step).Round(0)}
+	steps := minutes * int(time.Minute/HistoryStep)
+	out := Stats{End: time.Now().Add(-settleTime).Truncate(HistoryStep).Round(0)}
 	answers := m.ask(ctx, s, query{End: out.End, Steps: steps})
 	var reports []*report
 	for i := range answers {
@@ -71,7 +70,7 @@ func sum(steps int, reports ...*report) Series {
 		s.DiskFree, s.DataBytes = s.DiskFree+r.DiskFree, s.DataBytes+r.DataBytes
 	}
 	for i := range steps {
-		var latency, fsync []history.Counts
+		var latency, fsync []Counts
 		requests, errors := math.NaN(), math.NaN()
 		for _, r := range reports {
 			if i >= len(r.Samples) || r.Samples[i] == nil {
@@ -84,15 +83,15 @@ func sum(steps int, reports ...*report) Series {
 			requests, errors = requests+float64(sample.Requests), errors+float64(sample.Errors)
 			latency, fsync = append(latency, sample.Latency), append(fsync, sample.Fsync)
 		}
-		all := history.Sum(latency...)
+		all := Sum(latency...)
 		s.Requests, s.Errors = append(s.Requests, requests), append(s.Errors, errors)
 		s.P50, s.P99 = append(s.P50, percentile(all, .5)), append(s.P99, percentile(all, .99))
-		s.FsyncP99 = append(s.FsyncP99, percentile(history.Sum(fsync...), .99))
+		s.FsyncP99 = append(s.FsyncP99, percentile(Sum(fsync...), .99))
 	}
 	return s
 }
 
-func percentile(c history.Counts, share float64) float64 {
+func percentile(c Counts, share float64) float64 {
 	d, ok := c.Percentile(share)
 	if !ok {
 		return math.NaN()

@@ -3,8 +3,8 @@ package monitor
 import (
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/metric"
-	"github.com/ringkv/ringkv/internal/zones"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -16,7 +16,7 @@ type zoneCounts struct {
 
 // countZones judges the groups that this node leads. Unlike health, it counts no voter that is down: the alert leaves that case out.
 func countZones(s *meta.State, groups []worker.GroupMembers, up map[ring.NodeID]bool) zoneCounts {
-	layout := zones.Of(s.Present(), func(n *meta.Node) (string, string) { return n.Name, n.Zone })
+	layout := health.ZoneLayoutOf(s.Present(), func(n *meta.Node) (string, string) { return n.Name, n.Zone })
 	c := zoneCounts{missing: len(layout.Missing)}
 	if !layout.Protects(s.Replicas) || s.ZonesPending {
 		return c
@@ -27,7 +27,7 @@ func countZones(s *meta.State, groups []worker.GroupMembers, up map[ring.NodeID]
 	}
 	for i := range groups {
 		g := &groups[i]
-		if g.Leads && len(zones.Vital(locate, g.Voters, zones.Former(g.Voters, g.Incoming, g.Outgoing))) > 0 {
+		if g.Leads && len(health.VitalZones(locate, g.Voters, health.FormerVoters(g.Voters, g.Incoming, g.Outgoing))) > 0 {
 			c.dependent++
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/backup/standby"
+	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/storage"
 )
 

@@ -16,7 +16,7 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/textfile"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 // Target stores files. Names are relative, with slashes. Its methods are called concurrently. An error that no retry mends is
@@ -65,7 +65,7 @@ func readLabel(ctx context.Context, t Target) (label, error) {
 	case err != nil:
 		return l, err
 	}
-	if text, err = textfile.Decode(text); err == nil { // a lost one is written again by hand
+	if text, err = userfile.Decode(text); err == nil { // a lost one is written again by hand
 		err = json.Unmarshal(text, &l)
 	}
 	switch {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
@@ -93,7 +92,7 @@ func Changes(ctx context.Context, t Target, key *Key, q Query, emit func(*Event)
 type point struct {
 	File
 	id         uint64
-	position   *position.Position
+	position   *backupfile.Position
 	level      uint32
 	suspension string
 	indexes    []fieldindex.Definition

@@ -11,7 +11,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/textfile"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 // Key has the age identities of a key file. The first one encrypts a new archive. A nil Key means no encryption.
@@ -30,11 +30,11 @@ func ReadKey(path string) (*Key, error) {
 	if strings.Contains(path, "AGE-SECRET-KEY-") {
 		return nil, errors.New("this is the key itself: write it to a file, and name that")
 	}
-	text, err := textfile.Read(path, 1<<20)
+	text, err := userfile.Read(path, 1<<20)
 	if err != nil {
 		return nil, err
 	}
-	lines, err := textfile.Lines(text)
+	lines, err := userfile.Lines(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

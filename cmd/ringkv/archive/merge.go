@@ -6,7 +6,6 @@ import (
 	"hash/maphash"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -55,7 +54,7 @@ type merge struct {
 	keys, responses hashSet // that a newer record has decided
 
 	// Set by the newest file:
-	moment   *position.Position
+	moment   *backupfile.Position
 	ring     *ring.Ring
 	manifest *backupfile.Manifest
 	want     Contents
@@ -121,7 +120,7 @@ func contentsOf(f File, m *backupfile.Manifest) Contents {
 }
 
 // precedes reports whether a cluster can have come from one position to the other.
-func precedes(earlier, later *position.Position) bool {
+func precedes(earlier, later *backupfile.Position) bool {
 	if !earlier.SameHistory(later) {
 		return false
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -154,10 +153,10 @@ func (c *cluster) snapshot() state {
 	return s
 }
 
-func (c *cluster) position() *position.Position {
-	pos := &position.Position{Cluster: c.id, Restore: c.restore}
+func (c *cluster) position() *backupfile.Position {
+	pos := &backupfile.Position{Cluster: c.id, Restore: c.restore}
 	for p := range ring.PartitionID(partitions) {
-		pos.Partitions = append(pos.Partitions, position.Partition{Applied: uint64(len(c.logs[p])), Clock: c.clock(p)})
+		pos.Partitions = append(pos.Partitions, backupfile.PartitionPosition{Applied: uint64(len(c.logs[p])), Clock: c.clock(p)})
 	}
 	return pos
 }
@@ -168,7 +167,7 @@ func (c *cluster) Backup(ctx context.Context, _ string) (io.ReadCloser, error) {
 }
 
 func (c *cluster) Changes(ctx context.Context, since []byte) (io.ReadCloser, error) {
-	pos, err := position.Parse(since)
+	pos, err := backupfile.ParsePosition(since)
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +175,7 @@ func (c *cluster) Changes(ctx context.Context, since []byte) (io.ReadCloser, err
 }
 
 // send sends the changes since a position, or everything.
-func (c *cluster) send(ctx context.Context, since *position.Position) (io.ReadCloser, error) {
+func (c *cluster) send(ctx context.Context, since *backupfile.Position) (io.ReadCloser, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.refusal != nil {
@@ -226,7 +225,7 @@ func (s *state) names(r *ring.Ring, p int) (names []logged) {
 	return slices.DeleteFunc(names, func(l logged) bool { return int(r.Partition([]byte(l.name))) != p })
 }
 
-func (c *cluster) encode(h backupfile.Header, since *position.Position, s state, names []logged) (file []byte, headerBytes int) {
+func (c *cluster) encode(h backupfile.Header, since *backupfile.Position, s state, names []logged) (file []byte, headerBytes int) {
 	var out bytes.Buffer
 	newWriter := backupfile.NewWriter
 	if since != nil {

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -38,7 +37,7 @@ func readFile(ctx context.Context, t Target, name string, limit int64) ([]byte, 
 type reader struct {
 	*backupfile.Reader
 	file     File
-	position *position.Position
+	position *backupfile.Position
 }
 
 // storedReader reads from the target.
@@ -93,7 +92,7 @@ func (a *Archive) readFrom(stored io.Reader, f File, fn func(*reader) error) (er
 	if h.Cluster != a.label.Cluster {
 		return fmt.Errorf("%w (it is of cluster %s, the archive of %s)", ErrForeignFile, h.Cluster, a.label.Cluster)
 	}
-	r.position, err = position.Parse(h.Position)
+	r.position, err = backupfile.ParsePosition(h.Position)
 	if err != nil || r.position.Number() != f.Number || h.After != f.After || f.Full != (h.Format == backupfile.Version) {
 		return fmt.Errorf("%w (its content does not fit its name)", ErrForeignFile)
 	}

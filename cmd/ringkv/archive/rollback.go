@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/backup/position"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/internal/textfile"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 const (
@@ -56,7 +56,7 @@ func readLastNumber(ctx context.Context, t Target) (uint64, error) {
 		return 0, err
 	}
 	var r endNumber
-	if text, err := textfile.Decode(text); err == nil {
+	if text, err := userfile.Decode(text); err == nil {
 		_ = json.Unmarshal(text, &r)
 	}
 	if r.CRC32 != 0 && r.CRC32 != r.checksum() {
@@ -93,7 +93,7 @@ func (w *writer) checkNotEnded(ctx context.Context) error {
 }
 
 // checkHistory returns ErrOtherCluster unless a position continues the archive.
-func (w *writer) checkHistory(p *position.Position) error {
+func (w *writer) checkHistory(p *backupfile.Position) error {
 	switch {
 	case p.Cluster != w.label.Cluster:
 		return fmt.Errorf("%v: %w", w.Target, ErrOtherCluster)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	standbys "github.com/ringkv/ringkv/internal/backup/standby"
+	standbys "github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	standbys "github.com/ringkv/ringkv/internal/backup/standby"
+	standbys "github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 

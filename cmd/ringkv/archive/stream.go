@@ -10,7 +10,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/backup/position"
 )
 
 // maxSilence is how long a node that is alive may send nothing. After a slow cut it waits for up to 100 s before the next.
@@ -22,7 +21,7 @@ var errSilent = fmt.Errorf("the node has sent nothing for %v", maxSilence)
 type cut struct {
 	File
 	since    []byte // position, encoded
-	position *position.Position
+	position *backupfile.Position
 	arrived  time.Time // by the monotonic clock
 }
 
@@ -57,7 +56,7 @@ func openStream(ctx context.Context, now func() time.Time, request func(context.
 		err = fmt.Errorf(`%w: archives need all nodes at this build, and then "ringkv upgrade finish"`, api.ErrUpgradePending)
 	}
 	if err == nil {
-		s.position, err = position.Parse(s.file.Header.Position)
+		s.position, err = backupfile.ParsePosition(s.file.Header.Position)
 	}
 	if err != nil {
 		s.close()

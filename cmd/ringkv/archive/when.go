@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/timetext"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 // When selects a moment. The zero value is the latest.
@@ -34,7 +34,7 @@ func ParseWhen(text string) (When, error) {
 	if n, err := strconv.ParseUint(upper, 10, 64); err == nil {
 		return Number(n), nil
 	}
-	t, err := timetext.Parse(text, "latest, the number of a file")
+	t, err := units.Time(text, "latest, the number of a file")
 	if err != nil {
 		return When{}, err
 	}

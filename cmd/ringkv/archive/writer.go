@@ -14,7 +14,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -25,9 +24,9 @@ var errVanished = errors.New("a file of the archive has vanished")
 // writer adds files to an archive. One goroutine owns it. Others only store a full backup, check files, and delete old ones.
 type writer struct {
 	*archiver
-	archive *Archive           // without a Catalog; nil until the target has archive.json
-	history *position.Position // the newest that is known; nil in a new archive
-	resumed []File             // from the last full backup to the file at which the writer began
+	archive *Archive             // without a Catalog; nil until the target has archive.json
+	history *backupfile.Position // the newest that is known; nil in a new archive
+	resumed []File               // from the last full backup to the file at which the writer began
 	workers sync.WaitGroup
 	prune   chan struct{}
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/internal/textfile"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 // IsWholeFile reports whether stream is a regular file at its beginning. It is also true for streams that are not an *os.File.
@@ -26,7 +26,7 @@ func IsWholeFile(stream any) bool {
 // cannot be cancelled. If there are more than limit bytes, the error is an *api.LimitError.
 func (a *App) Input(ctx context.Context, limit int64) ([]byte, error) {
 	return routine.Await(ctx, func() ([]byte, error) {
-		b, err := textfile.ReadAll(a.Stdin, limit)
+		b, err := userfile.ReadAll(a.Stdin, limit)
 		if err != nil {
 			return nil, AsLimitError("standard input", fmt.Errorf("standard input: %w", err))
 		}
@@ -36,7 +36,7 @@ func (a *App) Input(ctx context.Context, limit int64) ([]byte, error) {
 
 // AsLimitError returns an *api.LimitError if err says that an input is too long, and otherwise err.
 func AsLimitError(what string, err error) error {
-	if long := (*textfile.TooLongError)(nil); errors.As(err, &long) {
+	if long := (*userfile.TooLongError)(nil); errors.As(err, &long) {
 		return &api.LimitError{What: what, Limit: long.Limit, Actual: long.Size}
 	}
 	return err

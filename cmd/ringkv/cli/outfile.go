@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
-	"github.com/ringkv/ringkv/internal/dirsync"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 // IsStdout reports whether a file name leads to standard output, as /dev/stdout does.
@@ -97,7 +97,7 @@ func ReplaceFile(path string, write func(io.Writer) error) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	if err := dirsync.Sync(dir); err != nil {
+	if err := userfile.SyncDir(dir); err != nil {
 		return fmt.Errorf("%s is written, but a crash may undo that: %w", path, err)
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/liverestore"
-	"github.com/ringkv/ringkv/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -74,7 +74,7 @@ func restoredItems(items iter.Seq2[client.Item, error]) iter.Seq2[liverestore.It
 
 func restoredItem(it *client.Item) liverestore.Item {
 	return liverestore.Item{
-		Key: it.Key, Value: it.Value, ContentType: mediatype.Join(it.ContentType, it.ContentEncoding),
+		Key: it.Key, Value: it.Value, ContentType: keyformat.JoinMediaType(it.ContentType, it.ContentEncoding),
 		TTL: min(it.TTL, api.MaxTTL), Version: uint64(it.Version),
 	}
 }

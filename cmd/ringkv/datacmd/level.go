@@ -14,7 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/internal/backup/backuplevel"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -22,21 +22,21 @@ import (
 // the nodes: older builds take such keys, and newer ones see one batch at a time.
 func belowRedisLevel(ctx context.Context, c *client.Client, check func() error) error {
 	cluster, err := c.Cluster(ctx)
-	if err != nil || cli.UpgradeOf(&cluster).Level >= uint32(redisformat.Level) {
+	if err != nil || cli.UpgradeOf(&cluster).Level >= uint32(keyformat.RedisLevel) {
 		return err
 	}
-	if err = check(); errors.As(err, new(*redisformat.LevelError)) {
+	if err = check(); errors.As(err, new(*keyformat.LevelError)) {
 		return fmt.Errorf("nothing was written: %w: %w", api.ErrUpgradePending, err)
 	}
 	return err
 }
 
-// levelNeed remembers the first item of an import that needs redisformat.Level.
+// levelNeed remembers the first item of an import that needs keyformat.RedisLevel.
 type levelNeed struct{ first error }
 
 func (n *levelNeed) add(it *client.Item) {
 	if n.first == nil {
-		n.first = redisformat.NeedsLevel([]byte(it.Key), it.ContentType)
+		n.first = keyformat.NeedsLevel([]byte(it.Key), it.ContentType)
 	}
 }
 

@@ -26,7 +26,7 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/clientrestore"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 const restoreLong = `Restore a backup, or with --at a restore point of an archive, into a cluster
@@ -187,10 +187,10 @@ func (m *move) selectDatabase(n int) error {
 	switch {
 	case m.allKeys:
 		return errors.New("--all-keys and --database exclude each other: leave out --all-keys to restore one database")
-	case n < 0 || n >= redisformat.Databases:
-		return fmt.Errorf("--database %d: want 0 to %d", n, redisformat.Databases-1)
+	case n < 0 || n >= keyformat.RedisDatabases:
+		return fmt.Errorf("--database %d: want 0 to %d", n, keyformat.RedisDatabases-1)
 	}
-	root := redisformat.Database(n).Prefix()
+	root := keyformat.RedisDatabase(n).Prefix()
 	m.prefix, m.database0 = root+m.prefix, n == 0
 	if m.into != "" {
 		m.into = root + m.into
@@ -199,7 +199,7 @@ func (m *move) selectDatabase(n int) error {
 }
 
 // selects reports whether a key with the prefix is restored.
-func (m move) selects(key []byte) bool { return !m.database0 || redisformat.DatabaseOf(key) == 0 }
+func (m move) selects(key []byte) bool { return !m.database0 || keyformat.RedisDatabaseOf(key) == 0 }
 
 func (m move) isPartial() bool { return m.prefix != "" || m.into != "" || m.allKeys || m.database0 }
 

@@ -11,11 +11,11 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
-	"github.com/ringkv/ringkv/internal/backup/standby"
-	"github.com/ringkv/ringkv/internal/timetext"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 func (a *app) standbyCommand() *cobra.Command {
@@ -172,7 +172,7 @@ func (f *promoteFlags) checkStart() error {
 	if f.requestedAt == requestedNow {
 		return nil
 	}
-	at, err := timetext.Parse(f.requestedAt, "the output of date -u +%FT%TZ")
+	at, err := units.Time(f.requestedAt, "the output of date -u +%FT%TZ")
 	if err != nil {
 		return fmt.Errorf("--requested-at: %w", err)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // journalsAtOnce is the number of journals that trim, delete and resume work on at a time.
@@ -54,7 +54,7 @@ func hasProblem(j client.JournalStatus, kind client.ProblemKind) bool {
 // warnOfUnknownGroup is for a group that has no position in a journal, or in any journal of a folder.
 func (a *app) warnOfUnknownGroup(positions, journals string) {
 	a.Warn(fmt.Sprintf("the group %q has no position in %q: check --positions for a typo, unless the group is new. "+
-		"If its positions were deleted by mistake, start no worker, and %s", positions, journals, groupkeys.FollowDisasterSteps))
+		"If its positions were deleted by mistake, start no worker, and %s", positions, journals, keyformat.FollowDisasterSteps))
 }
 
 // warnOfUnknownJournals is for positions without journals. A wrong folder looks like deleted journals, whose remedy rewinds the group.
@@ -64,7 +64,7 @@ func (a *app) warnOfUnknownJournals(positions, journals string) {
 
 // hasStoredFolder reports whether the group has group/journals. Only then does the SDK refuse a wrong folder of journals.
 func hasStoredFolder(ctx context.Context, c *client.Client, positions string) (bool, error) {
-	_, err := c.Get(ctx, positions+groupkeys.Journals)
+	_, err := c.Get(ctx, positions+keyformat.GroupJournals)
 	if errors.Is(err, client.ErrNotFound) {
 		return false, nil
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringkv/ringkv/internal/timetext"
 	"github.com/ringkv/ringkv/internal/units"
 )
 
@@ -59,12 +58,12 @@ func parseOlderThan(text string, now time.Time) (time.Time, error) {
 	return t, err
 }
 
-// parseAgeOrTime parses a duration, which counts back from now, or a time with its zone. others is for the error of timetext.Parse.
+// parseAgeOrTime parses a duration, which counts back from now, or a time with its zone. others is for the error of units.Time.
 func parseAgeOrTime(text string, now time.Time, others string) (time.Time, error) {
 	age, err := units.Duration(text)
 	switch {
 	case err != nil:
-		return timetext.Parse(text, others)
+		return units.Time(text, others)
 	case age < 0:
 		return time.Time{}, errors.New("a duration counts back from now: write it without a sign")
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 const journalListLong = `List the journals directly below PREFIX, each with the number of its last entry.
@@ -108,7 +108,7 @@ func (a *app) warnOfMissingKeys(ctx context.Context, c *client.Client, g client.
 			return err
 		}
 		if !stored {
-			a.Warn(groupkeys.JournalsGone(g.Positions) + ". Workers of release 0.7.0 never store that key")
+			a.Warn(keyformat.JournalsGone(g.Positions) + ". Workers of release 0.7.0 never store that key")
 			return nil
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/groupkeys"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // shownBytes bounds the value of an entry in a plan.
@@ -101,7 +101,7 @@ func (r *resumeRun) planStopped(ctx context.Context, p *resumption) error {
 		p.notef("warning: this entry and earlier ones may be new, and would never be handled. If so, use --after")
 	case p.after.Number == 0 && hasProblem(j, client.ProblemTrimmed):
 		p.notef("warning: if the group's position here was deleted by mistake, it would handle entries a second time. If so, %s",
-			groupkeys.FollowDisasterSteps)
+			keyformat.FollowDisasterSteps)
 	}
 	if err := r.planGap(ctx, p); err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
-	"github.com/ringkv/ringkv/internal/textfile"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 // txnFlags are the flags of txn.
@@ -192,7 +192,7 @@ const maxTxnInput = 6*api.MaxTxnBytes + api.MaxTxnItems*(2<<10)
 // txnBody returns the JSON of the named file or of standard input, as UTF-8.
 func (a *app) txnBody(ctx context.Context, args []string) ([]byte, error) {
 	if len(args) == 1 && args[0] != cli.Stream {
-		body, err := textfile.Read(args[0], maxTxnInput)
+		body, err := userfile.Read(args[0], maxTxnInput)
 		return body, cli.AsLimitError(args[0], err)
 	}
 	if len(args) == 0 && output.IsTerminal(a.Stdin) {
@@ -205,7 +205,7 @@ func (a *app) txnBody(ctx context.Context, args []string) ([]byte, error) {
 	if len(body) == 0 {
 		return nil, errors.New("no transaction: there are no flags, no file, and standard input is empty")
 	}
-	return textfile.Decode(body)
+	return userfile.Decode(body)
 }
 
 // checkSyntax names the line of malformed JSON. A node would name only the byte.

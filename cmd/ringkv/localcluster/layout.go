@@ -9,8 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-
-	"github.com/ringkv/ringkv/internal/freeport"
 )
 
 // Node is the configuration of one node.
@@ -31,7 +29,7 @@ func Layout(n int, dir string, httpPort, peerPort, gossipPort int) []Node {
 
 // LayoutOnFreePorts returns n nodes like Layout, with data directories that must be empty, on ports that are free now.
 func LayoutOnFreePorts(ctx context.Context, n int, dir string) ([]Node, error) {
-	addrs, err := freeport.Addrs(ctx, 3*n)
+	addrs, err := FreeAddrs(ctx, 3*n)
 	if err != nil {
 		return nil, err
 	}

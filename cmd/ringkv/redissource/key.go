@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // Record is a key as ringkv stores it.
@@ -37,16 +37,16 @@ type Key struct {
 const tooLarge = "the value is larger than 1 MiB"
 
 func newKey(db int, prefix, name string) *Key {
-	stored := redisformat.Database(db).Key([]byte(prefix + name))
+	stored := keyformat.RedisDatabase(db).Key([]byte(prefix + name))
 	k := &Key{Database: db, Name: name, Record: Record{Key: string(stored)}}
 	switch {
-	case db >= redisformat.Databases:
+	case db >= keyformat.RedisDatabases:
 		k.Refusal = "the database is above 15"
 	case prefix+name == "":
 		k.Refusal = "the key is empty"
 	case len(stored) > api.MaxKeyBytes:
 		k.Refusal = "the key is longer than 1,024 bytes, with its prefixes"
-	case redisformat.DatabaseOf(stored) != redisformat.Database(db):
+	case keyformat.RedisDatabaseOf(stored) != keyformat.RedisDatabase(db):
 		k.Refusal = "the key begins with the prefix of another database"
 	}
 	return k
@@ -66,11 +66,11 @@ func kindOf(name string) (kind, bool) {
 	case "string":
 		return kind{api.TypeOctetStream, "STRLEN", "GET", nil, 0}, true
 	case "hash":
-		return kind{redisformat.Hash, "HLEN", "HGETALL", nil, 2}, true
+		return kind{keyformat.RedisHash, "HLEN", "HGETALL", nil, 2}, true
 	case "set":
-		return kind{redisformat.Set, "SCARD", "SMEMBERS", nil, 1}, true
+		return kind{keyformat.RedisSet, "SCARD", "SMEMBERS", nil, 1}, true
 	case "zset":
-		return kind{redisformat.SortedSet, "ZCARD", "ZRANGE", []any{0, -1, "WITHSCORES"}, 2}, true
+		return kind{keyformat.RedisSortedSet, "ZCARD", "ZRANGE", []any{0, -1, "WITHSCORES"}, 2}, true
 	}
 	return kind{}, false
 }
@@ -82,16 +82,16 @@ func (k kind) encode(reply []string) (value []byte, err error) {
 	}
 	byName := func(a, b []string) int { return strings.Compare(a[0], b[0]) }
 	for _, member := range slices.SortedFunc(slices.Chunk(reply, k.width), byName) {
-		value = redisformat.AppendNetstring(value, []byte(member[0]))
+		value = keyformat.AppendNetstring(value, []byte(member[0]))
 		switch k.contentType {
-		case redisformat.Hash:
-			value = redisformat.AppendNetstring(value, []byte(member[1]))
-		case redisformat.SortedSet:
+		case keyformat.RedisHash:
+			value = keyformat.AppendNetstring(value, []byte(member[1]))
+		case keyformat.RedisSortedSet:
 			score, err := strconv.ParseFloat(member[1], 64) // versions of Redis print scores differently
 			if err != nil {
 				return nil, err
 			}
-			value = redisformat.AppendNetstring(value, redisformat.AppendScore(nil, score))
+			value = keyformat.AppendNetstring(value, keyformat.AppendScore(nil, score))
 		}
 		if len(value) > api.DefaultMaxValueBytes {
 			break // it is refused

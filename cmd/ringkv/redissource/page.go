@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/redisformat"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 const (
@@ -173,7 +173,7 @@ func (k *Key) valueOf(reply *redis.Cmd) ([]byte, error) {
 		return nil, err
 	}
 	k.gone, k.fields = len(texts) == 0, nil
-	if k.kind.contentType == redisformat.Hash {
+	if k.kind.contentType == keyformat.RedisHash {
 		for pair := range slices.Chunk(texts, 2) {
 			k.fields = append(k.fields, pair[0])
 		}

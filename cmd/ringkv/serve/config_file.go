@@ -17,7 +17,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
-	"github.com/ringkv/ringkv/internal/textfile"
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 // maxConfigBytes is far more than all settings with comments need.
@@ -30,7 +30,7 @@ func loadFile(fs *pflag.FlagSet, path string) (map[string]setting, error) {
 	if path == "" {
 		return settings, nil
 	}
-	text, err := textfile.Read(path, maxConfigBytes)
+	text, err := userfile.Read(path, maxConfigBytes)
 	if err != nil {
 		return settings, fmt.Errorf("config file: %w", err)
 	}

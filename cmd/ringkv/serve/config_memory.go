@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/syslimit"
 	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
@@ -21,7 +20,7 @@ func (c *Config) checkMemory() error {
 
 // settleMemory replaces a MemoryBytes of 0 by the default. root is the file system, in which it finds the limit of the cgroup.
 func (c *Config) settleMemory(root fs.FS, log *slog.Logger) {
-	machine, limit := syslimit.Machine(root), syslimit.CgroupLimit(root)
+	machine, limit := machineMemory(root), cgroupMemoryLimit(root)
 	if machine > 0 && limit >= machine {
 		limit = 0 // it limits nothing
 	}
@@ -32,7 +31,7 @@ func (c *Config) settleMemory(root fs.FS, log *slog.Logger) {
 	default:
 		c.MemoryBytes = max(machine/2, budget.MinBytes)
 	}
-	c.MemoryBytes = min(c.MemoryBytes, syslimit.Addressable)
+	c.MemoryBytes = min(c.MemoryBytes, addressableMemory)
 	if limit > 0 && limit < max(c.MemoryBytes, budget.MinBytes) {
 		log.Warn("the cgroup allows less memory than this node may use, so large requests can get it killed; raise the limit",
 			"cgroup_bytes", limit, "needed_bytes", max(c.MemoryBytes, budget.MinBytes))

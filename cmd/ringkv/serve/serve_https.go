@@ -12,7 +12,6 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
-	"github.com/ringkv/ringkv/internal/certfile"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/storage/jobs"
 )
@@ -22,7 +21,7 @@ func (c *clusterNode) useCertificate(cfg Config, s *server.Config, log *slog.Log
 	if cfg.TLSCert == "" {
 		return nil
 	}
-	pair, err := certfile.Load(cfg.TLSCert, cfg.TLSKey, log)
+	pair, err := loadCertFiles(cfg.TLSCert, cfg.TLSKey, log)
 	if err != nil {
 		return fmt.Errorf("HTTPS certificate: %w", err)
 	}
@@ -58,7 +57,7 @@ func (c *clusterNode) openAuditLog(cfg Config, s *server.Config) error {
 
 // withOwnCertificate returns a configuration that serves the certificate of pair. Clients that ask for secret.ServerName still get the
 // one that follows from the secret: these are the operators' commands, and programs that trust the cluster's own authority.
-func withOwnCertificate(derived *tls.Config, pair *certfile.Pair) *tls.Config {
+func withOwnCertificate(derived *tls.Config, pair *certFiles) *tls.Config {
 	c := derived.Clone()
 	c.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		if hello.ServerName == secret.ServerName {

@@ -15,7 +15,6 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/syslimit"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/jobs"
@@ -109,7 +108,7 @@ func StartNode(ctx context.Context, cfg Config, log *slog.Logger) (_ Node, err e
 		return nil, err
 	}
 	clusterConfig.CertificateExpiry = serverConfig.CertificateExpiry
-	clusterConfig.CPUThrottled = func() time.Duration { return syslimit.CPUThrottled(os.DirFS("/")) }
+	clusterConfig.CPUThrottled = func() time.Duration { return cpuThrottled(os.DirFS("/")) }
 	if c.Node, err = wholenode.Start(clusterConfig); err != nil {
 		return nil, err
 	}

@@ -19,7 +19,6 @@ import (
 	"filippo.io/age"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -112,7 +111,7 @@ func (w *Writer) Changes() string {
 func (w *Writer) file(after, kind string, keys []string, h backupfile.Header) string {
 	w.files++
 	w.Time = w.Time.Add(2 * time.Second)
-	at := position.Position{Cluster: w.cluster, Partitions: []position.Partition{{Applied: w.Number}}}
+	at := backupfile.Position{Cluster: w.cluster, Partitions: []backupfile.PartitionPosition{{Applied: w.Number}}}
 	h.ID, h.Cluster, h.Created, h.Position, h.Number = w.files, w.cluster, w.Time, at.Append(nil), w.Number
 	var content bytes.Buffer
 	begin := backupfile.NewChangesWriter

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/release"
 )
 
@@ -26,7 +26,7 @@ func New(t *testing.T, n int) *Fleet {
 	f := &Fleet{T: t}
 	runs := WayOf(t)
 	binary := Binary(t) // before the ports are chosen, since a build takes long
-	ports := freeport.ForTest(t, 3*n)
+	ports := localcluster.FreeAddrsForTest(t, 3*n)
 	for i := range n {
 		p := &Node{
 			Name: fmt.Sprintf("n%d", i+1), Dir: filepath.Join(t.TempDir(), "data"), Binary: binary,

@@ -6,12 +6,12 @@ import (
 	"net"
 	"os/exec"
 
-	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 )
 
 // OpenRedisPorts gives each node a Redis port from its next start on, whenever it runs a build that has one.
 func (f *Fleet) OpenRedisPorts() {
-	for i, addr := range freeport.ForTest(f.T, len(f.Nodes)) {
+	for i, addr := range localcluster.FreeAddrsForTest(f.T, len(f.Nodes)) {
 		f.Nodes[i].Redis = addr
 	}
 }

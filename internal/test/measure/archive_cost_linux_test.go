@@ -17,7 +17,6 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/backup/position"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/s3test"
 	"github.com/ringkv/ringkv/storage/command"
@@ -169,7 +168,7 @@ func writeDay(t *testing.T, dir string, keys int) {
 	zstd, err := backupfile.NewCompressor()
 	err = errors.Join(err, os.MkdirAll(filepath.Join(dir, "2020-01-31"), 0o700),
 		os.WriteFile(filepath.Join(dir, "archive.json"), []byte(`{"format":1,"cluster_id":"day","started":"2020-01-31T00:00:00Z"}`), 0o600))
-	pos := position.Position{Cluster: "day", Partitions: make([]position.Partition, 64)}
+	pos := backupfile.Position{Cluster: "day", Partitions: make([]backupfile.PartitionPosition, 64)}
 	for n, perFile := 0, keys/files; n <= files && err == nil; n++ {
 		h := backupfile.Header{ID: uint64(n + 1), Cluster: "day", After: pos.Number()}
 		for p := range pos.Partitions {

@@ -14,7 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/ringkv/ringkv/storage/filelock"
+	"github.com/ringkv/ringkv/storage/disk"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
@@ -164,7 +164,7 @@ type lock struct {
 // Lock implements raftlog.FS. A crash releases the lock.
 func (f *FS) Lock(path string) (io.Closer, error) {
 	if epoch, held := f.locks[path]; held && epoch == f.epoch {
-		return nil, filelock.ErrLocked
+		return nil, disk.ErrLocked
 	}
 	f.locks[path] = f.epoch
 	return &lock{f, path, f.epoch}, nil

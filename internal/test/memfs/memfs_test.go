@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/test/memfs"
-	"github.com/ringkv/ringkv/storage/filelock"
+	"github.com/ringkv/ringkv/storage/disk"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
@@ -115,7 +115,7 @@ func TestSameSeedSameBytes(t *testing.T) {
 func TestKillLosesNothingAndFreesTheLock(t *testing.T) {
 	f, _ := written(t)
 	_ = must(f.Lock("d/LOCK"))
-	if _, err := f.Lock("d/LOCK"); !errors.Is(err, filelock.ErrLocked) {
+	if _, err := f.Lock("d/LOCK"); !errors.Is(err, disk.ErrLocked) {
 		t.Fatalf("locked twice: %v", err)
 	}
 	f.Kill()

@@ -32,11 +32,11 @@ func areas() []area {
 		{
 			"reads",
 			slices.Concat(in("cluster/replication/keyread", "*"), in("cluster/replication/executor", "reads view* follower batch leaderships request"),
-				in("cluster/internal/fanout", "*"), in("cluster/requests/pinned", "*"), in("cluster/requests/tokens", "tokens"),
+				in("cluster/replication/router", "*"), in("cluster/requests/pinned", "*"), in("cluster/requests/tokens", "tokens"),
 				in("cluster/requests/keys", "store txns read* batch* watchstart"),
 				in("cluster/requests/listing", "list* scan* snapshot snapshotlocal")),
 			[]string{
-				"cluster/replication/keyread", "cluster/replication/executor", "cluster/internal/fanout", "cluster/requests/pinned",
+				"cluster/replication/keyread", "cluster/replication/executor", "cluster/replication/router", "cluster/requests/pinned",
 				"cluster/requests/keys", "cluster/requests/listing", "cluster/requests/tokens", "cluster",
 			},
 		},

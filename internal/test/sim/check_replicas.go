@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replicacheck"
+	"github.com/ringkv/ringkv/cluster/repair/selfcheck"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
@@ -19,7 +19,7 @@ import (
 // must be equal, unless Config.AlterReplicas changes some: those must be replaced.
 type replicaChecks struct {
 	w       *world
-	answers map[checkID]map[ring.NodeID]replicacheck.Answer
+	answers map[checkID]map[ring.NodeID]selfcheck.Answer
 }
 
 type checkID struct {
@@ -35,7 +35,7 @@ const (
 )
 
 func newReplicaChecks(w *world) *replicaChecks {
-	return &replicaChecks{w: w, answers: make(map[checkID]map[ring.NodeID]replicacheck.Answer)}
+	return &replicaChecks{w: w, answers: make(map[checkID]map[ring.NodeID]selfcheck.Answer)}
 }
 
 // startReplicaChecks checks random groups until the end of the run.
@@ -84,17 +84,17 @@ func (n *node) onCheck(p ring.PartitionID, index uint64) {
 			w.violate("node %s: %w", n.name, err)
 			return
 		}
-		w.checks.add(checkID{p, index}, replicacheck.Answer{Node: n.id, Hash: h[:], Format: storage.HashFormat})
+		w.checks.add(checkID{p, index}, selfcheck.Answer{Node: n.id, Hash: h[:], Format: storage.HashFormat})
 	})
 }
 
 // add also compares: a replica may apply the entry long after the others, or again.
-func (c *replicaChecks) add(id checkID, a replicacheck.Answer) {
+func (c *replicaChecks) add(id checkID, a selfcheck.Answer) {
 	if c.answers[id] == nil {
-		c.answers[id] = make(map[ring.NodeID]replicacheck.Answer)
+		c.answers[id] = make(map[ring.NodeID]selfcheck.Answer)
 	}
 	c.answers[id][a.Node] = a
-	if r := replicacheck.Compare(len(c.answers[id]), c.sorted(id)); r.Unequal != nil && !c.w.cfg.AlterReplicas {
+	if r := selfcheck.Compare(len(c.answers[id]), c.sorted(id)); r.Unequal != nil && !c.w.cfg.AlterReplicas {
 		c.w.violate("partition %d: the replicas on nodes %v differ from those on %v at index %d", id.p, r.Unequal, r.Majority, id.index)
 	}
 	if len(c.answers[id]) > 1 {
@@ -102,7 +102,7 @@ func (c *replicaChecks) add(id checkID, a replicacheck.Answer) {
 	}
 }
 
-func (c *replicaChecks) sorted(id checkID) (out []replicacheck.Answer) {
+func (c *replicaChecks) sorted(id checkID) (out []selfcheck.Answer) {
 	for _, n := range c.w.nodes {
 		if a, ok := c.answers[id][n.id]; ok && n == c.w.nodeByID(n.id) {
 			out = append(out, a)
@@ -118,13 +118,13 @@ func (c *replicaChecks) compare(id checkID) {
 		return
 	}
 	voters := leader.worker.CheckedVoters(id.p)
-	var answers []replicacheck.Answer
+	var answers []selfcheck.Answer
 	for _, v := range voters {
 		if a, ok := c.answers[id][v]; ok {
 			answers = append(answers, a)
 		}
 	}
-	r := replicacheck.Compare(len(voters), answers)
+	r := selfcheck.Compare(len(voters), answers)
 	if r.Unequal != nil && !r.Replace && id.p != ring.MetaPartition && c.isDrawn(id.p) {
 		c.put(id.p, func(reply) {}) // as an operator would; the next check repeats it if it fails
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
@@ -29,7 +29,7 @@ func testPartitionsGuide(t *testing.T) {
 	var actual []string
 	for i, node := range old.Nodes {
 		actual = append(actual, fmt.Sprintf("10.0.0.%d:8080", i+1), node.HTTP)
-		for j, addr := range freeport.ForTest(t, 4) {
+		for j, addr := range localcluster.FreeAddrsForTest(t, 4) {
 			actual = append(actual, fmt.Sprintf("10.0.0.%d:%d", i+1, [...]int{9080, 8947, 8946, 6380}[j]), addr)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
@@ -32,7 +32,7 @@ func TestUnit(t *testing.T) {
 	}
 	defer socket.Close()
 
-	ports := freeport.ForTest(t, 3)
+	ports := localcluster.FreeAddrsForTest(t, 3)
 	p := &fleet.Node{Name: "unit", HTTP: ports[0], Secured: true}
 	args := strings.Fields(setting(t, "ExecStart"))
 	for i, arg := range args {

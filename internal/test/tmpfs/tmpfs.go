@@ -5,7 +5,7 @@ package tmpfs
 import (
 	"os"
 
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 const (
@@ -15,7 +15,7 @@ const (
 
 // Use makes t.TempDir create its directories in memory, if the system has enough space there and TMPDIR is not set. TestMain calls it.
 func Use() {
-	if free, err := datasync.FreeBytes(dir); err != nil || free < leastFree || os.Getenv("TMPDIR") != "" {
+	if free, err := disk.FreeBytes(dir); err != nil || free < leastFree || os.Getenv("TMPDIR") != "" {
 		return
 	}
 	_ = os.Setenv("TMPDIR", dir) // the name and the value are valid

@@ -17,16 +17,16 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/internal/test/rot"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/disk"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
 const plenty = 100 << 30 // free bytes
 
-func freeBytes(dir string) (int64, error) { return datasync.FreeBytes(dir) }
+func freeBytes(dir string) (int64, error) { return disk.FreeBytes(dir) }
 
-// disk is a data directory. The raft log is in memory, the other files are real. It implements raftlog.FS.
-type disk struct {
+// testDisk is a data directory. The raft log is in memory, the other files are real. It implements raftlog.FS.
+type testDisk struct {
 	dir string
 	rng *rand.Rand // decides which call fails; safe for concurrent use
 
@@ -40,17 +40,17 @@ type disk struct {
 	log *memfs.FS
 }
 
-func (w *world) newDisk() *disk {
+func (w *world) newDisk() *testDisk {
 	dir, err := os.MkdirTemp(w.scratch, "disk")
 	w.must(err)
-	d := &disk{dir: dir, rng: w.diskRNG, log: memfs.New(), syncing: make(chan struct{})}
+	d := &testDisk{dir: dir, rng: w.diskRNG, log: memfs.New(), syncing: make(chan struct{})}
 	d.fsync.Store(int64(w.shape.fsync))
 	d.free.Store(plenty)
 	return d
 }
 
 // remains returns a copy of what is on d now. All goroutines must be blocked.
-func (w *world) remains(d *disk) *disk {
+func (w *world) remains(d *testDisk) *testDisk {
 	c := w.newDisk()
 	w.must(os.CopyFS(c.dir, os.DirFS(d.dir)))
 	d.mu.Lock()
@@ -63,7 +63,7 @@ func (w *world) remains(d *disk) *disk {
 }
 
 // damageTable damages one of the engine's tables in place, and returns where. All goroutines must be blocked.
-func (d *disk) damageTable(kind rot.Kind, rng *rand.Rand) (table string, offset int64, err error) {
+func (d *testDisk) damageTable(kind rot.Kind, rng *rand.Rand) (table string, offset int64, err error) {
 	tables, err := filepath.Glob(filepath.Join(datadir.Engine(d.dir), "*.sst"))
 	var total int64
 	for _, name := range tables {
@@ -86,7 +86,7 @@ func (d *disk) damageTable(kind rot.Kind, rng *rand.Rand) (table string, offset 
 func inLog(path string) string { return filepath.Join("log", filepath.Base(path)) }
 
 // MkdirAll creates a real, empty directory. A node that has deleted it has deleted its log.
-func (d *disk) MkdirAll(dir string) error {
+func (d *testDisk) MkdirAll(dir string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
@@ -95,39 +95,39 @@ func (d *disk) MkdirAll(dir string) error {
 	return os.MkdirAll(dir, 0o700)
 }
 
-func (d *disk) List(string) ([]string, error) {
+func (d *testDisk) List(string) ([]string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.log.List("log")
 }
 
-func (d *disk) Create(path string) (raftlog.File, error) {
+func (d *testDisk) Create(path string) (raftlog.File, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f, err := d.log.Create(inLog(path))
 	return logFile{d, f}, err
 }
 
-func (d *disk) Open(path string) (raftlog.File, error) {
+func (d *testDisk) Open(path string) (raftlog.File, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f, err := d.log.Open(inLog(path))
 	return logFile{d, f}, err
 }
 
-func (d *disk) Remove(path string) error {
+func (d *testDisk) Remove(path string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.log.Remove(inLog(path))
 }
 
-func (d *disk) SyncDir(string) error { return d.sync(func() error { return d.log.SyncDir("log") }) }
+func (d *testDisk) SyncDir(string) error { return d.sync(func() error { return d.log.SyncDir("log") }) }
 
 // Lock does nothing: the engine locks a real file.
-func (d *disk) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
+func (d *testDisk) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
 // sync takes virtual time. Nothing is durable before its end.
-func (d *disk) sync(do func() error) error {
+func (d *testDisk) sync(do func() error) error {
 	select {
 	case d.syncing <- struct{}{}:
 	default:
@@ -141,7 +141,7 @@ func (d *disk) sync(do func() error) error {
 	return do()
 }
 
-func (d *disk) fails() bool {
+func (d *testDisk) fails() bool {
 	fails := d.failNext.Load() && d.rng.IntN(2) == 0 && d.failNext.CompareAndSwap(true, false)
 	if fails {
 		d.failed.Store(true)
@@ -150,7 +150,7 @@ func (d *disk) fails() bool {
 }
 
 type logFile struct {
-	disk *disk
+	disk *testDisk
 	raftlog.File
 }
 

@@ -39,7 +39,7 @@ func damageEachFile(t *testing.T, kind rot.Kind) {
 		}
 		want := w.writeTablesOfAllSizes()
 		w.stopNodes(w.nodes...)
-		saved, victim := []*disk{w.nodes[0].disk, w.nodes[1].disk, w.nodes[2].disk}, w.nodes[2]
+		saved, victim := []*testDisk{w.nodes[0].disk, w.nodes[1].disk, w.nodes[2].disk}, w.nodes[2]
 		tables := 0
 		for _, name := range w.filesOn(saved[2]) {
 			for i, n := range w.nodes {
@@ -96,7 +96,7 @@ func (w *world) writeTablesOfAllSizes() map[string][]byte {
 }
 
 // filesOn lists the files that are not empty, with their paths in the data directory.
-func (w *world) filesOn(d *disk) (names []string) {
+func (w *world) filesOn(d *testDisk) (names []string) {
 	w.must(fs.WalkDir(os.DirFS(d.dir), ".", func(name string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
@@ -118,7 +118,7 @@ func (w *world) filesOn(d *disk) (names []string) {
 }
 
 // damageFile damages the middle of a file. Zeros at its end do not count: they are space for later writes.
-func (w *world) damageFile(kind rot.Kind, d *disk, name string) {
+func (w *world) damageFile(kind rot.Kind, d *testDisk, name string) {
 	damage := func(b []byte) []byte {
 		at := len(bytes.TrimRight(b, "\x00")) / 2
 		w.event("damage a %s of %s, at byte %d of %d", kind, name, at, len(b))

@@ -102,7 +102,7 @@ func (w *world) mendNetwork() { w.net.Heal() }
 
 func (w *world) mendDisks() {
 	for _, n := range w.nodes {
-		for _, d := range []*disk{n.disk, n.volume, n.spare} {
+		for _, d := range []*testDisk{n.disk, n.volume, n.spare} {
 			if d != nil {
 				d.fsync.Store(int64(w.shape.fsync))
 				d.free.Store(plenty)

@@ -36,7 +36,7 @@ const (
 type process struct {
 	ip     netip.Addr
 	host   *memnet.Host
-	disk   *disk
+	disk   *testDisk
 	node   atomic.Pointer[cluster.Node] // nil until it has started
 	killed atomic.Bool
 	trace  *trace

@@ -93,10 +93,10 @@ type node struct {
 	expect     int
 	admin      *client.Client // talks only to this node
 
-	disk      *disk
-	volume    *disk    // the real disk, while the node runs without it
-	spare     *disk    // the disk with which it ran meanwhile
-	process   *process // nil while it is down
+	disk      *testDisk
+	volume    *testDisk // the real disk, while the node runs without it
+	spare     *testDisk // the disk with which it ran meanwhile
+	process   *process  // nil while it is down
 	restartAt time.Time
 
 	drained, removed bool // as the operator wants it

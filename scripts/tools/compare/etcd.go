@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 )
 
 // etcdBatch is the highest number of operations that etcd takes in a transaction by default.
@@ -24,7 +24,7 @@ func (etcd) name() string { return "etcd" }
 // layout leaves all settings at their defaults, except for the space quota: it is the highest that etcd's documentation
 // suggests, as the default of 2 GB is too small for millions of keys.
 func (e etcd) layout(ctx context.Context, n int, dir string) ([]*node, error) {
-	addrs, err := freeport.Addrs(ctx, 2*n)
+	addrs, err := localcluster.FreeAddrs(ctx, 2*n)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 )
 
 //go:embed postgres.sql
@@ -37,7 +37,7 @@ func (*postgres) name() string { return "PostgreSQL" }
 func (p *postgres) start(ctx context.Context, dir string, clients int) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	addrs, err := freeport.Addrs(ctx, localNodes)
+	addrs, err := localcluster.FreeAddrs(ctx, localNodes)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 )
 
 // withRedisPorts is a build of ringkv whose nodes have a Redis port.
@@ -20,7 +20,7 @@ func (s withRedisPorts) layout(ctx context.Context, n int, dir string) ([]*node,
 	if err != nil {
 		return nil, err
 	}
-	addrs, err := freeport.Addrs(ctx, n)
+	addrs, err := localcluster.FreeAddrs(ctx, n)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
-	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -33,7 +32,7 @@ func (ringkv) name() string { return "ringkv" }
 
 // layout leaves all settings at their defaults.
 func (r ringkv) layout(ctx context.Context, n int, dir string) ([]*node, error) {
-	addrs, err := freeport.Addrs(ctx, 3*n)
+	addrs, err := localcluster.FreeAddrs(ctx, 3*n)
 	if err != nil {
 		return nil, err
 	}

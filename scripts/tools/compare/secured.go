@@ -13,7 +13,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
-	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/internal/secret"
 )
 
@@ -44,7 +43,7 @@ func (s *secured) layout(ctx context.Context, n int, dir string) ([]*node, error
 	if err != nil {
 		return nil, err
 	}
-	if s.redisAddrs, err = freeport.Addrs(ctx, n); err != nil {
+	if s.redisAddrs, err = localcluster.FreeAddrs(ctx, n); err != nil {
 		return nil, err
 	}
 	for i, n := range nodes {

@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/dirsync"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/internal/userfile"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 const (
@@ -87,11 +87,11 @@ func (d *dir) Put(_ context.Context, name string, r io.Reader, _ int64) error {
 		_ = os.Remove(f.Name()) // or tidy does
 		return err
 	}
-	return dirsync.IgnoreUnsupported(datasync.SyncDir(filepath.Dir(final)))
+	return userfile.IgnoreUnsupportedSync(disk.SyncDir(filepath.Dir(final)))
 }
 
 func mkdirAll(dir string) error {
-	if err := datasync.MkdirAll(dir, 0o700); dirsync.IgnoreUnsupported(err) != nil || err == nil {
+	if err := disk.MkdirAll(dir, 0o700); userfile.IgnoreUnsupportedSync(err) != nil || err == nil {
 		return err
 	}
 	return os.MkdirAll(dir, 0o700)

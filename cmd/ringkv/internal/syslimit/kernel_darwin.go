@@ -1,8 +1,0 @@
-package syslimit
-
-import "golang.org/x/sys/unix"
-
-func fromKernel() int64 {
-	n, _ := unix.SysctlUint64("hw.memsize") // 0 after an error
-	return int64(n)
-}

@@ -1,7 +1,0 @@
-//go:build unix && !linux
-
-package datasync
-
-import "syscall"
-
-func available(st *syscall.Statfs_t) int64 { return int64(st.Bavail) * int64(st.Bsize) }
