@@ -14,8 +14,5 @@ func (s *Syncer) Sync(f *os.File) error { return Sync(f) }
 // Sync makes everything written to f durable. Other goroutines run meanwhile, however long the disk takes.
 func Sync(f *os.File) error { return syncData(f) }
 
-// SyncMapped makes everything written to f through memory mappings durable.
-func SyncMapped(f *os.File) error { return syncMapped(f) }
-
 // StartWrite asks the system to start writing f to the disk. It does not wait, and guarantees nothing.
 func StartWrite(f *os.File) { startWrite(f) }

@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -55,12 +54,10 @@ func (s *expiringStore) List(ctx context.Context, prefix, start []byte, limit in
 	return s.listOnTime(ctx, keys), next, err
 }
 
-func (s *expiringStore) punctual() bool { return s.Level() >= feature.PunctualTTLs }
-
 // markPunctual makes the TTLs of puts and touches punctual, if all nodes understand that.
 func (s *expiringStore) markPunctual(ops []command.TxnOp) {
 	for i := range ops {
-		if op := &ops[i]; op.TTL != 0 && op.Kind != command.OpAdd && !op.Punctual && s.punctual() {
+		if op := &ops[i]; op.TTL != 0 && op.Kind != command.OpAdd && !op.Punctual {
 			op.Punctual = true
 		}
 	}
@@ -86,7 +83,7 @@ func (s *expiringStore) readOnTime(ctx context.Context, keys [][]byte, read item
 	before := claim.Bytes()
 	items, err := read(ctx, keys)
 	due := dueKeys(keys, items)
-	if err != nil || len(due) == 0 || !s.punctual() {
+	if err != nil || len(due) == 0 {
 		return items, err
 	}
 	claim.Reuse(before)
@@ -97,7 +94,7 @@ func (s *expiringStore) readOnTime(ctx context.Context, keys [][]byte, read item
 // getOnTime is readOnTime for one key. It needs no second read if the transaction has found the key absent.
 func (s *expiringStore) getOnTime(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
 	items, err := s.Cluster.Read(ctx, keys)
-	if err != nil || !isDue(items[0].TTL) || !s.punctual() {
+	if err != nil || !isDue(items[0].TTL) {
 		return items, err
 	}
 	if s.expireForRead(ctx, keys)[string(keys[0])] {
@@ -132,7 +129,7 @@ func (s *expiringStore) expireForRead(ctx context.Context, keys [][]byte) map[st
 // expireInParts makes transactions of one partition each, so they hold no locks, and the readers of a key do not conflict. They get half of
 // the time, and may fail: a partition that takes no entries must still be readable.
 func (s *expiringStore) expireInParts(ctx context.Context, keys [][]byte, expire expireFunc) map[string]bool {
-	if len(keys) == 0 || !s.punctual() {
+	if len(keys) == 0 {
 		return nil
 	}
 	deadline, _ := ctx.Deadline()

@@ -12,9 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/router"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/reports"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -120,11 +118,8 @@ func NewArchives(cfg Config) *Archives {
 // A report with a problem and at least its MaxLag does not lower the lag. An archiver that cannot read its target counts from its own
 // start, so each restart would hide how much a disaster costs.
 func (a *Archives) Report(ctx context.Context, r ArchiveReport) error {
-	switch level := a.cfg.Level(); {
-	case a.cfg.Router.State() == nil:
+	if a.cfg.Router.State() == nil {
 		return router.ErrNotMember
-	case level < feature.Archives, r.Problem != "" && level < feature.ArchiveProblems, r.Target != "" && level < feature.ArchiveTargets:
-		return keys.ErrUpgradePending
 	}
 	all := a.known()
 	if r.Target != "" && r.StartedMs == 0 {

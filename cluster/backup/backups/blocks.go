@@ -115,27 +115,6 @@ func (b *Views) readPart(v *backupView, part *viewPart, from *backupPosition, ou
 	return from.Hash == nil, err
 }
 
-// read executes stepRead: it returns keys or idempotency keys of one partition, and where the next ones begin.
-func (b *Views) read(ctx context.Context, v *backupView, r *Request) ([]byte, error) {
-	i, ok := v.index(r.From.Partition)
-	if !ok {
-		return nil, errNoView
-	}
-	part, out := &v.parts[i], openBlock{}
-	_, err := part.settle(v.view, r.Settled)
-	switch {
-	case err != nil:
-	case r.From.Responses:
-		out.next, err = part.readResponses(r.From.Hash, &out)
-	default:
-		out.next, err = part.readItems(&r.From, &out)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return b.closeBlock(ctx, v, &out)
-}
-
 // closeBlock completes a block and encodes it. If the response of a transaction was not stored yet, the live cluster has it soon.
 func (b *Views) closeBlock(ctx context.Context, v *backupView, out *openBlock) ([]byte, error) {
 	g, ctx := errgroup.WithContext(ctx)

@@ -11,8 +11,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/router"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -30,8 +28,6 @@ func (b *Taker) WriteChanges(ctx context.Context, encoded []byte, start func() i
 	switch {
 	case s == nil:
 		return router.ErrNotMember
-	case b.cfg.Level() < feature.Archives:
-		return keys.ErrUpgradePending
 	}
 	since, err := backupfile.ParsePosition(encoded)
 	if err != nil {

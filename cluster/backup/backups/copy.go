@@ -12,10 +12,8 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
 )
 
 const (
@@ -48,10 +46,9 @@ func (t *taken) copy(ctx context.Context, prefix []byte, w *backupfile.Writer) e
 	c := copier{taken: t, prefix: prefix, reading: make(chan struct{}, reads), blocks: make(chan *backupfile.Records)}
 	g, ctx := errgroup.WithContext(ctx)
 	var readers sync.WaitGroup
-	lanes := max(reads/len(t.shares), 1)    // of each node
-	if t.cfg.Level() >= feature.BlockRuns { // a partition is read in order, so with few of them each request needs more blocks
-		c.run = reads / t.state.Partitions
-	}
+	lanes := max(reads/len(t.shares), 1) // of each node
+	// a partition is read in order, so with few of them each request needs more blocks
+	c.run = reads / t.state.Partitions
 	for node, led := range t.shares {
 		for lane := range slices.Chunk(led, (len(led)+lanes-1)/lanes) {
 			readers.Add(1)
@@ -79,9 +76,6 @@ func (t *taken) copy(ctx context.Context, prefix []byte, w *backupfile.Writer) e
 
 // copyLane copies partitions that follow each other in the view of a node, block after block.
 func (c *copier) copyLane(ctx context.Context, node ring.NodeID, lane []worker.Led) error {
-	if !c.planned {
-		return c.copySingly(ctx, node, lane)
-	}
 	r := Request{ID: c.id, Step: stepBlock, From: backupPosition{Partition: lane[0].Partition}, Last: lane[len(lane)-1].Partition}
 	if c.run > 1 {
 		r.Step, r.Blocks = stepRun, c.run
@@ -93,35 +87,6 @@ func (c *copier) copyLane(ctx context.Context, node ring.NodeID, lane []worker.L
 		}
 		if r.From, err = router.DecodeJSON[backupPosition](next); err != nil {
 			return err
-		}
-	}
-}
-
-// copySingly is copyLane below feature.Archives, where a block ends with its partition.
-func (c *copier) copySingly(ctx context.Context, node ring.NodeID, lane []worker.Led) error {
-	for _, l := range lane {
-		if err := c.copyPartition(ctx, node, l.Partition); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *copier) copyPartition(ctx context.Context, node ring.NodeID, p ring.PartitionID) error {
-	from := backupPosition{Partition: p, Key: c.prefix, End: storage.PastFolder(c.prefix, false)}
-	for {
-		next, err := c.copyBlock(ctx, node, Request{ID: c.id, Step: stepRead, From: from, Settled: c.settled[p]})
-		switch {
-		case err != nil:
-			return err
-		case from.Responses && next != nil:
-			from.Hash = next
-		case next != nil:
-			from.Key = next
-		case from.Responses || len(c.prefix) > 0:
-			return nil
-		default:
-			from.Responses = true
 		}
 	}
 }

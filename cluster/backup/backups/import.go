@@ -15,7 +15,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/backup/backuplevel"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -58,9 +57,6 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []by
 	defer func() { _ = file.Close() }()
 	s := &selection{file: file, prefix: prefix, into: into}
 	if err := s.eachItem(checkKeyLength); err != nil {
-		return Restored{}, err
-	}
-	if err := r.checkLevel(file, backuplevel.Selection{Prefix: prefix, Into: into}); err != nil {
 		return Restored{}, err
 	}
 	done, err := r.write(ctx, s)

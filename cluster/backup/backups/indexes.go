@@ -8,8 +8,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/requests/indexes"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/backup/backuplevel"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/storage/command"
@@ -42,9 +40,6 @@ func (b *Taker) addIndexes(ctx context.Context, h *backupfile.Header) error {
 
 // checkIndexes returns an error unless the cluster can have the indexes of a header.
 func (r *Restorer) checkIndexes(h *backupfile.Header) error {
-	if len(h.Indexes) > 0 && r.cfg.Level() < feature.FieldIndexes {
-		return fmt.Errorf("%w: %w", keys.ErrUpgradePending, backuplevel.ErrHasIndexes)
-	}
 	if err := indexes.Check(h.Indexes); err != nil {
 		const detail = `%w: this build cannot create its indexes (%v); use a newer one, or restore only the keys with --all-keys`
 		return fmt.Errorf(detail, ErrBadBackup, err)
@@ -54,7 +49,7 @@ func (r *Restorer) checkIndexes(h *backupfile.Header) error {
 
 // adoptIndexes gives the cluster the definitions of a header, if that has the member. running is that of IndexRegistry.Replace.
 func (l *loader) adoptIndexes(ctx context.Context, h *backupfile.Header, running func() error) error {
-	if h.Indexes == nil || l.cfg.Level() < feature.FieldIndexes {
+	if h.Indexes == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, definitionsTime)

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -67,7 +66,7 @@ func (l *loader) begin(ctx context.Context, states []command.Result) error {
 		res, err := l.step(ctx, p, command.Restore{Step: command.RestoreBegin, ID: l.id, After: uint64(states[p].Version)})
 		if l.loaded[p] = res.Count != 0; p == decider {
 			decided = err == nil
-		} else if l.loaded[decider] && uint64(states[p].Version) == l.id && l.cfg.Level() >= feature.ExclusiveRestores {
+		} else if l.loaded[decider] && uint64(states[p].Version) == l.id {
 			l.loaded[p] = true // the seal follows all loads. It forbids an undo, so the rest must not need disk space
 		}
 		return err
@@ -90,10 +89,8 @@ func (l *loader) finish(ctx context.Context, file *backupfile.Reader) error {
 	if err := cmp.Or(err, checkTokens(ctx, file.Manifest.Tokens)); err != nil {
 		return err
 	}
-	if l.cfg.Level() >= feature.ExclusiveRestores {
-		if _, err := l.step(ctx, decider, command.Restore{Step: command.RestoreSeal, ID: l.id}); err != nil {
-			return err
-		}
+	if _, err := l.step(ctx, decider, command.Restore{Step: command.RestoreSeal, ID: l.id}); err != nil {
+		return err
 	}
 	if err := l.restoreTokens(ctx, file.Manifest.Tokens); err != nil {
 		return err

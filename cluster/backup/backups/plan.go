@@ -56,7 +56,7 @@ func (t *taken) plan(ctx context.Context, prefix []byte, since *backupfile.Posit
 		return planned{}, fmt.Errorf("settle open transactions: %w", backupError(err))
 	}
 	slices.Sort(sum.Whole)
-	t.planned, t.changes = true, since != nil
+	t.changes = since != nil
 	return sum, nil
 }
 

@@ -18,7 +18,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -37,9 +36,6 @@ const (
 	maxTokenWrites = 64
 	// restoreStepTime is how long a partition may be without a leader.
 	restoreStepTime = 30 * time.Second
-	// firstLevelTime is how long a new cluster may take to reach the feature level of its builds: twice the time that members have to
-	// record them.
-	firstLevelTime = 10 * time.Second
 
 	// decider is the partition that decides which restore begins, and whether it is finished or undone: see cluster/requests/consistentcut/DESIGN.md.
 	decider ring.PartitionID = 0
@@ -72,26 +68,11 @@ type Restored struct {
 	Journals *ImportedJournals
 }
 
-// awaitLevel waits for the feature level of restores. A new cluster is ready some seconds before its level rises.
-func (r *Restorer) awaitLevel(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, firstLevelTime)
-	defer cancel()
-	for r.cfg.Level() < feature.Restores {
-		if !routine.Sleep(ctx, router.MaxPause) {
-			return fmt.Errorf("%w: finish the upgrade of the cluster first (ringkv upgrade finish)", router.ErrUnavailable)
-		}
-	}
-	return nil
-}
-
 // partitionsAt returns the number of partitions, if the cluster has a feature level.
 func (r *Restorer) partitionsAt(ctx context.Context, level feature.Level) (int, error) {
 	partitions := r.cluster.partitions()
 	if partitions == 0 {
 		return 0, router.ErrNotMember
-	}
-	if r.awaitLevel(ctx) != nil || r.cfg.Level() < level {
-		return 0, keys.ErrUpgradePending
 	}
 	return partitions, nil
 }
@@ -111,22 +92,11 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 	if err := r.enter(); err != nil {
 		return Restored{}, err
 	}
-	if err := r.awaitLevel(ctx); err != nil {
-		return Restored{}, err
-	}
-	admitted, err := r.admit(body)
-	if err != nil {
-		return Restored{}, err
-	}
-	defer func() { _ = admitted.Close() }()
-	file, err := backupfile.NewReader(admitted)
+	file, err := backupfile.NewReader(body)
 	if err != nil {
 		return Restored{}, badBackup(err)
 	}
 	defer file.Close()
-	if err := r.checkIndexes(&file.Header); err != nil {
-		return Restored{}, err
-	}
 	states, err := r.states(ctx, partitions)
 	if err != nil {
 		return Restored{}, err
@@ -289,13 +259,11 @@ func (r *Restorer) step(ctx context.Context, p ring.PartitionID, step command.Re
 
 // levelOf returns the feature level that the log entry of a step has.
 func (r *Restorer) levelOf(step command.RestoreStep) feature.Level {
-	switch level, undo := r.cfg.Level(), step == command.RestoreUndo; {
+	switch undo := step == command.RestoreUndo; {
 	case step.OfStandby():
 		return feature.Standbys
-	case step == command.RestoreSeal, undo && level >= feature.ExclusiveRestores:
+	case step == command.RestoreSeal, undo:
 		return feature.ExclusiveRestores
-	case undo && level >= feature.CompleteUndo:
-		return feature.CompleteUndo
 	}
 	return feature.Restores
 }

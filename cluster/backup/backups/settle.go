@@ -13,7 +13,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -27,9 +26,6 @@ const (
 
 // settle has the nodes describe their views, and finds out which transactions in doubt belong to the backup.
 func (t *taken) settle(ctx context.Context) error {
-	if t.cfg.Executor.ClientsWait() && t.cfg.Level() < feature.Standbys { // describe checks every view, but not on nodes of older builds
-		return worker.ErrRestoring
-	}
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()
 	err := t.describe(ctx)

@@ -293,9 +293,7 @@ func (s *Standby) runStep(ctx context.Context, l *loader, from string, to standb
 	}
 	status := statusOf(completed)
 	notes := StandbyNotes{Time: status.Applied.Time}
-	if s.r.cfg.Level() >= feature.StandbyClocks {
-		notes.Ahead = max(time.Until(notes.Time), 0)
-	}
+	notes.Ahead = max(time.Until(notes.Time), 0)
 	s.noteOrLog(ctx, dataNote, notes)
 	return status, nil
 }

@@ -17,9 +17,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/backup/backuplevel"
 	"github.com/ringkv/ringkv/internal/capability"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -51,7 +49,6 @@ type taken struct {
 	settled map[ring.PartitionID][]consistentcut.Settled
 	held    time.Duration // of a paced cut: how long it may have held a node
 	changes bool          // only changes are read
-	planned bool          // the nodes have their readPlan
 }
 
 // backupError turns an error of a step, which may have been executed on another node, into one for the caller. No step has an effect on
@@ -78,7 +75,6 @@ func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer
 	if err := tooMany(b.running.Add(1), b.cfg.Memory.Backups, "backups"); err != nil {
 		return err
 	}
-	archives := b.cfg.Level() >= feature.Archives // before the cut, so that no node of an older build is in it
 	t, err := b.cut(ctx, s)
 	if err != nil {
 		return backupError(err)
@@ -87,11 +83,9 @@ func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer
 	if err := t.settle(ctx); err != nil {
 		return err
 	}
-	sum := t.beforeSettling()
-	if archives {
-		if sum, err = t.plan(ctx, prefix, nil); err != nil {
-			return err
-		}
+	sum, err := t.plan(ctx, prefix, nil)
+	if err != nil {
+		return err
 	}
 	h := t.header()
 	var tokens []backupfile.Token
@@ -117,23 +111,12 @@ func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer
 	return w.Close(uint64(sum.Highest), tokens)
 }
 
-// beforeSettling stands in for plan below feature.Archives.
-func (t *taken) beforeSettling() (sum planned) {
-	for i := range t.viewed {
-		v := &t.viewed[i]
-		sum.Keys, sum.Bytes, sum.Highest = sum.Keys+v.Keys, sum.Bytes+v.Bytes, max(sum.Highest, v.Revision)
-	}
-	return sum
-}
-
 func (t *taken) header() backupfile.Header {
 	h := backupfile.Header{ID: t.id, Cluster: t.state.ClusterID, Created: time.Now().UTC().Truncate(time.Second)}
-	h.Level = backuplevel.ForHeader(t.cfg.Level())
+	h.Level = uint32(t.cfg.Level())
 	h.Suspension = t.suspension()
-	if t.planned {
-		p := t.position()
-		h.Position, h.Number = p.Append(nil), p.Number()
-	}
+	p := t.position()
+	h.Position, h.Number = p.Append(nil), p.Number()
 	return h
 }
 
@@ -172,7 +155,7 @@ func (t *taken) askView(ctx context.Context, to ring.NodeID, r Request) ([]byte,
 
 // mayRepeat reports whether another attempt may succeed. An older build would answer a repeated read without checking its keys.
 func (t *taken) mayRepeat(err error) bool {
-	lost := errors.Is(err, transport.ErrConnLost) && t.cfg.Level() >= feature.RepeatedBlocks
+	lost := errors.Is(err, transport.ErrConnLost)
 	return lost || errors.Is(err, transport.ErrUnreachable) || errors.Is(err, transport.ErrOverloaded) || errors.Is(err, router.ErrOverloaded)
 }
 

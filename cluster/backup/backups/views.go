@@ -34,7 +34,6 @@ const (
 	stepView    backupStep = "view"   // second round, for Led
 	stepInDoubt backupStep = "doubt"  // → []viewedPartition
 	stepStatus  backupStep = "status" // of Txns → []command.TxnStatus
-	stepRead    backupStep = "read"   // a block of one partition from From on → backupBlock
 	stepClose   backupStep = "close"
 
 	// Since feature.Archives, in place of stepRead:
@@ -174,9 +173,6 @@ func (b *Views) readStep(ctx context.Context, v *backupView, r Request) ([]byte,
 		return v.describe()
 	case stepStatus:
 		return v.status(r.Txns)
-	case stepRead:
-		block, err := b.read(ctx, v, &r)
-		return block, b.noteDamage(r.From.Partition, err)
 	case stepPlan:
 		return b.plan(v, r.Plan)
 	case stepBlock:

@@ -28,7 +28,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/leaders"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/router"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -155,9 +154,6 @@ func (b *Balancer) Sick() []leaders.Verdict {
 
 // state returns nil while the Balancer rests.
 func (b *Balancer) state() *meta.State {
-	if b.cfg.Peers.ClusterLevel() < feature.LeaderBalance {
-		return nil
-	}
 	return b.cfg.Router.State()
 }
 
@@ -203,31 +199,25 @@ func (b *Balancer) links(s *meta.State) (links []ring.NodeID) {
 }
 
 func (b *Balancer) newProbe() []byte {
-	probe, level := router.AppendPartition(nil, 0), b.cfg.Peers.ClusterLevel()
+	probe := router.AppendPartition(nil, 0)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var flag byte
-	if level >= feature.QuietPeers && b.cfg.Now() < b.alarmUntil {
+	if b.cfg.Now() < b.alarmUntil {
 		flag = alarm
 	}
-	switch {
-	case level >= feature.SharedFsyncs:
-		return binary.BigEndian.AppendUint32(append(probe, flag), uint32(min(b.fsync.value, time.Hour).Microseconds()))
-	case flag == alarm:
-		return append(probe, flag)
-	}
-	return probe
+	return binary.BigEndian.AppendUint32(append(probe, flag), uint32(min(b.fsync.value, time.Hour).Microseconds()))
 }
 
 // beginProbes returns the links that are to be probed now.
 func (b *Balancer) beginProbes(links []ring.NodeID, newSecond bool) []ring.NodeID {
-	now, quiet := b.cfg.Now(), b.cfg.Peers.ClusterLevel() >= feature.QuietPeers
+	now := b.cfg.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var due []ring.NodeID
 	switch {
 	case !newSecond:
-	case !quiet || len(links) <= quietProbes || now < max(b.alarmUntil, b.heardUntil):
+	case len(links) <= quietProbes || now < max(b.alarmUntil, b.heardUntil):
 		due = slices.Clone(links)
 	default:
 		for range quietProbes { // each node begins elsewhere

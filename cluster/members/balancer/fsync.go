@@ -6,7 +6,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/leaders"
 	"github.com/ringkv/ringkv/cluster/replication/router"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -44,7 +43,7 @@ type heardFsync struct{ took, at time.Duration }
 // learn that within the first commits of a load.
 func (b *Balancer) announceFsync() {
 	s := b.state()
-	if s == nil || b.cfg.Peers.ClusterLevel() < feature.SharedFsyncs {
+	if s == nil {
 		return
 	}
 	probe := b.newProbe()

@@ -124,12 +124,6 @@ func (c *ClusterState) changeUpgrade(ctx context.Context, fn func(*meta.Upgrade)
 
 func (c *ClusterState) write(ctx context.Context, s *meta.State, version command.Version) (done bool, err error) {
 	stored := *s
-	if c.level() < feature.FormerPlacements {
-		stored.Former = nil
-	}
-	if c.level() < feature.PendingZones {
-		stored.ZonesPending = false
-	}
 	return c.replace(ctx, "cluster state", meta.Key, stored.Encode, version)
 }
 

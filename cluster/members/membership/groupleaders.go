@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -22,8 +20,6 @@ const (
 	// another if it must renew its claims. A relay doubles that of the question.
 	answerTime       = 2 * time.Second
 	answerRoundTrips = 4
-	// maxMembersCalls is for how many groups at a time a node below feature.GroupQueries is asked.
-	maxMembersCalls = 256
 )
 
 // groupsQuery asks a node about many groups. It travels as JSON, and so does groupsAnswer.
@@ -81,9 +77,6 @@ func (g *Groups) awaitMembers(ctx context.Context, groups []ring.PartitionID) (f
 
 // askLeader returns the members of those groups of a share that its node confirms to lead.
 func (g *Groups) askLeader(ctx context.Context, share router.Share) map[ring.PartitionID]worker.Members {
-	if !router.Understands(g.router, share.Node, feature.GroupQueries) {
-		return g.askForEach(ctx, share)
-	}
 	answer, err := router.CallNode(ctx, g.router, share.Node, &g.query, 0, groupsQuery{Led: share.Partitions})
 	if err != nil {
 		return nil
@@ -132,8 +125,6 @@ func (g *Groups) confirm(ctx context.Context, groups []ring.PartitionID) (confir
 	return append(confirmed, slices.DeleteFunc(partitions, led.Refuses)...), err
 }
 
-var errOlderBuild = errors.New("the node's build lacks the method")
-
 // Lost returns those among the partitions that can never elect a leader again, whether or not a dead member returns: all their replicas
 // say that most voters have left the cluster, and that the member has no vote. One of these replicas must be in the placement: any
 // other may have missed a move of the whole group to that member. Lost returns none unless all other members answer.
@@ -146,9 +137,6 @@ func (g *Groups) Lost(ctx context.Context, s *meta.State, dead ring.NodeID, part
 	defer cancel()
 	answers := make([]groupsAnswer, len(others))
 	err := router.FanOutOrFail(ctx, len(others), func(ctx context.Context, i int) (err error) {
-		if !router.Understands(g.router, others[i].ID, feature.GroupQueries) {
-			return errOlderBuild
-		}
 		answers[i], err = router.CallNode(ctx, g.router, others[i].ID, &g.query, 0, groupsQuery{Survey: true})
 		return err
 	})

@@ -74,9 +74,6 @@ func CheckReplicas(replicas int) error {
 // checkReplicaChange returns why the cluster cannot go from the State now to next, which has another number of replicas.
 func (m *Members) checkReplicaChange(ctx context.Context, now, next *meta.State) (countChange, error) {
 	c := countChange{Now: now, Next: next}
-	if err := m.upgrades.requireReplicaChanges(ctx); err != nil {
-		return c, err
-	}
 	c.Figures = m.monitor.NodeFigures(ctx, now)
 	if next.Replicas < now.Replicas { // moves do not forbid that, since it may be what ends them
 		moves, _ := m.monitor.Moves(ctx, now)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/router"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -27,7 +26,7 @@ var errEntryChanged = errors.New("the node's entry in the cluster state has chan
 // sendStart has the leader of the metadata group apply a change. If that is not known or has an older build, this node does.
 func (c *ClusterState) sendStart(ctx context.Context, change startChange) error {
 	to := c.router.Leader(ring.MetaPartition)
-	if to == 0 || !router.Understands(c.router, to, feature.CombinedStarts) || !c.router.Reaches(to) {
+	if to == 0 || !c.router.Reaches(to) {
 		to = c.router.Self()
 	}
 	_, err := router.CallNode(ctx, c.router, to, &c.start, 0, change)

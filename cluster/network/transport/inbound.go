@@ -69,9 +69,7 @@ func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bo
 			_ = conn.Close()
 		}
 	})
-	if t.Level(from) >= feature.Goodbyes {
-		in.handlers.Go(in.sayGoodbye)
-	}
+	in.handlers.Go(in.sayGoodbye)
 	err := in.read()
 	in.cancel(err)
 	in.out.close()

@@ -119,10 +119,9 @@ func (t *Transport) handshake(conn *streamConn, r *bufio.Reader, self Identity, 
 // acceptStream handles a handshake. If it accepts the stream, it serves it until it ends.
 func (t *Transport) acceptStream(w http.ResponseWriter, r *http.Request) {
 	level := parseLevel(r.Header, headerLevel)
-	if level >= feature.Goodbyes { // it is counted before the check, so Leave waits for every stream that is not refused
-		t.awaitingGoodbye.Add(1)
-		defer t.awaitingGoodbye.Add(-1)
-	}
+	// it is counted before the check, so Leave waits for every stream that is not refused
+	t.awaitingGoodbye.Add(1)
+	defer t.awaitingGoodbye.Add(-1)
 	from, status, reason := t.checkHandshake(r.Header)
 	if reason != "" {
 		t.logRefusal(from, status, reason)

@@ -36,7 +36,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/transfer"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -112,8 +111,6 @@ func (s *Service) check() error {
 	switch {
 	case s.cfg.Router.State() == nil:
 		return router.ErrNotMember
-	case s.cfg.Level() < feature.LostKeys:
-		return keys.ErrUpgradePending
 	}
 	return nil
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/transfer"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/capability"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -97,8 +96,7 @@ func (s *Service) build(ctx context.Context, p ring.PartitionID, r *request) (lo
 	if loss = describe(m, &rebuilt, outdated); err == nil && r.Through != 0 && loss.ID != r.Shown {
 		err = errors.New("the partition has lost something else than was shown")
 	}
-	understood := s.cfg.Level() >= feature.NarrowLosses || len(s.cfg.Router.State().Nodes) == 1 // a sole node sends no message
-	if err == nil && r.Through == 0 && loss.Keys > 0 && understood {
+	if err == nil && r.Through == 0 && loss.Keys > 0 {
 		loss.SalvageKeys, err = countSalvageable(m, &loss)
 	}
 	if err == nil && r.Through != 0 {

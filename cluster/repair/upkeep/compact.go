@@ -105,7 +105,7 @@ func (c *Compactor) keepNames(maxBytes int64) {
 	switch {
 	case c.disk.Usage() != worker.Normal:
 		c.changes.DropNames()
-	case c.level() >= feature.ChangedNames:
+	default:
 		err = c.changes.KeepNames(time.Now(), maxBytes)
 	}
 	c.proc.Jobs.Report(jobs.ChangedNames, err)

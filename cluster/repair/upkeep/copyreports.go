@@ -77,7 +77,7 @@ func gainedShare(now transfer.Copy, before []transfer.Copy) float64 {
 // report does not retry: a lost report only costs the writers a little credit.
 func (c *CopyReports) report(of transfer.Copy, share float64) {
 	leader := c.router.Leader(of.Partition)
-	if share == 0 || leader == 0 || c.level() < feature.PacedCopies {
+	if share == 0 || leader == 0 {
 		return
 	}
 	r := copyReport{Node: c.proc.ID(), Share: share, Room: math.MaxInt64}

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -120,23 +119,10 @@ func (v *Vacuums) Start(ctx context.Context, now bool) (_ vacuumstatus.Vacuum, r
 
 // checkLevel returns an error unless all members understand vacuums.
 func (v *Vacuums) checkLevel() error {
-	s := v.cfg.Router.State()
-	switch {
-	case s == nil:
+	if v.cfg.Router.State() == nil {
 		return router.ErrNotMember
-	case v.cfg.Level() >= feature.Vacuums:
-		return nil
 	}
-	var old []string
-	for _, n := range s.Present() {
-		if n.ID != v.cfg.Router.Self() && v.cfg.Router.Reaches(n.ID) && v.cfg.Router.Level(n.ID) < feature.Vacuums {
-			old = append(old, n.Name)
-		}
-	}
-	if len(old) == 0 {
-		return keys.ErrUpgradePending
-	}
-	return fmt.Errorf("%w: the build of %s is too old; upgrade all nodes first", vacuumstatus.ErrRefused, strings.Join(old, ", "))
+	return nil
 }
 
 // checkStart tells the operator at once what would fail the vacuum a day later.
@@ -169,8 +155,6 @@ func (v *Vacuums) Cancel(ctx context.Context) error {
 	switch {
 	case v.cfg.Router.State() == nil:
 		return router.ErrNotMember
-	case v.cfg.Level() < feature.Vacuums:
-		return keys.ErrUpgradePending
 	}
 	return v.change(ctx, func(r *record) bool { return r.cancel(time.Now().UTC()) })
 }

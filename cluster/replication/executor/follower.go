@@ -5,7 +5,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/keyread"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -44,5 +43,5 @@ func (r *reads) beginAsFollower(p ring.PartitionID, q *request) bool {
 	if s.progress == nil || s.progress.Behind() { // the leader would probably name a higher index
 		return false
 	}
-	return leader != 0 && r.router.Level(leader) >= feature.FollowerReads && r.index.ReadAsFollower(p, q)
+	return leader != 0 && r.index.ReadAsFollower(p, q)
 }

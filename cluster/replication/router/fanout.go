@@ -8,13 +8,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
-	"github.com/ringkv/ringkv/ring"
 )
 
 // This file makes concurrent calls to many nodes: one to each member (All, Each), or one to each node that leads some of
-// many partitions (Round, Loop). For a single partition, use Route.
+// many partitions (Round, Loop). For a single partition, use router.Route.
 //
 // Every function returns only after all its calls have returned. Messages, time limits and memory accounting are the caller's.
 
@@ -46,9 +44,4 @@ func FanOutOrFail(ctx context.Context, n int, fn func(ctx context.Context, i int
 		})
 	}
 	return cmp.Or(calls.Wait(), cmp.Or(exhausted...))
-}
-
-// Understands reports whether the build of a node, which may be this one, has the methods of a level.
-func Understands(r *Router, id ring.NodeID, level feature.Level) bool {
-	return id == r.Self() || r.Level(id) >= level
 }

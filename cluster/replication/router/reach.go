@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -18,8 +17,6 @@ import (
 const (
 	reachInterval = time.Second // and whenever a stream is up or gone
 	reachTimeout  = 500 * time.Millisecond
-	// levelRelay is the feature level of the builds that answer NumberReach and relay calls.
-	levelRelay feature.Level = 1
 )
 
 // reach is which nodes have streams to which, by the last answers of the nodes.
@@ -88,7 +85,6 @@ func (r *Router) WatchReach(ctx context.Context, changed func(worker.Reachabilit
 func (r *Router) askReach(ctx context.Context, turn int, all bool) worker.Reachability {
 	own, before := r.connected(), r.reach.load()
 	found := worker.Reachability{r.self(): own}
-	quiet := r.peers.ClusterLevel() >= feature.QuietPeers
 	all = all || !slices.Equal(own, before[r.self()])
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
@@ -103,12 +99,11 @@ func (r *Router) askReach(ctx context.Context, turn int, all bool) worker.Reacha
 		others, known := before[id]
 		_, news := r.reach.news.LoadAndDelete(id)
 		switch tell := all || !known; {
-		case r.peers.Level(id) < levelRelay:
-		case quiet && !tell && !news && i != turn%len(own):
+		case !tell && !news && i != turn%len(own):
 			note(id, others)
 		default:
 			wg.Go(func() {
-				if others, err := r.askNodeForReach(ctx, id, quiet && tell); err == nil {
+				if others, err := r.askNodeForReach(ctx, id, tell); err == nil {
 					note(id, others)
 				}
 			})
@@ -141,7 +136,7 @@ func (r *Router) answerReach(_ context.Context, from ring.NodeID, _ ring.Partiti
 		r.reach.news.Store(from, true)
 	}
 	answer := appendNodes(nil, r.connected())
-	if r.reach.catchingUp.Load() && r.peers.ClusterLevel() >= feature.CatchUpReports {
+	if r.reach.catchingUp.Load() {
 		answer = append(answer, stillCatchingUp)
 	}
 	return answer, nil

@@ -7,7 +7,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/network/transport"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
@@ -20,7 +19,7 @@ const (
 
 // WithWaits adds to the status of an answer what its request has waited for. It is for an AsyncHandler of this module.
 func (r *Router) WithWaits(status uint8, w traffic.Waits) uint8 {
-	if w &= peerWaits; w == 0 || r.peers == nil || r.peers.ClusterLevel() < feature.BusyClients {
+	if w &= peerWaits; w == 0 || r.peers == nil {
 		return status
 	}
 	return status | uint8(w)<<waitsShift

@@ -38,9 +38,6 @@ func (t *Service) Fetch(ctx context.Context, p ring.PartitionID, from ring.NodeI
 		defer s.noteRepair(p, -1)
 	}
 	id, err := t.requestSnapshot(ctx, p, from)
-	if errors.Is(err, errFirstRelease) {
-		return t.fetchStream(ctx, p, from)
-	}
 	if err != nil {
 		return File{}, layout.Meta{}, err
 	}
@@ -58,8 +55,6 @@ func (t *Service) requestSnapshot(ctx context.Context, p ring.PartitionID, from 
 	case http.StatusCreated:
 		b, err := io.ReadAll(io.LimitReader(resp.Body, 256))
 		return string(b), err
-	case http.StatusNotFound:
-		return "", errFirstRelease
 	}
 	return "", refused(resp)
 }

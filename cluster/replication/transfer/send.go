@@ -53,8 +53,6 @@ func (t *Service) offer(s worker.OutgoingSnapshot, to ring.NodeID, snap *outgoin
 		switch {
 		case done:
 			return nil
-		case errors.Is(err, errFirstRelease):
-			return t.sendStream(s.Group, to, header, snap.body)
 		case errors.As(err, new(*refusedError)):
 			return err
 		case err == nil:
@@ -89,8 +87,6 @@ func (t *Service) offerOnce(p ring.PartitionID, to ring.NodeID, snap *outgoingSn
 		return true, nil
 	case http.StatusAccepted:
 		return false, nil
-	case http.StatusNotFound:
-		return false, errFirstRelease
 	}
 	return false, refused(resp)
 }

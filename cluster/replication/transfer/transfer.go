@@ -115,8 +115,6 @@ func (t *Service) Handle(register func(pattern string, h http.Handler)) {
 		"PUT " + basePath + "{group}/{id}":    t.handleOffer,
 		"GET " + basePath + "{group}/{id}":    t.handlePiece,
 		"POST " + basePath + "{group}/copies": t.handleOpen,
-		"PUT " + basePath + "{group}":         t.handleStream,
-		"GET " + basePath + "{group}":         t.handleStreamRequest,
 	} {
 		register(pattern, t.checkCluster(h))
 	}

@@ -43,10 +43,8 @@ func Bootstrap(log *raftlog.Log, engine engine.Engine, s *meta.State, node ring.
 	if err := log.Raise(max(level, min(s.FirstLevel, feature.Newest))); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
-	if log.Level() >= feature.KeyIndex {
-		if err := storage.CreateIndex(engine); err != nil {
-			return fmt.Errorf("bootstrap: %w", err)
-		}
+	if err := storage.CreateIndex(engine); err != nil {
+		return fmt.Errorf("bootstrap: %w", err)
 	}
 	var lb raftlog.Batch
 	values := []metaValue{{meta.Key, state}, {meta.UpgradeKey, upgrade}}

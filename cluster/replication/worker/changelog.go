@@ -11,7 +11,6 @@ func (g *group) startChangeLog() {
 		return
 	}
 	g.part.RecordChanges()
-	g.recordTTLs()
 	g.host.cfg.Changes.SetApplied(g.id, g.part.Meta().Applied)
 }
 

@@ -193,9 +193,6 @@ func (w *Worker) Raise(level feature.Level) error {
 		return err
 	}
 	w.cfg.Logger.Info("adopted a higher feature level of the cluster", "feature_level", level)
-	for _, g := range w.replicas.groups {
-		g.recordTTLs()
-	}
 	w.cfg.reportLevel()
 	return nil
 }

@@ -14,15 +14,13 @@ const (
 	// expireSlack is the minimum time between a key's deadline and its expiry. A client counts the TTL from the answer to its
 	// write, which arrives a bit later than the partition clock's stamp.
 	expireSlack command.Millis = 100
-	// usualExpiry is the time after its deadline within which a key expires while nothing delays that.
-	usualExpiry = 400 * time.Millisecond
 )
 
 // expire proposes to expire the keys of a group that are due. Keys expire 0.1 to 0.4 s after their deadline, plus the time of
 // the log entry, and never early. A key with a punctual TTL goes sooner if a transaction comes for it (storage/punctual.go).
 func (l *leader) expire() {
 	r := &l.proposed.expire
-	if r.pending == 0 && ((l.ticks+int(l.g.id))%expireEvery == 0 || r.more) && l.hasDue() && !l.expiryDelayed() {
+	if r.pending == 0 && ((l.ticks+int(l.g.id))%expireEvery == 0 || r.more) && l.hasDue() {
 		c := expireCommand(l.g.clockNow())
 		if l.g.part.Standby() { // hasDue has checked the level
 			c.Level = feature.Vacuums
@@ -35,25 +33,11 @@ func expireCommand(now command.Millis) *command.Command {
 	return &command.Command{Kind: command.KindExpire, Clock: now - expireSlack, Limit: storage.MaxExpire}
 }
 
-// expiryDelay keeps keys from expiring while a snapshot pauses writers.
-type expiryDelay struct{ length, until time.Duration }
-
-// DelayExpiry lets no key expire for so long, or ends that with 0. However many delays follow each other, a key expires at most one
-// length later than usual.
-func (w *Worker) DelayExpiry(length time.Duration) {
-	w.leaders.expiryDelay = expiryDelay{length, w.now + length}
-}
-
-func (l *leader) expiryDelayed() bool {
-	d := l.shared.expiryDelay
-	return l.g.host.now < d.until && l.g.overdue() < usualExpiry+d.length
-}
-
 // hasDue reports whether this node may propose an expire command for g that finds keys, or that takes a key out of the threshold. The
 // threshold names the last key of an entry that has reached its limit. It would keep that name for ever if no other key expired.
 func (l *leader) hasDue() bool {
 	next, ok := l.g.part.NextExpiry()
-	if h := l.g.part.Meta().ExpiryThreshold; len(h.Key) > 0 && (!l.g.part.Standby() || l.g.level() >= feature.Vacuums) {
+	if h := l.g.part.Meta().ExpiryThreshold; len(h.Key) > 0 {
 		next, ok = h.At+1, true
 	}
 	now := l.g.clockNow()

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -55,7 +54,7 @@ type fieldTask struct {
 // AdoptIndexes makes this node maintain a set of indexes, unless it knows a newer one. The next Turn returns its error.
 func (w *Worker) AdoptIndexes(set fieldindex.Set) {
 	x := &w.fields
-	if set.Version <= x.set.Version || w.Level() < feature.FieldIndexes {
+	if set.Version <= x.set.Version {
 		return
 	}
 	x.set = set
@@ -85,9 +84,6 @@ func (w *Worker) loadIndexes(r engine.Reader) error {
 func (w *Worker) RebuildFieldIndexes() { w.err = cmp.Or(w.err, w.fields.discard()) }
 
 func (x *fieldIndexer) discard() error {
-	if x.replicas.cfg.Log.Level() < feature.FieldIndexes {
-		return nil
-	}
 	if err := x.batch.FieldIndexes().Discard(); err != nil {
 		return err
 	}

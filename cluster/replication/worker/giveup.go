@@ -60,7 +60,7 @@ func (w *Worker) LogEntries(p ring.PartitionID, lo, hi, maxBytes uint64) ([]raft
 // ProposeGiveUp proposes a KindGiveUp, also at a halted leader. It reports whether this node leads p at a feature level that has it.
 func (w *Worker) ProposeGiveUp(p ring.PartitionID) bool {
 	g := w.replicas.groups[p]
-	if g == nil || g.lead == nil || g.install != nil || g.level() < feature.LostKeys {
+	if g == nil || g.lead == nil || g.install != nil {
 		return false
 	}
 	// The first entry removes nothing. It makes the replicas store the Meta in their memory, in case their engines have lost it.

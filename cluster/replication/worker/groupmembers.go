@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replication/replica"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -99,7 +98,7 @@ func (g *group) describeLed(m *GroupMembers) {
 		case g.lead.copies[id.Node()] == nil:
 		case g.lead.replays(member):
 			m.Replaying = append(m.Replaying, id.Node())
-		case g.level() >= feature.ReportedCopies:
+		default:
 			m.Receiving = append(m.Receiving, id.Node())
 		}
 	})

@@ -6,7 +6,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ringkv/ringkv/cluster/replication/replica"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -26,7 +25,7 @@ func (s *skipped) note(e *raftpb.Entry) {
 
 // tellCompaction lets a heartbeat to a halted member say how far this log is compacted. That is in Vote, which raft ignores there.
 func (g *group) tellCompaction(m *raftpb.Message) {
-	if m.GetType() == raftpb.MsgHeartbeat && g.rep.ConditionOf(replica.ID(m.GetTo())) == replica.Halted && g.level() >= feature.HaltedLogs {
+	if m.GetType() == raftpb.MsgHeartbeat && g.rep.ConditionOf(replica.ID(m.GetTo())) == replica.Halted {
 		m.Vote = new(g.host.cfg.Log.FirstIndex(g.id) - 1)
 	}
 }
@@ -45,7 +44,7 @@ func (g *group) noteCompaction(m *raftpb.Message) {
 // The replica restarts with the configuration in its Meta. So it deletes nothing after it has skipped another one.
 func (r *logRetention) haltedTo(g *group) uint64 {
 	losses := g.host.cfg.Losses
-	if g.skipped.compacted == 0 || r.log.Bytes(g.id) <= r.share || g.installing() || g.pins > 0 || g.level() < feature.HaltedLogs {
+	if g.skipped.compacted == 0 || r.log.Bytes(g.id) <= r.share || g.installing() || g.pins > 0 {
 		return 0
 	}
 	if losses == nil || !slices.ContainsFunc(losses.Lost(), layout.PartitionRange(g.id).Overlaps) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -30,7 +29,7 @@ type indexer struct {
 
 // tick allows the next steps if the index is incomplete. It takes space, so the build waits while the disk is nearly full.
 func (x *indexer) tick(idle bool, usage DiskUsage) {
-	if x.steps = 0; x.disk.log.Level() < feature.KeyIndex || !x.building && x.complete() {
+	if x.steps = 0; !x.building && x.complete() {
 		return
 	}
 	if !x.building {
@@ -81,9 +80,6 @@ func (w *Worker) RebuildIndex() {
 
 // discardIndex makes the key index incomplete and syncs the engine. Below feature.KeyIndex there is none.
 func (s *replicaSet) discardIndex() error {
-	if s.cfg.Log.Level() < feature.KeyIndex {
-		return nil
-	}
 	if err := storage.DiscardIndex(s.cfg.Engine); err != nil {
 		return err
 	}

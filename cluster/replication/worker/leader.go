@@ -35,7 +35,6 @@ type leader struct {
 type leaderShared struct {
 	freezes       freezes
 	hold          hold
-	expiryDelay   expiryDelay
 	stopping      bool                 // see Worker.PrepareStop
 	groupCommands int                  // the share of each group in nodeCommands, as of the last tick
 	copyingGroups int                  // is the number of groups that share Config.CopyEntries, as of the last tick

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/replica"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/lease"
@@ -140,7 +141,7 @@ func (l *leader) proposeLeaseExpiry() {
 
 func (l *leader) expireLeasesCommand(now command.Millis) *command.Command {
 	until := max(now, expireSlack) - expireSlack
-	return &command.Command{Kind: command.KindExpireLeases, Clock: until, Limit: lease.MaxExpire, Level: l.g.lockExpiryLevel()}
+	return &command.Command{Kind: command.KindExpireLeases, Clock: until, Limit: lease.MaxExpire, Level: feature.ExactLockExpiry}
 }
 
 // cancelAbandoned proposes to cancel waiters that were abandoned for cancelAfter.

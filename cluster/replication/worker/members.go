@@ -62,7 +62,7 @@ func (w *Worker) NotNeeded() bool {
 // the cluster's feature level does not allow the command, or while the members change.
 func (w *Worker) CheckedVoters(p ring.PartitionID) []ring.NodeID {
 	g := w.replicas.groups[p]
-	if g == nil || !g.rep.Serving() || !g.mayCheck() || len(g.rep.Conf().GetVotersOutgoing()) > 0 {
+	if g == nil || !g.rep.Serving() || len(g.rep.Conf().GetVotersOutgoing()) > 0 {
 		return nil
 	}
 	return nodesOf(g.rep.Conf().GetVoters())

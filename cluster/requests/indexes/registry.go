@@ -101,8 +101,6 @@ func (r *Registry) checkLevel() error {
 	switch {
 	case r.cfg.Router.State() == nil:
 		return router.ErrNotMember
-	case r.cfg.Level() < feature.FieldIndexes:
-		return keys.ErrUpgradePending
 	}
 	return nil
 }

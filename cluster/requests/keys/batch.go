@@ -11,7 +11,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
@@ -150,7 +149,7 @@ func (b *batch) route(ctx context.Context, i int) {
 	switch leader := r.Leader(op.Item.Partition); {
 	case op.Err != nil:
 		b.end(i, op.Err)
-	case leader == 0, ctx.Err() != nil, !op.Get && b.store.pauses.Holds(op.Key):
+	case leader == 0, ctx.Err() != nil:
 		b.leave(i)
 	case op.Get:
 		b.gets = append(b.gets, i)
@@ -165,7 +164,7 @@ func (b *batch) route(ctx context.Context, i int) {
 func (b *batch) forward(i int) {
 	r := b.store.cfg.Router
 	to := r.Leader(b.Ops[i].Item.Partition)
-	if to == 0 || to == r.Self() || r.Level(to) < feature.Batches {
+	if to == 0 || to == r.Self() {
 		b.leave(i)
 		return
 	}

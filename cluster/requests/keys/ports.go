@@ -6,7 +6,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/router"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -37,7 +36,7 @@ func (p *Ports) SetAnswer(answer func(question []byte) []byte) { p.answer.Store(
 func (p *Ports) Others() (others []ring.NodeID) {
 	r := p.cfg.Router
 	state := r.State()
-	if state == nil || p.cfg.Level() < feature.PortQuestions {
+	if state == nil {
 		return nil
 	}
 	for i := range state.Nodes {

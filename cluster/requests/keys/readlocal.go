@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -21,12 +20,8 @@ func (c *Config) getItem(v engine.View, p ring.PartitionID, key []byte, admit fu
 func (c *Config) readSet(
 	v engine.View, p ring.PartitionID, clock command.Millis, keys, locks [][]byte, admit func(int64) error,
 ) (set command.ReadSet, err error) {
-	if c.Level() < feature.ItemReads {
-		set, err = storage.ReadKeysIf(v, p, keys, locks, admit)
-	} else {
-		set, err = storage.ReadDetailsIf(v, p, keys, locks, admit)
-		set.Clock = max(set.Clock, clock)
-	}
+	set, err = storage.ReadDetailsIf(v, p, keys, locks, admit)
+	set.Clock = max(set.Clock, clock)
 	return set, c.Reported(p, err)
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/codec"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -80,7 +79,7 @@ func (t *Txns) byLeader(reads []executor.KeysRead) (all []*leaderParts) {
 		leader := t.cfg.Router.Leader(r.Partition)
 		n := slices.IndexFunc(all, func(a *leaderParts) bool { return a.leader == leader })
 		if n < 0 {
-			if leader == 0 || !router.Understands(t.cfg.Router, leader, feature.PartReads) {
+			if leader == 0 {
 				continue
 			}
 			n, all = len(all), append(all, &leaderParts{leader: leader})

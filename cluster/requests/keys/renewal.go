@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -15,7 +14,7 @@ import (
 // Clients renew ephemeral keys by ordinary puts, so only the stored key tells.
 func (s *Store) admitWrite(p ring.PartitionID, cmd []byte) error {
 	err := s.cfg.AdmitWrite(p, cmd)
-	if !errors.Is(err, diskspace.ErrFull) || s.cfg.Level() < feature.FullDiskWrites || !s.renews(p, cmd) {
+	if !errors.Is(err, diskspace.ErrFull) || !s.renews(p, cmd) {
 		return err
 	}
 	command.MarkRenewal(cmd)

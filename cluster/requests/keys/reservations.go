@@ -2,7 +2,6 @@ package keys
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/codec"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -44,9 +42,6 @@ func NewReservations(cfg Config) *Reservations {
 
 // Reserve reserves keys of p, and reads them. Unless it fails, the caller must call release, which does not block.
 func (s *Reservations) Reserve(ctx context.Context, p ring.PartitionID, keys [][]byte) (set command.ReadSet, release func(), err error) {
-	if s.cfg.Level() < feature.Reservations {
-		return set, nil, errors.ErrUnsupported
-	}
 	r := s.cfg.Router
 	which := worker.Reservation{Node: r.Self(), Limit: r.Allow(reservationTime, reservationRoundTrips)}
 	var leader ring.NodeID

@@ -10,9 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/internal/load/budget"
-	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -62,22 +60,18 @@ func (w *Write) command(prefix ...byte) []byte {
 
 // Store reads and writes single keys.
 type Store struct {
-	cfg    Config
-	get    router.Method[getRequest, Item]
-	pauses *rangeread.Pauses
+	cfg Config
+	get router.Method[getRequest, Item]
 }
 
 // NewStore returns the Store of a node.
 func NewStore(cfg Config) *Store {
-	s := &Store{cfg: cfg, pauses: rangeread.NewPauses(sched.System{})}
+	s := &Store{cfg: cfg}
 	s.get = router.Register(cfg.Router, router.NumberGet, encodeGet, decodeGet, encodeItem, decodeItem, s.getLocal)
 	// A command of another node is applied without a copy, and writeAt sends one without this method.
 	router.Register(cfg.Router, router.NumberWrite, nil, router.DecodeBytes, router.EncodeResult, nil, s.ApplyLocal)
 	return s
 }
-
-// Pauses are the ranges whose writes this node delays for snapshots. Write waits for them.
-func (s *Store) Pauses() *rangeread.Pauses { return s.pauses }
 
 // Get reads a key.
 func (s *Store) Get(ctx context.Context, key []byte, stale bool) (Item, error) {
@@ -134,10 +128,6 @@ func (s *Store) Write(ctx context.Context, w Write) (command.Result, ring.Partit
 	p, err := s.cfg.Router.Partition(w.Key)
 	if err != nil {
 		return command.Result{}, 0, err
-	}
-	if s.pauses.Holds(w.Key) {
-		deadline, _ := ctx.Deadline()
-		s.pauses.Wait(ctx, deadline, func(start, end []byte) bool { return rangeread.Range{Start: start, End: end}.Contains(w.Key) })
 	}
 	res, err := s.writeTo(ctx, p, w)
 	if err == nil && res.Status == command.StatusConditionFailed {

@@ -11,7 +11,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
@@ -117,7 +116,7 @@ func (t *Txns) handleTransact(p ring.PartitionID, cmd []byte, within time.Durati
 			respond(t.cfg.Router.WithWaits(status, waitsOf(&res)), body)
 			return
 		}
-		if res.Examined > 0 && t.cfg.Level() >= feature.TokenLimits {
+		if res.Examined > 0 {
 			res.Count = res.Examined // the result of a transaction has no other use for it
 		}
 		respond(t.cfg.Router.WithWaits(transport.StatusOK, waitsOf(&res)), router.EncodeResult(res))

@@ -12,7 +12,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/internal/capability"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
@@ -171,9 +170,6 @@ func (s *WatchSource) Read(ctx context.Context, node ring.NodeID, q watch.Query)
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, q.Wait+historyGrace)
 		defer cancel()
-		if s.cfg.Router.Level(node) < feature.WatchPrefixes {
-			q.Prefix = nil
-		}
 	}
 	answers, err := router.CallNode(ctx, s.cfg.Router, node, &s.history, 0, q)
 	if errors.Is(err, worker.ErrSuspended) { // this also reaches the watchers of a node without replicas

@@ -8,7 +8,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -41,9 +40,6 @@ func (s *WatchSource) askLeaders(ctx context.Context, asked []ring.PartitionID) 
 	shares := s.cfg.Router.Shares(asked, 0)
 	left, _ = router.AskShares(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
 		node, partitions := shares[i].Node, shares[i].Partitions
-		if !router.Understands(s.cfg.Router, node, feature.WatchStarts) {
-			return partitions, nil
-		}
 		got, err := router.CallNode(ctx, s.cfg.Router, node, &s.appliedIndexes, 0, partitions)
 		if err == nil && len(got) == len(partitions) {
 			for j, p := range partitions {

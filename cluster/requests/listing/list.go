@@ -14,7 +14,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/pinned"
 	"github.com/ringkv/ringkv/cluster/requests/rangecut"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
@@ -122,7 +121,7 @@ func (r *Lister) ListIn(ctx context.Context, partitions []ring.PartitionID, l Li
 func (r *Lister) fill(ctx context.Context, page *Page, l List) error {
 	rest := l.from(page.Next)
 	rest.Limit, rest.MaxBytes = l.Limit-len(page.Items), l.MaxBytes-itemBytes(page.Items)
-	if rest.MaxBytes <= 0 || r.cfg.Level() < feature.KeyIndex {
+	if rest.MaxBytes <= 0 {
 		return nil
 	}
 	more, err := r.scanAll(ctx, nil, rest, maxEntries)
@@ -174,7 +173,7 @@ func (r *Lister) scanAll(ctx context.Context, partitions []ring.PartitionID, l L
 func (r *Lister) scanLeaders(
 	ctx context.Context, shares []router.Share, l List, entries int, all bool,
 ) (parts []Page, rest []ring.PartitionID, err error) {
-	witnessed := all && len(shares) > 1 && r.cfg.Level() >= feature.WitnessedListings
+	witnessed := all && len(shares) > 1
 	testimonies := make(map[ring.NodeID]testimony, len(shares))
 	total := 0
 	for _, s := range shares {
@@ -186,15 +185,12 @@ func (r *Lister) scanLeaders(
 		to, ps := shares[i].Node, shares[i].Partitions
 		var t testimony
 		scan := func(l List) (Page, []ring.PartitionID, error) {
-			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1 && router.Understands(r.cfg.Router, to, feature.SmallListings)}
-			if l.order != nil || len(ps) > 1 && router.Understands(r.cfg.Router, to, feature.KeyIndex) {
+			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1}
+			if l.order != nil || len(ps) > 1 {
 				req.entries = entries
 			}
 			req.witnessed = witnessed
 			return r.scanNode(ctx, to, req, &t)
-		}
-		if l.Delimiter != "" && !router.Understands(r.cfg.Router, to, feature.FoldedListings) {
-			scan = folderWalk{scan, ps}.run
 		}
 		got, left, err := scan(l.share(len(ps), total))
 		mu.Lock()
@@ -224,9 +220,6 @@ func (l *List) share(some, all int) List {
 // scanNode asks one node for its partitions. It returns those that must be asked for again. It sets t if the node answers.
 func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest, t *testimony) (Page, []ring.PartitionID, error) {
 	ps := req.partitions
-	if req.Reverse && !router.Understands(r.cfg.Router, to, feature.ReversedListings) {
-		return Page{}, nil, keys.ErrUpgradePending
-	}
 	resp, err := r.scanAt(ctx, to, req)
 	if (req.omit || req.Delimiter != "" || req.entries > 0) && errors.Is(err, router.ErrMalformed) {
 		return Page{}, ps, nil // its build was just replaced by an older one, which the next attempt knows

@@ -11,10 +11,8 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/rangecut"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/sched"
@@ -40,8 +38,6 @@ func (s *SnapshotStream) Close() {
 // snapshot is List for a page with Snapshot.
 func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l List) (page Page, err error) {
 	switch {
-	case r.cfg.Level() < feature.Snapshots:
-		return Page{}, keys.ErrUpgradePending
 	case l.Delimiter != "":
 		return Page{}, errors.New("a snapshot has no folders")
 	}
@@ -95,7 +91,7 @@ func (s *snapshotRead) run(ctx context.Context) (Page, error) {
 func (s *snapshotRead) reader() rangeread.Reader {
 	cfg := &s.lister.cfg
 	return rangeread.Reader{
-		Scheduler: sched.System{}, Cluster: s, RoundTrip: cfg.Router.LongestRoundTrip(), CanCut: cfg.Level() >= feature.RangeCuts,
+		Scheduler: sched.System{}, Cluster: s, RoundTrip: cfg.Router.LongestRoundTrip(),
 	}
 }
 
@@ -265,7 +261,7 @@ func (s *snapshotRead) Verify(ctx context.Context, node ring.NodeID, c rangeread
 	s.mu.Lock()
 	_, again := s.testimonies[node]
 	s.mu.Unlock()
-	req.witnessed = !again && s.partitions == nil && s.nodes > 1 && s.lister.cfg.Level() >= feature.WitnessedListings
+	req.witnessed = !again && s.partitions == nil && s.nodes > 1
 	resp, err := s.ask(ctx, node, req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -291,15 +287,6 @@ func (s *snapshotRead) Open(ctx context.Context, id uint64, share rangeread.Shar
 
 func (s *snapshotRead) Close(id uint64, node ring.NodeID) {
 	s.lister.notify(node, notice{kind: noticeClose, id: id})
-}
-
-func (s *snapshotRead) Pause(id uint64, r rangeread.Range) { s.notifyAll(notice{noticePause, id, r}) }
-func (s *snapshotRead) Resume(id uint64)                   { s.notifyAll(notice{kind: noticeResume, id: id}) }
-
-func (s *snapshotRead) notifyAll(n notice) {
-	for _, m := range s.lister.cfg.Router.State().Present() {
-		s.lister.notify(m.ID, n)
-	}
 }
 
 // noticeTimeout bounds the delivery of a notice. Pauses and views end by themselves if one is lost.

@@ -170,21 +170,7 @@ func (r *Lister) handleNotice(_ ring.PartitionID, body []byte, _ time.Duration, 
 // noticeLocal does not block.
 func (r *Lister) noticeLocal(n notice) {
 	switch n.kind {
-	case noticePause:
-		length := rangeread.PauseLength(r.cfg.Router.LongestRoundTrip())
-		r.store.Pauses().BeginFor(n.id, n.keys, length)
-		r.delayExpiry(length)
-	case noticeResume:
-		r.store.Pauses().End(n.id)
-		if !r.store.Pauses().Any() {
-			r.delayExpiry(0)
-		}
 	case noticeClose:
 		r.views.Close(n.id)
 	}
-}
-
-// delayExpiry keeps keys from expiring during a pause: an expiry changes a range as a write does.
-func (r *Lister) delayExpiry(length time.Duration) {
-	r.cfg.Executor.Do(func(w *worker.Worker) { w.DelayExpiry(length) })
 }

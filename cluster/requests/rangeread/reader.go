@@ -19,9 +19,6 @@ type Cluster interface {
 	// Unconfirmed is called when all nodes have verified. It returns those that have left their confirmation to the answers of others,
 	// and did not get it. These must confirm by themselves in a second Verify.
 	Unconfirmed() []ring.NodeID
-	// Pause has every member call Pauses.BeginFor, and Resume has it call Pauses.End. Neither waits. Messages may be lost.
-	Pause(id uint64, r Range)
-	Resume(id uint64)
 }
 
 // Reader finds a moment of a range: for a page by ReadPage, for a stream by OpenViews.
@@ -29,12 +26,9 @@ type Reader struct {
 	Scheduler sched.Scheduler
 	Cluster   Cluster
 	RoundTrip time.Duration // the longest one to another node
-	CanCut    bool          // all nodes know package rangecut: the Reader returns ErrBusy in place of pausing
 }
 
 const (
-	// failuresBeforePause lets a single write that meets a reader delay no other writer.
-	failuresBeforePause = 2
 	// failuresBeforeCut is higher, because a cut fails the writes that have no time to wait, and a pause does not.
 	failuresBeforeCut = 5
 	// The wait between two attempts doubles. A transaction takes milliseconds, and several attempts must fit into one pause.
@@ -42,35 +36,20 @@ const (
 	maxWait = 32 * time.Millisecond
 )
 
-// pauseInterval is the least time from one pause of a reader to its next. No pause ends a transaction in doubt, so without a break the
-// reader would delay every write of the range until its timeout.
-func (r Reader) pauseInterval() time.Duration { return 2 * PauseLength(r.RoundTrip) }
-
 // repeat calls attempt until it returns neither ErrChanged nor ErrMoved, and gives up or pauses the range if that takes too many (S3).
 func (r Reader) repeat(ctx context.Context, keys Range, attempt func(shares []Share) error) error {
 	var (
-		pause     uint64 // the last one; 0 if there was none
-		nextPause time.Time
-		failures  int
-		last      error
+		failures int
+		last     error
 	)
-	defer func() {
-		if pause != 0 {
-			r.Cluster.Resume(pause)
-		}
-	}()
 	for n, wait := 0, minWait; ; n, wait = n+1, min(2*wait, maxWait) {
 		switch err := attempt(r.Cluster.Shares(n)); {
 		case err != nil && last != nil && ctx.Err() != nil: // the attempt was cut short, so the one before says why
 			return last
 		case errors.Is(err, ErrChanged):
 			last = ErrNoMoment
-			if failures++; r.CanCut && failures >= failuresBeforeCut {
+			if failures++; failures >= failuresBeforeCut {
 				return ErrBusy
-			}
-			if !r.CanCut && failures >= failuresBeforePause && !r.Scheduler.Now().Before(nextPause) {
-				pause, nextPause, wait = r.Scheduler.Seed()|1, r.Scheduler.Now().Add(r.pauseInterval()), minWait
-				r.Cluster.Pause(pause, keys)
 			}
 		case errors.Is(err, ErrMoved):
 			last = err

@@ -14,7 +14,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -61,8 +60,6 @@ func (g *Groups) checkLevel() error {
 	switch {
 	case g.cfg.Router.State() == nil:
 		return router.ErrNotMember
-	case g.cfg.Level() < feature.GroupReports:
-		return keys.ErrUpgradePending
 	}
 	return nil
 }

@@ -9,16 +9,12 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // checkLimit refuses a limit that older nodes would ignore.
 func (t *Tokens) checkLimit(maxWork int64) error {
-	if maxWork != 0 && t.cfg.Level() < feature.TokenLimits {
-		return keys.ErrUpgradePending
-	}
 	return nil
 }
 

@@ -20,7 +20,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -100,9 +99,6 @@ func (t *storedToken) at(now time.Time) (Token, bool) {
 func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, ttl time.Duration) (Token, error) {
 	if err := cmp.Or(t.checkSuspension(), t.checkLimit(token.MaxWork)); err != nil {
 		return Token{}, err
-	}
-	if len(token.Append) > 0 && t.cfg.Level() < feature.AppendTokens || token.Backup && t.cfg.Level() < feature.BackupTokens {
-		return Token{}, keys.ErrUpgradePending
 	}
 	value, err := encodeToken(token, ttl)
 	if err != nil {

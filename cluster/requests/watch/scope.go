@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/internal/capability"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -45,7 +44,7 @@ func (h *Hub) newWatcher(r Request) (*Watcher, error) {
 		}
 	}
 	// A watch of a tag that has a cursor of one partition cannot return to cursors of all.
-	if single && (r.Exact || len(w.pos.through) == 1 || h.cfg.Features == nil || h.cfg.Features.Level() >= feature.NarrowWatches) {
+	if single {
 		w.narrow, w.first, w.count = true, partitions.Partition(r.Prefix), 1
 		w.pos.narrow(w.first)
 	}

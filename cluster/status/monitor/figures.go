@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/status/health"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -32,23 +31,18 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	if m.cfg.CertificateExpiry != nil {
 		f.CertificateExpiry = m.cfg.CertificateExpiry()
 	}
-	if !m.hasLevel(feature.DenialReports) {
-		f.Denied = health.Denials{}
-	}
-	if m.hasLevel(feature.JobReports) {
-		f.FailingJobs = m.failingJobs()
-		f.ThrottledShare, f.ThrottledFor = m.throttled()
-	}
-	if m.cfg.WrongAddresses != nil && m.hasLevel(feature.AddressReports) {
+	f.FailingJobs = m.failingJobs()
+	f.ThrottledShare, f.ThrottledFor = m.throttled()
+	if m.cfg.WrongAddresses != nil {
 		f.WrongAddresses = m.cfg.WrongAddresses()
 	}
-	if m.cfg.Traffic != nil && m.hasLevel(feature.HangUpReports) {
+	if m.cfg.Traffic != nil {
 		f.HangUps = m.cfg.Traffic.HangUps()
 	}
-	if m.cfg.Traffic != nil && m.hasLevel(feature.ShortageReports) {
+	if m.cfg.Traffic != nil {
 		f.Shortage = m.cfg.Traffic.Shortage()
 	}
-	if m.cfg.Traffic != nil && m.cfg.Traffic.Gate != nil && m.hasLevel(feature.TokenLimits) {
+	if m.cfg.Traffic != nil && m.cfg.Traffic.Gate != nil {
 		f.Saturation = m.cfg.Traffic.Gate.Saturation()
 	}
 	return &f

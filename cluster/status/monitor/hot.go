@@ -11,7 +11,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/hotkeys"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
@@ -115,7 +114,7 @@ func (m *Monitor) addHotSpots(ctx context.Context, r *report) error {
 }
 
 func (m *Monitor) namesClients() bool {
-	return m.cfg.Traffic != nil && m.hasLevel(feature.BusyClients)
+	return m.cfg.Traffic != nil
 }
 
 // addHeldLocks adds client locks for which nobody waits.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/jobs"
 )
 
@@ -22,7 +21,7 @@ func (m *Monitor) failingJobs() []jobs.Failure {
 		explained = append(explained, jobs.Peers)
 	}
 	failing := m.cfg.Jobs.Failing(explained...)
-	if s := m.cfg.Router.State(); s != nil && m.hasLevel(feature.FullerReports) {
+	if s := m.cfg.Router.State(); s != nil {
 		for i := range failing {
 			peer, _ := s.Node(m.cfg.Jobs.FailedPeer(failing[i].Job))
 			failing[i].Peer = peer.Name

@@ -126,9 +126,6 @@ func New(cfg Config) *Monitor {
 	return m
 }
 
-// hasLevel reports whether the cluster is known to have reached a feature level.
-func (m *Monitor) hasLevel(l feature.Level) bool { return m.cfg.Level != nil && m.cfg.Level() >= l }
-
 // Run ends a step of the recorder every 10 s, until the node stops.
 func (m *Monitor) Run() {
 	m.measureThrottling()
@@ -178,9 +175,7 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 		return report{}, router.ErrMalformed
 	}
 	r := report{Version: m.cfg.Version}
-	if m.hasLevel(feature.FullerReports) {
-		r.Uptime = time.Since(m.started)
-	}
+	r.Uptime = time.Since(m.started)
 	if q.Steps > 0 {
 		r.Samples = m.cfg.Recorder.Until(q.End, q.Steps)
 		r.DiskFree, r.DataBytes = m.cfg.Disk.FreeBytes(), m.cfg.DataBytes()
@@ -203,9 +198,7 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 		v := m.cfg.View()
 		defer v.Close()
 		countStored(v, r.Groups, s.Partitions)
-		if m.hasLevel(feature.FieldIndexes) {
-			r.IndexBytes = indexBytes(v, r.Groups)
-		}
+		r.IndexBytes = indexBytes(v, r.Groups)
 	}
 	if m.cfg.Lacks != nil {
 		r.Lacks = m.cfg.Lacks()
@@ -252,10 +245,6 @@ func (m *Monitor) ask(ctx context.Context, s *meta.State, q query) []answer {
 }
 
 func (m *Monitor) askNode(ctx context.Context, a *answer, q query) {
-	if m.belowLevelStatus(a.node.ID) {
-		a.answers = m.cfg.Router.Reaches(a.node.ID)
-		return
-	}
 	r, err := router.CallNode(ctx, m.cfg.Router, a.node.ID, &m.method, 0, q)
 	if err == nil {
 		a.answers, a.report = true, &r

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -30,7 +29,7 @@ func (m *Monitor) Sizes(ctx context.Context) (Hot, error) {
 		return Hot{}, router.ErrNotMember
 	}
 	h := Hot{Partitions: make([]PartitionLoad, s.Partitions)}
-	for _, a := range m.ask(ctx, s, query{Health: true, Sizes: m.hasLevel(feature.FullerReports)}) {
+	for _, a := range m.ask(ctx, s, query{Health: true, Sizes: true}) {
 		if a.report == nil {
 			h.Silent = append(h.Silent, a.node.Name)
 		}

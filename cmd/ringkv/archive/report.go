@@ -3,7 +3,6 @@ package archive
 import (
 	"cmp"
 	"context"
-	"errors"
 	"strings"
 	"sync"
 	"time"
@@ -17,8 +16,6 @@ import (
 const (
 	reportTime     = 15 * time.Second
 	lastReportTime = 5 * time.Second // it delays the exit
-	// offerTargetEvery is how often a cluster that has refused a report with a target gets another one. It may have been upgraded.
-	offerTargetEvery = time.Minute
 )
 
 // reporter tells the cluster how old the archive's last moment is, and what keeps failing. The cluster lets that lag grow by itself, so an
@@ -119,18 +116,7 @@ func (r *reporter) reportEnd(ctx context.Context, cause error) {
 // behind the feature level. A report without the target would then stay in the cluster as a second archive.
 func (r *reporter) send(ctx context.Context, lag time.Duration, problem string) error {
 	report := api.ArchiveReport{LagMs: lag.Milliseconds(), MaxLagMs: r.cfg.MaxLag.Milliseconds(), Problem: problem}
-	if !time.Now().Before(r.offerTargetAt) {
-		if err := r.sendWithTarget(ctx, report); r.takesTargets || !isTooNew(err) {
-			return err
-		}
-		r.offerTargetAt = time.Now().Add(offerTargetEvery)
-	}
-	r.noteEarlierReport()
-	err := r.cfg.Cluster.SendArchiveReport(ctx, r.cfg.Name, report)
-	if problem != "" && isTooNew(err) {
-		return r.cfg.Cluster.SendArchiveReport(ctx, r.cfg.Name, api.ArchiveReport{LagMs: report.LagMs, MaxLagMs: 1})
-	}
-	return err
+	return r.sendWithTarget(ctx, report)
 }
 
 // sendWithTarget adds the archive's identity to a report. Only the first one may replace the report without a target, because that may
@@ -145,15 +131,9 @@ func (r *reporter) sendWithTarget(ctx context.Context, report api.ArchiveReport)
 	r.mu.Unlock()
 	err := r.cfg.Cluster.SendArchiveReport(ctx, r.cfg.Name, report)
 	if err == nil {
-		r.takesTargets = true
 		r.identified = report.StartedMs > 0
 	}
 	return err
-}
-
-// isTooNew reports whether the cluster has refused a member of a report that it does not know.
-func isTooNew(err error) bool {
-	return errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrUpgradePending)
 }
 
 // reportedTarget makes the name of a target fit a report. A long one keeps its end, where the targets of one site differ.

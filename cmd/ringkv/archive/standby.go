@@ -83,9 +83,6 @@ func (s *standby) ask(ctx context.Context, counts bool) error {
 	if err == nil && (counts || state.State != api.StandbyFollowing) {
 		state, err = s.Cluster.Standby(ctx)
 	}
-	if errors.Is(err, api.ErrNoRoute) {
-		return fmt.Errorf("%w, and its build cannot be one: upgrade its nodes (%v)", ErrNoStandby, err)
-	}
 	if err != nil {
 		return requestError{err}
 	}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 )
 
@@ -51,9 +50,6 @@ func openStream(ctx context.Context, now func() time.Time, request func(context.
 	var err error
 	if s.body, err = request(ctx); err == nil {
 		s.file, err = backupfile.NewArchiveReader(io.TeeReader(bodyReader{s}, &s.verified))
-	}
-	if err == nil && len(s.file.Header.Position) == 0 {
-		err = fmt.Errorf(`%w: archives need all nodes at this build, and then "ringkv upgrade finish"`, api.ErrUpgradePending)
 	}
 	if err == nil {
 		s.position, err = backupfile.ParsePosition(s.file.Header.Position)

@@ -183,9 +183,6 @@ func (c cluster) Swap(ctx context.Context, it liverestore.Item, version uint64, 
 // Raise implements liverestore.Overwriter.
 func (c cluster) Raise(ctx context.Context, it liverestore.Item, limit int64) (bool, error) {
 	written, err := c.commit(ctx, addPut(client.NewTxn().IfNumber(it.Key, client.AtMost(limit-1)), it))
-	if errors.Is(err, api.ErrUpgradePending) { // such a cluster has no appends either, so the next Swap can succeed
-		return false, nil
-	}
 	return written, err
 }
 

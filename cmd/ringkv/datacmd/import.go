@@ -141,9 +141,6 @@ func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *imp
 		return a.printImported(f, "would import", client.ImportResult{Written: found.keys}, found)
 	}
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		if err := found.need.check(ctx, c); err != nil {
-			return err
-		}
 		if err := a.checkRights(ctx, c, f, f.items(in.again, found.keys)); err != nil {
 			return err
 		}
@@ -168,7 +165,6 @@ type fileCheck struct {
 	repeated  int    // rows whose key an earlier row has
 	uncounted bool   // the file has too many rows to tell how many are repeated
 	expired   int    // of the keys, before they could be written
-	need      levelNeed
 }
 
 // interrupted returns the error of an import that has failed while it wrote.
@@ -206,7 +202,6 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (
 		if err := f.prepare(&row); err == nil {
 			found.keys++
 			counter.add(row.Item.Key)
-			found.need.add(&row.Item)
 			p.Set(int64(found.keys), 0)
 			continue
 		} else if found.bad++; found.bad <= maxBadRows || f.skipBad {

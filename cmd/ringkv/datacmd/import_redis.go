@@ -57,9 +57,6 @@ func (a *app) copyRedis(ctx context.Context, f *importFlags, server *redissource
 	if err != nil {
 		return err
 	}
-	if err := found.need.check(ctx, c); err != nil {
-		return err
-	}
 	if err := a.checkRights(ctx, c, f, newRedisRecords(file, found.keys).all); err != nil {
 		return err
 	}
@@ -125,7 +122,6 @@ func (a *app) readRedis(ctx context.Context, f *importFlags, server *redissource
 		p.Set(int64(found.keys+found.bad), total)
 		if k.Refusal == "" {
 			found.keys++
-			found.need.add(&client.Item{Key: k.Record.Key, ContentType: k.Record.ContentType})
 			return records.Encode(&k.Record)
 		}
 		found.bad++

@@ -24,7 +24,6 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/archive/target"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/clientrestore"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
@@ -178,7 +177,6 @@ type move struct {
 	allowRepeats bool // the flag is set, or the command has checked the consumer groups
 
 	backupPrefix string                // with which the backup was taken
-	olderNodes   bool                  // the import of a node may lack the rules for journals and consumer groups
 	unreadable   func(key string) bool // reports the keys that the token may not read; may be nil
 }
 
@@ -208,18 +206,7 @@ func (m move) shortensTTLs() bool { return m.isPartial() && m.into == "" && !m.k
 
 // writesItems reports whether the command writes the keys itself. A node's import replaces no key, and selects only by a prefix.
 func (m move) writesItems() bool {
-	return m.overwrite || m.database0 || m.allKeys && m.into == "" || m.olderNodes
-}
-
-// checkNodes sets olderNodes, if that decides who writes the keys.
-func (m *move) checkNodes(ctx context.Context, c *client.Client) error {
-	if !m.isPartial() || m.writesItems() {
-		return nil
-	}
-	cluster, err := c.Cluster(ctx)
-	upgrade := cli.UpgradeOf(&cluster)
-	m.olderNodes = max(upgrade.Level, upgrade.Next) < uint32(feature.CheckedImports)
-	return err
+	return m.overwrite || m.database0 || m.allKeys && m.into == ""
 }
 
 // restore verifies a file before it sends it.
@@ -236,24 +223,10 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 	} else if m.writesItems() {
 		err = &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
 	}
-	if err == nil {
-		err = m.checkNodes(ctx, c)
-	}
 	if err != nil {
 		return err
 	}
-	if isFile || !m.olderNodes {
-		return a.restoreVerified(ctx, c, in, length, m)
-	}
-	copied, err := spool(ctx, in, false)
-	if err != nil {
-		return err
-	}
-	defer copied.close()
-	if err := a.verifyFirst(name, copied.first, copied.again, &m); err != nil {
-		return err
-	}
-	return a.restoreVerified(ctx, c, copied.again, length, m)
+	return a.restoreVerified(ctx, c, in, length, m)
 }
 
 // verifyFirst reads a backup to its end, and rewinds the file from which it is read again.
@@ -280,15 +253,10 @@ func (a *app) restoreVerified(ctx context.Context, c *client.Client, in io.Reade
 			}
 		}
 	}
-	backup, release, err := m.admitBackup(ctx, c, in)
-	defer release()
-	if err != nil {
-		return err
-	}
 	p := a.NewProgress("restored")
 	p.Total = length
 	report := &restoreReport{stderr: a.Stderr, overwrite: m.overwrite}
-	err = m.send(ctx, c, io.TeeReader(backup, p), report)
+	err := m.send(ctx, c, io.TeeReader(in, p), report)
 	if p.End(); err != nil {
 		return err
 	}
@@ -317,14 +285,8 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 				ahead.Round(time.Second))
 		}
 	}
-	if err := m.checkNodes(ctx, c); err != nil {
-		return m.adviseMoment(err, f.at, moment)
-	}
 	readMoment := func(check func(io.Reader) error) error { return checkMerged(ctx, moment, m.prefix, check) }
 	if err := a.checkRestoreRights(ctx, c, &m, readMoment); err != nil {
-		return m.adviseMoment(err, f.at, moment)
-	}
-	if err := m.admitMoment(ctx, c, moment); err != nil {
 		return m.adviseMoment(err, f.at, moment)
 	}
 	readAll := func(check func(io.Reader) error) error { return checkMerged(ctx, moment, "", check) }

@@ -2,12 +2,10 @@ package datacmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
@@ -43,9 +41,6 @@ func (a *app) suspendCommand() *cobra.Command {
 					return a.undoSuspension(ctx, c, yes)
 				}
 				s, err := c.Suspend(ctx)
-				if errors.Is(err, api.ErrNoRoute) || errors.Is(err, api.ErrUpgradePending) {
-					return errors.New("only a cluster at feature level 15 (ringkv 0.7.0) or above can be suspended: finish its upgrade, or stop its clients or nodes instead")
-				}
 				if err != nil {
 					return err
 				}

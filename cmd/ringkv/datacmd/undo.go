@@ -53,8 +53,5 @@ func (a *app) undoSuspension(ctx context.Context, c *client.Client, yes bool) er
 // standbyOf is Client.StandbyProgress, but also works with a cluster that is too old to be a standby.
 func standbyOf(ctx context.Context, c *client.Client) (api.Standby, error) {
 	s, err := c.StandbyProgress(ctx)
-	if errors.Is(err, api.ErrUpgradePending) || errors.Is(err, api.ErrNoRoute) {
-		return api.Standby{State: api.StandbyNone}, nil
-	}
 	return s, err
 }

@@ -164,8 +164,6 @@ func (r *report) addDiagnostics(dir string, d *api.Diagnostics) {
 func reasonOf(err error) string {
 	var problem *api.Problem
 	switch {
-	case errors.As(err, &problem) && cli.LacksRoute(err):
-		return "its build is older and has none"
 	case errors.As(err, &problem):
 		return problem.Detail
 	case errors.Is(err, context.DeadlineExceeded) || os.IsTimeout(err):

@@ -42,9 +42,6 @@ answer. If the command fails midway, run it again.`,
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				err := a.lost(ctx, c, ids, yes)
-				if cli.LacksRoute(err) {
-					return fmt.Errorf("the node's build cannot accept the loss of keys; upgrade all nodes first: %w", err)
-				}
 				return err
 			})
 		},

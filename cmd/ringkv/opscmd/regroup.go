@@ -45,8 +45,6 @@ func (a *app) regroup(ctx context.Context, c *client.Client, noWait bool) error 
 	}
 	plan, err := c.Regroup(ctx)
 	switch {
-	case cli.LacksRoute(err):
-		return fmt.Errorf("the node's build cannot regroup; upgrade all nodes first: %w", err)
 	case err != nil:
 		return err
 	}

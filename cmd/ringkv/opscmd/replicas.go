@@ -92,8 +92,6 @@ func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, noWait b
 		a.showPlan(ctx, c, api.PlanRequest{Replicas: n})
 	}
 	switch err := c.SetReplicas(ctx, n); {
-	case cli.LacksRoute(err):
-		return fmt.Errorf("the node's build cannot change the number of replicas; upgrade all nodes first: %w", err)
 	case err != nil:
 		return err
 	}

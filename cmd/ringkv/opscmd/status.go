@@ -86,7 +86,7 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 		return nil
 	case check:
 		return &cli.CodedError{Code: cli.ExitError, Err: fmt.Errorf("--check: the health is not known: %w", healthErr)}
-	case a.AsJSON, cli.LacksRoute(healthErr), errors.Is(healthErr, api.ErrForbidden), errors.Is(healthErr, api.ErrNotReady):
+	case a.AsJSON, errors.Is(healthErr, api.ErrForbidden), errors.Is(healthErr, api.ErrNotReady):
 		return nil
 	}
 	return healthErr

@@ -58,9 +58,9 @@ original start time. With --now, it starts a new one.`,
 			}
 			return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 				if cancel {
-					return explainOldNode(a.cancelVacuums(ctx, c))
+					return a.cancelVacuums(ctx, c)
 				}
-				return explainOldNode(a.vacuum(ctx, c, api.VacuumRequest{Now: now}, noWait))
+				return a.vacuum(ctx, c, api.VacuumRequest{Now: now}, noWait)
 			})
 		},
 	})
@@ -69,13 +69,6 @@ original start time. With --now, it starts a new one.`,
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "give up the vacuums that run or have failed")
 	cmd.Flags().Duration("timeout", 0, "how long to wait; the vacuum continues afterwards (default: no limit)")
 	return cmd
-}
-
-func explainOldNode(err error) error {
-	if cli.LacksRoute(err) {
-		return fmt.Errorf("the node's build is too old for a vacuum; upgrade all nodes first: %w", err)
-	}
-	return err
 }
 
 func (a *app) cancelVacuums(ctx context.Context, c *client.Client) error {

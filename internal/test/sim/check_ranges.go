@@ -82,7 +82,7 @@ func (l *rangeWorkload) startBusyWriters(stopped func() bool) {
 	reader := w.newRangeClient(keysOfTag)
 	l.repeat(stopped, 30*time.Millisecond, func(then func()) {
 		reader.readSnapshot(d, w.randomNode(), sortedmap.List(sortedmap.Prefix(d.prefix), 0), func(s *snapshotRead) {
-			if s == nil || s.pauses > 1 || s.cuts > 1 {
+			if s == nil || s.cuts > 1 {
 				w.violate("a snapshot has found no moment during its pause or cut, without any fault")
 			}
 			then()

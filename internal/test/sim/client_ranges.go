@@ -1,12 +1,10 @@
 package sim
 
 import (
-	"context"
 	"strconv"
 	"sync"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/internal/test/check/register"
 	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
 	"github.com/ringkv/ringkv/storage/command"
@@ -210,14 +208,6 @@ func (c *rangeClient) writeKey(d *dataset, then func()) {
 	switch {
 	case gateway == nil:
 		then()
-	case gateway.rangePauses.Holds([]byte(key)):
-		then = c.w.atTheLatest(rangeread.MaxPause+2*plainTimeout, then)
-		gateway.sched.Go(func() {
-			gateway.rangePauses.Wait(context.Background(), time.Time{}, func(start, end []byte) bool {
-				return rangeread.Range{Start: start, End: end}.Contains([]byte(key))
-			})
-			c.sendWrite(d, gateway, key, then)
-		})
 	default:
 		c.sendWrite(d, gateway, key, then)
 	}

@@ -75,7 +75,6 @@ type snapshotRead struct {
 	losesPauses bool
 	mustCut     bool
 	calm        bool // see checkProgress
-	pauses      int  // that it has asked for
 	cuts        int  // attempts
 	limit       int  // the items of one read; it must exceed the keys of the range
 	views       map[uint64][]sortedmap.Item
@@ -241,26 +240,3 @@ func (s *snapshotRead) Verify(ctx context.Context, id ring.NodeID, c rangeread.C
 
 // Unconfirmed implements rangeread.Cluster. Each node has confirmed by itself.
 func (*snapshotRead) Unconfirmed() []ring.NodeID { return nil }
-
-// Pause implements rangeread.Cluster.
-func (s *snapshotRead) Pause(id uint64, r rangeread.Range) {
-	if s.losesPauses {
-		return
-	}
-	s.pauses++
-	s.n.w.stats.RangePauses++
-	s.notifyAll(func(p *rangeread.Pauses) { p.Begin(id, r) })
-}
-
-// Resume implements rangeread.Cluster.
-func (s *snapshotRead) Resume(id uint64) {
-	if !s.dead() { // a deferred call runs when the process ends
-		s.notifyAll(func(p *rangeread.Pauses) { p.End(id) })
-	}
-}
-
-func (s *snapshotRead) notifyAll(notice func(*rangeread.Pauses)) {
-	for _, to := range s.n.w.runningNodes() {
-		s.n.w.carryUnlessLocal(s.n, to, func() { to.sched.run(func() { notice(to.rangePauses) }) })
-	}
-}

@@ -82,8 +82,6 @@ type Bugs struct {
 	// SkipLockCondition writes guarded keys without the condition that the lock is held. NoAcquireRetry never repeats an acquire.
 	// DropWaiters makes new leaders forget the queues of locks.
 	SkipLockCondition, NoAcquireRetry, DropWaiters bool
-	// PausePrepares lets the pauses of snapshots delay prepares at their leaders, not transactions before they begin.
-	PausePrepares bool
 	// RetryUnknownWrites repeats writes of unknown outcome, as a careless client might.
 	RetryUnknownWrites bool
 }

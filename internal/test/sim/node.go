@@ -8,7 +8,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/rangecut"
-	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/change"
@@ -55,7 +54,6 @@ type node struct {
 	leaders     map[ring.PartitionID]ring.NodeID
 	txns        *txnService // nil if Config.TxnClients is negative
 	changes     *changeLog
-	rangePauses *rangeread.Pauses
 	cutTurns    *rangecut.Turns
 	inTurn      bool    // the worker is running a turn
 	unsynced    []Point // points of commands proposed since the last sync of the log
@@ -114,7 +112,6 @@ func (n *node) start() {
 		n.enqueue((*worker.Worker).RebuildIndex)
 	}
 	n.sched = newScheduler(n)
-	n.rangePauses = rangeread.NewPauses(n.sched)
 	n.cutTurns = rangecut.NewTurns(n.sched, func() time.Duration { return 0 })
 	if n.w.cfg.TxnClients > 0 {
 		n.txns = newTxnService(n)

@@ -15,7 +15,6 @@ import (
 	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
-	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/locktable"
 )
@@ -195,27 +194,4 @@ func (l *snapshotLeader) awaitAll(ctx context.Context, start func(begin func() (
 		end(nil)
 	})
 	return errors.Join(err, failure)
-}
-
-// pausesPrepare applies Bugs.PausePrepares. It reports whether it will call submit later.
-func (n *node) pausesPrepare(r *request, submit func()) bool {
-	if !n.w.cfg.Bugs.PausePrepares || n.worker == nil || !n.rangePauses.Any() {
-		return false
-	}
-	var written [][]byte
-	h, err := command.Inspect(r.data, func(_ command.LockSpace, key []byte, exclusive bool) {
-		if exclusive {
-			written = append(written, key)
-		}
-	})
-	if err != nil || h.Kind != command.KindPrepare && h.Kind != command.KindSingle {
-		return false
-	}
-	n.sched.Go(func() {
-		n.rangePauses.Wait(context.Background(), time.Time{}, func(start, end []byte) bool {
-			return slices.ContainsFunc(written, rangeread.Range{Start: start, End: end}.Contains)
-		})
-		submit()
-	})
-	return true
 }

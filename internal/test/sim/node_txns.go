@@ -39,9 +39,6 @@ func newTxnService(n *node) *txnService {
 		Groups: txnGroups{s}, Identify: s.identify, Scheduler: s.scheduler, Observer: txnObserver{s}, Logger: n.w.logger(n),
 		MaxRecoveries: n.w.maxRecoveries,
 	}
-	if !n.w.cfg.Bugs.PausePrepares {
-		cfg.Pauses = n.rangePauses
-	}
 	s.service = service.New(cfg)
 	return s
 }

@@ -159,9 +159,7 @@ func (r *request) sendAttempt(to *node, serial int) {
 		case writeKey, txnCommand:
 			submit := func() { to.enqueue(func(wk *worker.Worker) { to.submit(wk, r, serial, to.op(r)) }) }
 			r.w.after(d, func() {
-				if !to.pausesPrepare(r, submit) {
-					submit()
-				}
+				submit()
 			})
 		default:
 			r.w.after(d, func() { to.runConcurrently(0, func() { to.startRead(r, serial) }) })

@@ -72,7 +72,6 @@ type RangeStats struct {
 	CountsFailed         int // false conditions on ranges
 	RangeSnapshots       int // pages and streams
 	RangeSnapshotsFailed int
-	RangePauses          int
 	RangeCuts            int
 	RangeCutWrites       int // that cuts have taken from transactions in doubt
 	IndexScans           int
@@ -109,7 +108,6 @@ func (s *RangeStats) add(o *RangeStats) {
 	s.CountsFailed += o.CountsFailed
 	s.RangeSnapshots += o.RangeSnapshots
 	s.RangeSnapshotsFailed += o.RangeSnapshotsFailed
-	s.RangePauses += o.RangePauses
 	s.RangeCuts += o.RangeCuts
 	s.RangeCutWrites += o.RangeCutWrites
 	s.IndexScans += o.IndexScans
