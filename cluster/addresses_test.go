@@ -7,7 +7,9 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/tokens"
 	"github.com/ringkv/ringkv/internal/test/tier"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // n2 is down while n3 joins and becomes the only voter of the metadata group. n2 hears of n3 only by answering it.
@@ -22,7 +24,7 @@ func TestReturningNodeAnswersLeaderThatJoinedMeanwhile(t *testing.T) {
 		r.start(1, 2)
 		r.awaitReady()
 		hash := [32]byte{7}
-		token, err := r.running[1].CreateToken(t.Context(), hash, TokenRights{Name: "shop"}, 0)
+		token, err := r.running[1].CreateToken(t.Context(), hash, tokens.TokenRights{Name: "shop"}, 0)
 		r.must("create token", err)
 		r.wait("n2 has the token", func() bool { _, err := r.running[2].FindToken(t.Context(), hash); return err == nil })
 		r.stop(2)
@@ -36,7 +38,7 @@ func TestReturningNodeAnswersLeaderThatJoinedMeanwhile(t *testing.T) {
 		r.start(2)
 		r.wait("n2 knows n3", func() bool { _, ok := r.running[2].router.State().Node(3); return ok })
 		r.awaitReady()
-		if _, err := r.running[2].FindToken(t.Context(), hash); !errors.Is(err, ErrNotFound) {
+		if _, err := r.running[2].FindToken(t.Context(), hash); !errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("n2 is ready, and looks up a revoked token: %v", err)
 		}
 	})

@@ -10,10 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // The lag of an archive grows without reports, on every node, until the archiver reports again or the archive is forgotten.
@@ -45,7 +47,7 @@ func TestArchiveFallsBehind(t *testing.T) {
 		want(1, false)
 		c.must("forget", n.ForgetArchive(t.Context(), "a"))
 		want(-1, false)
-		if err := n.ForgetArchive(t.Context(), "a"); !errors.Is(err, ErrNotFound) {
+		if err := n.ForgetArchive(t.Context(), "a"); !errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("forget again: %v", err)
 		}
 
@@ -54,7 +56,7 @@ func TestArchiveFallsBehind(t *testing.T) {
 		}
 		want(1, false)
 		c.must("report a known one", n.ReportArchive(t.Context(), "7", 0, time.Hour))
-		if err := n.ReportArchive(t.Context(), "one more", 0, time.Hour); !errors.Is(err, ErrOverloaded) {
+		if err := n.ReportArchive(t.Context(), "one more", 0, time.Hour); !errors.Is(err, router.ErrOverloaded) {
 			t.Errorf("the 65th archive: %v", err)
 		}
 		_, err := n.store.WriteMeta(t.Context(), keys.Write{Key: []byte("archive/raced"), Value: []byte("{}")}) // as if at another node
@@ -222,7 +224,7 @@ func TestArchiveTargetWaitsForItsFeatureLevel(t *testing.T) {
 		r.foundAt(s, feature.ArchiveTargets-1)
 		r.start(1)
 		r.awaitReady()
-		if err := r.running[1].StoreArchiveReport(t.Context(), ArchiveReport{Name: "a", Target: "/mnt/a"}); !errors.Is(err, ErrUpgradePending) {
+		if err := r.running[1].StoreArchiveReport(t.Context(), ArchiveReport{Name: "a", Target: "/mnt/a"}); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("a report with a target: %v", err)
 		}
 	})
@@ -238,7 +240,7 @@ func TestArchiveProblemWaitsForItsFeatureLevel(t *testing.T) {
 		r.start(1)
 		r.awaitReady()
 		n := r.running[1]
-		if err := n.ReportArchiveProblem(t.Context(), "a", 0, time.Minute, "full backups fail"); !errors.Is(err, ErrUpgradePending) {
+		if err := n.ReportArchiveProblem(t.Context(), "a", 0, time.Minute, "full backups fail"); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("a report with a problem: %v", err)
 		}
 		r.must("a report without one", n.ReportArchive(t.Context(), "a", 0, time.Minute))

@@ -10,8 +10,10 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/network/transport"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -35,19 +37,19 @@ func TestBackupIsUnavailableWhenANodeDies(t *testing.T) {
 			return n.backupViews.Ask(ctx, to, r)
 		})
 		for _, tt := range []struct{ err, want error }{
-			{transport.ErrConnLost, ErrUnavailable},
-			{fmt.Errorf("relayed call: %w", transport.ErrUnreachable), ErrUnavailable},
-			{transport.ErrExpired, ErrUnavailable},
-			{transport.ErrClosed, ErrUnavailable},
-			{context.DeadlineExceeded, ErrUnavailable},
-			{replica.ErrDropped, ErrUnavailable},
-			{replica.ErrOutcomeUnknown, ErrUnavailable},
-			{&replica.NotLeaderError{}, ErrUnavailable},
-			{errNoView, ErrUnavailable},
-			{router.DecodeError(0, &transport.StatusError{Status: 8, Body: []byte(errNoView.Error())}), ErrUnavailable}, // of a node that was restarted
-			{transport.ErrOverloaded, ErrOverloaded},
-			{fmt.Errorf("%w: node n3 gave up the backup", ErrDiskFull), ErrDiskFull},
-			{router.ErrMalformed, ErrUpgradePending},
+			{transport.ErrConnLost, router.ErrUnavailable},
+			{fmt.Errorf("relayed call: %w", transport.ErrUnreachable), router.ErrUnavailable},
+			{transport.ErrExpired, router.ErrUnavailable},
+			{transport.ErrClosed, router.ErrUnavailable},
+			{context.DeadlineExceeded, router.ErrUnavailable},
+			{replica.ErrDropped, router.ErrUnavailable},
+			{replica.ErrOutcomeUnknown, router.ErrUnavailable},
+			{&replica.NotLeaderError{}, router.ErrUnavailable},
+			{errNoView, router.ErrUnavailable},
+			{router.DecodeError(0, &transport.StatusError{Status: 8, Body: []byte(errNoView.Error())}), router.ErrUnavailable}, // of a node that was restarted
+			{transport.ErrOverloaded, router.ErrOverloaded},
+			{fmt.Errorf("%w: node n3 gave up the backup", diskspace.ErrFull), diskspace.ErrFull},
+			{router.ErrMalformed, keys.ErrUpgradePending},
 		} {
 			fault.Store(&tt.err)
 			met.Store(false)
@@ -60,7 +62,7 @@ func TestBackupIsUnavailableWhenANodeDies(t *testing.T) {
 					return io.Discard
 				})
 			}
-			if !errors.Is(err, tt.want) || errors.Is(err, ErrUnknownOutcome) {
+			if !errors.Is(err, tt.want) || errors.Is(err, router.ErrUnknownOutcome) {
 				t.Errorf("%v: the backup ends with %v, want %v", tt.err, err, tt.want)
 			}
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -36,7 +38,7 @@ func (c *testCluster) fillWithValues() {
 	for i := range 64 {
 		value := make([]byte, 64<<10)
 		_, _ = random.Read(value)
-		_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: fmt.Appendf(nil, "k%d", i), Value: value})
+		_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: fmt.Appendf(nil, "k%d", i), Value: value})
 		c.must("put", err)
 	}
 }
@@ -70,7 +72,7 @@ func TestBackupEndsWhenDiskIsFull(t *testing.T) {
 				return err != nil
 			})
 		})
-		if !errors.Is(err, ErrDiskFull) || !strings.Contains(err.Error(), "n1") {
+		if !errors.Is(err, diskspace.ErrFull) || !strings.Contains(err.Error(), "n1") {
 			t.Errorf("the backup ended with %v", err)
 		}
 		c.fill(plenty, 0)
@@ -100,10 +102,10 @@ func TestRestoreIntoFullDisk(t *testing.T) {
 		file := from.backup("")
 		c := newTestCluster(t, 1)
 		c.fill(tight, 0)
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrDiskFull) {
+		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("restore: %v", err)
 		}
-		if _, err := c.nodes[0].Import(t.Context(), bytes.NewReader(file), []byte("k"), []byte("l")); !errors.Is(err, ErrDiskFull) {
+		if _, err := c.nodes[0].Import(t.Context(), bytes.NewReader(file), []byte("k"), []byte("l")); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("import: %v", err)
 		}
 		c.must("give up", c.nodes[0].GiveUpRestore(t.Context()))

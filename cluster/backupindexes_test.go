@@ -16,6 +16,10 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/backup/backuplevel"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
@@ -48,7 +52,7 @@ func (c *testCluster) define(definitions ...fieldindex.Definition) {
 
 func (c *testCluster) putDepot(key, depot string) {
 	c.t.Helper()
-	_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte(key), Value: fmt.Appendf(nil, `{"depot":%q}`, depot)})
+	_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(key), Value: fmt.Appendf(nil, `{"depot":%q}`, depot)})
 	c.must("put", err)
 }
 
@@ -76,32 +80,32 @@ func (c *testCluster) wantSortedByDepot(name string, records int) {
 	ctx, n := c.t.Context(), c.nodes[0]
 	x, err := n.Indexes().Find(ctx, name, 0)
 	c.must("find the index", err)
-	all := List{Limit: 10_000, MaxBytes: 16 << 20}
+	all := listing.List{Limit: 10_000, MaxBytes: 16 << 20}
 	listed, err := n.List(ctx, all)
 	c.must("list", err)
-	want := slices.DeleteFunc(listed.Items, func(it Item) bool { return !x.Covers(it.Key) })
-	depot := func(it Item) string {
+	want := slices.DeleteFunc(listed.Items, func(it keys.Item) bool { return !x.Covers(it.Key) })
+	depot := func(it keys.Item) string {
 		var parcel struct{ Depot string }
 		c.must("decode", json.Unmarshal(it.Value, &parcel))
 		return parcel.Depot
 	}
-	slices.SortStableFunc(want, func(a, b Item) int { return cmp.Compare(depot(a), depot(b)) })
+	slices.SortStableFunc(want, func(a, b keys.Item) int { return cmp.Compare(depot(a), depot(b)) })
 
 	all.Start, all.End, err = x.Bounds(fieldindex.Query{})
 	c.must("bounds", err)
-	var got Page
+	var got listing.Page
 	c.wait("the index", func() bool {
 		got, err = n.Query(ctx, x, all)
 		return !errors.Is(err, fieldindex.ErrBuilding)
 	})
 	c.must("query", err)
-	same := func(a, b Item) bool { return bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value) }
+	same := func(a, b keys.Item) bool { return bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value) }
 	if len(want) != records || !slices.EqualFunc(got.Items, want, same) {
 		c.t.Fatalf("%s has %d records and the listing %d, want %d in the same order", name, len(got.Items), len(want), records)
 	}
 }
 
-func (c *testCluster) restore(file []byte) (Restored, error) {
+func (c *testCluster) restore(file []byte) (backups.Restored, error) {
 	return c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file))
 }
 
@@ -146,7 +150,7 @@ func TestRestoreAndImportOfABackupWithIndexes(t *testing.T) {
 		to := newDepotCluster(t, 1, own)
 		to.interruptRestore(file)
 		to.wantDefinitions("during the restore", parcels)
-		if err := to.nodes[0].Indexes().Drop(t.Context(), "depots"); !errors.Is(err, ErrRestoring) {
+		if err := to.nodes[0].Indexes().Drop(t.Context(), "depots"); !errors.Is(err, worker.ErrRestoring) {
 			t.Errorf("a drop during the restore: %v", err)
 		}
 		to.interruptRestore(file)
@@ -157,7 +161,7 @@ func TestRestoreAndImportOfABackupWithIndexes(t *testing.T) {
 		to.must("import", err)
 		to.wantDefinitions("after the import", own)
 		to.wantSortedByDepot("depots", 20)
-		if _, err := to.restore(file); !errors.Is(err, ErrNotEmpty) {
+		if _, err := to.restore(file); !errors.Is(err, backups.ErrNotEmpty) {
 			t.Errorf("a restore into a cluster with keys: %v", err)
 		}
 		to.wantDefinitions("after a refused restore", own)
@@ -181,7 +185,7 @@ func TestRestoreGoesByTheDefinitionsInTheHeader(t *testing.T) {
 		unknown.Fields[0].Type = "color"
 		c := newDepotCluster(t, 1, own)
 		for _, definitions := range [][]fieldindex.Definition{{unknown}, {depotIndex("twice", "a/"), depotIndex("twice", "b/")}} {
-			if _, err := c.restore(backupOfIndexes(definitions)); !errors.Is(err, ErrBadBackup) || c.nodes[0].Restoring() {
+			if _, err := c.restore(backupOfIndexes(definitions)); !errors.Is(err, backups.ErrBadBackup) || c.nodes[0].Restoring() {
 				t.Errorf("a restore of %q: %v", definitions, err)
 			}
 		}
@@ -206,7 +210,7 @@ func TestClusterBelowTheLevelOfIndexes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, belowIndexes)
 		_, err := c.restore(backupOfIndexes([]fieldindex.Definition{depotIndex("depots", "parcels/")}))
-		if !errors.Is(err, ErrUpgradePending) || !errors.Is(err, backuplevel.ErrHasIndexes) || c.nodes[0].Restoring() {
+		if !errors.Is(err, keys.ErrUpgradePending) || !errors.Is(err, backuplevel.ErrHasIndexes) || c.nodes[0].Restoring() {
 			t.Errorf("a restore with an index: %v", err)
 		}
 		none := backupOfIndexes([]fieldindex.Definition{})
@@ -279,7 +283,7 @@ func TestBackupFailsWithoutItsDefinitions(t *testing.T) {
 			return io.Discard
 		}
 		for _, err := range []error{n.Backup(t.Context(), nil, start), n.BackupChanges(t.Context(), archive.header.Position, start)} {
-			if !errors.Is(err, ErrUnavailable) {
+			if !errors.Is(err, router.ErrUnavailable) {
 				t.Errorf("got %v, want ErrUnavailable", err)
 			}
 		}
@@ -298,7 +302,7 @@ func TestStandbyAdoptsTheDefinitionsOfEachStep(t *testing.T) {
 		p.source.putParcels(10)
 		p.step(0)
 		c.wantDefinitions("after the first step", first)
-		if _, err := c.nodes[0].Indexes().Create(t.Context(), own); !errors.Is(err, ErrRestoring) {
+		if _, err := c.nodes[0].Indexes().Create(t.Context(), own); !errors.Is(err, worker.ErrRestoring) {
 			t.Errorf("a create at the standby: %v", err)
 		}
 

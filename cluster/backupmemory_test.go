@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -37,7 +38,7 @@ func TestBackupsAndImportsAtOnceAreLimited(t *testing.T) {
 				})
 				<-stalled
 			}
-			if err := run(func() {}); !errors.Is(err, ErrOverloaded) {
+			if err := run(func() {}); !errors.Is(err, router.ErrOverloaded) {
 				t.Errorf("one more than %d: %v", limit, err)
 			}
 			close(proceed)

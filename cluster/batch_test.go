@@ -8,23 +8,26 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/members/membership"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 const batchKeys = 40 // they are in all partitions
 
 // batchOf returns a batch with a get of each of the keys, or a put if value is not "".
-func batchOf(prefix, value string) Batch {
-	b := Batch{ValueBytes: 1 << 20, TotalBytes: 1 << 20}
+func batchOf(prefix, value string) keys.Batch {
+	b := keys.Batch{ValueBytes: 1 << 20, TotalBytes: 1 << 20}
 	for i := range batchKeys {
-		b.Ops = append(b.Ops, BatchOp{Get: value == "", Write: Write{Key: fmt.Append(nil, prefix, i), Value: []byte(value)}})
+		b.Ops = append(b.Ops, keys.BatchOp{Get: value == "", Write: keys.Write{Key: fmt.Append(nil, prefix, i), Value: []byte(value)}})
 	}
 	return b
 }
 
 // runBatch checks that each operation ends once. It calls progress with the number of those that have.
-func runBatch(t *testing.T, n *Node, b Batch, progress func(ended int)) []BatchOp {
+func runBatch(t *testing.T, n *Node, b keys.Batch, progress func(ended int)) []keys.BatchOp {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -49,7 +52,7 @@ func sharingPair(t *testing.T, replicas int) []*Node {
 	eventually(t, func() error {
 		places, _, err := nodes[0].Places()
 		moves, movesErr := nodes[0].Moves(t.Context())
-		if err != nil || movesErr != nil || len(moves) > 0 || !slices.ContainsFunc(places, func(p Place) bool { return p.Leader == "n2" }) {
+		if err != nil || movesErr != nil || len(moves) > 0 || !slices.ContainsFunc(places, func(p membership.Place) bool { return p.Leader == "n2" }) {
 			return errors.New("the second node has not got its share")
 		}
 		for _, n := range nodes {
@@ -93,21 +96,21 @@ func checkBatchResults(t *testing.T, nodes []*Node) {
 	}
 	refused, read, absent := runBatch(t, nodes[1], again, nil), runBatch(t, nodes[1], batchOf("k", ""), nil), runBatch(t, nodes[1], batchOf("none", ""), nil)
 	for i, w := range written {
-		failed, _ := errors.AsType[*ConditionError](refused[i].Err)
+		failed, _ := errors.AsType[*keys.ConditionError](refused[i].Err)
 		if w.Err != nil || w.Status != command.StatusCreated || failed == nil || failed.Version != w.Item.Version {
 			t.Errorf("put %+v, and again: %v", w, refused[i].Err)
 		}
 		if r := read[i]; r.Err != nil || string(r.Item.Value) != "value" || r.Item.Version != w.Item.Version || r.Item.Partition != nodes[0].Ring().Partition(w.Key) {
 			t.Errorf("get %+v after put %+v", r, w)
 		}
-		if !errors.Is(absent[i].Err, ErrNotFound) {
+		if !errors.Is(absent[i].Err, engine.ErrNotFound) {
 			t.Errorf("absent key: %v", absent[i].Err)
 		}
 	}
-	for prompt, beyond := range map[bool]error{false: ErrBatchFull, true: ErrDeferred} {
+	for prompt, beyond := range map[bool]error{false: keys.ErrBatchFull, true: keys.ErrDeferred} {
 		limited := batchOf("k", "")
 		limited.TotalBytes, limited.Prompt = 3*int64(len("value")), prompt
-		if got := slices.DeleteFunc(runBatch(t, nodes[0], limited, nil), func(op BatchOp) bool { return errors.Is(op.Err, beyond) }); len(got) != 3 {
+		if got := slices.DeleteFunc(runBatch(t, nodes[0], limited, nil), func(op keys.BatchOp) bool { return errors.Is(op.Err, beyond) }); len(got) != 3 {
 			t.Errorf("room for 3 values, but all except %d gets have %v", len(got), beyond)
 		}
 	}
@@ -119,22 +122,22 @@ func checkPausedKeyInBatch(t *testing.T, n *Node) {
 	defer n.Pauses().End(1)
 	b := batchOf("p", "v")
 	b.Prompt = true
-	if ops := runBatch(t, n, b, nil); !errors.Is(ops[0].Err, ErrDeferred) || ops[1].Err != nil {
+	if ops := runBatch(t, n, b, nil); !errors.Is(ops[0].Err, keys.ErrDeferred) || ops[1].Err != nil {
 		t.Errorf("the paused put: %v; another one: %v", ops[0].Err, ops[1].Err)
 	}
 }
 
 // checkLockedKeyInBatch: all other operations end while a put and a get of a locked key wait. A prompt batch defers these two.
 func checkLockedKeyInBatch(t *testing.T, n *Node, seq uint64) {
-	withLockedKey := func(prompt bool) Batch {
-		b, w := batchOf("free", "v"), Write{Key: []byte("locked"), Value: []byte("put")}
-		b.Prompt, b.Ops = prompt, append([]BatchOp{{Write: w}, {Get: true, Write: w}}, b.Ops...)
+	withLockedKey := func(prompt bool) keys.Batch {
+		b, w := batchOf("free", "v"), keys.Write{Key: []byte("locked"), Value: []byte("put")}
+		b.Prompt, b.Ops = prompt, append([]keys.BatchOp{{Write: w}, {Get: true, Write: w}}, b.Ops...)
 		return b
 	}
 	before := put(t, n, "locked", "old").Version
 	txn := prepare(t, n, seq, "locked", "txn")
 	for _, op := range runBatch(t, n, withLockedKey(true), nil)[:2] {
-		if !errors.Is(op.Err, ErrDeferred) {
+		if !errors.Is(op.Err, keys.ErrDeferred) {
 			t.Errorf("in a prompt batch: %+v", op)
 		}
 	}

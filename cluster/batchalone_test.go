@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 )
 
@@ -12,7 +13,7 @@ func TestWriteThatLeavesItsBatchIsExecuted(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		n := newTestCluster(t, 1).nodes[0]
 		n.Pauses().Begin(1, rangeread.Range{})
-		b := Batch{Ops: []BatchOp{{Write: Write{Key: []byte("k"), Value: []byte("v")}}}}
+		b := keys.Batch{Ops: []keys.BatchOp{{Write: keys.Write{Key: []byte("k"), Value: []byte("v")}}}}
 		n.Batch(t.Context(), b, func([]int, bool) {})
 		if it, err := n.Get(t.Context(), []byte("k"), false); err != nil || b.Ops[0].Err != nil || it.Version != b.Ops[0].Item.Version {
 			t.Errorf("the put has %+v; the get finds version %d, %v", b.Ops[0], it.Version, err)

@@ -10,7 +10,9 @@ import (
 	"testing"
 	"weak"
 
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
@@ -19,7 +21,7 @@ import (
 func TestEndedBatchKeepsNoMemory(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
-		n, w := c.nodes[0], Write{Key: []byte("k")}
+		n, w := c.nodes[0], keys.Write{Key: []byte("k")}
 		_, _, err := n.Write(t.Context(), w)
 		c.must("the put that waits for a leader", err)
 		stalled, resume := make(chan struct{}), make(chan struct{})
@@ -31,9 +33,9 @@ func TestEndedBatchKeepsNoMemory(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			value := make([]byte, 1<<20)
-			ops := []BatchOp{{Write: w}, {Write: Write{Value: value}, Err: ErrOverloaded}}
-			n.Batch(ctx, Batch{Ops: ops}, func([]int, bool) { cancel() })
-			if !errors.Is(ops[0].Err, ErrUnknownOutcome) {
+			ops := []keys.BatchOp{{Write: w}, {Write: keys.Write{Value: value}, Err: router.ErrOverloaded}}
+			n.Batch(ctx, keys.Batch{Ops: ops}, func([]int, bool) { cancel() })
+			if !errors.Is(ops[0].Err, router.ErrUnknownOutcome) {
 				t.Errorf("the waiting put: %v", ops[0].Err)
 			}
 			return weak.Make(&value[0])
@@ -51,15 +53,15 @@ func TestGetsThatGoAloneKeepNoSurplusValues(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const size, gets, returned = 256 << 10, 32, 2
 		c := newTestCluster(t, 1)
-		n, w := c.nodes[0], Write{Key: []byte("k"), Value: make([]byte, size)}
+		n, w := c.nodes[0], keys.Write{Key: []byte("k"), Value: make([]byte, size)}
 		_, _, err := n.Write(t.Context(), w)
 		c.must("put", err)
 		pool := budget.NewPool(1 << 30)
 		pool.Add(pool.Size()) // so the gets leave the batch
 		ctx := budget.NewContext(t.Context(), pool)
-		ops := append(slices.Repeat([]BatchOp{{Get: true, Write: w}}, gets), BatchOp{Get: true, Write: Write{Key: []byte("{k}absent")}})
+		ops := append(slices.Repeat([]keys.BatchOp{{Get: true, Write: w}}, gets), keys.BatchOp{Get: true, Write: keys.Write{Key: []byte("{k}absent")}})
 		calls := 0
-		n.Batch(ctx, Batch{Ops: ops, ValueBytes: size, TotalBytes: returned * size}, func([]int, bool) {
+		n.Batch(ctx, keys.Batch{Ops: ops, ValueBytes: size, TotalBytes: returned * size}, func([]int, bool) {
 			if calls++; calls == 1 { // for the absent key
 				pool.Add(-pool.Size())
 				return
@@ -73,7 +75,7 @@ func TestGetsThatGoAloneKeepNoSurplusValues(t *testing.T) {
 				t.Errorf("%d bytes are in use for %d values of %d", used, returned, size)
 			}
 		})
-		if rest := slices.DeleteFunc(ops[:gets], func(op BatchOp) bool { return errors.Is(op.Err, ErrBatchFull) }); len(rest) != returned || calls < 2 {
+		if rest := slices.DeleteFunc(ops[:gets], func(op keys.BatchOp) bool { return errors.Is(op.Err, keys.ErrBatchFull) }); len(rest) != returned || calls < 2 {
 			t.Errorf("%d gets are not refused, after %d reports", len(rest), calls)
 		}
 	})

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
@@ -21,8 +23,8 @@ func TestSmallResultKeepsNoAnswerOfAnotherNode(t *testing.T) {
 				tag = "{" + key + "}"
 			}
 		}
-		small, big := Write{Key: []byte(tag + "small"), Value: []byte("v")}, Write{Key: []byte(tag + "large"), Value: make([]byte, size)}
-		for _, w := range []Write{small, big} {
+		small, big := keys.Write{Key: []byte(tag + "small"), Value: []byte("v")}, keys.Write{Key: []byte(tag + "large"), Value: make([]byte, size)}
+		for _, w := range []keys.Write{small, big} {
 			_, _, err := n.Write(t.Context(), w)
 			c.must("put", err)
 		}
@@ -39,11 +41,11 @@ func TestSmallResultKeepsNoAnswerOfAnotherNode(t *testing.T) {
 		kept, errs := make(chan [][]byte, batches), make(chan error, batches)
 		for range batches {
 			go func() {
-				ops := []BatchOp{{Get: true, Write: Write{Key: small.Key}}}
+				ops := []keys.BatchOp{{Get: true, Write: keys.Write{Key: small.Key}}}
 				for range large {
-					ops = append(ops, BatchOp{Get: true, Write: Write{Key: big.Key}})
+					ops = append(ops, keys.BatchOp{Get: true, Write: keys.Write{Key: big.Key}})
 				}
-				n.Batch(budget.NewContext(t.Context(), pool), Batch{Ops: ops, ValueBytes: 8 << 20, TotalBytes: 8 << 20}, func([]int, bool) {})
+				n.Batch(budget.NewContext(t.Context(), pool), keys.Batch{Ops: ops, ValueBytes: 8 << 20, TotalBytes: 8 << 20}, func([]int, bool) {})
 				var values [][]byte // as an answer in JSON keeps them until its last result is known, and until the client has read it
 				for _, op := range ops {
 					if op.Err == nil {
@@ -74,12 +76,12 @@ func TestSmallResultKeepsNoAnswerOfAnotherNode(t *testing.T) {
 func TestBatchReportsResultsThatCameInTime(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
-		n, w := c.nodes[0], Write{Key: []byte("k"), Value: []byte("v")}
+		n, w := c.nodes[0], keys.Write{Key: []byte("k"), Value: []byte("v")}
 		c.must("the put that waits for a leader", c.put(0, "{k}other"))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		ops := []BatchOp{{Write: w}, {Write: w, Err: ErrOverloaded}} // the second one ends first
-		n.Batch(ctx, Batch{Ops: ops}, func(_ []int, last bool) {
+		ops := []keys.BatchOp{{Write: w}, {Write: w, Err: router.ErrOverloaded}} // the second one ends first
+		n.Batch(ctx, keys.Batch{Ops: ops}, func(_ []int, last bool) {
 			if !last { // the client is slow
 				c.must("a later put to the same partition", c.put(0, "{k}other"))
 				cancel()

@@ -3,6 +3,8 @@ package cluster
 import (
 	"fmt"
 	"testing"
+
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 )
 
 // led returns a key whose partition the member called name leads, as n knows.
@@ -33,7 +35,7 @@ func onBoth(b *testing.B, request func(n *Node, key []byte) error) {
 	for name, leader := range map[string]string{"local": "n1", "forwarded": "n2"} {
 		b.Run(name, func(b *testing.B) {
 			key := led(b, n1, leader)
-			if _, _, err := n1.Write(b.Context(), Write{Key: key, Value: make([]byte, 100)}); err != nil {
+			if _, _, err := n1.Write(b.Context(), keys.Write{Key: key, Value: make([]byte, 100)}); err != nil {
 				b.Fatal(err)
 			}
 			b.ReportAllocs()
@@ -56,7 +58,7 @@ func BenchmarkGet(b *testing.B) {
 func BenchmarkWrite(b *testing.B) {
 	value := make([]byte, 100)
 	onBoth(b, func(n *Node, key []byte) error {
-		_, _, err := n.Write(b.Context(), Write{Key: key, Value: value})
+		_, _, err := n.Write(b.Context(), keys.Write{Key: key, Value: value})
 		return err
 	})
 }

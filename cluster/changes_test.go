@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -180,7 +181,7 @@ func TestChangesRefuseOtherPositions(t *testing.T) {
 
 		c.must("put", c.put(0, "k"))
 		file := c.backup("")
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrNotEmpty) {
+		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, backups.ErrNotEmpty) {
 			t.Fatalf("restore beside a key: %v", err)
 		}
 		changes, err := c.changes(0, a, func() {})
@@ -189,7 +190,7 @@ func TestChangesRefuseOtherPositions(t *testing.T) {
 			t.Errorf("a refused restore has emptied the change logs of %v", a.header.Whole)
 		}
 		c.must("delete", c.delete(0, "k"))
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(changes)); !errors.Is(err, ErrBadBackup) {
+		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(changes)); !errors.Is(err, backups.ErrBadBackup) {
 			t.Errorf("restore of changes: %v", err)
 		}
 		_, err = c.nodes[0].Restore(t.Context(), bytes.NewReader(file))
@@ -208,12 +209,12 @@ func TestLargeChanges(t *testing.T) {
 		c := newTestCluster(t, 1)
 		a := c.beginArchive()
 		for i := range 1100 { // more names than one piece has
-			_, _, err := c.nodes[0].Write(t.Context(), Write{Key: fmt.Appendf(nil, "{a}%0999d", i%1050)})
+			_, _, err := c.nodes[0].Write(t.Context(), keys.Write{Key: fmt.Appendf(nil, "{a}%0999d", i%1050)})
 			c.must("put", err)
 		}
 		put := func(from, to int) {
 			for i := from; i < to; i++ {
-				_, _, err := c.nodes[0].Write(t.Context(), Write{Key: fmt.Appendf(nil, "{a}large%d", i), Value: make([]byte, 1<<20)})
+				_, _, err := c.nodes[0].Write(t.Context(), keys.Write{Key: fmt.Appendf(nil, "{a}large%d", i), Value: make([]byte, 1<<20)})
 				c.must("put", err)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
@@ -109,9 +110,9 @@ func (m *changesModel) draw(p int) (key string, value []byte) {
 
 func (m *changesModel) write() {
 	key, value := m.draw(m.rng.IntN(2))
-	w := Write{Key: []byte(key), Value: value, ContentType: fmt.Sprint("text/x", len(value))}
+	w := keys.Write{Key: []byte(key), Value: value, ContentType: fmt.Sprint("text/x", len(value))}
 	if value == nil {
-		w = Write{Key: w.Key, Delete: true}
+		w = keys.Write{Key: w.Key, Delete: true}
 	}
 	if !m.locked(key) && (value != nil || m.values[key] != nil) {
 		_, _, err := m.nodes[0].Write(m.t.Context(), w)
@@ -122,7 +123,7 @@ func (m *changesModel) write() {
 
 func (m *changesModel) writeTTL() {
 	if key := m.keys[1][0]; !m.locked(key) {
-		_, _, err := m.nodes[0].Write(m.t.Context(), Write{Key: []byte(key), Value: []byte("brief"), TTL: 100 * time.Millisecond})
+		_, _, err := m.nodes[0].Write(m.t.Context(), keys.Write{Key: []byte(key), Value: []byte("brief"), TTL: 100 * time.Millisecond})
 		m.must("write", err)
 	}
 }

@@ -5,13 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/machine"
 )
 
 // putLarge writes 1 MiB to a key of the first node.
 func (c *testCluster) putLarge(key string) {
 	c.t.Helper()
-	_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte(key), Value: make([]byte, 1<<20)})
+	_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(key), Value: make([]byte, 1<<20)})
 	c.must("put", err)
 }
 

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -25,7 +27,7 @@ func TestNodeWithConflictingLogStops(t *testing.T) {
 			r.awaitLeaders(via)
 			for i := range n {
 				r.wait("a write", func() bool {
-					_, _, err := r.running[via].Write(t.Context(), Write{Key: fmt.Append(nil, "k", i), Value: []byte(value)})
+					_, _, err := r.running[via].Write(t.Context(), keys.Write{Key: fmt.Append(nil, "k", i), Value: []byte(value)})
 					return err == nil
 				})
 			}
@@ -53,7 +55,7 @@ func TestNodeWithConflictingLogStops(t *testing.T) {
 		r.stop(3)
 		_, again := Start(r.configs[3])
 		for _, err := range []error{back.Err(), again} {
-			if !errors.Is(err, ErrConflictingLog) || !strings.Contains(err.Error(), "its leader, node") || !strings.Contains(err.Error(), "ringkv salvage "+back.cfg.DataDir) {
+			if !errors.Is(err, local.ErrConflictingLog) || !strings.Contains(err.Error(), "its leader, node") || !strings.Contains(err.Error(), "ringkv salvage "+back.cfg.DataDir) {
 				t.Errorf("n3 has stopped with: %v", err)
 			}
 		}

@@ -10,9 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 const groupPositions = "points/at/"
@@ -97,7 +100,7 @@ func groupFallsBehind(c *testCluster) {
 	c.wantGroup("lag=21 max=20 workers=0 failing=0 stopped=0", "No worker of the consumer group points/at/ has reported for 21 seconds.")
 	c.must("forget", c.nodes[1].ConsumerGroups().Forget(c.t.Context(), groupPositions))
 	c.wantGroup("")
-	if err := c.nodes[0].ConsumerGroups().Forget(c.t.Context(), groupPositions); !errors.Is(err, ErrNotFound) {
+	if err := c.nodes[0].ConsumerGroups().Forget(c.t.Context(), groupPositions); !errors.Is(err, engine.ErrNotFound) {
 		c.t.Errorf("forget again: %v", err)
 	}
 }
@@ -184,7 +187,7 @@ func TestConsumerGroupsBesideFullDisks(t *testing.T) {
 			c.wantGroup(fmt.Sprintf("lag=1 max=60 workers=%d failing=0 stopped=0", i))
 		}
 		c.fill(none, 1)
-		if err := c.reportGroup(0, groupPositions, reports.Figures{MaxLag: time.Minute}, reports.AllExact); !errors.Is(err, ErrDiskFull) {
+		if err := c.reportGroup(0, groupPositions, reports.Figures{MaxLag: time.Minute}, reports.AllExact); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("a report to two full disks of three: %v", err)
 		}
 		c.must("forget", c.nodes[0].ConsumerGroups().Forget(t.Context(), groupPositions))
@@ -219,10 +222,10 @@ func TestConsumerGroupsWaitForTheirFeatureLevel(t *testing.T) {
 		r.start(1)
 		r.awaitReady()
 		groups := r.running[1].ConsumerGroups()
-		if err := groups.Report(t.Context(), groupPositions, reports.Figures{MaxLag: time.Minute}, reports.AllExact); !errors.Is(err, ErrUpgradePending) {
+		if err := groups.Report(t.Context(), groupPositions, reports.Figures{MaxLag: time.Minute}, reports.AllExact); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("report: %v", err)
 		}
-		if err := groups.Forget(t.Context(), groupPositions); !errors.Is(err, ErrUpgradePending) {
+		if err := groups.Forget(t.Context(), groupPositions); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("forget: %v", err)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -54,7 +55,7 @@ func TestCopyFinishesBesideAFasterWriter(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				c := newTestCluster(t, tc.nodes, settings)
 				write := func(ctx context.Context, key string) error {
-					_, _, err := c.nodes[0].Write(ctx, Write{Key: []byte(key), Value: make([]byte, tc.valueBytes)})
+					_, _, err := c.nodes[0].Write(ctx, keys.Write{Key: []byte(key), Value: make([]byte, tc.valueBytes)})
 					return err
 				}
 				for i := range partitionBytes / tc.valueBytes {

@@ -14,7 +14,10 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
@@ -40,7 +43,7 @@ func (c *testCluster) writeLedger() (p ring.PartitionID) {
 	for _, age := range []string{"old", "new"} {
 		for i := range ledgerKeys {
 			var err error
-			_, p, err = c.nodes[0].Write(c.t.Context(), Write{Key: ledgerKey(i), Value: ledgerValue(i, age)})
+			_, p, err = c.nodes[0].Write(c.t.Context(), keys.Write{Key: ledgerKey(i), Value: ledgerValue(i, age)})
 			c.must("put", err)
 		}
 		for i, n := range c.nodes {
@@ -186,9 +189,9 @@ func TestWriteThatMeetsDamage(t *testing.T) {
 					damaged = append(damaged, (c.leaderIndex(p)+d)%s.replicas)
 					c.damageLedger(kind, damaged[len(damaged)-1], 5)
 				}
-				create := Write{Key: ledgerKey(5), Value: []byte("wrong"), Cond: command.Condition{IfNoneMatchAny: true}}
+				create := keys.Write{Key: ledgerKey(5), Value: []byte("wrong"), Cond: command.Condition{IfNoneMatchAny: true}}
 				_, _, err := c.nodes[0].Write(t.Context(), create)
-				if refused := new(ConditionError); !errors.As(err, &refused) && !errors.Is(err, ErrUnknownOutcome) {
+				if refused := new(keys.ConditionError); !errors.As(err, &refused) && !errors.Is(err, router.ErrUnknownOutcome) {
 					t.Fatalf("creating a key that exists: %v", err)
 				}
 				c.wantRepaired(p, damaged...)
@@ -250,7 +253,7 @@ func TestDamageWithoutAHealthyCopy(t *testing.T) {
 					c.must("put of another key", c.put(0, "{ledger}/other"))
 					c.wantLedger(0, false, ledgerLoss(kind, 5)...)
 					c.wantLedger(0, true, ledgerLoss(kind, 5)...)
-					if _, err := c.nodes[0].List(t.Context(), List{Start: ledgerKey(0), End: ledgerKey(ledgerKeys), Limit: 100, MaxBytes: 1 << 20}); !errors.Is(err, engine.ErrCorrupt) {
+					if _, err := c.nodes[0].List(t.Context(), listing.List{Start: ledgerKey(0), End: ledgerKey(ledgerKeys), Limit: 100, MaxBytes: 1 << 20}); !errors.Is(err, engine.ErrCorrupt) {
 						t.Errorf("listing: %v", err)
 					}
 					if err := c.nodes[0].Backup(t.Context(), nil, func() io.Writer { return io.Discard }); err == nil {
@@ -274,7 +277,7 @@ func TestRepairUnderSteadyWrites(t *testing.T) {
 			cfg.Partitions, cfg.RaftLogBytes, cfg.CopyBytesPerSecond = 1, MinRaftLogBytes, MinCopyRate
 		})
 		write := func(ctx context.Context, key string) error {
-			_, _, err := c.nodes[0].Write(ctx, Write{Key: []byte(key), Value: make([]byte, 512<<10)})
+			_, _, err := c.nodes[0].Write(ctx, keys.Write{Key: []byte(key), Value: make([]byte, 512<<10)})
 			return err
 		}
 		for i := range 8 {

@@ -4,8 +4,11 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/tokens"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -15,7 +18,7 @@ func TestTokensAtANodeWithDamagedMetadata(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Partitions = 1 })
 		hash, n := [32]byte{1}, c.nodes[2]
-		_, err := c.nodes[0].CreateToken(t.Context(), hash, TokenRights{Name: "valid"}, 0)
+		_, err := c.nodes[0].CreateToken(t.Context(), hash, tokens.TokenRights{Name: "valid"}, 0)
 		c.must("create token", err)
 		c.wait("the token", func() bool { _, err := n.FindToken(t.Context(), hash); return err == nil })
 		c.must("damage", n.executor.Wait(t.Context(), func(w *worker.Worker) {
@@ -29,12 +32,12 @@ func TestTokensAtANodeWithDamagedMetadata(t *testing.T) {
 		c.wait("another leader", func() bool { return n.router.Follows(ring.MetaPartition) })
 		c.wait("a copy of the leader's tokens", func() bool {
 			list, err := n.Tokens()
-			if err == nil && len(list) != 1 || err != nil && !errors.Is(err, ErrUnavailable) {
+			if err == nil && len(list) != 1 || err != nil && !errors.Is(err, router.ErrUnavailable) {
 				t.Fatalf("listing: %v, %v", list, err)
 			}
 			return err == nil
 		})
-		if err := n.RevokeToken(t.Context(), "0200000000000000"); !errors.Is(err, ErrNotFound) {
+		if err := n.RevokeToken(t.Context(), "0200000000000000"); !errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("revoking a token that the leader does not have: %v", err)
 		}
 		c.must("lose the tokens", n.executor.Wait(t.Context(), func(w *worker.Worker) {

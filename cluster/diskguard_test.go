@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/test/tier"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // reserve is the disk reserve of the nodes of these tests, in bytes.
@@ -81,7 +82,7 @@ func TestOneFullDisk(t *testing.T) {
 			}
 		}
 		c.must("stale get at the full node", c.get(2, keys[0], true))
-		if err := c.get(2, "new/"+keys[0], true); !errors.Is(err, ErrNotFound) {
+		if err := c.get(2, "new/"+keys[0], true); !errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("the full node took a put: %v", err)
 		}
 		c.fill(plenty, 2)
@@ -106,13 +107,13 @@ func TestAllDisksFull(t *testing.T) {
 				c.fill(free, 0, 1, 2)
 				for i, n := range c.nodes {
 					for _, k := range keys {
-						if err := c.put(i, k); !errors.Is(err, ErrDiskFull) {
+						if err := c.put(i, k); !errors.Is(err, diskspace.ErrFull) {
 							t.Errorf("put: %v", err)
 						}
 						c.must("get", c.get(i, k, false))
 					}
 					c.must("delete", c.delete(i, "other/"+keys[i]))
-					if err := c.get(i, "other/"+keys[i], false); !errors.Is(err, ErrNotFound) {
+					if err := c.get(i, "other/"+keys[i], false); !errors.Is(err, engine.ErrNotFound) {
 						t.Errorf("get of what was deleted: %v", err)
 					}
 					c.must("running", n.Err())
@@ -137,7 +138,7 @@ func TestNoSpaceAtAll(t *testing.T) {
 			c.must("put", c.put(0, k))
 		}
 		c.fill(none, 0, 1, 2)
-		if err := errors.Join(c.put(0, keys[0]), c.delete(0, keys[0])); !errors.Is(err, ErrDiskFull) {
+		if err := errors.Join(c.put(0, keys[0]), c.delete(0, keys[0])); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("put and delete: %v", err)
 		}
 		c.close(2, c.nodes[2])
@@ -166,14 +167,14 @@ func TestMajorityFull(t *testing.T) {
 		c.must("put", c.put(0, keys[0]))
 		c.fill(tight, 1, 2)
 		for i := range c.nodes {
-			if err := c.put(i, keys[0]); !errors.Is(err, ErrDiskFull) {
+			if err := c.put(i, keys[0]); !errors.Is(err, diskspace.ErrFull) {
 				t.Errorf("put: %v", err)
 			}
 		}
 		c.must("delete", c.delete(1, keys[0]))
 		c.fill(none, 1, 2)
 		for i := range c.nodes {
-			if err := c.delete(i, keys[1]); !errors.Is(err, ErrDiskFull) {
+			if err := c.delete(i, keys[1]); !errors.Is(err, diskspace.ErrFull) {
 				t.Errorf("delete that only one node would store: %v", err)
 			}
 		}
@@ -186,7 +187,7 @@ func TestNoStartOnAFullDisk(t *testing.T) {
 		cfg := emptyCluster(t).config("n1")
 		cfg.MinFreeBytes, cfg.freeBytes = 0, func(string) (int64, error) { return 100 << 20, nil }
 		n, err := Start(cfg)
-		if !errors.Is(err, ErrDiskFull) {
+		if !errors.Is(err, diskspace.ErrFull) {
 			if n != nil {
 				_ = n.Close()
 			}

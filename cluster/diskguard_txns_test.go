@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -73,16 +75,16 @@ func TestFullDisksRefuseVotesAndBatches(t *testing.T) {
 		c.fill(none, 0, 1, 2)
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		var batch Batch
+		var batch keys.Batch
 		for p, key := range c.keys() {
-			batch.Ops = append(batch.Ops, BatchOp{Write: Write{Key: []byte(key), Value: []byte("v")}})
-			if _, err := c.nodes[0].Transact(ctx, ring.PartitionID(p), txnCommand(command.KindPrepare, 1, ring.PartitionID(p), key)); !errors.Is(err, ErrDiskFull) {
+			batch.Ops = append(batch.Ops, keys.BatchOp{Write: keys.Write{Key: []byte(key), Value: []byte("v")}})
+			if _, err := c.nodes[0].Transact(ctx, ring.PartitionID(p), txnCommand(command.KindPrepare, 1, ring.PartitionID(p), key)); !errors.Is(err, diskspace.ErrFull) {
 				t.Errorf("prepare in partition %d: %v", p, err)
 			}
 		}
 		c.nodes[0].Batch(ctx, batch, func([]int, bool) {})
 		for _, op := range batch.Ops {
-			if !errors.Is(op.Err, ErrDiskFull) {
+			if !errors.Is(op.Err, diskspace.ErrFull) {
 				t.Errorf("put of %s in a batch: %v", op.Key, op.Err)
 			}
 		}

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/members/membership"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -32,7 +35,7 @@ func stopsAsDuplicate(t *testing.T, n *Node) {
 	case <-time.After(30 * time.Second):
 		t.Fatal("runs beside the other process")
 	}
-	if err := n.Err(); !errors.Is(err, ErrDuplicateNode) {
+	if err := n.Err(); !errors.Is(err, membership.ErrDuplicateNode) {
 		t.Fatalf("stopped with %v", err)
 	}
 	t.Log(n.Err())
@@ -57,7 +60,7 @@ func TestCopyOfALoneNode(t *testing.T) {
 		duplicate := copyOf(t, c)
 		n = start(t, c)
 		ready(t, n)
-		if n, err := Start(duplicate); !errors.Is(err, ErrDuplicateNode) {
+		if n, err := Start(duplicate); !errors.Is(err, membership.ErrDuplicateNode) {
 			if n != nil {
 				_ = n.Close()
 			}
@@ -91,7 +94,7 @@ func TestOriginalAfterItsCopy(t *testing.T) {
 		duplicate := start(t, copyOf(t, c))
 		ready(t, duplicate)
 		c.Join = nil // it knows the others
-		if n, err := Start(c); !errors.Is(err, ErrDuplicateNode) {
+		if n, err := Start(c); !errors.Is(err, membership.ErrDuplicateNode) {
 			if n != nil {
 				_ = n.Close()
 			}
@@ -141,7 +144,7 @@ func TestCopyOfAMember(t *testing.T) {
 			ready(t, first)
 			incarnation(t, first)
 			second, err := Start(secondConfig)
-			if err != nil && !errors.Is(err, ErrDuplicateNode) {
+			if err != nil && !errors.Is(err, membership.ErrDuplicateNode) {
 				t.Fatalf("%s: %v", order, err)
 			}
 			if err == nil {
@@ -230,7 +233,7 @@ func TestTwoCopiesAtNewAddresses(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // longer than a quarantine and an election take
 		defer cancel()
-		if _, _, err := one.Write(ctx, Write{Key: []byte("k"), Value: []byte("lost")}); !errors.Is(err, ErrUnavailable) {
+		if _, _, err := one.Write(ctx, keys.Write{Key: []byte("k"), Value: []byte("lost")}); !errors.Is(err, router.ErrUnavailable) {
 			t.Fatalf("write without a majority: %v", err)
 		}
 		if err := errors.Join(first.Err(), second.Err(), second.Close()); err != nil {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -15,14 +16,14 @@ func TestFollowersServeReads(t *testing.T) {
 		c := newTestCluster(t, 3)
 		served := 0
 		for _, key := range c.keys() {
-			_, p, err := c.nodes[0].Write(t.Context(), Write{Key: []byte(key), Value: []byte(key), TTL: time.Hour})
+			_, p, err := c.nodes[0].Write(t.Context(), keys.Write{Key: []byte(key), Value: []byte(key), TTL: time.Hour})
 			c.must("put "+key, err)
 			for _, n := range c.nodes {
 				if !n.router.Follows(p) {
 					continue
 				}
 				served++
-				var item Item
+				var item keys.Item
 				c.wait("a read at a follower", func() (ok bool) {
 					item, ok, err = n.store.GetAsFollower(t.Context(), p, []byte(key))
 					return ok

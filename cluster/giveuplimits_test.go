@@ -13,7 +13,9 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -48,10 +50,10 @@ func TestGiveUpWaitsForItsFeatureLevel(t *testing.T) {
 		r.start(1)
 		r.awaitReady()
 		n := r.running[1]
-		if _, err := n.Losses(t.Context()); !errors.Is(err, ErrUpgradePending) {
+		if _, err := n.Losses(t.Context()); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("the preview: %v", err)
 		}
-		if _, err := n.GiveUp(t.Context(), "0-000000000000"); !errors.Is(err, ErrUpgradePending) {
+		if _, err := n.GiveUp(t.Context(), "0-000000000000"); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("giving up: %v", err)
 		}
 		r.must("propose", n.executor.Wait(t.Context(), func(w *worker.Worker) {
@@ -103,7 +105,7 @@ func TestGiveUpGivesUpNoMoreThanWasShown(t *testing.T) {
 		lose := func(key int) { _ = n.tables.RecordLost(ledgerItems(p, key)[0]); n.engine.ResetCache() }
 		c.must("lose a key", n.executor.Wait(t.Context(), func(w *worker.Worker) { lose(5); w.Distrust(p) }))
 		trap.set(func() { lose(6) })
-		if loss, err := n.GiveUp(t.Context(), c.loss(0, p, "").ID); !errors.Is(err, ErrUnknownOutcome) {
+		if loss, err := n.GiveUp(t.Context(), c.loss(0, p, "").ID); !errors.Is(err, router.ErrUnknownOutcome) {
 			t.Fatalf("given up: %+v, %v", loss, err)
 		}
 		c.wait("an outage that names the command", func() bool {
@@ -134,7 +136,7 @@ func TestRebuiltStateIsKeptIfItsInstallationFails(t *testing.T) {
 			info, _ := os.Stat(files[0])
 			_ = os.Truncate(files[0], info.Size()-1)
 		})
-		if _, err := n.GiveUp(t.Context(), c.loss(0, p, "").ID); !errors.Is(err, ErrUnknownOutcome) {
+		if _, err := n.GiveUp(t.Context(), c.loss(0, p, "").ID); !errors.Is(err, router.ErrUnknownOutcome) {
 			t.Fatalf("give up: %v", err)
 		}
 		files, _ := filepath.Glob(filepath.Join(datadir.Replaced(n.cfg.DataDir), "*"))
@@ -163,9 +165,9 @@ func TestGiveUpUndoesNoAcknowledgedWrite(t *testing.T) {
 		ranges[leader] = nil
 		c.loseRanges(ranges...)
 		c.must("put of the key that the followers have lost", c.put(leader, string(ledgerKey(5))))
-		first, _, err := down.Write(t.Context(), Write{Key: key, Value: []byte("first")})
+		first, _, err := down.Write(t.Context(), keys.Write{Key: key, Value: []byte("first")})
 		c.must("put", err)
-		_, _, err = down.Write(t.Context(), Write{Key: key, Value: []byte("second"), Cond: command.Condition{IfMatch: []command.Version{first.Version}}})
+		_, _, err = down.Write(t.Context(), keys.Write{Key: key, Value: []byte("second"), Cond: command.Condition{IfMatch: []command.Version{first.Version}}})
 		c.must("put on the version", err)
 		c.close(leader, down)
 		c.nodes = slices.Delete(c.nodes, leader, leader+1)

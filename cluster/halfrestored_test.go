@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -18,7 +19,7 @@ import (
 // interruptRestore restores a backup whose last byte is missing, and waits until every replica has begun the restore.
 func (c *testCluster) interruptRestore(file []byte) {
 	c.t.Helper()
-	if _, err := c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file[:len(file)-1])); !errors.Is(err, ErrBadBackup) {
+	if _, err := c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file[:len(file)-1])); !errors.Is(err, backups.ErrBadBackup) {
 		c.t.Fatalf("a backup that was cut off: %v", err)
 	}
 	for _, n := range c.nodes {
@@ -62,11 +63,11 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 		// Reads at leaders and followers.
 		for i := range 120 {
 			n, key := c.nodes[i%3], fmt.Appendf(nil, "key/%d", i)
-			if _, err := n.Get(t.Context(), key, false); !errors.Is(err, ErrRestoring) {
+			if _, err := n.Get(t.Context(), key, false); !errors.Is(err, worker.ErrRestoring) {
 				t.Fatalf("get at node %d: %v", n.ID(), err)
 			}
 			p, _ := n.Partition(key)
-			if _, err := n.ReadKeys(t.Context(), p, [][]byte{key}, nil); !errors.Is(err, ErrRestoring) {
+			if _, err := n.ReadKeys(t.Context(), p, [][]byte{key}, nil); !errors.Is(err, worker.ErrRestoring) {
 				t.Fatalf("read-only transaction at node %d: %v", n.ID(), err)
 			}
 		}
@@ -74,7 +75,7 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 		// Backups.
 		for _, prefix := range []string{"", "key/"} {
 			err := c.nodes[1].Backup(t.Context(), []byte(prefix), func() io.Writer { return io.Discard })
-			if !errors.Is(err, ErrRestoring) {
+			if !errors.Is(err, worker.ErrRestoring) {
 				t.Errorf("prefix %q: %v, want ErrRestoring", prefix, err)
 			}
 		}
@@ -83,7 +84,7 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 		cfg := c.nodes[1].backupConfig()
 		cfg.Executor = new(executor.Executor)
 		unaware := backups.NewTaker(cfg, c.nodes[1].backupViews, c.nodes[1].backupViews.Ask)
-		if err := unaware.Write(t.Context(), nil, func() io.Writer { return io.Discard }); !errors.Is(err, ErrRestoring) {
+		if err := unaware.Write(t.Context(), nil, func() io.Writer { return io.Discard }); !errors.Is(err, worker.ErrRestoring) {
 			t.Errorf("got %v, want ErrRestoring", err)
 		}
 	})

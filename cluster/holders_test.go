@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 )
 
@@ -17,10 +18,10 @@ func TestReplicasOfAStuckDrain(t *testing.T) {
 		c.must("close", c.nodes[2].Close())
 		id := c.nodes[1].ID()
 		c.wait("the others miss n3", func() bool { return !c.nodes[0].liveness.Alive(c.nodes[2].ID()) })
-		if _, err := c.nodes[0].Drain(t.Context(), id); !errors.Is(err, ErrLastNode) || !strings.Contains(err.Error(), "n3 is down") {
+		if _, err := c.nodes[0].Drain(t.Context(), id); !errors.Is(err, meta.ErrLastNode) || !strings.Contains(err.Error(), "n3 is down") {
 			t.Errorf("drain: %v", err)
 		}
-		if _, err := c.nodes[0].Plan(t.Context(), Change{Remove: []string{"n2"}}); !errors.Is(err, ErrLastNode) {
+		if _, err := c.nodes[0].Plan(t.Context(), membership.Change{Remove: []string{"n2"}}); !errors.Is(err, meta.ErrLastNode) {
 			t.Errorf("plan: %v", err)
 		}
 		s, err := c.nodes[0].clusterState.Change(t.Context(), func(s *meta.State) (*meta.State, error) { return s.Drain(id) }) // n3 fails just afterwards

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/monitor"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
@@ -110,14 +111,14 @@ func testWaitingTransaction(t *testing.T, nodes []*Node) {
 func testHeldLocks(t *testing.T, nodes []*Node) {
 	t.Helper()
 	for _, name := range []string{"idle1", "idle2", "nightly"} {
-		if _, err := nodes[0].AcquireLock(t.Context(), LockRequest{Name: []byte(name), Owner: "o", TTL: time.Minute}); err != nil {
+		if _, err := nodes[0].AcquireLock(t.Context(), keys.LockRequest{Name: []byte(name), Owner: "o", TTL: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	gone := make(chan error, 1)
 	go func() {
-		_, err := nodes[1].AcquireLock(ctx, LockRequest{Name: []byte("nightly"), Owner: "p", TTL: time.Minute, Wait: time.Minute})
+		_, err := nodes[1].AcquireLock(ctx, keys.LockRequest{Name: []byte("nightly"), Owner: "p", TTL: time.Minute, Wait: time.Minute})
 		gone <- err
 	}()
 	for _, n := range nodes {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/rot"
 )
 
@@ -17,18 +19,18 @@ func TestImportBeside(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n := c.nodes[0]
-		write := func(w Write) {
+		write := func(w keys.Write) {
 			t.Helper()
 			_, _, err := n.Write(t.Context(), w)
 			c.must("write", err)
 		}
 		for i := range 200 {
-			write(Write{Key: fmt.Appendf(nil, "old/%d", i), Value: []byte("old"), ContentType: "text/plain", TTL: time.Hour})
+			write(keys.Write{Key: fmt.Appendf(nil, "old/%d", i), Value: []byte("old"), ContentType: "text/plain", TTL: time.Hour})
 		}
-		write(Write{Key: []byte("other"), Value: []byte("old")})
+		write(keys.Write{Key: []byte("other"), Value: []byte("old")})
 		time.Sleep(time.Second) // the put and the import each round a TTL up
 		file := c.backup("")
-		write(Write{Key: []byte("new/7"), Value: []byte("mine")})
+		write(keys.Write{Key: []byte("new/7"), Value: []byte("mine")})
 		before, err := n.Get(t.Context(), []byte("new/7"), false)
 		c.must("get", err)
 
@@ -36,18 +38,18 @@ func TestImportBeside(t *testing.T) {
 		rot.Bit.Apply(flipped, len(file)-100)
 		rot.Sector.Apply(zeroed, len(file)-100)
 		for what, bad := range map[string][]byte{"a bit": flipped, "a sector": zeroed, "cut off": file[:len(file)-1], "empty": nil} {
-			if _, err := n.Import(t.Context(), bytes.NewReader(bad), []byte("old/"), []byte("new/")); !errors.Is(err, ErrBadBackup) {
+			if _, err := n.Import(t.Context(), bytes.NewReader(bad), []byte("old/"), []byte("new/")); !errors.Is(err, backups.ErrBadBackup) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
-		if _, err := n.Import(t.Context(), bytes.NewReader(file), []byte("old/"), bytes.Repeat([]byte("x"), 1024)); !errors.Is(err, ErrBadBackup) {
+		if _, err := n.Import(t.Context(), bytes.NewReader(file), []byte("old/"), bytes.Repeat([]byte("x"), 1024)); !errors.Is(err, backups.ErrBadBackup) {
 			t.Errorf("keys that would be too long: %v", err)
 		}
 		if got := c.count(); got != 202 {
 			t.Fatalf("%d keys after refused imports, want 202", got)
 		}
 
-		for _, want := range []Restored{{Keys: 199, Skipped: 1}, {Skipped: 200}} {
+		for _, want := range []backups.Restored{{Keys: 199, Skipped: 1}, {Skipped: 200}} {
 			done, err := n.Import(t.Context(), bytes.NewReader(file), []byte("old/"), []byte("new/"))
 			c.must("import", err)
 			if done.Keys != want.Keys || done.Skipped != want.Skipped {

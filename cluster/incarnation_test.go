@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 )
 
@@ -34,7 +35,7 @@ func TestHigherIncarnation(t *testing.T) {
 		case <-time.After(10 * time.Second):
 			t.Fatal("it still runs")
 		}
-		if !errors.Is(n.Err(), ErrDuplicateNode) {
+		if !errors.Is(n.Err(), membership.ErrDuplicateNode) {
 			t.Errorf("stopped with %v", n.Err())
 		}
 	})

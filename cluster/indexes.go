@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/ringkv/ringkv/cluster/requests/indexes"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
@@ -13,7 +14,7 @@ func (n *Node) Indexes() *indexes.Registry { return n.indexes }
 
 // Query is List in the order of a field index, for the server of this module. Start, End and Next are positions in x. Further errors:
 // fieldindex.ErrBuilding, *fieldindex.BlockedError, and fieldindex.ErrNotFound if x was dropped.
-func (n *Node) Query(ctx context.Context, x *fieldindex.Index, l List) (Page, error) {
+func (n *Node) Query(ctx context.Context, x *fieldindex.Index, l listing.List) (listing.Page, error) {
 	page, err := n.queries.Page(ctx, x, l)
 	countPage(ctx, &page)
 	if errors.Is(err, fieldindex.ErrBuilding) && n.indexes.WasDropped(ctx, x) { // the leaders may have heard of a drop before this node

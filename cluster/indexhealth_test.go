@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
@@ -30,7 +31,7 @@ func newScoreCluster(t *testing.T, nodes, replicas, records int) *testCluster {
 		if i%10 == 0 {
 			value = []byte(`{"n":"none"}`)
 		}
-		_, _, err := c.nodes[0].Write(t.Context(), Write{Key: fmt.Appendf(nil, "score/%d", i), Value: value})
+		_, _, err := c.nodes[0].Write(t.Context(), keys.Write{Key: fmt.Appendf(nil, "score/%d", i), Value: value})
 		c.must("put", err)
 	}
 	return c

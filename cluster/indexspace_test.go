@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/members/membership"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
@@ -35,7 +38,7 @@ func newHeavyIndexCluster(t *testing.T) *testCluster {
 	}
 	for i := range 256 {
 		key := fmt.Appendf(nil, "score/%01000d", i)
-		_, _, err := c.nodes[0].Write(t.Context(), Write{Key: key, Value: []byte(`{"n":1}`)})
+		_, _, err := c.nodes[0].Write(t.Context(), keys.Write{Key: key, Value: []byte(`{"n":1}`)})
 		c.must("put", err)
 	}
 	c.awaitScores()
@@ -49,12 +52,12 @@ func TestMovesNeedRoomForTheEntries(t *testing.T) {
 		c.fill(reserve+512<<10, 0)
 		time.Sleep(time.Second)
 		moving, all := c.entryBytes(1), c.entryBytes(0)+c.entryBytes(1)
-		plan, err := c.nodes[0].Plan(t.Context(), Change{Drain: []string{"n2"}})
+		plan, err := c.nodes[0].Plan(t.Context(), membership.Change{Drain: []string{"n2"}})
 		c.must("plan", err)
 		if plan.IndexBytes != moving || plan.Bytes == 0 || plan.Bytes > 256<<10 {
 			t.Errorf("the plan copies %d bytes and builds %d, want %d", plan.Bytes, plan.IndexBytes, moving)
 		}
-		plan, err = c.nodes[0].Plan(t.Context(), Change{Replicas: 2})
+		plan, err = c.nodes[0].Plan(t.Context(), membership.Change{Replicas: 2})
 		c.must("plan", err)
 		if !strings.Contains(fmt.Sprint(plan.Warnings), "n1 would receive more data than its disk has room for") {
 			t.Errorf("the plan for two replicas warns of %q", plan.Warnings)
@@ -84,7 +87,7 @@ func TestDropFreesSpaceOnNearlyFullDisks(t *testing.T) {
 		paused.Name = "paused"
 		_, err := c.nodes[0].Indexes().Create(t.Context(), paused)
 		c.must("create", err)
-		if err := c.put(0, "score/new"); !errors.Is(err, ErrDiskFull) {
+		if err := c.put(0, "score/new"); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("put: %v", err)
 		}
 		c.must("delete", c.delete(0, "score/1"))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/ring"
@@ -131,7 +132,7 @@ func TestHealthTellsOfAChangeLogThatKeepsFailing(t *testing.T) {
 		})
 		write := func(d time.Duration) {
 			for range d / (5 * time.Second) {
-				_, _, err := c.nodes[0].Write(t.Context(), Write{Key: []byte("key"), Value: make([]byte, 1000), TTL: time.Minute})
+				_, _, err := c.nodes[0].Write(t.Context(), keys.Write{Key: []byte("key"), Value: make([]byte, 1000), TTL: time.Minute})
 				c.must("put", err)
 				time.Sleep(5 * time.Second)
 			}
@@ -188,7 +189,7 @@ func TestHealthTellsWhyNothingExpiresOrIsPurged(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, slowTicks)
 		n := c.nodes[0]
-		_, _, err := n.Write(t.Context(), Write{Key: []byte("key"), TTL: 20 * time.Second})
+		_, _, err := n.Write(t.Context(), keys.Write{Key: []byte("key"), TTL: 20 * time.Second})
 		c.must("put", err)
 		for _, free := range []int64{reserve / 8, plenty} {
 			c.free[0].Store(free)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
@@ -29,7 +30,7 @@ func TestTransactionOnADamagedValueLeavesTheSoleVoterRunning(t *testing.T) {
 		p := c.writeLedger()
 		big := []byte("{ledger}/big")
 		value := bytes.Join([][]byte{make([]byte, 50_000), []byte("middle of the value"), make([]byte, 50_000)}, nil)
-		_, _, err := n.Write(t.Context(), Write{Key: big, Value: value})
+		_, _, err := n.Write(t.Context(), keys.Write{Key: big, Value: value})
 		c.must("put", err)
 		c.flush(0)
 		c.must("compact", n.tables.Compact())
@@ -91,7 +92,7 @@ func TestHaltedReplicaKeepsToTheLimitOfTheLog(t *testing.T) {
 		follower := 1 - leader
 		c.must("put of the key that the follower has lost", c.put(leader, string(ledgerKey(lostAt[follower]))))
 		for range 160 {
-			_, _, err := c.nodes[leader].Write(t.Context(), Write{Key: []byte("{ledger}/other"), Value: make([]byte, 512<<10)})
+			_, _, err := c.nodes[leader].Write(t.Context(), keys.Write{Key: []byte("{ledger}/other"), Value: make([]byte, 512<<10)})
 			c.must("put", err)
 		}
 		c.wait("the follower's log to shrink", func() bool { return bytesBelow(datadir.RaftLog(c.nodes[follower].cfg.DataDir)) <= 2*MinRaftLogBytes })
@@ -101,7 +102,7 @@ func TestHaltedReplicaKeepsToTheLimitOfTheLog(t *testing.T) {
 		c.wait("a write after the restart", func() bool { return c.put(leader, "{ledger}/other") == nil })
 		loss, gone := c.giveUp(leader, p), 0
 		for _, k := range ledgerLoss(kind, lostAt[leader]) { // the sector has only the neighbour's old value, which the node may be able to prove
-			if it, err := c.nodes[leader].Get(t.Context(), ledgerKey(k), false); errors.Is(err, ErrNotFound) {
+			if it, err := c.nodes[leader].Get(t.Context(), ledgerKey(k), false); errors.Is(err, engine.ErrNotFound) {
 				gone++
 			} else if k == lostAt[leader] || !bytes.Equal(it.Value, ledgerValue(k, "new")) {
 				t.Errorf("key %d: %.12q, %v", k, it.Value, err)

@@ -14,7 +14,9 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/repair/offline"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
@@ -46,7 +48,7 @@ func (c *testCluster) writeIntoLastSector(i int, keys []string, atLeast int) str
 		value, before := fmt.Sprint("attempt ", attempt), mark()
 		_, from := c.logEnd(c.nodes[i].cfg.DataDir)
 		for _, key := range keys {
-			_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte(key), Value: []byte(value)})
+			_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(key), Value: []byte(value)})
 			c.must("put", err)
 		}
 		synctest.Wait()
@@ -83,7 +85,7 @@ func (c *testCluster) lacking(n *Node, keys []string, value string) (lost []stri
 			ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
 			defer cancel()
 			it, err := n.Get(ctx, []byte(key), false)
-			if err != nil && !errors.Is(err, ErrNotFound) {
+			if err != nil && !errors.Is(err, engine.ErrNotFound) {
 				return err
 			}
 			if string(it.Value) != value {
@@ -162,7 +164,7 @@ func TestCheckAndSalvageOfALogWithoutItsEnd(t *testing.T) {
 		c := newTestCluster(t, 1)
 		c.flush(0)
 		c.must("put", c.put(0, "early"))
-		_, _, err := c.nodes[0].Write(t.Context(), Write{Key: []byte("last"), Value: bytes.Repeat([]byte("x"), 2*rot.SectorBytes)})
+		_, _, err := c.nodes[0].Write(t.Context(), keys.Write{Key: []byte("last"), Value: bytes.Repeat([]byte("x"), 2*rot.SectorBytes)})
 		c.must("put", err)
 		dir := c.killedCopy(0).DataDir
 		c.zeroLastSector(dir)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -23,7 +24,7 @@ func TestFoldersWithLockedKeys(t *testing.T) {
 		listed := make(chan []string, len(nodes))
 		for i, n := range nodes {
 			go func() {
-				l := List{Limit: 100, MaxBytes: 1 << 20, Delimiter: "/", Reverse: i == 1}
+				l := listing.List{Limit: 100, MaxBytes: 1 << 20, Delimiter: "/", Reverse: i == 1}
 				page, err := n.List(t.Context(), l)
 				if err != nil {
 					t.Error(err)

@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -44,7 +47,7 @@ func newListedCluster(t *testing.T, nodes, replicas int, changes ...func(*Config
 
 func (c *listedCluster) store(key, value string) {
 	c.t.Helper()
-	_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte(key), Value: []byte(value), TTL: time.Hour})
+	_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(key), Value: []byte(value), TTL: time.Hour})
 	c.must("put "+key, err)
 	c.stored[key] = value
 }
@@ -60,12 +63,12 @@ func (c *listedCluster) fill() {
 	}
 }
 
-func prefixList(prefix string, limit int) List {
-	return List{Prefix: []byte(prefix), Start: []byte(prefix), End: storage.PastFolder([]byte(prefix), false), Limit: limit, MaxBytes: 512 << 10}
+func prefixList(prefix string, limit int) listing.List {
+	return listing.List{Prefix: []byte(prefix), Start: []byte(prefix), End: storage.PastFolder([]byte(prefix), false), Limit: limit, MaxBytes: 512 << 10}
 }
 
 // check reads all pages of a listing and compares them with the stored keys. afterFirst may change keys that the listing must not show.
-func (c *listedCluster) check(n *Node, l List, afterFirst func()) {
+func (c *listedCluster) check(n *Node, l listing.List, afterFirst func()) {
 	c.t.Helper()
 	stored, name := maps.Clone(c.stored), fmt.Sprintf("%+v", l)
 	want := slices.DeleteFunc(slices.Sorted(maps.Keys(stored)), func(k string) bool { return !strings.HasPrefix(k, string(l.Prefix)) })
@@ -109,7 +112,7 @@ func (c *listedCluster) checkAll() {
 		l := prefixList([]string{"", "b/", "b/{t}"}[i%3], []int{7, 100}[i/3%2])
 		l.Reverse, l.KeysOnly = i/6%2 == 1, i%5 == 0
 		if l.Continued, l.Snapshot = i/12 == 1, i/12 >= 2; i/12 == 3 {
-			l.Stream = new(SnapshotStream)
+			l.Stream = new(listing.SnapshotStream)
 		}
 		if c.check(c.nodes[i%len(c.nodes)], l, nil); l.Stream != nil {
 			l.Stream.Close()
@@ -126,7 +129,7 @@ func TestListingsWithMoreNodesThanReplicas(t *testing.T) {
 		c.checkAll()
 
 		l := prefixList("", 3)
-		l.Snapshot, l.Stream = true, new(SnapshotStream)
+		l.Snapshot, l.Stream = true, new(listing.SnapshotStream)
 		defer l.Stream.Close()
 		c.check(c.nodes[0], l, func() { // the stream keeps its moment, also at a node that has lost its replicas
 			c.store("b/13", "small")
@@ -229,7 +232,7 @@ func TestSnapshotAndLocks(t *testing.T) {
 			for _, other := range c.nodes {
 				c.wait("a pause", other.Pauses().Any)
 			}
-			if cancel(); !errors.Is(<-failed, ErrNoMoment) {
+			if cancel(); !errors.Is(<-failed, rangeread.ErrNoMoment) {
 				t.Error("a locked range has a moment")
 			}
 			txn.Decision = command.DecideThen
@@ -262,7 +265,7 @@ func TestSnapshotsWhileLeadersAndReplicasMove(t *testing.T) {
 				key := fmt.Append(nil, "n", i)
 				it, err := c.nodes[1].Get(ctx, key, false)
 				if err == nil { // the condition keeps a write of unknown outcome from coming late
-					_, _, err = c.nodes[1].Write(ctx, Write{Key: key, Value: value(i, step/counters), Cond: command.Condition{IfMatch: []command.Version{it.Version}}})
+					_, _, err = c.nodes[1].Write(ctx, keys.Write{Key: key, Value: value(i, step/counters), Cond: command.Condition{IfMatch: []command.Version{it.Version}}})
 				}
 				if err == nil {
 					step++
@@ -272,7 +275,7 @@ func TestSnapshotsWhileLeadersAndReplicasMove(t *testing.T) {
 		read := func(round int) {
 			l := prefixList("n", 100)
 			if l.Snapshot = true; round%2 == 1 {
-				l.Stream = new(SnapshotStream)
+				l.Stream = new(listing.SnapshotStream)
 				defer l.Stream.Close()
 			}
 			var counts []int

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -24,7 +26,7 @@ func putLarge(t testing.TB, n *Node) (keys []string) {
 		if p := n.Ring().Partition([]byte(key)); !seen[p] {
 			seen[p] = true
 			keys = append(keys, key)
-			if _, _, err := n.Write(t.Context(), Write{Key: []byte(key), Value: valueOf(key)}); err != nil {
+			if _, _, err := n.Write(t.Context(), keys.Write{Key: []byte(key), Value: valueOf(key)}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -34,7 +36,7 @@ func putLarge(t testing.TB, n *Node) (keys []string) {
 
 func valueOf(key string) []byte { return bytes.Repeat([]byte(key[len(key)-4:]), omittedValue/4) }
 
-func list(t testing.TB, n *Node, l List) Page {
+func list(t testing.TB, n *Node, l listing.List) listing.Page {
 	t.Helper()
 	page, err := n.List(t.Context(), l)
 	if err != nil {
@@ -75,7 +77,7 @@ func TestListingsReadOnlyWhatTheySend(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, func() {
-			if page := list(t, n, List{Limit: 1, MaxBytes: 4 << 20}); len(page.Items) != 1 || string(page.Items[0].Key) != keys[0] {
+			if page := list(t, n, listing.List{Limit: 1, MaxBytes: 4 << 20}); len(page.Items) != 1 || string(page.Items[0].Key) != keys[0] {
 				t.Fatalf("%d items", len(page.Items))
 			}
 		})
@@ -97,13 +99,13 @@ func TestListingsOfUnevenPartitions(t *testing.T) {
 				key += "{same}"
 			}
 			want = append(want, key)
-			if _, _, err := n.Write(t.Context(), Write{Key: []byte(key), Value: []byte("v")}); err != nil {
+			if _, _, err := n.Write(t.Context(), keys.Write{Key: []byte(key), Value: []byte("v")}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for _, limit := range []int{1, 50, 119, 120, 1000} {
 			var got []string
-			for l := (List{Limit: limit, MaxBytes: 1 << 20}); ; {
+			for l := (listing.List{Limit: limit, MaxBytes: 1 << 20}); ; {
 				page, err := n.List(t.Context(), l)
 				if err != nil {
 					t.Fatal(err)
@@ -136,7 +138,7 @@ func TestListingsOfLargeValues(t *testing.T) {
 					want = slices.Clone(keys)
 					slices.Reverse(want)
 				}
-				for l := (List{Limit: []int{1, 3, 100}[i%3], MaxBytes: 16 << 20, Reverse: i%4 > 1}); ; {
+				for l := (listing.List{Limit: []int{1, 3, 100}[i%3], MaxBytes: 16 << 20, Reverse: i%4 > 1}); ; {
 					page, err := nodes[i%2].List(t.Context(), l)
 					if err != nil {
 						t.Error(err)
@@ -173,6 +175,6 @@ func BenchmarkListOneLargeValue(b *testing.B) {
 	putLarge(b, n)
 	b.ReportAllocs()
 	for b.Loop() {
-		list(b, n, List{Limit: 1, MaxBytes: 4 << 20})
+		list(b, n, listing.List{Limit: 1, MaxBytes: 4 << 20})
 	}
 }

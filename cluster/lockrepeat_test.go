@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // abandonGrant has n grant a lock to a request that has ended while its entry was committed.
-func abandonGrant(t *testing.T, n *Node, r LockRequest) {
+func abandonGrant(t *testing.T, n *Node, r keys.LockRequest) {
 	t.Helper()
 	p, err := n.Partition(r.Name)
 	if err != nil {
@@ -38,8 +40,8 @@ func TestRepeatedTryLockKeepsItsLock(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n, ctx := c.nodes[0], t.Context()
-		request := func(name string, key byte) LockRequest {
-			return LockRequest{Name: []byte(name), Owner: "alice", TTL: time.Hour, Key: &command.IdempotencyKey{Hash: [16]byte{key}}}
+		request := func(name string, key byte) keys.LockRequest {
+			return keys.LockRequest{Name: []byte(name), Owner: "alice", TTL: time.Hour, Key: &command.IdempotencyKey{Hash: [16]byte{key}}}
 		}
 		repeated, notRepeated := request("{m}/repeated", 1), request("{m}/not repeated", 2)
 		_, err := n.AcquireLock(ctx, request("{m}/first", 3)) // waits for a leader
@@ -52,10 +54,10 @@ func TestRepeatedTryLockKeepsItsLock(t *testing.T) {
 		n.executor.Do(func(w *worker.Worker) { w.SetTime(10 * time.Minute) })
 		c.wait("the cancellation of the lock that nobody asked for", func() bool {
 			_, err := n.ReadLock(ctx, notRepeated.Name)
-			return errors.Is(err, ErrNotFound)
+			return errors.Is(err, engine.ErrNotFound)
 		})
-		bob, err := n.AcquireLock(ctx, LockRequest{Name: repeated.Name, Owner: "bob", TTL: time.Hour})
-		if held := (*LockHeldError)(nil); !errors.As(err, &held) {
+		bob, err := n.AcquireLock(ctx, keys.LockRequest{Name: repeated.Name, Owner: "bob", TTL: time.Hour})
+		if held := (*keys.LockHeldError)(nil); !errors.As(err, &held) {
 			t.Fatalf("alice holds token %d; bob got token %d, %v", alice.Token, bob.Token, err)
 		}
 	})

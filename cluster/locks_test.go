@@ -7,11 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/tier"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 type locked struct {
-	lock Lock
+	lock keys.Lock
 	err  error
 }
 
@@ -19,14 +21,14 @@ type locked struct {
 func (c *testCluster) lockVia(ctx context.Context, i int, name, owner string, ttl, wait time.Duration) <-chan locked {
 	out := make(chan locked, 1)
 	go func() {
-		l, err := c.nodes[i].AcquireLock(ctx, LockRequest{Name: []byte(name), Owner: owner, TTL: ttl, Wait: wait})
+		l, err := c.nodes[i].AcquireLock(ctx, keys.LockRequest{Name: []byte(name), Owner: owner, TTL: ttl, Wait: wait})
 		out <- locked{l, err}
 	}()
 	return out
 }
 
 // had waits until a request for a lock has succeeded.
-func (c *testCluster) had(what string, from <-chan locked) Lock {
+func (c *testCluster) had(what string, from <-chan locked) keys.Lock {
 	c.t.Helper()
 	select {
 	case got := <-from:
@@ -35,7 +37,7 @@ func (c *testCluster) had(what string, from <-chan locked) Lock {
 	case <-time.After(60 * time.Second):
 		c.t.Fatalf("%s: no answer", what)
 	}
-	return Lock{}
+	return keys.Lock{}
 }
 
 // waiters waits until so many wait for a lock.
@@ -56,7 +58,7 @@ func TestLocksOverNodes(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		first := c.had("first", c.lockVia(ctx, 0, "m", "w0", time.Minute, 0))
-		var held *LockHeldError
+		var held *keys.LockHeldError
 		if got := <-c.lockVia(ctx, 1, "m", "w1", time.Minute, 0); !errors.As(got.err, &held) || held.Owner != "w0" || held.TTL <= 0 {
 			t.Fatalf("%+v", got)
 		}
@@ -82,17 +84,17 @@ func TestLocksOverNodes(t *testing.T) {
 			}
 			token = l.Token
 		}
-		if _, err := c.nodes[0].RenewLock(ctx, []byte("m"), token-1, 0); !errors.Is(err, ErrLockLost) {
+		if _, err := c.nodes[0].RenewLock(ctx, []byte("m"), token-1, 0); !errors.Is(err, keys.ErrLockLost) {
 			t.Fatalf("renewed with another's token: %v", err)
 		}
 		if l, err := c.nodes[1].RenewLock(ctx, []byte("m"), token, time.Hour); err != nil || l.TTL != time.Hour {
 			t.Fatalf("renewed: %+v, %v", l, err)
 		}
 		c.must("release", c.nodes[2].ReleaseLock(ctx, []byte("m"), token))
-		if err := c.nodes[2].ReleaseLock(ctx, []byte("m"), token); !errors.Is(err, ErrLockLost) {
+		if err := c.nodes[2].ReleaseLock(ctx, []byte("m"), token); !errors.Is(err, keys.ErrLockLost) {
 			t.Fatalf("released twice: %v", err)
 		}
-		if _, err := c.nodes[0].ReadLock(ctx, []byte("m")); !errors.Is(err, ErrNotFound) {
+		if _, err := c.nodes[0].ReadLock(ctx, []byte("m")); !errors.Is(err, engine.ErrNotFound) {
 			t.Fatalf("at the end: %v", err)
 		}
 	})

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
@@ -108,12 +110,12 @@ func (c *testCluster) wantLedgerWithout(gone ...int) {
 	for _, n := range c.nodes {
 		for k := range ledgerKeys {
 			it, err := n.Get(c.t.Context(), ledgerKey(k), true)
-			if absent := slices.Contains(gone, k); absent != errors.Is(err, ErrNotFound) || !absent && !bytes.Equal(it.Value, ledgerValue(k, "new")) {
+			if absent := slices.Contains(gone, k); absent != errors.Is(err, engine.ErrNotFound) || !absent && !bytes.Equal(it.Value, ledgerValue(k, "new")) {
 				c.t.Errorf("%s, key %d: %.12q, %v", n.cfg.Name, k, it.Value, err)
 			}
 		}
 	}
-	page, err := c.nodes[0].List(c.t.Context(), List{Start: ledgerKey(0), End: ledgerKey(ledgerKeys), Limit: 100, MaxBytes: 1 << 20})
+	page, err := c.nodes[0].List(c.t.Context(), listing.List{Start: ledgerKey(0), End: ledgerKey(ledgerKeys), Limit: 100, MaxBytes: 1 << 20})
 	if err != nil || len(page.Items) != ledgerKeys-len(gone) {
 		c.t.Errorf("listing: %d keys, %v", len(page.Items), err)
 	}
@@ -130,7 +132,7 @@ func TestGiveUpLostKeys(t *testing.T) {
 				c := newTestCluster(t, len(lost))
 				last := c.nodes[len(lost)-1]
 				p := c.writeLedger()
-				lock, err := last.AcquireLock(t.Context(), LockRequest{Name: []byte("{ledger}/lock"), Owner: "first", TTL: time.Hour})
+				lock, err := last.AcquireLock(t.Context(), keys.LockRequest{Name: []byte("{ledger}/lock"), Owner: "first", TTL: time.Hour})
 				c.must("lock", err)
 				watcher, err := last.Watch(t.Context(), []byte("{ledger}/"), "")
 				c.must("watch", err)
@@ -175,7 +177,7 @@ func TestGiveUpLostKeys(t *testing.T) {
 						t.Errorf("resuming at %s: %v, %v", n.cfg.Name, w, err)
 					}
 				}
-				next, err := last.AcquireLock(t.Context(), LockRequest{Name: lock.Name, Owner: "second", TTL: time.Hour})
+				next, err := last.AcquireLock(t.Context(), keys.LockRequest{Name: lock.Name, Owner: "second", TTL: time.Hour})
 				if err != nil || next.Token <= lock.Token {
 					t.Errorf("fencing token %d after %d: %v", next.Token, lock.Token, err)
 				}
@@ -259,7 +261,7 @@ func TestGiveUpTakesOnlyCurrentKeysOfAHaltedReplica(t *testing.T) {
 			c.loseRanges(ranges...)
 		}
 		only(1-leader, 1)
-		_, _, err := c.nodes[leader].Write(t.Context(), Write{Key: ledgerKey(1), Value: ledgerValue(1, "new")})
+		_, _, err := c.nodes[leader].Write(t.Context(), keys.Write{Key: ledgerKey(1), Value: ledgerValue(1, "new")})
 		c.must("writes", errors.Join(err, c.put(leader, string(ledgerKey(2))), c.delete(leader, string(ledgerKey(3)))))
 		only(leader, 2, 3, 4)
 		if loss := c.giveUp(1-leader, p); loss.Keys != 2 || len(loss.Outdated) > 0 {
@@ -285,7 +287,7 @@ func TestGiveUpJoinsReplicasThatHaveLostDifferentKeys(t *testing.T) {
 			return bytes.Repeat(key(i), 10_000)
 		}
 		for i := range count {
-			_, _, err := c.nodes[0].Write(t.Context(), Write{Key: key(i), Value: value(i)})
+			_, _, err := c.nodes[0].Write(t.Context(), keys.Write{Key: key(i), Value: value(i)})
 			c.must("put", err)
 		}
 		c.wantEqual(0)

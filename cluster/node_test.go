@@ -11,13 +11,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 func put(t *testing.T, n *Node, key, value string) command.Result {
 	t.Helper()
-	res, _, err := n.Write(t.Context(), Write{Key: []byte(key), Value: []byte(value)})
+	res, _, err := n.Write(t.Context(), keys.Write{Key: []byte(key), Value: []byte(value)})
 	if err != nil {
 		t.Fatalf("put %s: %v", key, err)
 	}
@@ -36,11 +40,11 @@ func TestOneNode(t *testing.T) {
 		if err != nil || string(it.Value) != "v" {
 			t.Errorf("get: %q, %v", it.Value, err)
 		}
-		if _, err := n.Get(t.Context(), []byte("other"), false); !errors.Is(err, ErrNotFound) {
+		if _, err := n.Get(t.Context(), []byte("other"), false); !errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("get of an absent key: %v", err)
 		}
-		_, _, err = n.Write(t.Context(), Write{Key: []byte("k"), Cond: command.Condition{IfNoneMatchAny: true}})
-		if cond := new(ConditionError); !errors.As(err, &cond) || cond.Version != it.Version {
+		_, _, err = n.Write(t.Context(), keys.Write{Key: []byte("k"), Cond: command.Condition{IfNoneMatchAny: true}})
+		if cond := new(keys.ConditionError); !errors.As(err, &cond) || cond.Version != it.Version {
 			t.Errorf("put if absent: %v", err)
 		}
 	})
@@ -70,7 +74,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 		if err != nil || after.ClusterID != before.ClusterID {
 			t.Errorf("cluster %s became %s, %v", before.ClusterID, after.ClusterID, err)
 		}
-		page, err := n.List(t.Context(), List{Limit: 1000, MaxBytes: 1 << 20})
+		page, err := n.List(t.Context(), listing.List{Limit: 1000, MaxBytes: 1 << 20})
 		if err != nil || len(page.Items) != 50 || page.Next != nil {
 			t.Errorf("%d items, next %q, %v", len(page.Items), page.Next, err)
 		}
@@ -96,7 +100,7 @@ func TestThreeNodes(t *testing.T) {
 	}
 	for _, n := range nodes {
 		var keys []string
-		l := List{Limit: 7, MaxBytes: 1 << 20}
+		l := listing.List{Limit: 7, MaxBytes: 1 << 20}
 		for {
 			page, err := n.List(t.Context(), l)
 			if err != nil {
@@ -158,7 +162,7 @@ func TestReadyWithoutSomePartitions(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancel()
 			i++
-			_, _, _ = one.Write(ctx, Write{Key: fmt.Append(nil, i)}) // fails where the partition is lost
+			_, _, _ = one.Write(ctx, keys.Write{Key: fmt.Append(nil, i)}) // fails where the partition is lost
 			if n := leaders(); n[0]+n[1] == 8 {
 				return errors.New("all partitions seem to have a leader")
 			}
@@ -180,15 +184,15 @@ func TestNotMember(t *testing.T) {
 		c := emptyCluster(t).config("n2")
 		c.Join = []string{"127.0.0.1:1"}
 		n := start(t, c)
-		if err := n.Ready(t.Context()); !errors.Is(err, ErrNotMember) {
+		if err := n.Ready(t.Context()); !errors.Is(err, router.ErrNotMember) {
 			t.Errorf("ready: %v", err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		if _, _, err := n.Write(ctx, Write{Key: []byte("k")}); !errors.Is(err, ErrNotMember) {
+		if _, _, err := n.Write(ctx, keys.Write{Key: []byte("k")}); !errors.Is(err, router.ErrNotMember) {
 			t.Errorf("write: %v", err)
 		}
-		if _, err := n.Get(ctx, []byte("k"), false); !errors.Is(err, ErrNotMember) {
+		if _, err := n.Get(ctx, []byte("k"), false); !errors.Is(err, router.ErrNotMember) {
 			t.Errorf("get: %v", err)
 		}
 	})

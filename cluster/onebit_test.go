@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/repair/offline"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
@@ -41,7 +42,7 @@ func (c *testCluster) oldKeysAndANewOne() map[string]string {
 		key, value := fmt.Sprintf("old/%03d", i), strings.Repeat(fmt.Sprintf("%03d.", i), 50)
 		old[key] = value
 		puts.Go(func() error {
-			_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte(key), Value: []byte(value)})
+			_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(key), Value: []byte(value)})
 			return err
 		})
 	}
@@ -51,7 +52,7 @@ func (c *testCluster) oldKeysAndANewOne() map[string]string {
 		c.flush(i)
 		c.must("compact", n.tables.Compact())
 	}
-	_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte("new"), Value: []byte(newestValue)})
+	_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte("new"), Value: []byte(newestValue)})
 	c.must("put", err)
 	for i := range c.nodes {
 		c.wait("the new key", func() bool { return c.get(i, "new", true) == nil })

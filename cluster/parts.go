@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/leaders"
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/transfer"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/indexes"
@@ -196,7 +197,7 @@ func (n *Node) newSnapshots() *transfer.Service {
 		LeaderView: n.viewToCopy,
 		Install: func(p ring.PartitionID, m *raftpb.Message, f transfer.File) error {
 			if !n.executor.Do(func(w *worker.Worker) { w.DeliverSnapshot(p, m, f) }) {
-				return ErrClosed
+				return router.ErrClosed
 			}
 			return nil
 		},

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/feature"
 )
 
@@ -18,7 +19,7 @@ func TestRedisWaitsForItsFeatureLevel(t *testing.T) {
 			r.start(1, 2)
 			r.awaitReady()
 			key, want := []byte("k"), level >= feature.ItemReads
-			_, p, err := r.running[1].Write(t.Context(), Write{Key: key, ContentType: "a/b", TTL: time.Hour})
+			_, p, err := r.running[1].Write(t.Context(), keys.Write{Key: key, ContentType: "a/b", TTL: time.Hour})
 			r.must("write", err)
 			time.Sleep(10 * time.Second) // the partition's clock goes on without an entry
 			for _, n := range r.running {

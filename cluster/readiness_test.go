@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -50,7 +51,7 @@ func TestReadyAfterCatchingUp(t *testing.T) {
 		c.must("tell the worker", back.executor.Wait(t.Context(), func(w *worker.Worker) { w.SetDiskUsage(worker.Tight, nil) }))
 		alone(false)
 		c.wait("it hears all leaders", func() bool { return back.router.Leaderless(back.router.State()) == 0 })
-		if err := back.Ready(t.Context()); !errors.Is(err, ErrUnavailable) {
+		if err := back.Ready(t.Context()); !errors.Is(err, router.ErrUnavailable) {
 			t.Errorf("ready without anything that was written while it was away: %v", err)
 		}
 		c.free[2].Store(plenty)

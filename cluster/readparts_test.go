@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -13,11 +14,11 @@ func TestReadParts(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		nodes := pair(t)
-		parts := make([]PartKeys, nodes[0].Ring().Partitions())
+		parts := make([]keys.PartKeys, nodes[0].Ring().Partitions())
 		for i, missing := 0, len(parts); missing > 0; i++ {
 			key := fmt.Appendf(nil, "k%d", i)
 			if p := nodes[0].Ring().Partition(key); parts[p].Keys == nil {
-				parts[p], missing = PartKeys{Partition: p, Keys: [][]byte{key}}, missing-1
+				parts[p], missing = keys.PartKeys{Partition: p, Keys: [][]byte{key}}, missing-1
 			}
 		}
 		locked := prepare(t, nodes[0], 1, string(parts[0].Keys[0]), "new")

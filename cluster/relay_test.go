@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -112,7 +114,7 @@ func TestRequestsAcrossACut(t *testing.T) {
 // requestKinds are requests of each kind, with a key that no other request uses.
 var requestKinds = map[string]func(ctx context.Context, at *Node, key string) error{
 	"key": func(ctx context.Context, at *Node, key string) error {
-		_, _, err := at.Write(ctx, Write{Key: []byte(key), Value: []byte("v")})
+		_, _, err := at.Write(ctx, keys.Write{Key: []byte(key), Value: []byte("v")})
 		if err != nil {
 			return err
 		}
@@ -123,10 +125,10 @@ var requestKinds = map[string]func(ctx context.Context, at *Node, key string) er
 		return err
 	},
 	"listing": func(ctx context.Context, at *Node, key string) error {
-		if _, _, err := at.Write(ctx, Write{Key: []byte(key)}); err != nil {
+		if _, _, err := at.Write(ctx, keys.Write{Key: []byte(key)}); err != nil {
 			return err
 		}
-		page, err := at.List(ctx, List{Start: []byte(key), End: []byte(key + "0"), Limit: 10, MaxBytes: 1 << 20})
+		page, err := at.List(ctx, listing.List{Start: []byte(key), End: []byte(key + "0"), Limit: 10, MaxBytes: 1 << 20})
 		if err == nil && len(page.Items) != 1 {
 			err = fmt.Errorf("%d items", len(page.Items))
 		}
@@ -134,7 +136,7 @@ var requestKinds = map[string]func(ctx context.Context, at *Node, key string) er
 	},
 	"transaction": transactAcross,
 	"lock": func(ctx context.Context, at *Node, key string) error {
-		l, err := at.AcquireLock(ctx, LockRequest{Name: []byte(key), Owner: "o", TTL: time.Minute, Wait: time.Minute})
+		l, err := at.AcquireLock(ctx, keys.LockRequest{Name: []byte(key), Owner: "o", TTL: time.Minute, Wait: time.Minute})
 		if err != nil {
 			return err
 		}
@@ -149,7 +151,7 @@ var requestKinds = map[string]func(ctx context.Context, at *Node, key string) er
 			return err
 		}
 		defer w.Close()
-		if _, _, err := at.Write(ctx, Write{Key: []byte(key)}); err != nil {
+		if _, _, err := at.Write(ctx, keys.Write{Key: []byte(key)}); err != nil {
 			return err
 		}
 		e, err := w.Next(ctx, time.Minute)

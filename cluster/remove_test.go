@@ -21,7 +21,7 @@ func TestRunningNodeFindsItHasLeft(t *testing.T) {
 		n := c.nodes[2]
 		c.leave(n)
 		c.wait("it stops", func() bool { return n.Err() != nil })
-		if err := n.Err(); !errors.Is(err, ErrLeft) {
+		if err := n.Err(); !errors.Is(err, meta.ErrLeft) {
 			t.Errorf("it stopped with: %v", err)
 		}
 	})
@@ -55,7 +55,7 @@ func TestNodeThatKnewNobodyFindsItHasLeft(t *testing.T) {
 		}
 		defer func() { _ = again.Close() }()
 		c.wait("it stops", func() bool { return again.Err() != nil })
-		if err := again.Err(); !errors.Is(err, ErrLeft) {
+		if err := again.Err(); !errors.Is(err, meta.ErrLeft) {
 			t.Errorf("it stopped with: %v", err)
 		}
 	})

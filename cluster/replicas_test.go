@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/feature"
 )
 
@@ -18,7 +19,7 @@ func TestSetReplicasAfterAnUpgrade(t *testing.T) {
 		r.awaitReady()
 		n := r.running[1]
 		r.must("the present number", n.SetReplicas(t.Context(), 3))
-		if err := n.SetReplicas(t.Context(), 1); !errors.Is(err, ErrUpgradePending) {
+		if err := n.SetReplicas(t.Context(), 1); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Fatalf("before the upgrade is finished: %v", err)
 		}
 		r.wait("the upgrade is finished", func() bool { return n.FinishUpgrade(t.Context()) == nil })

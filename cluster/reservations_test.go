@@ -44,12 +44,12 @@ func TestReservationDelaysWrites(t *testing.T) {
 				began, timer := time.Now(), time.AfterFunc(held, release)
 				var writing sync.WaitGroup
 				writing.Go(func() {
-					_, _, err := n.Write(t.Context(), Write{Key: keys[0], Value: []byte(held.String())})
+					_, _, err := n.Write(t.Context(), keys.Write{Key: keys[0], Value: []byte(held.String())})
 					if took := time.Since(began); err != nil || (took-min(held, time.Second)).Abs() > 200*time.Millisecond {
 						t.Errorf("held for %v: the write took %v, with error %v", held, took, err)
 					}
 				})
-				_, _, err = n.Write(t.Context(), Write{Key: []byte("{k}2")})
+				_, _, err = n.Write(t.Context(), keys.Write{Key: []byte("{k}2")})
 				r.must("write", err)
 				if _, err = n.ReadKeys(t.Context(), p, keys, nil); err != nil || time.Since(began) > 100*time.Millisecond {
 					t.Errorf("others took %v, with error %v", time.Since(began), err)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -19,9 +20,9 @@ func TestSecondRestoreRepeatsNoVersionOrToken(t *testing.T) {
 			c.interruptRestore(file)
 			_, err := n.Restore(t.Context(), bytes.NewReader(file))
 			c.must("restore", err)
-			res, _, err := n.Write(t.Context(), Write{Key: []byte("k")})
+			res, _, err := n.Write(t.Context(), keys.Write{Key: []byte("k")})
 			c.must("put", err)
-			l, err := n.AcquireLock(t.Context(), LockRequest{Name: []byte("l"), Owner: "o", TTL: time.Minute})
+			l, err := n.AcquireLock(t.Context(), keys.LockRequest{Name: []byte("l"), Owner: "o", TTL: time.Minute})
 			c.must("lock", err)
 			if res.Version <= last || l.Token <= last {
 				t.Fatalf("version %d and fencing token %d after %d", res.Version, l.Token, last)

@@ -10,6 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/cluster/requests/tokens"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -22,7 +28,7 @@ func (c *testCluster) backup(prefix string) []byte {
 
 func (c *testCluster) count() int {
 	c.t.Helper()
-	page, err := c.nodes[0].List(c.t.Context(), List{Limit: 10_000, MaxBytes: 64 << 20, KeysOnly: true})
+	page, err := c.nodes[0].List(c.t.Context(), listing.List{Limit: 10_000, MaxBytes: 64 << 20, KeysOnly: true})
 	c.must("list", err)
 	return len(page.Items)
 }
@@ -33,13 +39,13 @@ func TestRestoreElsewhere(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		from := newTestCluster(t, 3)
-		writes := []Write{
+		writes := []keys.Write{
 			{Key: []byte("long"), Value: []byte(strings.Repeat("long value ", 100_000)), ContentType: "text/plain"},
 			{Key: []byte("temporary"), Value: []byte("x"), TTL: time.Hour},
 			{Key: []byte("empty")},
 		}
 		for i := range 3000 {
-			writes = append(writes, Write{Key: fmt.Appendf(nil, "key/%d", i), Value: fmt.Appendf(nil, "value %d", i)})
+			writes = append(writes, keys.Write{Key: fmt.Appendf(nil, "key/%d", i), Value: fmt.Appendf(nil, "value %d", i)})
 		}
 		sem := make(chan error, len(writes))
 		for _, w := range writes {
@@ -51,25 +57,25 @@ func TestRestoreElsewhere(t *testing.T) {
 		for range writes {
 			from.must("write", <-sem)
 		}
-		_, err := from.nodes[0].CreateToken(t.Context(), [32]byte{7}, TokenRights{Name: "shop", Append: []string{"ledger/"}}, 0)
+		_, err := from.nodes[0].CreateToken(t.Context(), [32]byte{7}, tokens.TokenRights{Name: "shop", Append: []string{"ledger/"}}, 0)
 		from.must("create token", err)
 		file := from.backup("")
 
 		to := newTestCluster(t, 1, func(c *Config) { c.Partitions = 16 })
 		n := to.nodes[0]
 		_, err = n.Restore(t.Context(), bytes.NewReader(file[:len(file)-50]))
-		if !errors.Is(err, ErrBadBackup) || !strings.Contains(err.Error(), "DELETE /v1/admin/restore") {
+		if !errors.Is(err, backups.ErrBadBackup) || !strings.Contains(err.Error(), "DELETE /v1/admin/restore") {
 			t.Fatalf("a backup that was cut off: %v", err)
 		}
 		for what, err := range map[string]error{"get": to.get(0, "key/1", false), "stale get": to.get(0, "key/1", true), "put": to.put(0, "x")} {
-			if !errors.Is(err, ErrRestoring) {
+			if !errors.Is(err, worker.ErrRestoring) {
 				t.Errorf("%s during a restore: %v", what, err)
 			}
 		}
 		if r, err := n.Health(t.Context()); err != nil || r.Summary != "A backup is being restored." {
 			t.Errorf("health during a restore: %+v, %v", r, err)
 		}
-		if _, err := n.Restore(t.Context(), bytes.NewReader(from.backup(""))); !errors.Is(err, ErrNotEmpty) {
+		if _, err := n.Restore(t.Context(), bytes.NewReader(from.backup(""))); !errors.Is(err, backups.ErrNotEmpty) {
 			t.Errorf("another backup: %v", err)
 		}
 		done, err := n.Restore(t.Context(), bytes.NewReader(file))
@@ -89,10 +95,10 @@ func TestRestoreElsewhere(t *testing.T) {
 		if token, err := n.FindToken(t.Context(), [32]byte{7}); err != nil || len(token.Append) != 1 {
 			t.Errorf("access token: %+v, %v", token, err)
 		}
-		if res, _, err := n.Write(t.Context(), Write{Key: []byte("new")}); err != nil || res.Version <= 1<<40 {
+		if res, _, err := n.Write(t.Context(), keys.Write{Key: []byte("new")}); err != nil || res.Version <= 1<<40 {
 			t.Errorf("a new key has version %d, %v; want more than %d", res.Version, err, 1<<40)
 		}
-		if _, err := n.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrNotEmpty) {
+		if _, err := n.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, backups.ErrNotEmpty) {
 			t.Errorf("restored again: %v", err)
 		}
 	})
@@ -115,13 +121,13 @@ func TestGiveUpRestore(t *testing.T) {
 			if n := c.count(); n != 111 {
 				t.Fatalf("%d keys, want 111", n)
 			}
-			page, err := c.nodes[0].List(t.Context(), List{Limit: 1000, MaxBytes: 1 << 20, KeysOnly: true})
+			page, err := c.nodes[0].List(t.Context(), listing.List{Limit: 1000, MaxBytes: 1 << 20, KeysOnly: true})
 			c.must("list", err)
 			for _, it := range page.Items {
 				c.must("delete", c.delete(0, string(it.Key)))
 			}
 		}
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file[:len(file)-1])); !errors.Is(err, ErrBadBackup) {
+		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file[:len(file)-1])); !errors.Is(err, backups.ErrBadBackup) {
 			t.Fatalf("a backup that was cut off: %v", err)
 		}
 		c.must("give up", c.nodes[0].GiveUpRestore(t.Context()))
@@ -144,7 +150,7 @@ func TestBackupNamesPartitionWithoutLeader(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		err := c.nodes[0].Backup(ctx, nil, func() io.Writer { t.Error("the backup began"); return io.Discard })
-		if !errors.Is(err, ErrUnavailable) {
+		if !errors.Is(err, router.ErrUnavailable) {
 			t.Errorf("got %v", err)
 		}
 	})

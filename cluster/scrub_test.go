@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
@@ -88,7 +89,7 @@ func (c *testCluster) keepWriting(ctx context.Context, keys []string) int {
 	n := 0
 	for ctx.Err() == nil {
 		one, cancel := context.WithTimeout(ctx, 10*time.Second)
-		_, _, err := c.nodes[n%len(c.nodes)].Write(one, Write{Key: []byte(keys[n%len(keys)]), Value: []byte("v")})
+		_, _, err := c.nodes[n%len(c.nodes)].Write(one, keys.Write{Key: []byte(keys[n%len(keys)]), Value: []byte("v")})
 		cancel()
 		if err == nil {
 			n++
@@ -116,7 +117,7 @@ func TestDamagedTableIsReplaced(t *testing.T) {
 		n := c.nodes[2]
 		value := bytes.Repeat([]byte("unmistakable"), 400) // too long for the cache
 		for i := range 50 {
-			_, _, err := n.Write(t.Context(), Write{Key: fmt.Appendf(nil, "key/%d", i), Value: value})
+			_, _, err := n.Write(t.Context(), keys.Write{Key: fmt.Appendf(nil, "key/%d", i), Value: value})
 			c.must("put", err)
 		}
 		c.everywhere("key/%d", 50)

@@ -91,7 +91,7 @@ func TestSettledWritesStayWithinTheMemoryOfViews(t *testing.T) {
 		for i := range streams {
 			defer streams[i].Close()
 			wg.Go(func() {
-				_, err := n.List(t.Context(), List{Limit: 1, MaxBytes: 1, KeysOnly: true, Snapshot: true, Stream: &streams[i]})
+				_, err := n.List(t.Context(), listing.List{Limit: 1, MaxBytes: 1, KeysOnly: true, Snapshot: true, Stream: &streams[i]})
 				if err == nil {
 					served.Add(1)
 				} else if !errors.Is(err, router.ErrOverloaded) {

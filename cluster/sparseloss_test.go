@@ -12,9 +12,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -30,7 +32,7 @@ func TestGiveUpLosesOnlyTheKeysOfTheDamagedBlocks(t *testing.T) {
 			puts.SetLimit(64)
 			for i := 0; i < keys; i += step {
 				puts.Go(func() error {
-					_, _, err := c.nodes[0].Write(t.Context(), Write{Key: key(i), Value: value})
+					_, _, err := c.nodes[0].Write(t.Context(), keys.Write{Key: key(i), Value: value})
 					return err
 				})
 			}
@@ -108,7 +110,7 @@ func TestGiveUpOfASparseBlockRevivesNothing(t *testing.T) {
 			gone := 0
 			for key, value := range want {
 				switch it, err := c.nodes[0].Get(t.Context(), []byte(key), false); {
-				case !errors.Is(err, ErrNotFound) && (err != nil || !bytes.Equal(it.Value, value)):
+				case !errors.Is(err, engine.ErrNotFound) && (err != nil || !bytes.Equal(it.Value, value)):
 					t.Errorf("%s: %.8q, %v; want %.8q", key, it.Value, err, value)
 				case err != nil && slices.Contains(foreign, key):
 					gone++
@@ -132,7 +134,7 @@ func (c *testCluster) writeEvery(step int, want map[string][]byte, value func(i 
 			if value(i) == nil {
 				return c.delete(0, key)
 			}
-			_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte(key), Value: value(i)})
+			_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(key), Value: value(i)})
 			return err
 		})
 	}

@@ -9,11 +9,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // standbyPair is a source of one node, and a standby that takes its files.
@@ -108,7 +113,7 @@ func TestStandbyOutlastsChangesOfItsNodes(t *testing.T) {
 				p.step(0)
 				for i := range c.nodes {
 					file := p.nextFile()
-					if err := p.load(i, file[:len(file)-1]); !errors.Is(err, ErrBadBackup) {
+					if err := p.load(i, file[:len(file)-1]); !errors.Is(err, backups.ErrBadBackup) {
 						t.Fatalf("a file that was cut off: %v", err)
 					}
 					c.restartAfter(i, func() {})
@@ -127,7 +132,7 @@ func TestStandbyOutlastsChangesOfItsNodes(t *testing.T) {
 					c.wait("the time of the data", func() bool {
 						return n.Standby().Notes().Time.Equal(p.archive.header.Created.Truncate(time.Millisecond))
 					})
-					if err := c.get(i, "k9", true); !errors.Is(err, ErrRestoring) {
+					if err := c.get(i, "k9", true); !errors.Is(err, worker.ErrRestoring) {
 						t.Errorf("a stale read at node %d: %v", i, err)
 					}
 				}
@@ -168,7 +173,7 @@ func TestNoKeyExpiresInAStandby(t *testing.T) {
 		p := newStandbyPair(t, 1, func(*Config) {})
 		c, n := p.standby, p.standby.nodes[0]
 		write := func(key string, ttl time.Duration) {
-			_, _, err := p.source.nodes[0].Write(t.Context(), Write{Key: []byte(key), TTL: ttl})
+			_, _, err := p.source.nodes[0].Write(t.Context(), keys.Write{Key: []byte(key), TTL: ttl})
 			c.must("write", err)
 		}
 		write("renewed", 2*time.Second)
@@ -190,8 +195,8 @@ func TestNoKeyExpiresInAStandby(t *testing.T) {
 		p.step(0)
 		time.Sleep(2 * time.Second)
 		p.promote()
-		c.wait("an overdue key to expire", func() bool { return errors.Is(c.get(0, "overdue", false), ErrNotFound) })
-		if renewed, ended := c.get(0, "renewed", false), c.get(0, "ends", false); renewed != nil || !errors.Is(ended, ErrNotFound) {
+		c.wait("an overdue key to expire", func() bool { return errors.Is(c.get(0, "overdue", false), engine.ErrNotFound) })
+		if renewed, ended := c.get(0, "renewed", false), c.get(0, "ends", false); renewed != nil || !errors.Is(ended, engine.ErrNotFound) {
 			t.Errorf("the renewed key: %v; the other one: %v", renewed, ended)
 		}
 	})
@@ -233,7 +238,7 @@ func TestStandbyWithAFullDisk(t *testing.T) {
 		p.step(0)
 		c.fill(reserve*3/4, 0)
 		file := p.nextFile()
-		if err := p.load(0, file); !errors.Is(err, ErrDiskFull) {
+		if err := p.load(0, file); !errors.Is(err, diskspace.ErrFull) {
 			t.Fatalf("a step: %v", err)
 		}
 		c.fill(plenty, 0)
@@ -241,7 +246,7 @@ func TestStandbyWithAFullDisk(t *testing.T) {
 		c.fill(reserve*3/4, 0)
 		status := p.promote()
 		c.fill(plenty, 0)
-		res, _, err := c.nodes[0].Write(t.Context(), Write{Key: []byte("new")})
+		res, _, err := c.nodes[0].Write(t.Context(), keys.Write{Key: []byte("new")})
 		if err != nil || res.Version != command.Version(status.FirstVersion) {
 			t.Errorf("a new key has version %d, want %d; %v", res.Version, status.FirstVersion, err)
 		}

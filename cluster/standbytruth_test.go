@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/standby"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -38,7 +40,7 @@ func (c *testCluster) missesAndReturns(end func()) {
 		for i := range 100 { // the copy must outlast the minute in which a node that returns gets no leadership
 			_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(value)
 			eventually(c.t, func() error {
-				_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: fmt.Appendf(nil, "{%s}/%d", large, i%85), Value: bytes.Clone(value)})
+				_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: fmt.Appendf(nil, "{%s}/%d", large, i%85), Value: bytes.Clone(value)})
 				return err
 			})
 		}
@@ -47,7 +49,7 @@ func (c *testCluster) missesAndReturns(end func()) {
 	var refused []time.Time
 	var last error
 	for range 100 {
-		if _, err := c.nodes[0].List(c.t.Context(), List{Prefix: []byte("k"), Limit: 10}); errors.Is(err, ErrRestoring) || errors.Is(err, ErrSuspended) {
+		if _, err := c.nodes[0].List(c.t.Context(), listing.List{Prefix: []byte("k"), Limit: 10}); errors.Is(err, worker.ErrRestoring) || errors.Is(err, worker.ErrSuspended) {
 			refused, last = append(refused, time.Now()), err
 		}
 		time.Sleep(time.Second)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -18,7 +19,7 @@ func (n *Node) Done() <-chan struct{} { return n.proc.Done().Done() }
 
 // Err is why the node has stopped by itself. It is nil if the node runs, was closed, or was removed from the cluster.
 func (n *Node) Err() error {
-	if err := context.Cause(n.proc.Done()); err != nil && !errors.Is(err, ErrClosed) && !errors.Is(err, local.ErrRemoved) {
+	if err := context.Cause(n.proc.Done()); err != nil && !errors.Is(err, router.ErrClosed) && !errors.Is(err, local.ErrRemoved) {
 		return err
 	}
 	return nil
@@ -30,7 +31,7 @@ func (n *Node) Err() error {
 func (n *Node) Close() error {
 	n.closing.Do(func() {
 		n.finishRequests()
-		n.proc.Stop(ErrClosed)
+		n.proc.Stop(router.ErrClosed)
 		if n.hub != nil {
 			n.hub.Close()
 		}
@@ -84,7 +85,7 @@ func (n *Node) finishRequests() {
 	defer cancel()
 	n.peers.Drain(drain) // for reads of several steps, and for builds that understand no goodbye
 	n.handOver(ctx)      // leaderships may have arrived meanwhile
-	n.proc.Stop(ErrClosed)
+	n.proc.Stop(router.ErrClosed)
 	for !n.batches.Finished() && routine.Sleep(ctx, stopPoll) { // without a worker, new batches end at once
 	}
 }
@@ -105,7 +106,7 @@ func (n *Node) closeEngine() error {
 	if n.engine == nil {
 		return nil
 	}
-	broken := n.executor.Failed() && !errors.Is(n.Err(), ErrConflictingLog) || errors.Is(n.Err(), engine.ErrFailed)
+	broken := n.executor.Failed() && !errors.Is(n.Err(), local.ErrConflictingLog) || errors.Is(n.Err(), engine.ErrFailed)
 	if err := n.space.Measure(); err == nil && n.space.EngineFits() && !broken {
 		return n.engine.Close()
 	}

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/tokens"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -133,12 +136,12 @@ func TestSuspensionAndRestoreExcludeEachOther(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n, file := c.nodes[0], c.backup("")
 		c.suspend(0)
-		if _, err := n.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrSuspended) || n.Restoring() {
+		if _, err := n.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, worker.ErrSuspended) || n.Restoring() {
 			t.Errorf("got %v, want ErrSuspended; restoring: %t", err, n.Restoring())
 		}
 		c.must("resume", n.Resume(t.Context()))
 		c.interruptRestore(file)
-		if _, err := n.Suspend(t.Context()); !errors.Is(err, ErrRestoring) || n.Suspended() {
+		if _, err := n.Suspend(t.Context()); !errors.Is(err, worker.ErrRestoring) || n.Suspended() {
 			t.Errorf("got %v, want ErrRestoring; suspended: %t", err, n.Suspended())
 		}
 	})
@@ -152,7 +155,7 @@ func TestSuspensionWaitsForItsFeatureLevel(t *testing.T) {
 		r.foundAt(s, feature.Suspension-1)
 		r.start(1)
 		r.awaitReady()
-		if _, err := r.running[1].Suspend(t.Context()); !errors.Is(err, ErrUpgradePending) {
+		if _, err := r.running[1].Suspend(t.Context()); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("got %v, want ErrUpgradePending", err)
 		}
 	})
@@ -164,12 +167,12 @@ func TestSuspendedClusterOnlyRevokesTokens(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n := c.nodes[0]
-		token, err := n.CreateToken(t.Context(), [32]byte{1}, TokenRights{Name: "early"}, 0)
+		token, err := n.CreateToken(t.Context(), [32]byte{1}, tokens.TokenRights{Name: "early"}, 0)
 		c.must("create token", err)
 		c.suspend(0)
-		_, createErr := n.CreateToken(t.Context(), [32]byte{2}, TokenRights{Name: "late"}, 0)
+		_, createErr := n.CreateToken(t.Context(), [32]byte{2}, tokens.TokenRights{Name: "late"}, 0)
 		_, limitErr := n.LimitToken(t.Context(), token.ID, 5)
-		if !errors.Is(createErr, ErrSuspended) || !errors.Is(limitErr, ErrSuspended) {
+		if !errors.Is(createErr, worker.ErrSuspended) || !errors.Is(limitErr, worker.ErrSuspended) {
 			t.Errorf("a new token: %v; a new limit: %v", createErr, limitErr)
 		}
 		c.must("revoke token", n.RevokeToken(t.Context(), token.ID))

@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
@@ -175,14 +176,14 @@ func (c *testCluster) settled() bool {
 func (c *testCluster) put(i int, key string) error {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
 	defer cancel()
-	_, _, err := c.nodes[i].Write(ctx, Write{Key: []byte(key), Value: []byte("v")})
+	_, _, err := c.nodes[i].Write(ctx, keys.Write{Key: []byte(key), Value: []byte("v")})
 	return err
 }
 
 func (c *testCluster) delete(i int, key string) error {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
 	defer cancel()
-	_, _, err := c.nodes[i].Write(ctx, Write{Delete: true, Key: []byte(key)})
+	_, _, err := c.nodes[i].Write(ctx, keys.Write{Delete: true, Key: []byte(key)})
 	return err
 }
 

@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/tokens"
 	"github.com/ringkv/ringkv/internal/test/tier"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // n3 returns alone, so its replica of the metadata applies no expiry. One token was stored as builds up to 0.2.0 do it.
@@ -23,11 +26,11 @@ func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 		n1 := r.running[1]
 		expiring, released, lasting := [32]byte{1}, [32]byte{2}, [32]byte{3}
 		releasedKey := []byte(meta.TokenPrefix + hex.EncodeToString(released[:]))
-		_, err := n1.store.WriteMeta(t.Context(), Write{Key: releasedKey, Value: []byte(`{"name":"old","monitor":true}`), TTL: time.Hour})
+		_, err := n1.store.WriteMeta(t.Context(), keys.Write{Key: releasedKey, Value: []byte(`{"name":"old","monitor":true}`), TTL: time.Hour})
 		r.must("store token", err)
-		_, err = n1.CreateToken(t.Context(), lasting, TokenRights{Name: "lasting"}, 0)
+		_, err = n1.CreateToken(t.Context(), lasting, tokens.TokenRights{Name: "lasting"}, 0)
 		r.must("create token", err)
-		_, err = n1.CreateToken(t.Context(), expiring, TokenRights{Name: "expiring"}, time.Hour)
+		_, err = n1.CreateToken(t.Context(), expiring, tokens.TokenRights{Name: "expiring"}, time.Hour)
 		r.must("create token", err)
 		r.wait("n3 has all tokens with their dates", func() bool {
 			all, _ := r.running[3].tokens.List(time.Now())
@@ -48,7 +51,7 @@ func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 		if current() {
 			t.Error("n3 is alone, and takes its tokens for current")
 		}
-		if token, err := n3.FindToken(t.Context(), lasting); err == nil || errors.Is(err, ErrNotFound) {
+		if token, err := n3.FindToken(t.Context(), lasting); err == nil || errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("n3 judges a token right after its start, without the leader: %+v, %v", token, err)
 		}
 		r.wait("n3 goes by its replica", func() bool {
@@ -60,7 +63,7 @@ func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 			if err != nil || token.TTL <= 20*time.Minute || token.TTL > 31*time.Minute || token.Monitor != (hash == released) {
 				t.Errorf("after half of its time: %+v, %v", token, err)
 			}
-			if token, err := n3.tokens.Find(t.Context(), hash, time.Now().Add(70*time.Minute)); !errors.Is(err, ErrNotFound) {
+			if token, err := n3.tokens.Find(t.Context(), hash, time.Now().Add(70*time.Minute)); !errors.Is(err, engine.ErrNotFound) {
 				t.Errorf("after its time: %+v, %v", token, err)
 			}
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/snapshot"
@@ -110,7 +111,7 @@ func slowPair(t *testing.T, link *slowLink) *testCluster {
 		if i == 0 {
 			ready(t, n)
 			for k := range largeValues {
-				_, _, err := n.Write(t.Context(), Write{Key: fmt.Appendf(nil, "large/%d", k), Value: make([]byte, largeValue)})
+				_, _, err := n.Write(t.Context(), keys.Write{Key: fmt.Appendf(nil, "large/%d", k), Value: make([]byte, largeValue)})
 				c.must("put", err)
 			}
 		}

@@ -8,6 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -104,7 +108,7 @@ func refused(t *testing.T, nodes []*Node, key string, p ring.PartitionID) {
 	var wg sync.WaitGroup
 	locked := func(what string, try func() error) {
 		wg.Go(func() {
-			if err := try(); !errors.Is(err, ErrLocked) || errors.Is(err, ErrUnknownOutcome) {
+			if err := try(); !errors.Is(err, worker.ErrLocked) || errors.Is(err, router.ErrUnknownOutcome) {
 				t.Errorf("%s: %v", what, err)
 			}
 		})
@@ -115,7 +119,7 @@ func refused(t *testing.T, nodes []*Node, key string, p ring.PartitionID) {
 			return err
 		})
 		locked("put", func() error {
-			_, _, err := n.Write(soon(t), Write{Key: []byte(key), Value: []byte("mine")})
+			_, _, err := n.Write(soon(t), keys.Write{Key: []byte(key), Value: []byte("mine")})
 			return err
 		})
 		locked("read keys", func() error {
@@ -123,7 +127,7 @@ func refused(t *testing.T, nodes []*Node, key string, p ring.PartitionID) {
 			return err
 		})
 		locked("list", func() error {
-			_, err := n.List(soon(t), List{Start: []byte(key), Limit: 9, MaxBytes: 1 << 20})
+			_, err := n.List(soon(t), listing.List{Start: []byte(key), Limit: 9, MaxBytes: 1 << 20})
 			return err
 		})
 	}
@@ -170,7 +174,7 @@ func TestWaitersGoOn(t *testing.T) {
 		}
 		waiting(t, nodes, 2)
 		go func() {
-			_, _, err := nodes[1].Write(t.Context(), Write{Key: []byte("k"), Cond: command.Condition{IfMatchAny: true}, Value: []byte("put")})
+			_, _, err := nodes[1].Write(t.Context(), keys.Write{Key: []byte("k"), Cond: command.Condition{IfMatchAny: true}, Value: []byte("put")})
 			written <- err
 		}()
 		waiting(t, nodes, 3)
@@ -209,10 +213,10 @@ func TestListWaitsForLockedKeys(t *testing.T) {
 				delete(want, key)
 			}
 		}
-		pages := make(chan Page, 2)
+		pages := make(chan listing.Page, 2)
 		for i, n := range nodes {
 			go func() {
-				page, err := n.List(t.Context(), List{Start: []byte("k"), Limit: 100, MaxBytes: 1 << 20, KeysOnly: i == 1})
+				page, err := n.List(t.Context(), listing.List{Start: []byte("k"), Limit: 100, MaxBytes: 1 << 20, KeysOnly: i == 1})
 				if err != nil {
 					t.Error(err)
 				}
@@ -263,9 +267,9 @@ func TestListGoesOnBehindDeletedItems(t *testing.T) {
 				open = append(open, p)
 			}
 		}
-		pages := make(chan Page)
+		pages := make(chan listing.Page)
 		go func() {
-			page, err := n.List(t.Context(), List{Start: []byte("k"), Limit: 2, MaxBytes: 1 << 20})
+			page, err := n.List(t.Context(), listing.List{Start: []byte("k"), Limit: 2, MaxBytes: 1 << 20})
 			if err != nil {
 				t.Error(err)
 			}

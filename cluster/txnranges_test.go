@@ -4,8 +4,10 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // A prepared range may be deleted as far as its client knows. So GETs and listings of both nodes wait for it (T4).
@@ -35,12 +37,12 @@ func TestReadersWaitForAnExclusiveRange(t *testing.T) {
 		}
 		for _, n := range nodes {
 			start(func() {
-				if _, err := n.Get(t.Context(), []byte("{t}2"), false); !errors.Is(err, ErrNotFound) {
+				if _, err := n.Get(t.Context(), []byte("{t}2"), false); !errors.Is(err, engine.ErrNotFound) {
 					t.Errorf("get: %v", err)
 				}
 			})
 			start(func() {
-				if page, err := n.List(t.Context(), List{Limit: 9, MaxBytes: 1 << 20}); err != nil || len(page.Items) != 1 {
+				if page, err := n.List(t.Context(), listing.List{Limit: 9, MaxBytes: 1 << 20}); err != nil || len(page.Items) != 1 {
 					t.Errorf("listed %d keys: %v", len(page.Items), err)
 				}
 			})

@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -48,7 +50,7 @@ func TestAskTxn(t *testing.T) {
 				}
 			}
 		}
-		if _, err := nodes[0].AskTxn(t.Context(), 9, []byte("hello")); !errors.Is(err, ErrUnavailable) {
+		if _, err := nodes[0].AskTxn(t.Context(), 9, []byte("hello")); !errors.Is(err, router.ErrUnavailable) {
 			t.Errorf("a node that does not exist: %v", err)
 		}
 	})
@@ -84,7 +86,7 @@ func TestReadKeysAndStates(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		abort := command.Append(nil, &command.Command{Kind: command.KindAbort, Txn: &command.Txn{ID: command.TxnID{Node: 1, Seq: 1}, Attempt: 1}})
-		if _, err := nodes[0].Transact(ctx, 0, abort); !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrUnknownOutcome) {
+		if _, err := nodes[0].Transact(ctx, 0, abort); !errors.Is(err, router.ErrUnavailable) || errors.Is(err, router.ErrUnknownOutcome) {
 			t.Errorf("what was never sent: %v", err)
 		}
 	})
@@ -107,7 +109,7 @@ func TestReadKeysOfTooMuch(t *testing.T) {
 			if set, err := n.ReadKeys(t.Context(), p, keys[:8], nil); err != nil || len(set.Items) != 8 {
 				t.Errorf("8 MiB from node %d: %d items, %v", i, len(set.Items), err)
 			}
-			if _, err := n.ReadKeys(t.Context(), p, keys, nil); !errors.Is(err, engine.ErrTooLarge) || errors.Is(err, ErrUnavailable) {
+			if _, err := n.ReadKeys(t.Context(), p, keys, nil); !errors.Is(err, engine.ErrTooLarge) || errors.Is(err, router.ErrUnavailable) {
 				t.Errorf("9 MiB from node %d: %v", i, err)
 			}
 		}
@@ -140,8 +142,8 @@ func TestBeginTransact(t *testing.T) {
 			for p := range ring.PartitionID(n.Ring().Partitions()) {
 				cmd := abort(uint64(i + 1))
 				var res command.Result
-				err := ErrUnavailable
-				for ; errors.Is(err, ErrUnavailable); time.Sleep(time.Millisecond) { // who leads may not have come round yet
+				err := router.ErrUnavailable
+				for ; errors.Is(err, router.ErrUnavailable); time.Sleep(time.Millisecond) { // who leads may not have come round yet
 					res, err = begin(n, p, slices.Clone(cmd), within)
 				}
 				if err != nil || res.Txn == nil || res.Txn.Kind != command.ReplyAck || !res.Txn.Sealed {
@@ -153,7 +155,7 @@ func TestBeginTransact(t *testing.T) {
 				if _, err := begin(n, p, slices.Clone(put), within); err == nil {
 					t.Errorf("node %d, partition %d: a put was taken for a transaction", i+1, p)
 				}
-				if _, err := begin(n, p, abort(9), 0); !errors.Is(err, ErrUnavailable) {
+				if _, err := begin(n, p, abort(9), 0); !errors.Is(err, router.ErrUnavailable) {
 					t.Errorf("node %d, partition %d: what was never sent: %v", i+1, p, err)
 				}
 			}
@@ -186,7 +188,7 @@ func TestIncarnationsAreSwept(t *testing.T) {
 		if err := nodes[1].SetForgotten(t.Context(), 2, 1); err != nil {
 			t.Fatal(err)
 		}
-		want := []Incarnations{{Node: 1, Live: 1, ForgottenBelow: 1}, {Node: 2, Live: 1, ForgottenBelow: 1}}
+		want := []membership.Incarnations{{Node: 1, Live: 1, ForgottenBelow: 1}, {Node: 2, Live: 1, ForgottenBelow: 1}}
 		eventually(t, func() error {
 			ins, err := nodes[0].Incarnations()
 			if err == nil && !slices.Equal(ins, want) {

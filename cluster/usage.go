@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
@@ -10,7 +12,7 @@ import (
 func (n *Node) Traffic() *traffic.Board { return n.traffic }
 
 // countPage adds a page to the usage of its client.
-func countPage(ctx context.Context, page *Page) {
+func countPage(ctx context.Context, page *listing.Page) {
 	used := traffic.Keys{Listed: len(page.Items), Pages: 1}
 	for i := range page.Items {
 		used.Bytes += len(page.Items[i].Key) + len(page.Items[i].Value)
@@ -19,7 +21,7 @@ func countPage(ctx context.Context, page *Page) {
 }
 
 // countOps adds the operations of a batch that have ended to the usage of its client.
-func countOps(ctx context.Context, ops []BatchOp, ended []int) {
+func countOps(ctx context.Context, ops []keys.BatchOp, ended []int) {
 	var used traffic.Keys
 	for _, i := range ended {
 		op := &ops[i]

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -71,7 +72,7 @@ func TestVacuumSendsNoSnapshotToALaggingFollower(t *testing.T) {
 func (c vacuumScript) writeSteadily(ctx context.Context) {
 	n := c.nodes[0]
 	for i := 0; routine.Sleep(ctx, 50*time.Millisecond); i++ {
-		if _, _, err := n.Write(ctx, Write{Key: fmt.Append(nil, "w", i)}); err != nil && ctx.Err() == nil {
+		if _, _, err := n.Write(ctx, keys.Write{Key: fmt.Append(nil, "w", i)}); err != nil && ctx.Err() == nil {
 			c.t.Errorf("put: %v", err)
 		}
 	}

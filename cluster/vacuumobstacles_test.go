@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/machine"
@@ -170,7 +171,7 @@ func TestVacuumNeedsItsFeatureLevel(t *testing.T) {
 			parts.FoundingLevel = feature.Vacuums - 1
 			c.Machine, c.Expect = machine.Of(parts), 1
 		})}
-		if _, _, err := c.tryStart(withNow); !errors.Is(err, ErrUpgradePending) {
+		if _, _, err := c.tryStart(withNow); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("start: %v", err)
 		}
 	})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
@@ -166,7 +167,7 @@ func (c vacuumScript) bystander() int {
 // putAndDelete leaves a mark in all kinds of files, as a key and as a value.
 func (c vacuumScript) putAndDelete(mark string) {
 	c.t.Helper()
-	_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte(mark), Value: []byte(mark)})
+	_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(mark), Value: []byte(mark)})
 	c.must("put", err)
 	for i := range c.nodes {
 		c.flush(i)

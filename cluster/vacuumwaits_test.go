@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -317,7 +318,7 @@ func (c vacuumScript) leaveKeyInThreshold(key string) {
 	c.t.Helper()
 	c.delayExpiry(time.Hour)
 	for _, key := range []string{key, "second"} {
-		_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte(key), TTL: time.Second})
+		_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(key), TTL: time.Second})
 		c.must("put", err)
 	}
 	time.Sleep(2 * time.Second)

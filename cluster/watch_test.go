@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 )
 
@@ -41,7 +42,7 @@ func TestWatchOneNode(t *testing.T) {
 		put(t, n, "a/1", "1")
 		put(t, n, "b/1", "1")
 		put(t, n, "a/1", "2")
-		if _, _, err := n.Write(t.Context(), Write{Delete: true, Key: []byte("a/1")}); err != nil {
+		if _, _, err := n.Write(t.Context(), keys.Write{Delete: true, Key: []byte("a/1")}); err != nil {
 			t.Fatal(err)
 		}
 		want := "put a/1=1, put a/1=2, delete a/1="

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -21,7 +23,7 @@ func TestWatchReadsLongValuesInParts(t *testing.T) {
 		start, err := n.watches.AppliedIndex(t.Context(), 0)
 		c.must("index", err)
 		for i := range count {
-			_, _, err := n.Write(t.Context(), Write{Key: fmt.Appendf(nil, "blob/%d", i), Value: make([]byte, valueBytes)})
+			_, _, err := n.Write(t.Context(), keys.Write{Key: fmt.Appendf(nil, "blob/%d", i), Value: make([]byte, valueBytes)})
 			c.must("put", err)
 		}
 		read := func(after uint64, prefix string) watch.Answer {
@@ -71,7 +73,7 @@ func TestWatchEndsAtNodeThatIsCutOff(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := alone.Watch(ctx, nil, w.Cursor()); !errors.Is(err, ErrUnavailable) {
+		if _, err := alone.Watch(ctx, nil, w.Cursor()); !errors.Is(err, router.ErrUnavailable) {
 			t.Errorf("resumed at the same node: %v, want ErrUnavailable", err)
 		}
 		resumed, err := c.nodes[0].Watch(ctx, nil, w.Cursor())

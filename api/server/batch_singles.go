@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -16,7 +16,7 @@ import (
 type singleRequests struct{ store Store }
 
 // batch is as cluster.Node.Batch.
-func (s singleRequests) batch(ctx context.Context, b cluster.Batch, ended func(indexes []int, last bool)) {
+func (s singleRequests) batch(ctx context.Context, b keys.Batch, ended func(indexes []int, last bool)) {
 	done, claim := make(chan int, len(b.Ops)), budget.Of(ctx)
 	for i := range b.Ops {
 		go func() {
@@ -30,7 +30,7 @@ func (s singleRequests) batch(ctx context.Context, b cluster.Batch, ended func(i
 		for left > 0 && (indexes == nil || len(done) > 0) {
 			i := <-done
 			if size := int64(len(b.Ops[i].Item.Value)); size > room {
-				b.Ops[i].Item, b.Ops[i].Err = cluster.Item{}, cluster.ErrBatchFull
+				b.Ops[i].Item, b.Ops[i].Err = keys.Item{}, keys.ErrBatchFull
 			} else {
 				room -= size
 				claim.Set(claim.Bytes() + size)
@@ -44,7 +44,7 @@ func (s singleRequests) batch(ctx context.Context, b cluster.Batch, ended func(i
 }
 
 // execute sets the result of op. A panic of the Store fails only the operation, as it would a single request.
-func (s singleRequests) execute(ctx context.Context, op *cluster.BatchOp) {
+func (s singleRequests) execute(ctx context.Context, op *keys.BatchOp) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			op.Err = fmt.Errorf("%w: panic: %v", api.ErrInternal, reason)

@@ -13,7 +13,6 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
@@ -29,7 +28,7 @@ type listing struct {
 	needed  int64          // the memory that the previous page took
 
 	continued bool                    // the stream has sent a page
-	views     *cluster.SnapshotStream // of a stream with snapshot
+	views     *listing.SnapshotStream // of a stream with snapshot
 }
 
 // listHandler answers listings.

@@ -10,7 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -28,7 +28,7 @@ func (h *listHandler) stream(c echo.Context, l *listing) error {
 		if h.snapshotStreams.Add(1) > maxSnapshotStreams {
 			return &api.QuotaError{What: "streams with consistency=snapshot on this node", Limit: maxSnapshotStreams}
 		}
-		l.views = new(cluster.SnapshotStream)
+		l.views = new(listing.SnapshotStream)
 		defer l.views.Close()
 	}
 	traffic.Of(c.Request().Context()).Waited(traffic.ByDesign)

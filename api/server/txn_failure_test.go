@@ -16,7 +16,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
-	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -46,7 +46,7 @@ func TestTxnErrors(t *testing.T) {
 		{"unknown beats known", errors.Join(txn.ErrConflict, txn.ErrUnknownOutcome), api.CodeUnknownOutcome, api.Unknown, false, api.CodeUnavailable},
 		{"deadline", context.DeadlineExceeded, api.CodeUnknownOutcome, api.Unknown, false, api.CodeUnavailable},
 		{"cancelled", context.Canceled, api.CodeUnknownOutcome, api.Unknown, false, api.CodeUnavailable},
-		{"not a member", cluster.ErrNotMember, api.CodeNotReady, api.Aborted, true, ""},
+		{"not a member", router.ErrNotMember, api.CodeNotReady, api.Aborted, true, ""},
 		{"anything else", errors.New("secret path"), api.CodeInternal, api.Unknown, false, ""},
 	}
 	for _, c := range cases {

@@ -23,7 +23,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
-	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/cmd/ringkv/serve"
@@ -63,7 +63,7 @@ type fakeNode struct {
 
 func startFake(ctx context.Context, cfg serve.Config, log *slog.Logger) (serve.Node, error) {
 	if strings.Contains(cfg.DataDir, "left") {
-		return nil, cluster.ErrLeft
+		return nil, meta.ErrLeft
 	}
 	var lc net.ListenConfig
 	ln, err := lc.Listen(ctx, "tcp", cfg.HTTP)

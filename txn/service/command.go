@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -45,7 +45,7 @@ func (c *pendingCommand) firstTryDone(res command.Result, err error) {
 	c.task.request.Used(traffic.Keys{Examined: int(res.Examined)})
 	if res.Waited {
 		c.task.request.Waited(traffic.Lock)
-	} else if errors.Is(err, cluster.ErrUnknownOutcome) {
+	} else if errors.Is(err, router.ErrUnknownOutcome) {
 		c.task.request.Waited(traffic.Leader)
 	}
 	if err == nil && res.Txn != nil {

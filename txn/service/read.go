@@ -6,7 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/sched"
@@ -59,7 +60,7 @@ func memoryError(err error) error {
 		return &txn.Error{Err: errors.Join(txn.ErrTooLarge, budget.ErrTooLarge)}
 	case errors.Is(err, budget.ErrExhausted):
 		return &txn.Error{Err: errors.Join(txn.ErrOverloaded, budget.ErrExhausted)}
-	case errors.Is(err, cluster.ErrOverloaded):
+	case errors.Is(err, router.ErrOverloaded):
 		return &txn.Error{Err: txn.ErrOverloaded}
 	}
 	return nil
@@ -105,15 +106,15 @@ func (s *Service) readStable(
 
 // readNames are what a transaction reads, by part.
 type readNames struct {
-	keys  []cluster.PartKeys
+	keys  []keys.PartKeys
 	locks [][][]byte // nil if no part has any
 }
 
 func namesOf(plan *txn.Plan) *readNames {
-	names := &readNames{keys: make([]cluster.PartKeys, len(plan.Parts))}
+	names := &readNames{keys: make([]keys.PartKeys, len(plan.Parts))}
 	for i := range plan.Parts {
 		keys, locks := plan.Parts[i].Prepare.Keys()
-		names.keys[i] = cluster.PartKeys{Partition: plan.Parts[i].Partition, Keys: keys}
+		names.keys[i] = keys.PartKeys{Partition: plan.Parts[i].Partition, Keys: keys}
 		if len(locks) > 0 {
 			if names.locks == nil {
 				names.locks = make([][][]byte, len(plan.Parts))
@@ -126,7 +127,7 @@ func namesOf(plan *txn.Plan) *readNames {
 
 // partsReader is Groups that can read many partitions for less than each alone, as cluster.Node.ReadParts does.
 type partsReader interface {
-	ReadParts(ctx context.Context, parts []cluster.PartKeys) ([]*command.ReadSet, error)
+	ReadParts(ctx context.Context, parts []keys.PartKeys) ([]*command.ReadSet, error)
 }
 
 var _ partsReader = nodeGroups{}

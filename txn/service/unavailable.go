@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
@@ -72,7 +72,7 @@ func (s *Service) probe(p ring.PartitionID, o *outage) {
 		if err == nil {
 			return
 		}
-		if errors.Is(err, cluster.ErrNoMajority) {
+		if errors.Is(err, router.ErrNoMajority) {
 			s.mu.Lock()
 			close(o.noMajority)
 			o.noMajority = make(chan struct{})

@@ -14,7 +14,9 @@ import (
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/jobs"
@@ -33,10 +35,10 @@ const (
 func CheckPlatform() error { return nil }
 
 // hasLeft reports whether err means that the node has left its cluster.
-func hasLeft(err error) bool { return errors.Is(err, cluster.ErrLeft) }
+func hasLeft(err error) bool { return errors.Is(err, meta.ErrLeft) }
 
 // hasDiverged reports whether err means that the node's data conflicts with that of the other nodes.
-func hasDiverged(err error) bool { return errors.Is(err, cluster.ErrConflictingLog) }
+func hasDiverged(err error) bool { return errors.Is(err, local.ErrConflictingLog) }
 
 // storedName returns the name of the member that a data directory belongs to, or "".
 func storedName(dir string) string { return datadir.StoredName(dir) }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 )
@@ -111,7 +110,7 @@ func TestWaitingListingHoldsNoMemory(t *testing.T) {
 		w.must(granted.Claim.Wait(ctx, 1<<20))
 		granted.Claim.Reuse(0)
 		listing.Go(func() {
-			if _, err := at.process.node.Load().List(granted, cluster.List{Start: []byte("x"), End: []byte("y"), Limit: 1, MaxBytes: 1}); err != nil {
+			if _, err := at.process.node.Load().List(granted, listing.List{Start: []byte("x"), End: []byte("y"), Limit: 1, MaxBytes: 1}); err != nil {
 				t.Error(err)
 			}
 		})

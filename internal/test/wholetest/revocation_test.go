@@ -17,7 +17,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -198,7 +197,7 @@ func TestFollowersThatKeepUpCopyNoTokens(t *testing.T) {
 		const tokens, tokenBytes = 1000, 1000
 		leader, learner := w.metaRoles()
 		create := func(i int) error {
-			rights := cluster.TokenRights{Name: "app", Read: []string{strings.Repeat("p", tokenBytes)}}
+			rights := tokens.TokenRights{Name: "app", Read: []string{strings.Repeat("p", tokenBytes)}}
 			_, err := leader.process.node.Load().CreateToken(w.t.Context(), sha256.Sum256(fmt.Append(nil, i)), rights, 0)
 			return err
 		}

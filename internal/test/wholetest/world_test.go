@@ -19,7 +19,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
@@ -358,7 +359,7 @@ func (w *world) reap(n *node) {
 	}
 	w.event("%v stopped by itself: %v", n, p.err)
 	n.process, n.restartAt = nil, time.Now().Add(2*time.Second)
-	hasLeft := p.err == nil || errors.Is(p.err, cluster.ErrLeft)
+	hasLeft := p.err == nil || errors.Is(p.err, meta.ErrLeft)
 	switch {
 	case hasLeft && n.mayLeave:
 		n.left = true
@@ -377,7 +378,7 @@ func (w *world) isExpected(p *process) bool {
 	switch {
 	case p.disk.failed.Swap(false):
 		return true
-	case errors.Is(p.err, cluster.ErrDiskFull):
+	case errors.Is(p.err, diskspace.ErrFull):
 		return p.node.Load() == nil // it refused to start
 	default:
 		return p.err != nil && !p.isMember() && strings.Contains(p.err.Error(), "join cluster: refused")
