@@ -10,7 +10,7 @@ const (
 	V060   = "ad9cd391" // 0.6.0, the last one that restores journals as ordinary keys
 	V070   = "737f11c0" // 0.7.0, the last one without reports of consumer groups
 	V080   = "09748b19" // 0.8.0, the last one whose import checks no consumer groups
-	Latest = "09748b19"
+	Latest = "a187edf0" // 0.9.0
 )
 
 // Feature levels of releases.
@@ -20,5 +20,5 @@ const (
 
 	// LatestLevel is that of Latest, from which most users upgrade. TestUpgrade checks that no release has a higher one. It equals
 	// feature.Newest until the next release changes a format, so a test that needs a lower level must not rely on it.
-	LatestLevel feature.Level = 16
+	LatestLevel feature.Level = 17
 )
