@@ -7,7 +7,7 @@ import (
 )
 
 // fold replaces the items in folders by the prefixes of those. It advances l.position behind the folder of the last item.
-func (l *listing) fold(all []Item) (items []Item, prefixes [][]byte) {
+func (l *listRequest) fold(all []Item) (items []Item, prefixes [][]byte) {
 	if l.delimiter == "" {
 		return all, nil
 	}

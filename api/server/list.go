@@ -13,13 +13,14 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
-// listing is the decoded query of GET /v1/kv.
-type listing struct {
+// listRequest is the decoded query of GET /v1/kv.
+type listRequest struct {
 	cursor
 	limit   int            // of items; 0 for a stream without limit
 	timeout time.Duration  // of the whole request; 0 for the default, which applies to each page
@@ -74,9 +75,9 @@ func (h *listHandler) list(c echo.Context) error {
 }
 
 // parseListing parses the query of a listing. Errors: *api.InvalidError, *api.LimitError.
-func parseListing(rawQuery string, stream bool) (*listing, error) {
+func parseListing(rawQuery string, stream bool) (*listRequest, error) {
 	q := parseQuery(rawQuery, listParams)
-	l := &listing{cursor: cursor{keysOnly: q.flag(api.QueryKeysOnly), reverse: q.flag(api.QueryReverse)}, timeout: q.timeout(0)}
+	l := &listRequest{cursor: cursor{keysOnly: q.flag(api.QueryKeysOnly), reverse: q.flag(api.QueryReverse)}, timeout: q.timeout(0)}
 	if l.limit = q.count(api.QueryLimit, 0, 1, api.MaxListLimit); l.limit == 0 && !stream {
 		l.limit = api.DefaultListLimit
 	}
@@ -97,7 +98,7 @@ func parseListing(rawQuery string, stream bool) (*listing, error) {
 }
 
 // resume takes position and query from the cursor in q, if there is one. Other parameters must not contradict it.
-func (l *listing) resume(q *query) error {
+func (l *listRequest) resume(q *query) error {
 	text := q.get(api.QueryCursor)
 	if text == "" {
 		return nil
@@ -119,7 +120,7 @@ func (l *listing) resume(q *query) error {
 }
 
 // page reads up to limit items from the Store and advances l.position behind them; it is nil after the last page.
-func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, error) {
+func (h *listHandler) page(r *http.Request, l *listRequest, limit int) (ListResult, error) {
 	low, high := l.bounds()
 	if high != nil && bytes.Compare(low, high) >= 0 { // nothing is read
 		l.position = nil
@@ -200,7 +201,7 @@ func advances(next, low, high []byte, reverse bool) bool {
 var errNoProgress = errors.New("list: the next page does not start after the current one")
 
 // appendPage appends a page in the JSON format of api.ListPage.
-func appendPage(dst []byte, items []Item, l *listing) []byte {
+func appendPage(dst []byte, items []Item, l *listRequest) []byte {
 	dst = appendPageItems(dst, items, l.keysOnly)
 	if l.position != nil {
 		dst = append(dst, `,"next_cursor":"`...)

@@ -22,7 +22,7 @@ const maxSnapshotStreams = 16
 // stream sends a listing page by page: one item per line, and an end line. It sends nothing before the first page is
 // complete, so that errors until then are problem documents. After a later error it closes the connection; the client
 // notices that the end line is missing.
-func (h *listHandler) stream(c echo.Context, l *listing) error {
+func (h *listHandler) stream(c echo.Context, l *listRequest) error {
 	if l.snapshot {
 		defer h.snapshotStreams.Add(-1)
 		if h.snapshotStreams.Add(1) > maxSnapshotStreams {
@@ -36,7 +36,7 @@ func (h *listHandler) stream(c echo.Context, l *listing) error {
 	return long.end(h.streamPages(c, l, long))
 }
 
-func (h *listHandler) streamPages(c echo.Context, l *listing, long *longRequest) error {
+func (h *listHandler) streamPages(c echo.Context, l *listRequest, long *longRequest) error {
 	r := c.Request()
 	buf := h.bodies.buffer()
 	defer h.bodies.release(buf)
@@ -74,12 +74,12 @@ func (h *listHandler) streamPages(c echo.Context, l *listing, long *longRequest)
 
 // mayRepeat reports whether a stream asks for a page again after an error. A client cannot continue a snapshot, so that also waits for
 // other nodes that are overloaded.
-func (l *listing) mayRepeat(err error) bool {
+func (l *listRequest) mayRepeat(err error) bool {
 	return errors.Is(err, errNoMemory) || isNotAdmitted(err) || l.snapshot && errors.Is(err, api.ErrOverloaded)
 }
 
 // mayWait reports whether a stream that has begun goes on waiting. It cannot be refused any more, only broken off.
-func (l *listing) mayWait(r *http.Request, since time.Time, limit time.Duration) bool {
+func (l *listRequest) mayWait(r *http.Request, since time.Time, limit time.Duration) bool {
 	return r.Context().Err() == nil && time.Since(since) < limit && (l.until.IsZero() || time.Now().Before(l.until))
 }
 
@@ -87,7 +87,7 @@ func (l *listing) mayWait(r *http.Request, since time.Time, limit time.Duration)
 const streamedItems = 8 * api.MaxListLimit
 
 // remaining returns the size limit for the next page after count items.
-func (l *listing) remaining(count int) int {
+func (l *listRequest) remaining(count int) int {
 	if l.limit == 0 {
 		return streamedItems
 	}

@@ -113,8 +113,8 @@ type readNames struct {
 func namesOf(plan *txn.Plan) *readNames {
 	names := &readNames{keys: make([]keys.PartKeys, len(plan.Parts))}
 	for i := range plan.Parts {
-		keys, locks := plan.Parts[i].Prepare.Keys()
-		names.keys[i] = keys.PartKeys{Partition: plan.Parts[i].Partition, Keys: keys}
+		read, locks := plan.Parts[i].Prepare.Keys()
+		names.keys[i] = keys.PartKeys{Partition: plan.Parts[i].Partition, Keys: read}
 		if len(locks) > 0 {
 			if names.locks == nil {
 				names.locks = make([][][]byte, len(plan.Parts))
