@@ -23,7 +23,6 @@ import (
 	"github.com/ringkv/ringkv/internal/backup/backuplevel"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
-	"github.com/ringkv/ringkv/internal/machine"
 )
 
 // depotIndex returns an index that orders the keys below a prefix by their depots.
@@ -127,9 +126,8 @@ func backupOfIndexes(definitions []fieldindex.Definition) []byte {
 
 // belowIndexes holds a new cluster at the feature level before indexes.
 func belowIndexes(c *Config) {
-	parts := machine.PartsOf(c.Machine)
-	parts.FoundingLevel = feature.FieldIndexes - 1
-	c.Machine, c.Expect, c.UpgradeWait = machine.Of(parts), 1, time.Hour
+	c.FoundingLevel = feature.FieldIndexes - 1
+	c.Expect, c.UpgradeWait = 1, time.Hour
 }
 
 func TestRestoreAndImportOfABackupWithIndexes(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/machine"
 )
 
 // putLarge writes 1 MiB to a key of the first node.
@@ -22,9 +21,7 @@ func TestHealthTellsOfMergesAndSweepsThatKeepFailing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var free atomic.Int64
 		c := newTestCluster(t, 1, slowTicks, func(cfg *Config) {
-			parts := machine.PartsOf(cfg.Machine)
-			parts.MergeFreeBytes = func(string) (int64, error) { return free.Load(), nil }
-			cfg.Machine = machine.Of(parts)
+			cfg.MergeFreeBytes = func(string) (int64, error) { return free.Load(), nil }
 		})
 		for range 20 { // each makes garbage of a table
 			c.putLarge("k")

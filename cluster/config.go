@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"time"
@@ -13,10 +14,12 @@ import (
 	"github.com/ringkv/ringkv/cluster/members/formation"
 	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
-	"github.com/ringkv/ringkv/internal/machine"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
 // Config is the configuration of a Node. Zero means the default.
@@ -101,12 +104,28 @@ type Config struct {
 
 	Logger *slog.Logger // Default: nothing is logged.
 
-	// Machine is for tests of this module. Other modules cannot set it.
-	Machine machine.Machine
+	// Only tests set the fields below.
+
+	// Network opens all sockets of the node. Default: those of the operating system.
+	Network network.Sockets
+	// LogFS holds the raft log. Default: the file system of the operating system.
+	LogFS raftlog.FS
+	// FreeBytes measures the disk for the node, and MergeFreeBytes for the merges of its engine. Default: disk.FreeBytes.
+	FreeBytes, MergeFreeBytes func(dir string) (int64, error)
+	// Abandon gets what the node leaves open after a fault of its disk. Default: the end of the process releases it.
+	Abandon func(io.Closer)
+	// FoundingLevel is the feature level at which nodes with Expect begin their cluster, as those of an earlier build would.
+	FoundingLevel feature.Level
+	// Cores is the number of cores by which admission bounds the work. It may be a fraction. Default: admission.Cores estimates it.
+	Cores float64
+	// ChangeLogBytes is the size of the change log. Default: that of package changelog.
+	ChangeLogBytes int64
+	// Thresholds and OnEngine are badgerdb.Config.Thresholds and OnEvent.
+	Thresholds badgerdb.Thresholds
+	OnEngine   func(badgerdb.Event)
 
 	given struct{ partitions, replicas int } // before the defaults; a node warns if its cluster has others
 
-	freeBytes func(dir string) (int64, error) // measures the disk. Default: datasync.FreeBytes.
 	// dial connects to other nodes. Default: that of package transport. Tests inject faults here.
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// lookupHost resolves the names in peer addresses for the check of addresses. Default: that of net.DefaultResolver.
@@ -138,13 +157,15 @@ func (c Config) withDefaults() Config {
 	c.ElectionTicks = cmp.Or(c.ElectionTicks, 15)
 	c.HeartbeatTicks = cmp.Or(c.HeartbeatTicks, 5)
 	c.stallTimeout = cmp.Or(c.stallTimeout, 30*time.Second)
-	parts := machine.PartsOf(c.Machine)
-	c.checkBytes = cmp.Or(c.checkBytes, parts.Thresholds.CheckBytes, checkedAtStart)
-	if parts.FreeBytes != nil {
-		c.freeBytes = parts.FreeBytes
+	c.checkBytes = cmp.Or(c.checkBytes, c.Thresholds.CheckBytes, checkedAtStart)
+	if c.LogFS == nil {
+		c.LogFS = raftlog.OS()
 	}
-	if c.dial == nil && network.SocketsOf(parts.Network) != nil {
-		c.dial = network.Dialer(parts.Network, net.Dialer{})
+	if c.Abandon == nil {
+		c.Abandon = func(io.Closer) {}
+	}
+	if c.dial == nil && c.Network != nil {
+		c.dial = network.Dialer(c.Network, net.Dialer{})
 	}
 	if c.lookupHost == nil {
 		c.lookupHost = net.DefaultResolver.LookupHost

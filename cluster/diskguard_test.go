@@ -185,7 +185,7 @@ func TestMajorityFull(t *testing.T) {
 func TestNoStartOnAFullDisk(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		cfg := emptyCluster(t).config("n1")
-		cfg.MinFreeBytes, cfg.freeBytes = 0, func(string) (int64, error) { return 100 << 20, nil }
+		cfg.MinFreeBytes, cfg.FreeBytes = 0, func(string) (int64, error) { return 100 << 20, nil }
 		n, err := Start(cfg)
 		if !errors.Is(err, diskspace.ErrFull) {
 			if n != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/jobs"
 )
@@ -126,9 +125,7 @@ func TestHealthTellsOfAChangeLogThatKeepsFailing(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, slowTicks, func(c *Config) {
-			parts := machine.PartsOf(c.Machine)
-			parts.ChangeLogBytes = 4 << 10
-			c.Machine = machine.Of(parts)
+			c.ChangeLogBytes = 4 << 10
 		})
 		write := func(d time.Duration) {
 			for range d / (5 * time.Second) {

@@ -18,7 +18,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -188,9 +187,8 @@ func TestListingsReadTheIndexOnlyIfItIsComplete(t *testing.T) {
 
 // belowRangeCuts keeps a cluster at the last level at which snapshots pause.
 func belowRangeCuts(cfg *Config) {
-	parts := machine.PartsOf(cfg.Machine)
-	parts.FoundingLevel = feature.RangeCuts - 1
-	if cfg.Machine, cfg.UpgradeWait = machine.Of(parts), time.Hour; cfg.Name == "n1" {
+	cfg.FoundingLevel = feature.RangeCuts - 1
+	if cfg.UpgradeWait = time.Hour; cfg.Name == "n1" {
 		cfg.Expect = 1
 	}
 }

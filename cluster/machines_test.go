@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/machine"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 
@@ -45,9 +43,9 @@ func (m *machines) move(c Config, i int, join ...int) Config {
 	if m.hosts[i] == nil {
 		m.hosts[i] = m.net.Host(netip.MustParseAddr(hostOf(i)))
 	}
-	host, parts := m.hosts[i], machine.PartsOf(c.Machine)
-	parts.Network = network.Of(host)
-	c.Machine, c.Peer, c.Gossip, c.Join = machine.Of(parts), hostOf(i)+":7947", gossipOf(i), nil
+	host := m.hosts[i]
+	c.Network = host
+	c.Peer, c.Gossip, c.Join = hostOf(i)+":7947", gossipOf(i), nil
 	for _, other := range join {
 		c.Join = append(c.Join, gossipOf(other))
 	}

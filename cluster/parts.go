@@ -31,7 +31,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/cluster/status/monitor"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -45,7 +44,7 @@ func (n *Node) buildParts() (err error) {
 		Name: n.cfg.Name, Expect: n.cfg.Expect, Join: n.cfg.Join, Partitions: n.cfg.Partitions, Replicas: n.cfg.Replicas,
 		Identity: n.proc.Identity, JoinRequest: n.joinRequest, GossipAddr: n.gossip.Addr, OwnAddr: n.gossipAddr,
 		Members: n.gossip.Joinable, InvitedTo: n.invitations.Cluster,
-		Client: n.peers.Client(), Fail: n.proc.Fail, Logger: n.logger, Level: machine.PartsOf(n.cfg.Machine).FoundingLevel,
+		Client: n.peers.Client(), Fail: n.proc.Fail, Logger: n.logger, Level: n.cfg.FoundingLevel,
 	}, n.proc.Identity().Member())
 	if err != nil {
 		return err

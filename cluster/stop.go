@@ -9,7 +9,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -111,6 +110,6 @@ func (n *Node) closeEngine() error {
 		return n.engine.Close()
 	}
 	n.logger.Warn("did not close the storage engine: the disk is full or has failed")
-	machine.PartsOf(n.cfg.Machine).Abandon(n.engine)
+	n.cfg.Abandon(n.engine)
 	return nil
 }

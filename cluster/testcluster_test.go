@@ -16,7 +16,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/internal/test/tmpfs"
@@ -43,7 +42,7 @@ func inVirtualTime(t *testing.T, test func(t *testing.T)) {
 // testCluster is some nodes in one process. Their network is in memory, and their files are real. A test sets the free space.
 type testCluster struct {
 	t        testing.TB
-	network  network.Network
+	network  network.Sockets
 	lastPort int
 	nodes    []*Node
 	free     []atomic.Int64
@@ -52,7 +51,7 @@ type testCluster struct {
 // emptyCluster returns a network without nodes.
 func emptyCluster(t testing.TB) *testCluster {
 	host := memnet.New(1, 500*time.Microsecond).Host(netip.MustParseAddr("127.0.0.1"))
-	return &testCluster{t: t, network: network.Of(host), lastPort: 1000}
+	return &testCluster{t: t, network: host, lastPort: 1000}
 }
 
 // clusterOnSockets is like emptyCluster, but has the network of the operating system. It needs real time.
@@ -66,7 +65,7 @@ func newTestCluster(t testing.TB, size int, changes ...func(*Config)) *testClust
 	for i := range size {
 		c.free[i].Store(plenty)
 		cfg := c.config(fmt.Sprint("n", i+1))
-		cfg.Partitions, cfg.freeBytes = 4, func(string) (int64, error) { return c.free[i].Load(), nil }
+		cfg.Partitions, cfg.FreeBytes = 4, func(string) (int64, error) { return c.free[i].Load(), nil }
 		for _, change := range changes {
 			change(&cfg)
 		}
@@ -92,8 +91,9 @@ func (c *testCluster) config(name string) Config {
 	return Config{
 		Name: name, DataDir: dir, HTTP: "127.0.0.1:1", Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0",
 		Partitions: 8, Tick: 20 * time.Millisecond, MinFreeBytes: reserve,
-		Machine:   machine.Of(machine.Parts{Network: c.network, Abandon: func(e io.Closer) { abandoned = append(abandoned, e) }}),
-		freeBytes: func(string) (int64, error) { return plenty, nil },
+		Network:   c.network,
+		Abandon:   func(e io.Closer) { abandoned = append(abandoned, e) },
+		FreeBytes: func(string) (int64, error) { return plenty, nil },
 		dial:      network.Dialer(c.network, net.Dialer{}),
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/load/admission"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/metric"
 )
 
@@ -14,12 +13,12 @@ type timings struct {
 	fsync histogram
 	apply histogram
 
-	cores machine.Cores
+	cores admission.Cores
 }
 
 // capacity measures what the bound of admission follows.
 func (n *Node) capacity() admission.Capacity {
-	cores := machine.PartsOf(n.cfg.Machine).Cores
+	cores := n.cfg.Cores
 	if cores == 0 {
 		cores = n.timings.cores.Estimate()
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -167,9 +166,8 @@ func TestVacuumNeedsItsFeatureLevel(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		c := vacuumScript{newTestCluster(t, 1, func(c *Config) {
-			parts := machine.PartsOf(c.Machine)
-			parts.FoundingLevel = feature.Vacuums - 1
-			c.Machine, c.Expect = machine.Of(parts), 1
+			c.FoundingLevel = feature.Vacuums - 1
+			c.Expect = 1
 		})}
 		if _, _, err := c.tryStart(withNow); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("start: %v", err)

@@ -20,7 +20,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/ring"
@@ -62,14 +61,13 @@ func (c vacuumScript) awaitPlacement() {
 
 // apart puts a round trip between all nodes of one cluster.
 func apart(roundTrip time.Duration) func(*Config) {
-	var shared network.Network
+	var shared network.Sockets
 	return func(c *Config) {
 		if c.Name == "n1" {
-			shared = network.Of(memnet.New(1, roundTrip/2).Host(netip.MustParseAddr("127.0.0.1")))
+			shared = memnet.New(1, roundTrip/2).Host(netip.MustParseAddr("127.0.0.1"))
 		}
-		parts := machine.PartsOf(c.Machine)
-		parts.Network = shared
-		c.Machine, c.dial = machine.Of(parts), network.Dialer(shared, net.Dialer{})
+		c.Network = shared
+		c.dial = network.Dialer(shared, net.Dialer{})
 	}
 }
 

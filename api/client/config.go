@@ -103,8 +103,8 @@ type Config struct {
 	// retry without a limit. OnOutage must not block, and must be safe for concurrent use.
 	OnOutage func(err error)
 
-	// Network is for tests of this module. Other modules cannot set it.
-	Network network.Network
+	// Network replaces the client's sockets in ringkv's own tests. Programs leave it nil.
+	Network network.Sockets
 }
 
 func (cfg Config) withDefaults() Config {

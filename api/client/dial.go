@@ -13,7 +13,7 @@ import (
 
 // dialer opens the connections of the client's own transports.
 type dialer struct {
-	network network.Network
+	network network.Sockets
 	timeout time.Duration // for the connection, and again for the TLS handshake
 	auth    *credential
 }

@@ -46,8 +46,8 @@ func newClient(t *testing.T, cfg client.Config) *client.Client {
 	if cfg.Backoff == 0 {
 		cfg.Backoff = time.Millisecond
 	}
-	if network.SocketsOf(cfg.Network) == nil {
-		cfg.Network = network.Of(clientSockets{dial: testnet.Dialer(t)})
+	if cfg.Network == nil {
+		cfg.Network = clientSockets{dial: testnet.Dialer(t)}
 	}
 	c, err := client.New(cfg)
 	if err != nil {

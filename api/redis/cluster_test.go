@@ -22,8 +22,6 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
-	"github.com/ringkv/ringkv/internal/machine"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 
@@ -112,7 +110,7 @@ func (c *testCluster) start(s settings, ip netip.Addr, join []string) *testNode 
 	cfg := cluster.Config{
 		Name: ip.String(), DataDir: c.t.TempDir(), HTTP: ip.String() + ":8080", Peer: ip.String() + ":7947", Gossip: ip.String() + ":7946",
 		Partitions: cmp.Or(s.partitions, 4), Replicas: s.replicas, MemoryBytes: budget.MinBytes,
-		Machine: machine.Of(machine.Parts{Network: network.Of(host), FreeBytes: s.freeBytes, FoundingLevel: s.level}),
+		Network: host, FreeBytes: s.freeBytes, FoundingLevel: s.level,
 	}
 	if len(join) > 1 {
 		cfg.Join, cfg.Expect = join, len(join)

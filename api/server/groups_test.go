@@ -14,7 +14,6 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
@@ -187,9 +186,7 @@ func TestSuspendedClusterAndStandbyOnlyForgetGroups(t *testing.T) {
 func TestGroupReportsBelowTheirLevel(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		c := alone(t, cluster.Config{Partitions: 1, Expect: 1, UpgradeWait: time.Hour})
-		parts := machine.PartsOf(c.Machine)
-		parts.FoundingLevel = feature.GroupReports - 1
-		c.Machine = machine.Of(parts)
+		c.FoundingLevel = feature.GroupReports - 1
 		n, err := cluster.Start(c)
 		if err != nil {
 			t.Fatal(err)

@@ -13,8 +13,6 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/fieldindex"
-	"github.com/ringkv/ringkv/internal/machine"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
@@ -167,7 +165,7 @@ func TestCursorContinuesAtAnotherNode(t *testing.T) {
 		start := func(name, addr string, join ...string) indexServer {
 			c := alone(t, cluster.Config{Partitions: 4, Join: join})
 			c.Name, c.Peer, c.Gossip = name, addr+":7000", addr+":7946"
-			c.Machine = machine.Of(machine.Parts{Network: network.Of(hosts.Host(netip.MustParseAddr(addr)))})
+			c.Network = hosts.Host(netip.MustParseAddr(addr))
 			return indexServer{groupServer{Server: newServer(t, server.Config{}, server.ForNode(startConfiguredNode(t, c))), t: t}}
 		}
 		first, second := start("n1", "127.0.0.1"), start("n2", "127.0.0.2", "127.0.0.1:7946")

@@ -17,7 +17,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -257,9 +256,7 @@ var callsOfIndexes = []call{
 func TestIndexesBelowTheirLevel(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		c := alone(t, cluster.Config{Partitions: 1, Expect: 1, UpgradeWait: time.Hour})
-		parts := machine.PartsOf(c.Machine)
-		parts.FoundingLevel = feature.FieldIndexes - 1
-		c.Machine = machine.Of(parts)
+		c.FoundingLevel = feature.FieldIndexes - 1
 		n := startConfiguredNode(t, c)
 		s := indexServer{groupServer{Server: newServer(t, server.Config{}, server.ForNode(n), server.WithBackups(server.BackupsOf(n))), t: t}}
 		for _, c := range callsOfIndexes {

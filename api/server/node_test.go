@@ -15,8 +15,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/internal/machine"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -28,7 +26,7 @@ func alone(t *testing.T, c cluster.Config) cluster.Config {
 	c.HTTP = testnet.Listen(t).Addr().String() // fails outside testnet, before the sleep below
 	c.Name, c.DataDir, c.Peer, c.Gossip = "n1", t.TempDir(), "127.0.0.1:0", "127.0.0.1:0"
 	host := memnet.New(1, 0).Host(netip.MustParseAddr("127.0.0.1")) // gossip needs packets, which testnet does not have
-	c.Machine = machine.Of(machine.Parts{Network: network.Of(host)})
+	c.Network = host
 	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // a restore derives versions from the date
 	t.Cleanup(func() { time.Sleep(time.Minute) })                       // memberlist does not wait for its goroutines
 	return c

@@ -1,4 +1,5 @@
-// Package network lets tests replace the sockets of nodes and clients. It is internal, so other modules cannot.
+// Package network opens the sockets of nodes and clients, which tests replace with sockets in memory. It also serves connections with and
+// without TLS on one port.
 package network
 
 import (
@@ -6,36 +7,27 @@ import (
 	"net"
 )
 
-// Sockets opens sockets. Addresses are ip:port.
+// Sockets opens sockets. Addresses are ip:port. A nil Sockets stands for those of the operating system.
 type Sockets interface {
 	Listen(addr string) (net.Listener, error)
 	ListenPacket(addr string) (net.PacketConn, error)
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Network is the network of a process. The zero value is that of the operating system.
-type Network struct{ sockets Sockets }
-
-// Of returns the network that consists of s.
-func Of(s Sockets) Network { return Network{s} }
-
-// SocketsOf returns the argument of Of, or nil for the network of the operating system.
-func SocketsOf(n Network) Sockets { return n.sockets }
-
 // Listen listens for TCP connections.
-func Listen(n Network, addr string) (net.Listener, error) {
-	if n.sockets == nil {
+func Listen(s Sockets, addr string) (net.Listener, error) {
+	if s == nil {
 		return net.Listen("tcp", addr)
 	}
-	return n.sockets.Listen(addr)
+	return s.Listen(addr)
 }
 
 // DialFunc opens a connection, as net.Dialer.DialContext does.
 type DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Dialer returns d.DialContext for the network of the operating system. In another one, only d's Timeout and Deadline apply.
-func Dialer(n Network, d net.Dialer) DialFunc {
-	if n.sockets == nil {
+// Dialer returns d.DialContext if s is nil. Otherwise only d's Timeout and Deadline apply.
+func Dialer(s Sockets, d net.Dialer) DialFunc {
+	if s == nil {
 		return d.DialContext
 	}
 	return func(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -49,6 +41,6 @@ func Dialer(n Network, d net.Dialer) DialFunc {
 			defer cancel()
 			ctx = limited
 		}
-		return n.sockets.Dial(ctx, addr)
+		return s.Dial(ctx, addr)
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -44,7 +43,7 @@ func (files *dirFiles) inspect(
 			indexed, damage = t.describe(&disk)
 			left -= t.size()
 		} else {
-			s.files.observe(machine.TableNotVerified)
+			s.files.observe(TableNotVerified)
 		}
 		if err := visit(t, indexed, damage); err != nil {
 			return err

@@ -3,8 +3,6 @@ package badgerdb
 import (
 	"math"
 	"runtime/debug"
-
-	"github.com/ringkv/ringkv/internal/machine"
 )
 
 // A short read from a mapping takes a third of the time of a system call. But mappings take page tables, and a fault that waits for the
@@ -55,7 +53,7 @@ func (r *mappedReader) copy(dst []byte, at int) (ok bool) {
 func (o *openFiles) noteSize(l *levels) {
 	o.small.Store(l.diskBytes <= o.mappedBytes && l.len() <= o.limit)
 	if !o.small.Load() {
-		o.observe(machine.TooLargeToMap)
+		o.observe(TooLargeToMap)
 	}
 }
 

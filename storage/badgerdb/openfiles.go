@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"github.com/ringkv/ringkv/internal/machine"
 )
 
 // Open tables get an eighth of the files that the process may open, and single reads a sixteenth, up to these limits. Clients get half.
@@ -27,19 +25,22 @@ type openFiles struct {
 	cold  coldness
 	small atomic.Bool // see noteSize
 
-	mappedBytes int64                     // maxMappedBytes, but for tests
-	observe     func(machine.EngineEvent) // for tests
+	mappedBytes int64       // maxMappedBytes, but for tests
+	observe     func(Event) // for tests
 
 	mu     sync.Mutex // guards tables; while it is held, tableFile.fileMu is only tried
 	tables map[*tableFile]struct{}
 }
 
-func newOpenFiles(fs fileSystem, p machine.Parts) *openFiles {
+func newOpenFiles(fs fileSystem, low Thresholds, observe func(Event)) *openFiles {
+	if observe == nil {
+		observe = func(Event) {}
+	}
 	files := maxFiles()
 	return &openFiles{
-		fs: fs, limit: cmp.Or(p.Thresholds.OpenTables, min(files/8, maxOpenTables)),
+		fs: fs, limit: cmp.Or(low.OpenTables, min(files/8, maxOpenTables)),
 		reads: make(chan struct{}, min(files/16+1, maxReads)), tables: make(map[*tableFile]struct{}),
-		cold: coldness{start: time.Now()}, mappedBytes: cmp.Or(p.Thresholds.MappedBytes, maxMappedBytes), observe: p.OnEngine,
+		cold: coldness{start: time.Now()}, mappedBytes: cmp.Or(low.MappedBytes, maxMappedBytes), observe: observe,
 	}
 }
 
@@ -80,7 +81,7 @@ func (o *openFiles) keep(t *tableFile, f reader) {
 	}
 	o.mu.Unlock()
 	if unused != nil {
-		o.observe(machine.TableEvicted)
+		o.observe(TableEvicted)
 	}
 	closeReader(unused)
 	closeReader(f)

@@ -65,7 +65,7 @@ func TestFailureOfMincoreIsLoggedOnce(t *testing.T) {
 		var log testlog.Log
 		c := quiet(t.TempDir())
 		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		e, err := open(c, fs, policyWith(c.parts().Thresholds), func(string) (int64, error) { return 1 << 40, nil })
+		e, err := open(c, fs, policyWith(c.Thresholds), func(string) (int64, error) { return 1 << 40, nil })
 		must(t, err)
 		must(t, e.WriteAll(writesOf(0, 10, 'a')))
 		must(t, errors.Join(e.Scrub(t.Context(), nil), e.Scrub(t.Context(), nil), e.Close()))

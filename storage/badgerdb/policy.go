@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"sort"
 	"time"
-
-	"github.com/ringkv/ringkv/internal/machine"
 )
 
 // policy decides which tables are merged next.
@@ -25,7 +23,7 @@ func defaultPolicy() policy {
 }
 
 // policyWith returns the default policy with those thresholds that a test has set.
-func policyWith(t machine.Thresholds) policy {
+func policyWith(t Thresholds) policy {
 	p := defaultPolicy()
 	p.tableBytes = cmp.Or(t.TableBytes, p.tableBytes)
 	p.levelZeroTables = cmp.Or(t.LevelZeroTables, p.levelZeroTables)

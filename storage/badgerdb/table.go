@@ -73,7 +73,8 @@ type store struct {
 
 func newStore(fs fileSystem, c Config) *store {
 	return &store{
-		fs: fs, dir: c.Dir, logger: c.logger(), board: c.Jobs, files: newOpenFiles(fs, c.parts()), pages: newIndexCache(c.IndexBytes),
+		fs: fs, dir: c.Dir, logger: c.logger(), board: c.Jobs, files: newOpenFiles(fs, c.Thresholds, c.OnEvent),
+		pages:       newIndexCache(c.IndexBytes),
 		damageFound: make(chan struct{}, 1),
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/dgraph-io/ristretto/v2/z"
 
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -52,7 +51,7 @@ func newEmptyTree(files *dirFiles, c Config, f format) (*tree, error) {
 	}
 	t := &tree{
 		store: newStore(files.fs, c), aside: c.Aside, builders: z.NewAllocatorPool(2),
-		compressFrom: cmp.Or(c.parts().Thresholds.CompressBytes, compressFromBytes),
+		compressFrom: cmp.Or(c.Thresholds.CompressBytes, compressFromBytes),
 		manifest:     newManifestWriter(files.fs, files.dir),
 		current:      newLevels([lastLevel + 1][]*tableFile{}), views: make(map[uint64]int), losses: lost, era: new(era),
 	}
@@ -156,10 +155,10 @@ func (t *tree) replaceLevels(e edit) (*levels, error) {
 	for _, table := range e.add {
 		table.level = e.level
 		if table.compressed {
-			t.files.observe(machine.TableCompressed)
+			t.files.observe(TableCompressed)
 		}
 		if e.level > 0 && e.level < lastLevel {
-			t.files.observe(machine.TableOnMiddleLevel)
+			t.files.observe(TableOnMiddleLevel)
 		}
 	}
 	for _, table := range e.remove {

@@ -12,8 +12,6 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/machine"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -45,7 +43,7 @@ func TestIDsCannotBeGuessed(t *testing.T) {
 		host := memnet.New(1, 100*time.Microsecond).Host(netip.MustParseAddr("127.0.0.1"))
 		n, err := wholenode.Start(cluster.Config{
 			Name: "n1", DataDir: t.TempDir(), HTTP: "127.0.0.1:1", Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0", Partitions: 1,
-			Machine: machine.Of(machine.Parts{Network: network.Of(host)}),
+			Network: host,
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -25,8 +25,6 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/load/budget"
-	"github.com/ringkv/ringkv/internal/machine"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/internal/test/testlog"
@@ -86,7 +84,7 @@ func (s *scene) start(ip netip.Addr, join []string) {
 	cfg := cluster.Config{
 		Name: ip.String(), DataDir: s.t.TempDir(), HTTP: ip.String() + ":8080", Peer: ip.String() + ":7947", Gossip: ip.String() + ":7946",
 		Partitions: 4, MemoryBytes: budget.MinBytes, Join: join, Expect: len(join), PeerTLS: keys.Peers,
-		Machine: machine.Of(machine.Parts{Network: network.Of(host)}),
+		Network: host,
 	}
 	node, err := wholenode.Start(cfg)
 	s.must(err)
@@ -109,7 +107,7 @@ func (s *scene) start(ip netip.Addr, join []string) {
 
 func (s *scene) connect(cfg client.Config) *client.Client {
 	cfg.Nodes, cfg.TLS = []string{"10.0.0.1:8080"}, secret.ClientTLS(s.secrets)
-	cfg.Network = network.Of(s.clients)
+	cfg.Network = s.clients
 	c, err := client.New(cfg)
 	s.must(err)
 	s.t.Cleanup(func() { _ = c.Close() })

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 
@@ -23,7 +22,7 @@ func TestReleasedMemberBehindAnAliasLeadsOnlyToItsCluster(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) })
 		host := memnet.New(1, 100*time.Microsecond).Host(netip.MustParseAddr("127.0.0.1"))
 		start := func(meta func() Meta, bind string, join ...string) *Gossip {
-			g, err := configure(Config{Network: network.Of(host), Bind: bind, Join: join, Meta: meta})
+			g, err := configure(Config{Network: host, Bind: bind, Join: join, Meta: meta})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -33,8 +33,8 @@ type Config struct {
 	AcceptPlain, SendPlain bool
 	// Resolver looks up host names. Default: net.DefaultResolver.
 	Resolver *net.Resolver
-	// Network is for tests of this module. Other modules cannot set it.
-	Network network.Network
+	// Network opens the sockets. Only tests set it. Default: those of the operating system.
+	Network network.Sockets
 	// Logger logs refused nodes and errors of memberlist. Default: nothing is logged.
 	Logger *slog.Logger
 

@@ -26,7 +26,6 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -145,7 +144,7 @@ func (g *Gossip) listConfig() (*memberlist.Config, error) {
 	}
 	ml.BindPort = port
 	ml.AdvertisePort = port
-	if g.cfg.Advertise != "" && network.SocketsOf(g.cfg.Network) == nil { // the sockets of a test have no names, and advertise themselves
+	if g.cfg.Advertise != "" && g.cfg.Network == nil { // the sockets of a test have no names, and advertise themselves
 		ml.AdvertiseAddr, ml.AdvertisePort, err = resolveAdvertise(g.cfg.Advertise, port)
 		if err != nil {
 			return nil, fmt.Errorf("gossip: advertised address: %w", err)

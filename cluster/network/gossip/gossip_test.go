@@ -52,7 +52,7 @@ func metaOf(n byte, clusterID [16]byte) gossip.Meta {
 // start starts a member with short intervals. An empty bind selects a free port.
 func start(t *testing.T, meta gossip.Meta, bind string, join ...string) *member {
 	t.Helper()
-	return startOn(t, network.Network{}, meta, bind, join...)
+	return startOn(t, nil, meta, bind, join...)
 }
 
 type startFunc func(t *testing.T, meta gossip.Meta, bind string, join ...string) *member
@@ -66,12 +66,12 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, start startFunc)) {
 		host, port := memnet.New(1, 100*time.Microsecond).Host(netip.MustParseAddr("127.0.0.1")), 7000
 		test(t, func(t *testing.T, meta gossip.Meta, bind string, join ...string) *member {
 			port++
-			return startOn(t, network.Of(host), meta, cmp.Or(bind, fmt.Sprint("127.0.0.1:", port)), join...)
+			return startOn(t, host, meta, cmp.Or(bind, fmt.Sprint("127.0.0.1:", port)), join...)
 		})
 	})
 }
 
-func startOn(t *testing.T, on network.Network, meta gossip.Meta, bind string, join ...string) *member {
+func startOn(t *testing.T, on network.Sockets, meta gossip.Meta, bind string, join ...string) *member {
 	t.Helper()
 	m := &member{changed: make(chan struct{}, 1), log: &logRecorder{wrote: make(chan struct{}, 1)}, meta: meta}
 	if bind == "" {

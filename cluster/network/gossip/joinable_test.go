@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/network/gossip"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 )
@@ -56,11 +55,11 @@ func TestClusterBehindABalancerIsJoinable(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // memberlist does not wait for its goroutines
 		host := memnet.New(1, 100*time.Microsecond).Host(netip.MustParseAddr("127.0.0.1"))
 		const balancer, own = "127.0.0.1:7000", "127.0.0.1:7004"
-		first := startOn(t, network.Of(host), metaOf(1, cluster(1)), "127.0.0.1:7001")
-		startOn(t, network.Of(host), metaOf(2, cluster(1)), "127.0.0.1:7002", first.Addr())
-		empty := startOn(t, network.Of(host), emptyMeta(3), "127.0.0.1:7003")
+		first := startOn(t, host, metaOf(1, cluster(1)), "127.0.0.1:7001")
+		startOn(t, host, metaOf(2, cluster(1)), "127.0.0.1:7002", first.Addr())
+		empty := startOn(t, host, emptyMeta(3), "127.0.0.1:7003")
 		host.Balance(t, balancer, own, empty.Addr(), first.Addr())
-		startOn(t, network.Of(host), emptyMeta(4), own, balancer).wantJoinable(t, "n1 n2 n3")
+		startOn(t, host, emptyMeta(4), own, balancer).wantJoinable(t, "n1 n2 n3")
 	})
 }
 

@@ -35,7 +35,7 @@ type limitedTransport struct {
 }
 
 // listen opens the sockets for ml, and sets its ports if it names none.
-func listen(n network.Network, ml *memberlist.Config, timeout time.Duration) (*limitedTransport, error) {
+func listen(n network.Sockets, ml *memberlist.Config, timeout time.Duration) (*limitedTransport, error) {
 	sockets, err := openSockets(n, ml)
 	if err != nil {
 		return nil, err
@@ -48,9 +48,9 @@ func listen(n network.Network, ml *memberlist.Config, timeout time.Duration) (*l
 	return t, nil
 }
 
-func openSockets(n network.Network, ml *memberlist.Config) (memberlist.NodeAwareTransport, error) {
-	if s := network.SocketsOf(n); s != nil {
-		return newSocketTransport(s, ml.BindAddr, ml.BindPort)
+func openSockets(n network.Sockets, ml *memberlist.Config) (memberlist.NodeAwareTransport, error) {
+	if n != nil {
+		return newSocketTransport(n, ml.BindAddr, ml.BindPort)
 	}
 	tries := 1
 	if ml.BindPort == 0 {

@@ -73,7 +73,7 @@ func nameOfAll() *net.Resolver {
 // A name in Join that leads to this node too does not keep it from trying the others.
 func TestJoinByNameOfAllNodes(t *testing.T) {
 	hosts := memnet.New(1, 100*time.Microsecond)
-	host := func(ip string) network.Network { return network.Of(hosts.Host(netip.MustParseAddr(ip))) }
+	host := func(ip string) network.Sockets { return hosts.Host(netip.MustParseAddr(ip)) }
 	other := startOn(t, host("127.0.0.2"), metaOf(2, cluster(2)), "127.0.0.2:7946")
 	g, err := gossip.Start(gossip.Config{
 		Network: host("127.0.0.1"), Bind: "127.0.0.1:7946", Join: []string{"all.test.:7946"}, Resolver: nameOfAll(), StreamTimeout: time.Minute,

@@ -21,7 +21,6 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/cmd/ringkv/demo"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 
@@ -132,7 +131,7 @@ func newVirtualClient(t *testing.T) *client.Client {
 	server := &http.Server{Handler: clienttest.NewHandler(addr)}
 	go server.Serve(l)
 	t.Cleanup(func() { _ = server.Close() })
-	c, err := client.New(client.Config{Nodes: []string{addr}, Direct: true, Network: network.Of(links.Host(netip.MustParseAddr("10.0.0.2")))})
+	c, err := client.New(client.Config{Nodes: []string{addr}, Direct: true, Network: links.Host(netip.MustParseAddr("10.0.0.2"))})
 	if err != nil {
 		t.Fatal(err)
 	}

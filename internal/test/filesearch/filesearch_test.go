@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/test/filesearch"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -30,12 +29,12 @@ func must(t *testing.T, err error) {
 
 // writeTable has an engine write one table with marked keys and values, and returns its path and contents.
 func writeTable(t *testing.T, compressed bool) (string, []byte) {
-	var low machine.Thresholds
+	var low badgerdb.Thresholds
 	if compressed {
 		low.CompressBytes = 1
 	}
-	dir, m := t.TempDir(), machine.Of(machine.Parts{Thresholds: low})
-	e, err := badgerdb.Open(badgerdb.Config{Dir: dir, Machine: &m})
+	dir := t.TempDir()
+	e, err := badgerdb.Open(badgerdb.Config{Dir: dir, Thresholds: low})
 	must(t, err)
 	must(t, e.Upgrade())
 	for range 2 { // the second table makes the compaction rewrite the first

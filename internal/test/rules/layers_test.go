@@ -16,7 +16,7 @@ var layers = []string{
 	"storage/command", "internal/backup/position", "storage/layout", "storage/locktable", "storage/change",
 	"storage/internal/derived", "storage/indexing",
 	"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/datasync", "storage/filelock", "storage/raftlog",
-	"internal/machine", "storage/badgerdb", "storage/writeback", "storage/changelog",
+	"storage/badgerdb", "storage/writeback", "storage/changelog",
 
 	// Replication, and the commit protocol.
 	"cluster/network/wire", "cluster/network/gossip", "cluster/deadline", "cluster/network/transport", "cluster/replication/replica", "cluster/replication/meta",

@@ -20,7 +20,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/load/budget"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -156,7 +155,7 @@ func (w *world) clientOfToken(host int, token string, direct bool) *client.Clien
 func (w *world) checkOtherToken(token, prefix string) {
 	c, err := client.New(client.Config{
 		Nodes: []string{w.nodes[0].http()}, Token: token, Direct: true, MaxAttempts: 1,
-		Network: network.Of(w.net.Host(clientIP(2))), TLS: secret.ClientTLS([]secret.Secret{w.secret}),
+		Network: w.net.Host(clientIP(2)), TLS: secret.ClientTLS([]secret.Secret{w.secret}),
 	})
 	w.must(err)
 	defer c.Close()

@@ -19,7 +19,6 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive/target"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/workload"
 )
@@ -182,7 +181,7 @@ func (d *days) checkTokensExpire() {
 // programConfig is that of a client with the file of the token.
 func (d *days) programConfig(id int, direct bool, rng *rand.Rand) client.Config {
 	cfg := client.Config{
-		Direct: direct, TokenFile: d.tokenFile, TLS: secret.ClientTLS([]secret.Secret{d.secret}), Network: network.Of(d.net.Host(clientIP(id))),
+		Direct: direct, TokenFile: d.tokenFile, TLS: secret.ClientTLS([]secret.Secret{d.secret}), Network: d.net.Host(clientIP(id)),
 	}
 	for _, i := range rng.Perm(len(d.nodes)) {
 		cfg.Nodes = append(cfg.Nodes, d.nodes[i].http())

@@ -20,10 +20,9 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
-	"github.com/ringkv/ringkv/internal/machine"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/memnet"
+	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
@@ -60,16 +59,14 @@ func (w *world) startProcess(n *node) *process {
 		DeadAfter: w.shape.deadAfter, ScrubInterval: w.shape.scrubInterval,
 		MinFreeBytes: minFreeBytes, RaftLogBytes: cmp.Or(w.shape.raftLogBytes, cluster.MinRaftLogBytes),
 		MemoryBytes: w.shape.memory, CopyBytesPerSecond: w.shape.copyRate, Logger: log, Version: n.version,
-		Machine: machine.Of(machine.Parts{
-			Network: network.Of(p.host), LogFS: logFS,
-			FreeBytes:      func(string) (int64, error) { return p.disk.free.Load(), nil },
-			FoundingLevel:  w.foundingLevel,
-			Abandon:        func(c io.Closer) { abandoned = c },
-			Cores:          w.shape.cores,
-			ChangeLogBytes: w.shape.changeLogBytes,
-			Thresholds:     w.shape.thresholds,
-			OnEngine:       func(e machine.EngineEvent) { w.add(engineCount(e), 1) },
-		}),
+		Network: p.host, LogFS: logFS,
+		FreeBytes:      func(string) (int64, error) { return p.disk.free.Load(), nil },
+		FoundingLevel:  w.foundingLevel,
+		Abandon:        func(c io.Closer) { abandoned = c },
+		Cores:          w.shape.cores,
+		ChangeLogBytes: w.shape.changeLogBytes,
+		Thresholds:     w.shape.thresholds,
+		OnEngine:       func(e badgerdb.Event) { w.add(engineCount(e), 1) },
 	}
 	serverCfg := server.Config{Logger: log}
 	if w.shape.tls {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/machine"
+	"github.com/ringkv/ringkv/storage/badgerdb"
 )
 
 // shape is what a seed decides before the run begins.
@@ -30,7 +30,7 @@ type shape struct {
 	raftLogBytes                       int64             // of each node; 0 for the minimum
 	copyRate                           int64             // bytes a second that a node receives in raft snapshots; 0 for the default
 	weights                            map[string]uint32 // by name; the default for the others
-	thresholds                         machine.Thresholds
+	thresholds                         badgerdb.Thresholds
 	cores                              float64 // for admission; 0 for those of the process
 	indexes                            bool    // the clients create, drop and query indexes
 	vacuums                            bool    // an operator vacuums the cluster beside the faults

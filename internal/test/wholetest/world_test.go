@@ -22,7 +22,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/internal/test/seed"
@@ -266,7 +265,7 @@ func (w *world) gossipAddrs() (addrs []string) {
 
 // newClient returns a client on a host. Without a token in cfg it has the operator's.
 func (w *world) newClient(host *memnet.Host, cfg client.Config) *client.Client {
-	cfg.Network = network.Of(host)
+	cfg.Network = host
 	if w.shape.tls {
 		cfg.TLS = secret.ClientTLS([]secret.Secret{w.secret})
 		if cfg.Token == "" {

@@ -1,4 +1,4 @@
-package machine
+package badgerdb
 
 // Thresholds are the sizes at which an engine changes its behaviour. With low ones, a few kilobytes run the code that otherwise needs
 // gigabytes. Zero fields have the production values.
@@ -12,14 +12,14 @@ type Thresholds struct {
 	CheckBytes      int64 // a node verifies so much of its newest tables before it starts
 }
 
-// EngineEvent is something that an engine does only beyond one of its Thresholds.
-type EngineEvent string
+// Event is something that an engine does only beyond one of its Thresholds.
+type Event string
 
 // The events.
 const (
-	TableCompressed    EngineEvent = "compressed tables installed"
-	TableOnMiddleLevel EngineEvent = "tables installed on levels 1 to 5"
-	TooLargeToMap      EngineEvent = "sets of tables too large to map"
-	TableEvicted       EngineEvent = "tables closed to open another"
-	TableNotVerified   EngineEvent = "tables not verified at a start"
+	TableCompressed    Event = "compressed tables installed"
+	TableOnMiddleLevel Event = "tables installed on levels 1 to 5"
+	TooLargeToMap      Event = "sets of tables too large to map"
+	TableEvicted       Event = "tables closed to open another"
+	TableNotVerified   Event = "tables not verified at a start"
 )
