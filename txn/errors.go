@@ -31,7 +31,7 @@ var (
 	// ErrUnknownOutcome is returned if the transaction may have committed, or may still commit. Its status tells the outcome
 	// later.
 	ErrUnknownOutcome = errors.New("the outcome of the transaction is not known yet")
-	// ErrUpgradePending is returned for a request that builds of the cluster's feature level do not understand.
+	// ErrUpgradePending is returned for a request that needs a higher feature level than the cluster has.
 	ErrUpgradePending = errors.New("the cluster's feature level is too low for this transaction")
 	// ErrEmpty is returned for a request without conditions, operations and idempotency key.
 	ErrEmpty = errors.New("the transaction has no conditions and no operations")

@@ -24,12 +24,12 @@ const (
 var idEncoding = base32.NewEncoding("0123456789abcdefghijklmnopqrstuv").WithPadding(base32.NoPadding)
 
 // firstPrivateSeq is the lowest seq whose ID is keyed with IDKeys.Private. So the seq alone decides, and all nodes give a transaction the
-// same ID. An older build would need years at its highest rate to count that far in one incarnation.
+// same ID. Stored records may have lower seqs. Counting from 1 to here in one incarnation would have taken years.
 const firstPrivateSeq = 1 << 41
 
 // IDKeys are the keys of the checksums in the IDs of a cluster.
 type IDKeys struct {
-	Cluster string // the cluster's ID, which every client can read; older builds know no other key
+	Cluster string // the cluster's ID, which every client can read
 	Private string // unknown to clients, so that they cannot make the IDs of others; "" if there is none
 }
 
@@ -55,7 +55,7 @@ func (k IDKeys) of(t command.TxnID) string {
 	return k.Cluster
 }
 
-// FormatID returns the ID for clients as older builds do. Its checksum is keyed with the cluster ID, so a mistyped ID or one of
+// FormatID returns the ID for clients without a private key. Its checksum is keyed with the cluster ID, so a mistyped ID or one of
 // another cluster is detected without asking a group.
 func FormatID(t command.TxnID, primary ring.PartitionID, clusterID string) string {
 	b := make([]byte, 0, maxIDBytes)

@@ -171,9 +171,8 @@ func (c *clients) run(o *operation, n *node, run int) {
 		StartTS:  o.age,
 		Restarts: run,
 
-		Contended:      contended,
-		LastAgent:      len(w.groups) <= 3 || t.Seq%2 == 0, // the others have mixed attempts
-		LastAgentsWait: t.Seq%3 > 0,
+		Contended: contended,
+		LastAgent: len(w.groups) <= 3 || t.Seq%2 == 0, // the others have mixed attempts
 
 		Nonce: n.nonce,
 		Seed:  w.rng.Uint64(),

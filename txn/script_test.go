@@ -18,7 +18,7 @@ import (
 // TestScripts tests all transitions and forbidden transitions of the coordinator, the recovery and the incarnation GC. The
 // first line of a script creates a state machine. Each further line is an event, followed by its effects.
 //
-//	coordinator auto p=1,4 [key=4] [else] [timeout=2s] [run=7] [contended=4] [last-agent] [waits]
+//	coordinator auto p=1,4 [key=4] [else] [timeout=2s] [run=7] [contended=4] [last-agent]
 //	recovery 3pc p=1,4,7 [a=2]
 //	incarnation-gc p=1,4
 //	start | tick 10ms | cancel | recovered 9
@@ -211,9 +211,8 @@ func (s *script) coordinator(a args) error {
 		Restarts: int(a.num("run", 0)),
 		Nonce:    1,
 
-		Contended:      contended,
-		LastAgent:      a.has("last-agent"),
-		LastAgentsWait: a.has("waits"),
+		Contended: contended,
+		LastAgent: a.has("last-agent"),
 	})
 	return nil
 }

@@ -20,8 +20,7 @@ func (r *Request) space() command.Space {
 }
 
 // DeclareSpace tells all participants what disk space the whole transaction needs. A participant cannot find that out from its part: one
-// with only the idempotency key stores the response to all others. Call it before the plan is used, and only from
-// feature.FullDiskWrites on.
+// with only the idempotency key stores the response to all others. Call it before the plan is used.
 func (p *Plan) DeclareSpace() {
 	space := p.Request.space()
 	for i := range p.Parts {

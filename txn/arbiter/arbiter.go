@@ -3,7 +3,7 @@
 // Transactions that have their turns at the same time usually write different keys. So they can prepare all their partitions at once,
 // and rarely meet a lock. They start together, as a wave, when the previous wave is over. Package line has the rules.
 //
-// From feature level 14 on, cluster.Node.Arbiter names the arbiter, and txn/service/lines.go says which requests go there.
+// cluster.Node.Arbiter names the arbiter, and txn/service/lines.go says which requests go there.
 // Each coordinator has one call open at a time. The call brings an Update, and is answered when the next wave starts.
 // A turn decides nothing. So the arbiter keeps everything in memory, any node may act as one, and several may at a time.
 package arbiter
@@ -45,7 +45,7 @@ type Arbiter struct {
 
 // session is what the arbiter knows of a coordinator.
 type session struct {
-	nextSeq  uint64 // 0 if no update may follow
+	nextSeq  uint64
 	heard    time.Time
 	requests []*request // that its node has not ended
 	turns    []Turn     // for its next answer
@@ -136,23 +136,18 @@ func (a *Arbiter) open(from ring.NodeID, u Update, now time.Time) (c *call, done
 // sessionOf returns the session that an update begins or continues, or nil.
 //
 // After a stall, the first update of an abandoned session may run after that of its successor, and end it. The node must then get an error.
-// Sessions without numbers cannot be told apart. So if two first updates follow each other, no second one is accepted for either.
+// It does, because its next update has the number of another session.
 func (a *Arbiter) sessionOf(node ring.NodeID, seq uint64, now time.Time) *session {
 	s := a.sessions[node]
 	switch {
 	case seq%(1<<CountBits) == 0:
 		next := &session{nextSeq: seq + 1}
-		if seq == 0 && s != nil && s.nextSeq <= 1 {
-			next.nextSeq = 0
-		}
 		a.endSession(node, now)
 		a.sessions[node] = next
 		return next
 	case s != nil && s.nextSeq == seq && s.call == nil:
 		s.nextSeq++
 		return s
-	case s != nil && s.nextSeq == 0:
-		a.endSession(node, now)
 	}
 	return nil
 }

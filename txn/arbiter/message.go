@@ -23,8 +23,7 @@ type Request struct {
 	Compared int    // it fails if another transaction changes one of the first so many Keys
 }
 
-// CountBits is the number of the low bits of Update.Seq, which count the updates of a session. The others are the session's random number,
-// or 0 below feature.NumberedSessions.
+// CountBits is the number of the low bits of Update.Seq, which count the updates of a session. The others are the session's random number.
 const CountBits = 40
 
 // Update is what has changed at a coordinator since its previous update.

@@ -10,7 +10,7 @@ import (
 func TestLateFirstUpdateLosesNoRequest(t *testing.T) {
 	b := newBench(t)
 	b.want(b.send(1, nil, writes(7, "a"), writes(8, "a")), Turn{7, Start})
-	if _, _, err := b.open(1, Update{Seq: 0}, b.now); err != nil { // of the session that the node has given up
+	if _, _, err := b.open(1, Update{Seq: 8 << CountBits}, b.now); err != nil { // of the session that the node has given up
 		return
 	}
 	ended := []uint64{7}
@@ -36,11 +36,9 @@ func TestLateUpdatesEndTheSession(t *testing.T) {
 		live, next uint64
 		late       []uint64
 	}{
-		"without numbers":                 {late: []uint64{0}},
-		"without numbers, several":        {late: []uint64{0, 0, 0}},
-		"with numbers":                    {live, next, []uint64{dead}},
-		"with numbers, a second update":   {live, next, []uint64{dead + 1, dead}},
-		"from before the level has risen": {live, next, []uint64{0}},
+		"a first update":        {live, next, []uint64{dead}},
+		"several first updates": {live, next, []uint64{dead, dead, dead}},
+		"a second update":       {live, next, []uint64{dead + 1, dead}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
