@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/tier"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 // Each node reads all partitions at once, but for the one in which a transaction holds a key. It reads no value that is overwritten.
@@ -14,11 +14,11 @@ func TestReadParts(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		nodes := pair(t)
-		parts := make([]keys.PartKeys, nodes[0].Ring().Partitions())
+		parts := make([]command.PartKeys, nodes[0].Ring().Partitions())
 		for i, missing := 0, len(parts); missing > 0; i++ {
 			key := fmt.Appendf(nil, "k%d", i)
 			if p := nodes[0].Ring().Partition(key); parts[p].Keys == nil {
-				parts[p], missing = keys.PartKeys{Partition: p, Keys: [][]byte{key}}, missing-1
+				parts[p], missing = command.PartKeys{Partition: p, Keys: [][]byte{key}}, missing-1
 			}
 		}
 		locked := prepare(t, nodes[0], 1, string(parts[0].Keys[0]), "new")

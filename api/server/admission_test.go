@@ -17,8 +17,8 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/test/testnet"
-	"github.com/ringkv/ringkv/txn/service"
 )
 
 // securedNode is a node with tokens. The credential "operator" permits everything.
@@ -33,7 +33,7 @@ func startSecuredNode(t *testing.T, cfg server.Config) securedNode {
 
 func startSecuredNodeWith(t *testing.T, cfg server.Config, memory int64) securedNode {
 	n := startNode(t, cluster.Config{MemoryBytes: memory})
-	txns := service.ForNode(n, new(service.Hooks), slog.New(slog.DiscardHandler))
+	txns := wholenode.StartTxns(n, slog.New(slog.DiscardHandler))
 	t.Cleanup(txns.Close)
 	return securedNode{t, newServer(t, cfg, server.ForNode(n), server.WithTransactor(txns), server.WithWatches(server.WatchesOf(n)),
 		server.WithTokens(server.TokensOf(n)), server.WithBackups(server.BackupsOf(n)), server.WithMonitor(server.MonitorOf(n)))}

@@ -14,8 +14,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/test/testnet"
-	"github.com/ringkv/ringkv/txn/service"
 )
 
 // metric returns the value of a sample, or "" if it does not exist. name includes the labels.
@@ -114,13 +114,12 @@ var update = flag.Bool("update", false, "rewrite testdata/metrics.txt")
 // through a Store and a Transactor that have only the methods of their interfaces.
 func TestMetricsOfNode(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
-		hooks := new(service.Hooks)
 		n := startNode(t, cluster.Config{Partitions: 1})
 		eventually(t, "an archive", func() bool { return n.ReportArchive(t.Context(), "default", 0, time.Minute) == nil })
 		do(t, newServer(t, server.Config{}, server.ForNode(n)), call{method: "PUT", target: groupTarget("a/"), body: groupReport})
 		index := call{method: "PUT", target: api.PathIndexes + "/a", body: `{"prefix":"a","fields":[{"field":"/a"}]}`}
 		do(t, newServer(t, server.Config{}, server.ForNode(n)), index)
-		txns := service.ForNode(n, hooks, slog.New(slog.DiscardHandler))
+		txns := wholenode.StartTxns(n, slog.New(slog.DiscardHandler))
 		defer txns.Close()
 		none := func() uint64 { return 0 }
 		cfg := server.Config{Authenticate: func(string) bool { return true }, LogDropped: none, AuditDropped: none, CertificateExpiry: time.Now}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/ring"
 )
 
 // ReadItem is the value and version of a key.
@@ -13,6 +14,12 @@ type ReadItem struct {
 	// The details.
 	ContentType []byte
 	ExpiresAt   Millis // on the partition clock; 0 means never
+}
+
+// PartKeys are the keys that a read asks one partition for.
+type PartKeys struct {
+	Partition ring.PartitionID
+	Keys      [][]byte
 }
 
 // ReadSet has the contents of some keys of one partition at one moment.

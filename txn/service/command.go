@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -42,18 +41,19 @@ func (c *pendingCommand) encode() []byte {
 }
 
 func (c *pendingCommand) firstTryDone(res command.Result, err error) {
+	s := c.task.s
+	notProposed := err != nil && s.cfg.Groups.NotProposed(err)
 	c.task.request.Used(traffic.Keys{Examined: int(res.Examined)})
 	if res.Waited {
 		c.task.request.Waited(traffic.Lock)
-	} else if errors.Is(err, router.ErrUnknownOutcome) {
+	} else if err != nil && !notProposed {
 		c.task.request.Waited(traffic.Leader)
 	}
 	if err == nil && res.Txn != nil {
 		c.replied(res.Txn)
 		return
 	}
-	s := c.task.s
-	s.spawn(func(ctx context.Context) { c.retry(ctx, err != nil && s.cfg.Groups.NotProposed(err)) })
+	s.spawn(func(ctx context.Context) { c.retry(ctx, notProposed) })
 }
 
 func (c *pendingCommand) replied(r *command.TxnReply) {

@@ -158,6 +158,24 @@ func (g *groups) BeginTransact(p ring.PartitionID, cmd []byte, _ time.Time, done
 // NotProposed is true if there was no leader. After other errors the command may have been applied.
 func (g *groups) NotProposed(err error) bool { return errors.Is(err, errNoLeader) }
 
+func (g *groups) NoMajority(error) bool { return false }
+
+func (g *groups) Overloaded(error) bool { return false }
+
+// ReadParts leaves every part to ReadKeys.
+func (g *groups) ReadParts(_ context.Context, parts []command.PartKeys) ([]*command.ReadSet, error) {
+	return make([]*command.ReadSet, len(parts)), nil
+}
+
+func (g *groups) ReserveKeys(context.Context, ring.PartitionID, [][]byte) (command.ReadSet, func(), error) {
+	return command.ReadSet{}, nil, errors.ErrUnsupported
+}
+
+// Arbiter names none, so transactions wait at their own nodes.
+func (g *groups) Arbiter() ring.NodeID { return 0 }
+
+func (g *groups) HasIncarnation(context.Context, ring.NodeID, uint64) (bool, error) { return true, nil }
+
 func (g *groups) apply(p ring.PartitionID, cmd []byte) (command.Result, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

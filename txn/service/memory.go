@@ -52,7 +52,7 @@ func (s *Service) reserveResults(ctx context.Context, plan *txn.Plan, deadline t
 	limited, cancel := s.sched.WithDeadline(ctx, deadline)
 	defer cancel()
 	err := budget.Of(ctx).Run(limited, func() error { return s.measure(limited, plan) })
-	refusal := memoryError(err)
+	refusal := s.memoryError(err)
 	// Since an earlier request with the key has committed, the values may have grown, or their partitions failed.
 	if key := plan.Request.IdempotencyKey; key != nil && err != nil && !errors.Is(refusal, txn.ErrOverloaded) {
 		switch o, err := s.Recall(ctx, key); {

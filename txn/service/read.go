@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replication/router"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/sched"
@@ -47,20 +45,20 @@ func (s *Service) read(ctx context.Context, plan *txn.Plan, deadline time.Time) 
 	if errors.Is(err, budget.ErrTooLarge) && len(plan.Request.If) > 0 {
 		return nil, errNeedsLocks // votes do not bring the values of conditions
 	}
-	if refusal := memoryError(err); refusal != nil {
+	if refusal := s.memoryError(err); refusal != nil {
 		return nil, refusal
 	}
 	return o, err
 }
 
 // memoryError returns the error for a transaction that a node has no room for, nil if err is another one.
-func memoryError(err error) error {
+func (s *Service) memoryError(err error) error {
 	switch {
 	case errors.Is(err, budget.ErrTooLarge):
 		return &txn.Error{Err: errors.Join(txn.ErrTooLarge, budget.ErrTooLarge)}
 	case errors.Is(err, budget.ErrExhausted):
 		return &txn.Error{Err: errors.Join(txn.ErrOverloaded, budget.ErrExhausted)}
-	case errors.Is(err, router.ErrOverloaded):
+	case s.cfg.Groups.Overloaded(err):
 		return &txn.Error{Err: txn.ErrOverloaded}
 	}
 	return nil
@@ -106,15 +104,15 @@ func (s *Service) readStable(
 
 // readNames are what a transaction reads, by part.
 type readNames struct {
-	keys  []keys.PartKeys
+	keys  []command.PartKeys
 	locks [][][]byte // nil if no part has any
 }
 
 func namesOf(plan *txn.Plan) *readNames {
-	names := &readNames{keys: make([]keys.PartKeys, len(plan.Parts))}
+	names := &readNames{keys: make([]command.PartKeys, len(plan.Parts))}
 	for i := range plan.Parts {
 		read, locks := plan.Parts[i].Prepare.Keys()
-		names.keys[i] = keys.PartKeys{Partition: plan.Parts[i].Partition, Keys: read}
+		names.keys[i] = command.PartKeys{Partition: plan.Parts[i].Partition, Keys: read}
 		if len(locks) > 0 {
 			if names.locks == nil {
 				names.locks = make([][][]byte, len(plan.Parts))
@@ -125,18 +123,11 @@ func namesOf(plan *txn.Plan) *readNames {
 	return names
 }
 
-// partsReader is Groups that can read many partitions for less than each alone, as cluster.Node.ReadParts does.
-type partsReader interface {
-	ReadParts(ctx context.Context, parts []keys.PartKeys) ([]*command.ReadSet, error)
-}
-
-var _ partsReader = nodeGroups{}
-
 // readTogether reads into sets what needs no request of its own. It returns the indexes of the other parts.
 func (s *Service) readTogether(ctx context.Context, names *readNames, sets []command.ReadSet, twice bool) (rest []int, err error) {
 	var found []*command.ReadSet
-	if r, ok := s.cfg.Groups.(partsReader); ok && len(sets) > 1 && names.locks == nil {
-		if found, err = r.ReadParts(ctx, names.keys); err != nil {
+	if len(sets) > 1 && names.locks == nil {
+		if found, err = s.cfg.Groups.ReadParts(ctx, names.keys); err != nil {
 			return nil, err
 		}
 	}

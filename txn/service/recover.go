@@ -85,7 +85,7 @@ type progress byte
 const (
 	progressUnknown  progress = 0 // it has ended, or was of another process
 	progressRunning  progress = 1 // it is still deciding
-	progressNotBegun progress = 2 // this process has not given out the ID; older builds answer and read progressUnknown instead
+	progressNotBegun progress = 2 // this process has not given out the ID
 )
 
 // askCoordinator asks the node of t's coordinator about it. No answer counts as progressUnknown: a needless recovery does no harm.

@@ -14,7 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -108,23 +107,21 @@ func TestOnePartitionIsOneEntry(t *testing.T) {
 	})
 }
 
-// TestLastAgent checks that a contended group decides the transactions that follow a conflict, from the feature level on and
+// TestLastAgent checks that a contended group decides the transactions that follow a conflict,
 // unless it is turned off. A request that names 2pc must be able to abort at its deadline, so it has none.
 func TestLastAgent(t *testing.T) {
 	for name, c := range map[string]struct {
-		level    feature.Level
 		protocol command.Protocol
 		off      bool
 		want     bool
 	}{
-		"older level": {level: feature.LastAgents - 1},
-		"turned off":  {level: feature.LastAgents, off: true},
-		"2pc":         {level: feature.LastAgents, protocol: command.TwoPhase},
-		"on":          {level: feature.LastAgents, want: true},
+		"turned off": {off: true},
+		"2pc":        {protocol: command.TwoPhase},
+		"on":         {want: true},
 	} {
 		testnet.Run(t, name, func(t *testing.T) {
 			g := newGroups(t)
-			s := g.startWith(1, 1, service.Config{Level: func() feature.Level { return c.level }, NoLastAgents: c.off})
+			s := g.startWith(1, 1, service.Config{NoLastAgents: c.off})
 			k := g.apart(2)
 			g.put(k[0], "100")
 			var other atomic.Uint64 // a transaction that holds a lock on the stock until the next one makes its second attempt

@@ -69,24 +69,13 @@ func (s *Service) status(ctx context.Context, t command.TxnID, primary ring.Part
 	}
 }
 
-// incarnations are Groups that know which incarnations exist.
-type incarnations interface {
-	HasIncarnation(ctx context.Context, node ring.NodeID, number uint64) (bool, error)
-}
-
-var _ incarnations = nodeGroups{}
-
 // checkGiven returns txn.ErrNotFound if it is certain that no client has got the ID t. Then nothing must be written for it: that would
 // abort the transaction that gets it later.
 func (s *Service) checkGiven(ctx context.Context, t command.TxnID, coordinator progress) error {
 	if coordinator == progressNotBegun {
 		return txn.ErrNotFound
 	}
-	known, ok := s.cfg.Groups.(incarnations)
-	if !ok {
-		return nil
-	}
-	exists, err := known.HasIncarnation(ctx, t.Node, uint64(t.Incarnation))
+	exists, err := s.cfg.Groups.HasIncarnation(ctx, t.Node, uint64(t.Incarnation))
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %w", txn.ErrUnavailable, err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -77,37 +76,33 @@ func TestIDsCannotBeGuessed(t *testing.T) {
 	})
 }
 
-// Builds up to 0.2.0 must understand the IDs that are given before the feature level rises, and those stay valid afterwards.
-func TestIDsOutlastTheUpgrade(t *testing.T) {
+// The groups may store the outcomes of transactions whose IDs are keyed with the cluster's id. Those IDs stay valid beside a private key.
+func TestIDsWithoutPrivateKeyStayValid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroups(t)
-		var level atomic.Uint32
-		s := service.New(service.Config{
-			Groups: g, Level: func() feature.Level { return feature.Level(level.Load()) },
-			Identify: func(context.Context, uint32) (service.Identity, error) {
-				return service.Identity{Node: 1, Incarnation: 1, ClusterID: clusterID, PrivateKey: "private", Ring: g.ring}, nil
-			},
-		})
-		defer s.Close()
-		var ids []string
-		for _, l := range []feature.Level{feature.PrivateTxnIDs - 1, feature.PrivateTxnIDs} {
-			level.Store(uint32(l))
-			g.eventually("no transaction commits", func() bool {
-				o, err := s.Transact(t.Context(), &txn.Request{Then: []command.TxnOp{put("k", "v")}})
-				if err == nil {
-					ids = append(ids, o.ID)
-				}
-				return err == nil
-			})
+		var (
+			s   *service.Service
+			ids []string
+		)
+		for i, key := range []string{"", "private"} {
+			s = service.New(service.Config{Groups: g, Identify: func(context.Context, uint32) (service.Identity, error) {
+				return service.Identity{Node: 1, Incarnation: uint32(i + 1), ClusterID: clusterID, PrivateKey: key, Ring: g.ring}, nil
+			}})
+			defer s.Close()
+			o, err := s.Transact(t.Context(), &txn.Request{Then: []command.TxnOp{put("k", "v")}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ids = append(ids, o.ID)
 		}
 		before, _, err := txn.ParseID(ids[0], clusterID)
 		if err != nil {
-			t.Fatalf("a released build does not know the ID from before: %v", err)
+			t.Fatalf("the first ID is not keyed with the cluster's id: %v", err)
 		}
 		if _, _, err := txn.ParseID(ids[1], clusterID); err == nil {
-			t.Error("the ID from afterwards follows from the cluster's id")
+			t.Error("the second ID follows from the cluster's id")
 		}
-		g.eventually("the record from before is not removed", func() bool { return g.forgotten([]string{"k"}, before) })
+		g.eventually("the first record is not removed", func() bool { return g.forgotten([]string{"k"}, before) })
 		for _, id := range ids {
 			if st, err := s.TxnStatus(t.Context(), id); err != nil || st != txn.StatusCommitted {
 				t.Errorf("status of %s: %v, %v", id, st, err)

@@ -2,11 +2,9 @@ package service
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
@@ -72,7 +70,7 @@ func (s *Service) probe(p ring.PartitionID, o *outage) {
 		if err == nil {
 			return
 		}
-		if errors.Is(err, router.ErrNoMajority) {
+		if s.cfg.Groups.NoMajority(err) {
 			s.mu.Lock()
 			close(o.noMajority)
 			o.noMajority = make(chan struct{})

@@ -16,19 +16,13 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// PartKeys are keys of one partition.
-type PartKeys struct {
-	Partition ring.PartitionID
-	Keys      [][]byte
-}
-
 // maxPartsBytes limits the values in one answer to another node. Larger ones gain nothing from sharing a message.
 const maxPartsBytes = 1 << 20
 
 // ReadParts is ReadKeys for many partitions. The replicas of this node share one confirmation, and the other partitions share requests
 // to their leaders. It waits for no lock and for no election: the set of a part that it could not read is nil, and the caller must use
 // ReadKeys for it. The only errors are those of the claim of ctx.
-func (t *Txns) ReadParts(ctx context.Context, parts []PartKeys) ([]*command.ReadSet, error) {
+func (t *Txns) ReadParts(ctx context.Context, parts []command.PartKeys) ([]*command.ReadSet, error) {
 	if !t.cfg.Executor.Started() {
 		return make([]*command.ReadSet, len(parts)), nil
 	}
@@ -64,7 +58,7 @@ func (t *Txns) ReadParts(ctx context.Context, parts []PartKeys) ([]*command.Read
 type leaderParts struct {
 	leader ring.NodeID
 	at     []int // of each part in the whole read
-	parts  []PartKeys
+	parts  []command.PartKeys
 	sets   []*command.ReadSet // the answer
 }
 
@@ -84,7 +78,7 @@ func (t *Txns) byLeader(reads []executor.KeysRead) (all []*leaderParts) {
 			}
 			n, all = len(all), append(all, &leaderParts{leader: leader})
 		}
-		all[n].at, all[n].parts = append(all[n].at, i), append(all[n].parts, PartKeys{r.Partition, r.Keys})
+		all[n].at, all[n].parts = append(all[n].at, i), append(all[n].parts, command.PartKeys{Partition: r.Partition, Keys: r.Keys})
 	}
 	return all
 }
@@ -110,7 +104,7 @@ func setBytes(set *command.ReadSet) (n int) {
 	return n
 }
 
-func (t *Txns) readPartsLocal(ctx context.Context, _ ring.PartitionID, parts []PartKeys) ([]*command.ReadSet, error) {
+func (t *Txns) readPartsLocal(ctx context.Context, _ ring.PartitionID, parts []command.PartKeys) ([]*command.ReadSet, error) {
 	if !t.cfg.Executor.Started() {
 		return nil, router.ErrNotMember
 	}
@@ -148,7 +142,7 @@ func (t *Txns) readShown(v engine.View, reads []executor.KeysRead, admit func(in
 }
 
 // encodeParts encodes for each part its partition, the number of its keys, and those.
-func encodeParts(p ring.PartitionID, parts []PartKeys) []byte {
+func encodeParts(p ring.PartitionID, parts []command.PartKeys) []byte {
 	b := router.AppendPartition(make([]byte, 0, 256), p)
 	for _, part := range parts {
 		b = codec.AppendUvarints(b, uint64(part.Partition), uint64(len(part.Keys)))
@@ -159,10 +153,10 @@ func encodeParts(p ring.PartitionID, parts []PartKeys) []byte {
 	return b
 }
 
-func decodeParts(b []byte) (parts []PartKeys, err error) {
+func decodeParts(b []byte) (parts []command.PartKeys, err error) {
 	d := codec.NewDecoder(b)
 	for len(d.Rest) > 0 && d.Err == nil {
-		part := PartKeys{Partition: NextPartition(&d)}
+		part := command.PartKeys{Partition: NextPartition(&d)}
 		for n := d.Uvarint(); n > 0 && d.Err == nil; n-- {
 			part.Keys = append(part.Keys, d.Bytes())
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestPartsOnTheWire(t *testing.T) {
-	parts := []PartKeys{{258, [][]byte{[]byte("a"), []byte("b")}}, {3, [][]byte{[]byte("c")}}}
+	parts := []command.PartKeys{{Partition: 258, Keys: [][]byte{[]byte("a"), []byte("b")}}, {Partition: 3, Keys: [][]byte{[]byte("c")}}}
 	request := encodeParts(0, parts)
 	if got, err := decodeParts(request[2:]); hex.EncodeToString(request) != "00008202020161016203010163" || !reflect.DeepEqual(got, parts) {
 		t.Errorf("request %x is decoded as %v, %v", request, got, err)
@@ -22,7 +22,7 @@ func TestPartsOnTheWire(t *testing.T) {
 }
 
 func FuzzParts(f *testing.F) {
-	f.Add(encodeParts(0, []PartKeys{{258, [][]byte{[]byte("a")}}})[2:])
+	f.Add(encodeParts(0, []command.PartKeys{{Partition: 258, Keys: [][]byte{[]byte("a")}}})[2:])
 	f.Add(encodeSets([]*command.ReadSet{nil, {Revision: 5}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if parts, err := decodeParts(b); err == nil {
@@ -40,7 +40,7 @@ func FuzzParts(f *testing.F) {
 
 // A part of a message must not pass for one with fewer keys or items.
 func TestCutPartsAreRefused(t *testing.T) {
-	request := encodeParts(0, []PartKeys{{258, [][]byte{[]byte("a"), []byte("b")}}})[2:]
+	request := encodeParts(0, []command.PartKeys{{Partition: 258, Keys: [][]byte{[]byte("a"), []byte("b")}}})[2:]
 	for n := 1; n < len(request); n++ {
 		if parts, err := decodeParts(request[:n]); err == nil {
 			t.Errorf("%x is decoded as %v", request[:n], parts)

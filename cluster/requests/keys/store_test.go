@@ -110,7 +110,7 @@ func TestEveryReadReportsDamage(t *testing.T) {
 		"get at a follower":  func() { _, _, _ = s.GetAsFollower(ctx, testPartition, key) },
 		"keys at the leader": func() { _, _ = x.readKeysLocal(ctx, testPartition, readKeysRequest{keys: keys}) },
 		"keys at a follower": func() { _, _, _ = x.ReadKeysAsFollower(ctx, testPartition, keys) },
-		"parts":              func() { _, _ = x.readPartsLocal(ctx, 0, []PartKeys{{testPartition, keys}}) },
+		"parts":              func() { _, _ = x.readPartsLocal(ctx, 0, []command.PartKeys{{Partition: testPartition, Keys: keys}}) },
 	} {
 		reported = false
 		if read(); !reported {

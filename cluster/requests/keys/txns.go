@@ -26,7 +26,7 @@ type Txns struct {
 
 	transact     router.Method[[]byte, command.Result]
 	readKeys     router.Method[readKeysRequest, command.ReadSet]
-	readParts    router.Method[[]PartKeys, []*command.ReadSet]
+	readParts    router.Method[[]command.PartKeys, []*command.ReadSet]
 	txnState     router.Method[command.TxnID, command.TxnStatus]
 	storedAnswer router.Method[*command.IdempotencyKey, []byte]
 	keyRecord    router.Method[*command.IdempotencyKey, command.KeyRecord]

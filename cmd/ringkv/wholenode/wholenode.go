@@ -16,13 +16,15 @@ type Node struct {
 
 // Start starts a node. It sets the hooks of cfg.
 func Start(cfg cluster.Config) (*Node, error) {
-	hooks := &service.Hooks{}
-	cfg.OnStuck, cfg.OnTxn = hooks.OnStuck, hooks.OnTxn
+	h := new(hooks)
+	cfg.OnStuck, cfg.OnTxn = h.onStuck, h.onTxn
 	n, err := cluster.Start(cfg)
 	if err != nil {
 		return nil, err
 	}
-	return &Node{n, service.ForNode(n, hooks, cfg.Logger)}, nil
+	txns := StartTxns(n, cfg.Logger)
+	h.service.Store(txns)
+	return &Node{n, txns}, nil
 }
 
 // NewServer returns a server with all routes. The caller shuts it down before Close.

@@ -33,6 +33,12 @@ const (
 // NotProposed implements service.Groups.
 func (txnGroups) NotProposed(err error) bool { return !errors.Is(err, errUnknown) }
 
+// NoMajority implements service.Groups. The simulator's routing only times out.
+func (txnGroups) NoMajority(error) bool { return false }
+
+// Overloaded implements service.Groups. Simulated nodes refuse no reads.
+func (txnGroups) Overloaded(error) bool { return false }
+
 // BeginTransact implements service.Groups.
 func (g txnGroups) BeginTransact(p ring.PartitionID, cmd []byte, until time.Time, done func(command.Result, error)) {
 	r := &request{kind: txnCommand, group: p, data: cmd, deadline: g.s.virtual(until), oneAttempt: true}
@@ -106,6 +112,16 @@ func (g txnGroups) ReadKeys(ctx context.Context, p ring.PartitionID, keys, _ [][
 	}
 	c.reads[p] = rep.keys
 	return rep.keys, err
+}
+
+// ReadParts implements service.Groups. It leaves every part to ReadKeys.
+func (txnGroups) ReadParts(_ context.Context, parts []command.PartKeys) ([]*command.ReadSet, error) {
+	return make([]*command.ReadSet, len(parts)), nil
+}
+
+// ReserveKeys implements service.Groups. Only Redis ports reserve keys, and the simulator has none.
+func (txnGroups) ReserveKeys(context.Context, ring.PartitionID, [][]byte) (command.ReadSet, func(), error) {
+	return command.ReadSet{}, nil, errors.ErrUnsupported
 }
 
 // callOf returns the client's call that ctx belongs to, or a new one.
