@@ -7,7 +7,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/cluster/requests/tokens"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -24,7 +23,7 @@ func TestReturningNodeAnswersLeaderThatJoinedMeanwhile(t *testing.T) {
 		r.start(1, 2)
 		r.awaitReady()
 		hash := [32]byte{7}
-		token, err := r.running[1].CreateToken(t.Context(), hash, tokens.TokenRights{Name: "shop"}, 0)
+		token, err := r.running[1].CreateToken(t.Context(), hash, meta.Token{Name: "shop"}, 0)
 		r.must("create token", err)
 		r.wait("n2 has the token", func() bool { _, err := r.running[2].FindToken(t.Context(), hash); return err == nil })
 		r.stop(2)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
@@ -40,10 +41,10 @@ func TestArchiveFallsBehind(t *testing.T) {
 			}
 		}
 		n := c.nodes[1]
-		c.must("report", n.ReportArchive(t.Context(), "a", time.Second, 2500*time.Millisecond))
+		c.must("report", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", Lag: time.Second, MaxLag: 2500 * time.Millisecond}))
 		want(2, false)
 		want(3, true)
-		c.must("report", n.ReportArchive(t.Context(), "a", 0, 2500*time.Millisecond))
+		c.must("report", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", MaxLag: 2500 * time.Millisecond}))
 		want(1, false)
 		c.must("forget", n.ForgetArchive(t.Context(), "a"))
 		want(-1, false)
@@ -52,17 +53,17 @@ func TestArchiveFallsBehind(t *testing.T) {
 		}
 
 		for i := range 64 {
-			c.must("report", n.ReportArchive(t.Context(), fmt.Sprint(i), 0, time.Hour))
+			c.must("report", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: fmt.Sprint(i), MaxLag: time.Hour}))
 		}
 		want(1, false)
-		c.must("report a known one", n.ReportArchive(t.Context(), "7", 0, time.Hour))
-		if err := n.ReportArchive(t.Context(), "one more", 0, time.Hour); !errors.Is(err, router.ErrOverloaded) {
+		c.must("report a known one", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "7", MaxLag: time.Hour}))
+		if err := n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "one more", MaxLag: time.Hour}); !errors.Is(err, router.ErrOverloaded) {
 			t.Errorf("the 65th archive: %v", err)
 		}
 		_, err := n.store.WriteMeta(t.Context(), keys.Write{Key: []byte("archive/raced"), Value: []byte("{}")}) // as if at another node
 		c.must("store the 65th", err)
 		time.Sleep(time.Second)
-		c.must("report a known one of 65", n.ReportArchive(t.Context(), "7", 0, time.Hour))
+		c.must("report a known one of 65", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "7", MaxLag: time.Hour}))
 	})
 }
 
@@ -74,7 +75,7 @@ func TestArchiveKeepsFailing(t *testing.T) {
 		c.beginArchive()
 		began := time.Now()
 		for _, problem := range []string{"full backups fail", "old files are not deleted", ""} {
-			c.must("report", c.nodes[1].ReportArchiveProblem(t.Context(), "a", 0, time.Minute, problem))
+			c.must("report", c.nodes[1].ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Minute, Problem: problem}))
 			time.Sleep(3 * time.Second)
 			for _, n := range c.nodes {
 				report, err := n.monitor.Health(t.Context())
@@ -112,7 +113,7 @@ func TestFailingArchiverDoesNotLowerTheLag(t *testing.T) {
 			{time.Hour, "", time.Hour},
 			{0, "old files are not deleted", 0},
 		} {
-			c.must("report", n.ReportArchiveProblem(t.Context(), "a", r.lag, time.Minute, r.problem))
+			c.must("report", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", Lag: r.lag, MaxLag: time.Minute, Problem: r.problem}))
 			if got := n.archiveLags()[0].Lag.Round(time.Minute); got != r.want {
 				t.Errorf("%+v: the lag is %v", r, got)
 			}
@@ -123,10 +124,10 @@ func TestFailingArchiverDoesNotLowerTheLag(t *testing.T) {
 // The reports of a case have different lags, so the metric shows which of them stay.
 func TestArchivesWithOneName(t *testing.T) {
 	t.Parallel()
-	at := func(hours time.Duration, target string, started int64) ArchiveReport {
-		return ArchiveReport{Name: "default", Lag: hours * time.Hour, MaxLag: time.Minute, Target: target, StartedMs: started}
+	at := func(hours time.Duration, target string, started int64) backups.ArchiveReport {
+		return backups.ArchiveReport{Name: "default", Lag: hours * time.Hour, MaxLag: time.Minute, Target: target, StartedMs: started}
 	}
-	continued := func(r ArchiveReport) ArchiveReport {
+	continued := func(r backups.ArchiveReport) backups.ArchiveReport {
 		r.Continues = true
 		return r
 	}
@@ -135,21 +136,21 @@ func TestArchivesWithOneName(t *testing.T) {
 	renamed.Name, unopened.Problem = "far", "no changes are stored"
 	cases := []struct {
 		name    string
-		reports []ArchiveReport
+		reports []backups.ArchiveReport
 		want    string
 	}{
-		{"a second target", []ArchiveReport{offSite, at(0, "/standby", 20)}, "default 2h, default@ 0h"},
-		{"the same path on another machine", []ArchiveReport{offSite, continued(at(0, "/off-site", 20))}, "default 2h, default@ 0h"},
-		{"a new archive beside a released archiver", []ArchiveReport{released, at(0, "/standby", 20)}, "default 1h, default@ 0h"},
-		{"a released archiver keeps its label", []ArchiveReport{offSite, released}, "default 1h, default@ 2h"},
-		{"an upgraded archiver", []ArchiveReport{released, continued(offSite)}, "default 2h"},
-		{"a restart beside a released archiver", []ArchiveReport{released, offSite, continued(offSite)}, "default 1h, default@ 2h"},
-		{"a copied or moved archive", []ArchiveReport{offSite, continued(at(2, "/copy", 10))}, "default 2h, default@ 2h"},
-		{"a renamed archive", []ArchiveReport{offSite, renamed}, "default 2h, far 0h"},
-		{"an upgrade with a new name", []ArchiveReport{released, renamed}, "default 1h, far 0h"},
-		{"a restart without the target", []ArchiveReport{offSite, unopened}, "default 2h"},
-		{"a first start without the target", []ArchiveReport{unopened, at(0, "/standby", 20)}, "default 0h, default@ 1h"},
-		{"a target that opens late", []ArchiveReport{unopened, offSite}, "default 2h"},
+		{"a second target", []backups.ArchiveReport{offSite, at(0, "/standby", 20)}, "default 2h, default@ 0h"},
+		{"the same path on another machine", []backups.ArchiveReport{offSite, continued(at(0, "/off-site", 20))}, "default 2h, default@ 0h"},
+		{"a new archive beside a released archiver", []backups.ArchiveReport{released, at(0, "/standby", 20)}, "default 1h, default@ 0h"},
+		{"a released archiver keeps its label", []backups.ArchiveReport{offSite, released}, "default 1h, default@ 2h"},
+		{"an upgraded archiver", []backups.ArchiveReport{released, continued(offSite)}, "default 2h"},
+		{"a restart beside a released archiver", []backups.ArchiveReport{released, offSite, continued(offSite)}, "default 1h, default@ 2h"},
+		{"a copied or moved archive", []backups.ArchiveReport{offSite, continued(at(2, "/copy", 10))}, "default 2h, default@ 2h"},
+		{"a renamed archive", []backups.ArchiveReport{offSite, renamed}, "default 2h, far 0h"},
+		{"an upgrade with a new name", []backups.ArchiveReport{released, renamed}, "default 1h, far 0h"},
+		{"a restart without the target", []backups.ArchiveReport{offSite, unopened}, "default 2h"},
+		{"a first start without the target", []backups.ArchiveReport{unopened, at(0, "/standby", 20)}, "default 0h, default@ 1h"},
+		{"a target that opens late", []backups.ArchiveReport{unopened, offSite}, "default 2h"},
 	}
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, func(c *Config) { c.Tick = 100 * time.Millisecond })
@@ -157,7 +158,7 @@ func TestArchivesWithOneName(t *testing.T) {
 		n, hash := c.nodes[0], regexp.MustCompile(`@[0-9a-f]{8} `)
 		for _, tt := range cases {
 			for _, r := range tt.reports {
-				c.must(tt.name, n.StoreArchiveReport(t.Context(), r))
+				c.must(tt.name, n.ReportArchive(t.Context(), r))
 			}
 			var series []string
 			for _, s := range n.monitor.Local(t.Context()).Metrics() {
@@ -193,7 +194,7 @@ func TestRestartsDoNotFillTheTableOfArchives(t *testing.T) {
 			c.beginArchive()
 			n := c.nodes[0]
 			report := func(target string, started int64) {
-				c.must(name, n.StoreArchiveReport(t.Context(), ArchiveReport{Name: "default", MaxLag: time.Minute, Target: target, StartedMs: started}))
+				c.must(name, n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "default", MaxLag: time.Minute, Target: target, StartedMs: started}))
 				time.Sleep(time.Second)
 			}
 			report("", 0)
@@ -224,7 +225,7 @@ func TestArchiveTargetWaitsForItsFeatureLevel(t *testing.T) {
 		r.foundAt(s, feature.ArchiveTargets-1)
 		r.start(1)
 		r.awaitReady()
-		if err := r.running[1].StoreArchiveReport(t.Context(), ArchiveReport{Name: "a", Target: "/mnt/a"}); !errors.Is(err, keys.ErrUpgradePending) {
+		if err := r.running[1].ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", Target: "/mnt/a"}); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("a report with a target: %v", err)
 		}
 	})
@@ -240,9 +241,9 @@ func TestArchiveProblemWaitsForItsFeatureLevel(t *testing.T) {
 		r.start(1)
 		r.awaitReady()
 		n := r.running[1]
-		if err := n.ReportArchiveProblem(t.Context(), "a", 0, time.Minute, "full backups fail"); !errors.Is(err, keys.ErrUpgradePending) {
+		if err := n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Minute, Problem: "full backups fail"}); !errors.Is(err, keys.ErrUpgradePending) {
 			t.Errorf("a report with a problem: %v", err)
 		}
-		r.must("a report without one", n.ReportArchive(t.Context(), "a", 0, time.Minute))
+		r.must("a report without one", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Minute}))
 	})
 }

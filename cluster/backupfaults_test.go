@@ -102,15 +102,15 @@ func TestRestoreIntoFullDisk(t *testing.T) {
 		file := from.backup("")
 		c := newTestCluster(t, 1)
 		c.fill(tight, 0)
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, diskspace.ErrFull) {
+		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("restore: %v", err)
 		}
-		if _, err := c.nodes[0].Import(t.Context(), bytes.NewReader(file), []byte("k"), []byte("l")); !errors.Is(err, diskspace.ErrFull) {
+		if _, err := c.nodes[0].Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("k"), Into: []byte("l")}); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("import: %v", err)
 		}
 		c.must("give up", c.nodes[0].GiveUpRestore(t.Context()))
 		c.fill(plenty, 0)
-		_, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file))
+		_, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
 		c.must("restore", err)
 		if got := c.count(); got != 64 {
 			t.Errorf("%d keys, want 64", got)

@@ -105,7 +105,7 @@ func (c *testCluster) wantSortedByDepot(name string, records int) {
 }
 
 func (c *testCluster) restore(file []byte) (backups.Restored, error) {
-	return c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file))
+	return c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
 }
 
 func (c *testCluster) headerOf(file []byte) backupfile.Header {
@@ -155,7 +155,7 @@ func TestRestoreAndImportOfABackupWithIndexes(t *testing.T) {
 		to.must("undo", to.nodes[0].GiveUpRestore(t.Context()))
 		to.wantDefinitions("after the undo", own)
 
-		_, err := to.nodes[0].Import(t.Context(), bytes.NewReader(file), []byte("parcels/"), []byte("own/"))
+		_, err := to.nodes[0].Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("parcels/"), Into: []byte("own/")})
 		to.must("import", err)
 		to.wantDefinitions("after the import", own)
 		to.wantSortedByDepot("depots", 20)

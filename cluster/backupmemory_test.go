@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -22,7 +23,7 @@ func TestBackupsAndImportsAtOnceAreLimited(t *testing.T) {
 			return n.Backup(t.Context(), nil, func() io.Writer { stall(); return io.Discard })
 		}
 		importFile := func(stall func()) error {
-			_, err := n.Import(t.Context(), io.MultiReader(emptyReader(stall), bytes.NewReader(file)), nil, []byte("new/"))
+			_, err := n.Import(t.Context(), io.MultiReader(emptyReader(stall), bytes.NewReader(file)), backups.ImportOptions{Into: []byte("new/")})
 			return err
 		}
 		for limit, run := range map[int]func(stall func()) error{n.memory.Backups: backUp, n.memory.Restores: importFile} {

@@ -181,7 +181,7 @@ func TestChangesRefuseOtherPositions(t *testing.T) {
 
 		c.must("put", c.put(0, "k"))
 		file := c.backup("")
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, backups.ErrNotEmpty) {
+		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, backups.ErrNotEmpty) {
 			t.Fatalf("restore beside a key: %v", err)
 		}
 		changes, err := c.changes(0, a, func() {})
@@ -190,10 +190,10 @@ func TestChangesRefuseOtherPositions(t *testing.T) {
 			t.Errorf("a refused restore has emptied the change logs of %v", a.header.Whole)
 		}
 		c.must("delete", c.delete(0, "k"))
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(changes)); !errors.Is(err, backups.ErrBadBackup) {
+		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(changes), backups.RestoreOptions{}); !errors.Is(err, backups.ErrBadBackup) {
 			t.Errorf("restore of changes: %v", err)
 		}
-		_, err = c.nodes[0].Restore(t.Context(), bytes.NewReader(file))
+		_, err = c.nodes[0].Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
 		c.must("restore", err)
 		if _, err := c.changes(0, a, t.Fail); !errors.Is(err, backupfile.ErrOtherHistory) {
 			t.Errorf("after a restore: %v", err)

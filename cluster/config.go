@@ -53,7 +53,7 @@ type Config struct {
 	AcceptPlain, SendPlain bool
 
 	Partitions int    // of a new cluster: a power of two, 1 to MaxPartitions. Default 64.
-	Replicas   int    // of a new cluster: of each partition, if there are enough nodes; 1 to MaxReplicas. Default 3.
+	Replicas   int    // of a new cluster: of each partition, if there are enough nodes; 1 to membership.MaxReplicas. Default 3.
 	Zone       string // nodes of one zone fail together
 	Weight     uint32 // share of the data in proportion to others. Default 1.
 
@@ -196,9 +196,6 @@ func (c Config) logSegment() int64 { return min(max(c.RaftLogBytes/16, minLogSeg
 
 // MaxNameBytes is the length of a node's longest name.
 const MaxNameBytes = 64
-
-// MaxReplicas is the largest number of replicas of a partition. A write waits for five of nine.
-const MaxReplicas = membership.MaxReplicas
 
 // validate checks a Config that has its defaults.
 func (c Config) validate() error {

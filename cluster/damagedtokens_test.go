@@ -4,9 +4,9 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/cluster/requests/tokens"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -18,7 +18,7 @@ func TestTokensAtANodeWithDamagedMetadata(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Partitions = 1 })
 		hash, n := [32]byte{1}, c.nodes[2]
-		_, err := c.nodes[0].CreateToken(t.Context(), hash, tokens.TokenRights{Name: "valid"}, 0)
+		_, err := c.nodes[0].CreateToken(t.Context(), hash, meta.Token{Name: "valid"}, 0)
 		c.must("create token", err)
 		c.wait("the token", func() bool { _, err := n.FindToken(t.Context(), hash); return err == nil })
 		c.must("damage", n.executor.Wait(t.Context(), func(w *worker.Worker) {

@@ -19,7 +19,7 @@ import (
 // interruptRestore restores a backup whose last byte is missing, and waits until every replica has begun the restore.
 func (c *testCluster) interruptRestore(file []byte) {
 	c.t.Helper()
-	if _, err := c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file[:len(file)-1])); !errors.Is(err, backups.ErrBadBackup) {
+	if _, err := c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file[:len(file)-1]), backups.RestoreOptions{}); !errors.Is(err, backups.ErrBadBackup) {
 		c.t.Fatalf("a backup that was cut off: %v", err)
 	}
 	for _, n := range c.nodes {

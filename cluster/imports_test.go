@@ -38,11 +38,11 @@ func TestImportBeside(t *testing.T) {
 		rot.Bit.Apply(flipped, len(file)-100)
 		rot.Sector.Apply(zeroed, len(file)-100)
 		for what, bad := range map[string][]byte{"a bit": flipped, "a sector": zeroed, "cut off": file[:len(file)-1], "empty": nil} {
-			if _, err := n.Import(t.Context(), bytes.NewReader(bad), []byte("old/"), []byte("new/")); !errors.Is(err, backups.ErrBadBackup) {
+			if _, err := n.Import(t.Context(), bytes.NewReader(bad), backups.ImportOptions{Prefix: []byte("old/"), Into: []byte("new/")}); !errors.Is(err, backups.ErrBadBackup) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
-		if _, err := n.Import(t.Context(), bytes.NewReader(file), []byte("old/"), bytes.Repeat([]byte("x"), 1024)); !errors.Is(err, backups.ErrBadBackup) {
+		if _, err := n.Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("old/"), Into: bytes.Repeat([]byte("x"), 1024)}); !errors.Is(err, backups.ErrBadBackup) {
 			t.Errorf("keys that would be too long: %v", err)
 		}
 		if got := c.count(); got != 202 {
@@ -50,7 +50,7 @@ func TestImportBeside(t *testing.T) {
 		}
 
 		for _, want := range []backups.Restored{{Keys: 199, Skipped: 1}, {Skipped: 200}} {
-			done, err := n.Import(t.Context(), bytes.NewReader(file), []byte("old/"), []byte("new/"))
+			done, err := n.Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("old/"), Into: []byte("new/")})
 			c.must("import", err)
 			if done.Keys != want.Keys || done.Skipped != want.Skipped {
 				t.Errorf("got %+v, want %+v", done, want)

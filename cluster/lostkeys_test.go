@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/repair/lostkeys"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
@@ -47,11 +48,11 @@ func ledgerItems(p ring.PartitionID, keys ...int) (ranges []engine.KeyRange) {
 }
 
 // loss waits until the preview of node i has a loss of p whose refusal contains a text, or that has none.
-func (c *testCluster) loss(i int, p ring.PartitionID, refusal string) (loss Loss) {
+func (c *testCluster) loss(i int, p ring.PartitionID, refusal string) (loss lostkeys.Loss) {
 	c.t.Helper()
 	c.wait("a loss with the refusal "+refusal, func() bool {
 		losses, err := c.nodes[i].Losses(c.t.Context())
-		at := slices.IndexFunc(losses, func(l Loss) bool { return l.Partition == p })
+		at := slices.IndexFunc(losses, func(l lostkeys.Loss) bool { return l.Partition == p })
 		if err != nil || at < 0 {
 			return false
 		}
@@ -64,7 +65,7 @@ func (c *testCluster) loss(i int, p ring.PartitionID, refusal string) (loss Loss
 	return loss
 }
 
-func (c *testCluster) giveUp(i int, p ring.PartitionID) Loss {
+func (c *testCluster) giveUp(i int, p ring.PartitionID) lostkeys.Loss {
 	c.t.Helper()
 	shown := c.loss(i, p, "")
 	done, err := c.nodes[i].GiveUp(c.t.Context(), shown.ID)
@@ -134,7 +135,7 @@ func TestGiveUpLostKeys(t *testing.T) {
 				p := c.writeLedger()
 				lock, err := last.AcquireLock(t.Context(), keys.LockRequest{Name: []byte("{ledger}/lock"), Owner: "first", TTL: time.Hour})
 				c.must("lock", err)
-				watcher, err := last.Watch(t.Context(), []byte("{ledger}/"), "")
+				watcher, err := last.OpenWatch(t.Context(), watch.Request{Prefix: []byte("{ledger}/")})
 				c.must("watch", err)
 				defer watcher.Close()
 				cursor := watcher.Cursor()
@@ -153,7 +154,7 @@ func TestGiveUpLostKeys(t *testing.T) {
 					t.Errorf("shown: %+v", shown)
 				}
 				for _, id := range []string{fmt.Sprint(p, "-000000000000"), "4-0", "x"} {
-					if _, err := last.GiveUp(t.Context(), id); !errors.Is(err, ErrGiveUpRefused) {
+					if _, err := last.GiveUp(t.Context(), id); !errors.Is(err, lostkeys.ErrRefused) {
 						t.Errorf("give up %s: %v", id, err)
 					}
 				}
@@ -173,7 +174,7 @@ func TestGiveUpLostKeys(t *testing.T) {
 					t.Errorf("the watcher: %v", err)
 				}
 				for _, n := range c.nodes {
-					if w, err := n.Watch(t.Context(), []byte("{ledger}/"), cursor); !errors.Is(err, watch.ErrTooOld) {
+					if w, err := n.OpenWatch(t.Context(), watch.Request{Prefix: []byte("{ledger}/"), Cursor: cursor}); !errors.Is(err, watch.ErrTooOld) {
 						t.Errorf("resuming at %s: %v, %v", n.cfg.Name, w, err)
 					}
 				}
@@ -182,7 +183,7 @@ func TestGiveUpLostKeys(t *testing.T) {
 					t.Errorf("fencing token %d after %d: %v", next.Token, lock.Token, err)
 				}
 				c.must("backup", last.Backup(t.Context(), nil, func() io.Writer { return io.Discard }))
-				if _, err := last.GiveUp(t.Context(), shown.ID); !errors.Is(err, ErrGiveUpRefused) {
+				if _, err := last.GiveUp(t.Context(), shown.ID); !errors.Is(err, lostkeys.ErrRefused) {
 					t.Errorf("giving up again: %v", err)
 				}
 				c.restartAfter(0, func() {})
@@ -232,7 +233,7 @@ func TestGiveUpWaitsForAReplicaThatIsDown(t *testing.T) {
 		c.close(2, down)
 		c.nodes = c.nodes[:2]
 		c.loss(0, p, "no answer from n3")
-		if _, err := c.nodes[0].GiveUp(t.Context(), shown.ID); !errors.Is(err, ErrGiveUpRefused) {
+		if _, err := c.nodes[0].GiveUp(t.Context(), shown.ID); !errors.Is(err, lostkeys.ErrRefused) {
 			t.Fatalf("while a replica is down: %v", err)
 		}
 		c.wait("the removal", func() bool { _, err := c.nodes[0].Remove(t.Context(), down.ID()); return err == nil })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -146,7 +147,7 @@ var requestKinds = map[string]func(ctx context.Context, at *Node, key string) er
 		return at.ReleaseLock(ctx, []byte(key), l.Token)
 	},
 	"watch": func(ctx context.Context, at *Node, key string) error {
-		w, err := at.Watch(ctx, []byte(key), "")
+		w, err := at.OpenWatch(ctx, watch.Request{Prefix: []byte(key)})
 		if err != nil {
 			return err
 		}

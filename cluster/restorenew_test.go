@@ -5,6 +5,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -24,7 +25,7 @@ func TestRestoreAsSoonAsANewClusterIsReady(t *testing.T) {
 		configs := tc.together(3, 3)
 		first := start(t, configs[0])
 		sameCluster(t, first, start(t, configs[1]), start(t, configs[2]))
-		if got, err := first.Restore(t.Context(), &file); err != nil || got.Keys != 1 {
+		if got, err := first.Restore(t.Context(), &file, backups.RestoreOptions{}); err != nil || got.Keys != 1 {
 			t.Errorf("restored %+v, %v; want 1 key", got, err)
 		}
 	})

@@ -208,7 +208,7 @@ func TestWatchSeesNoStepOfAStandby(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		p := newStandbyPair(t, 1, func(*Config) {})
 		n := p.standby.nodes[0]
-		w, err := n.Watch(t.Context(), nil, "")
+		w, err := n.OpenWatch(t.Context(), watch.Request{})
 		p.standby.must("watch", err)
 		defer w.Close()
 		cursor := w.Cursor()
@@ -220,7 +220,7 @@ func TestWatchSeesNoStepOfAStandby(t *testing.T) {
 			t.Errorf("the watcher got an event: %t; %v", event != nil, err)
 		}
 		p.promote()
-		if w, err = n.Watch(t.Context(), nil, cursor); err == nil {
+		if w, err = n.OpenWatch(t.Context(), watch.Request{Cursor: cursor}); err == nil {
 			defer w.Close()
 			_, err = w.Next(ctx, time.Minute)
 		}

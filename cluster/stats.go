@@ -23,12 +23,12 @@ type Stats struct {
 	Suspect    int                  // members that gossip believes alive and this node cannot reach
 	Dead       int                  // members that gossip believes dead
 	Epoch      uint32
-	Expired    uint64  // keys that have expired, in partitions that this node led
-	Fsync      Latency // of the raft log
-	Apply      Latency // of batches of committed entries, engine commit included
-	EngineDisk int64   // bytes
-	LogDisk    int64   // bytes
-	DiskFree   int64   // bytes
+	Expired    uint64         // keys that have expired, in partitions that this node led
+	Fsync      metric.Latency // of the raft log
+	Apply      metric.Latency // of batches of committed entries, engine commit included
+	EngineDisk int64          // bytes
+	LogDisk    int64          // bytes
+	DiskFree   int64          // bytes
 	DiskSpace  worker.DiskUsage
 	Scrub      scrub.Stats
 	Replicas   selfcheck.Stats

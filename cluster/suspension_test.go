@@ -7,9 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/cluster/requests/tokens"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -136,7 +137,7 @@ func TestSuspensionAndRestoreExcludeEachOther(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n, file := c.nodes[0], c.backup("")
 		c.suspend(0)
-		if _, err := n.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, worker.ErrSuspended) || n.Restoring() {
+		if _, err := n.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, worker.ErrSuspended) || n.Restoring() {
 			t.Errorf("got %v, want ErrSuspended; restoring: %t", err, n.Restoring())
 		}
 		c.must("resume", n.Resume(t.Context()))
@@ -167,10 +168,10 @@ func TestSuspendedClusterOnlyRevokesTokens(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n := c.nodes[0]
-		token, err := n.CreateToken(t.Context(), [32]byte{1}, tokens.TokenRights{Name: "early"}, 0)
+		token, err := n.CreateToken(t.Context(), [32]byte{1}, meta.Token{Name: "early"}, 0)
 		c.must("create token", err)
 		c.suspend(0)
-		_, createErr := n.CreateToken(t.Context(), [32]byte{2}, tokens.TokenRights{Name: "late"}, 0)
+		_, createErr := n.CreateToken(t.Context(), [32]byte{2}, meta.Token{Name: "late"}, 0)
 		_, limitErr := n.LimitToken(t.Context(), token.ID, 5)
 		if !errors.Is(createErr, worker.ErrSuspended) || !errors.Is(limitErr, worker.ErrSuspended) {
 			t.Errorf("a new token: %v; a new limit: %v", createErr, limitErr)

@@ -54,11 +54,8 @@ func (h *histogram) observe(d time.Duration) {
 	h.sum.Add(int64(d))
 }
 
-// Latency is a histogram of durations since the start of the node.
-type Latency = metric.Latency
-
-func (h *histogram) snapshot() Latency {
-	l := Latency{Sum: time.Duration(h.sum.Load())}
+func (h *histogram) snapshot() metric.Latency {
+	l := metric.Latency{Sum: time.Duration(h.sum.Load())}
 	bound := firstBound
 	for i := range h.counts {
 		l.Counts = append(l.Counts, h.counts[i].Load())

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/cluster/requests/tokens"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -28,9 +27,9 @@ func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 		releasedKey := []byte(meta.TokenPrefix + hex.EncodeToString(released[:]))
 		_, err := n1.store.WriteMeta(t.Context(), keys.Write{Key: releasedKey, Value: []byte(`{"name":"old","monitor":true}`), TTL: time.Hour})
 		r.must("store token", err)
-		_, err = n1.CreateToken(t.Context(), lasting, tokens.TokenRights{Name: "lasting"}, 0)
+		_, err = n1.CreateToken(t.Context(), lasting, meta.Token{Name: "lasting"}, 0)
 		r.must("create token", err)
-		_, err = n1.CreateToken(t.Context(), expiring, tokens.TokenRights{Name: "expiring"}, time.Hour)
+		_, err = n1.CreateToken(t.Context(), expiring, meta.Token{Name: "expiring"}, time.Hour)
 		r.must("create token", err)
 		r.wait("n3 has all tokens with their dates", func() bool {
 			all, _ := r.running[3].tokens.List(time.Now())

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
@@ -81,7 +82,9 @@ func (c vacuumScript) writeSteadily(ctx context.Context) {
 // The change log stays until each archive has reported two restore points after the cut.
 func TestVacuumWaitsForArchives(t *testing.T) {
 	runVacuumScript(t, 1, func(c vacuumScript) {
-		report := func(name string) { c.must("report", c.nodes[0].ReportArchive(c.t.Context(), name, 0, time.Minute)) }
+		report := func(name string) {
+			c.must("report", c.nodes[0].ReportArchive(c.t.Context(), backups.ArchiveReport{Name: name, MaxLag: time.Minute}))
+		}
 		archive := c.beginArchive()
 		c.putAndDelete(deletedMark)
 		cursor := c.cursor("")
@@ -118,7 +121,9 @@ func TestVacuumWaitsForArchives(t *testing.T) {
 // A member that restarts forgets which files it has sealed. So all members seal again, and the archive must pass the new cut.
 func TestVacuumOutlastsARestartBeforeTheCut(t *testing.T) {
 	runVacuumScript(t, 3, func(c vacuumScript) {
-		report := func() { c.must("report", c.nodes[0].ReportArchive(c.t.Context(), "a", 0, time.Hour)) }
+		report := func() {
+			c.must("report", c.nodes[0].ReportArchive(c.t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Hour}))
+		}
 		c.putAndDelete(deletedMark)
 		report()
 		v := c.start(withNow)
@@ -138,7 +143,7 @@ func TestVacuumOutlastsARestartBeforeTheCut(t *testing.T) {
 func (c vacuumScript) cursor(prefix string) string {
 	c.t.Helper()
 	time.Sleep(time.Second) // the node's feed may have yet to read the last write
-	w, err := c.nodes[0].Watch(c.t.Context(), []byte(prefix), "")
+	w, err := c.nodes[0].OpenWatch(c.t.Context(), watch.Request{Prefix: []byte(prefix)})
 	c.must("watch", err)
 	defer w.Close()
 	return w.Cursor()
@@ -148,7 +153,7 @@ func (c vacuumScript) cursor(prefix string) string {
 func (c vacuumScript) wantCursor(cursor string, want error) {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		w, err := n.Watch(c.t.Context(), nil, cursor)
+		w, err := n.OpenWatch(c.t.Context(), watch.Request{Cursor: cursor})
 		if !errors.Is(err, want) {
 			c.t.Fatalf("resume at %s: %v, want %v", n.cfg.Name, err, want)
 		}
@@ -198,7 +203,7 @@ func TestVacuumInEachShape(t *testing.T) {
 			runVacuumScript(t, tt.nodes, func(c vacuumScript) {
 				var watchers []*watch.Watcher
 				for _, n := range c.nodes {
-					w, err := n.Watch(c.t.Context(), []byte("w"), "")
+					w, err := n.OpenWatch(c.t.Context(), watch.Request{Prefix: []byte("w")})
 					c.must("watch", err)
 					defer w.Close()
 					watchers = append(watchers, w)
@@ -224,7 +229,9 @@ func TestVacuumInEachShape(t *testing.T) {
 func TestVacuumGetsANewDriverAtEachStep(t *testing.T) {
 	tier.Long(t)
 	runVacuumScript(t, 3, func(c vacuumScript) {
-		report := func() { c.must("report", c.nodes[0].ReportArchive(c.t.Context(), "a", 0, time.Hour)) }
+		report := func() {
+			c.must("report", c.nodes[0].ReportArchive(c.t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Hour}))
+		}
 		const held = 2 // this node cannot compact
 		release := c.holdView(held)
 		restartDriver := func() {

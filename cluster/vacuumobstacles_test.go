@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
@@ -86,7 +87,7 @@ func TestVacuumFailsAfterARepair(t *testing.T) {
 		hold     func(c vacuumScript, node int) (release func())
 	}{
 		"before the cut": {"waiting for the archive", func(c vacuumScript, _ int) func() {
-			c.must("report", c.nodes[0].ReportArchive(c.t.Context(), "a", 0, time.Hour))
+			c.must("report", c.nodes[0].ReportArchive(c.t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Hour}))
 			return func() { c.must("forget", c.nodes[0].ForgetArchive(c.t.Context(), "a")) }
 		}},
 		"during the compaction": {"older view", vacuumScript.holdView},

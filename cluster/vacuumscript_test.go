@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
@@ -230,7 +231,7 @@ func (c vacuumScript) backupWithResponse(response string, ttl time.Duration) *by
 // storeResponse restores a stored response into an empty cluster.
 func (c vacuumScript) storeResponse(response string, ttl time.Duration) {
 	c.t.Helper()
-	_, err := c.nodes[0].Restore(c.t.Context(), c.backupWithResponse(response, ttl))
+	_, err := c.nodes[0].Restore(c.t.Context(), c.backupWithResponse(response, ttl), backups.RestoreOptions{})
 	c.must("restore", err)
 }
 

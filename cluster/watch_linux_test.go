@@ -45,7 +45,7 @@ func TestWatchWhileChangesCannotBeKept(t *testing.T) {
 		n := start(t, c)
 		ready(t, n)
 		put(t, n, "k", "before")
-		live, err := n.Watch(t.Context(), nil, "")
+		live, err := n.OpenWatch(t.Context(), watch.Request{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func TestWatchWhileChangesCannotBeKept(t *testing.T) {
 			t.Errorf("who watches: %v, want ErrLagged", err)
 		}
 		for name, cursor := range map[string]string{"before": before, "where it lagged": live.Cursor()} {
-			if _, err := n.Watch(t.Context(), nil, cursor); !errors.Is(err, watch.ErrTooOld) {
+			if _, err := n.OpenWatch(t.Context(), watch.Request{Cursor: cursor}); !errors.Is(err, watch.ErrTooOld) {
 				t.Errorf("cursor %s: %v, want ErrTooOld", name, err)
 			}
 		}
@@ -77,7 +77,7 @@ func TestWatchWhileChangesCannotBeKept(t *testing.T) {
 		if err := os.Remove(ballast); err != nil {
 			t.Fatal(err)
 		}
-		again, err := n.Watch(t.Context(), nil, "")
+		again, err := n.OpenWatch(t.Context(), watch.Request{})
 		if err != nil {
 			t.Fatal(err)
 		}

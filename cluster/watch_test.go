@@ -33,7 +33,7 @@ func TestWatchOneNode(t *testing.T) {
 		n := start(t, emptyCluster(t).config("n1"))
 		ready(t, n)
 		put(t, n, "a/old", "0")
-		w, err := n.Watch(t.Context(), []byte("a/"), "")
+		w, err := n.OpenWatch(t.Context(), watch.Request{Prefix: []byte("a/")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,7 +49,7 @@ func TestWatchOneNode(t *testing.T) {
 		if got := strings.Join(until(t, w, 3), ", "); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
-		again, err := n.Watch(t.Context(), []byte("a/"), first)
+		again, err := n.OpenWatch(t.Context(), watch.Request{Prefix: []byte("a/"), Cursor: first})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,11 +58,11 @@ func TestWatchOneNode(t *testing.T) {
 			t.Errorf("resumed: got %s, want %s", got, want)
 		}
 		for _, cursor := range []string{"x", first + "A", w.Cursor()[1:]} {
-			if _, err := n.Watch(t.Context(), []byte("a/"), cursor); !errors.Is(err, watch.ErrBadCursor) {
+			if _, err := n.OpenWatch(t.Context(), watch.Request{Prefix: []byte("a/"), Cursor: cursor}); !errors.Is(err, watch.ErrBadCursor) {
 				t.Errorf("cursor %q: %v, want ErrBadCursor", cursor, err)
 			}
 		}
-		if _, err := n.Watch(t.Context(), []byte("b/"), first); !errors.Is(err, watch.ErrBadCursor) {
+		if _, err := n.OpenWatch(t.Context(), watch.Request{Prefix: []byte("b/"), Cursor: first}); !errors.Is(err, watch.ErrBadCursor) {
 			t.Errorf("cursor of another prefix: %v, want ErrBadCursor", err)
 		}
 	})

@@ -62,7 +62,7 @@ func TestWatchEndsAtNodeThatIsCutOff(t *testing.T) {
 		net := newCables()
 		c := newTestCluster(t, 3, net.plug)
 		alone := c.nodes[2]
-		w, err := alone.Watch(t.Context(), nil, "")
+		w, err := alone.OpenWatch(t.Context(), watch.Request{})
 		c.must("watch", err)
 		defer w.Close()
 		net.between(alone, c.nodes[0], true)
@@ -73,10 +73,10 @@ func TestWatchEndsAtNodeThatIsCutOff(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := alone.Watch(ctx, nil, w.Cursor()); !errors.Is(err, router.ErrUnavailable) {
+		if _, err := alone.OpenWatch(ctx, watch.Request{Cursor: w.Cursor()}); !errors.Is(err, router.ErrUnavailable) {
 			t.Errorf("resumed at the same node: %v, want ErrUnavailable", err)
 		}
-		resumed, err := c.nodes[0].Watch(ctx, nil, w.Cursor())
+		resumed, err := c.nodes[0].OpenWatch(ctx, watch.Request{Cursor: w.Cursor()})
 		c.must("resume at another node", err)
 		defer resumed.Close()
 		if e, err := resumed.Next(ctx, time.Minute); e == nil || string(e.Key) != "flag" {
@@ -109,7 +109,7 @@ func TestWatchGoesOnAtNodeWithFullDisk(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
-		w, err := c.nodes[2].Watch(t.Context(), nil, "")
+		w, err := c.nodes[2].OpenWatch(t.Context(), watch.Request{})
 		c.must("watch", err)
 		defer w.Close()
 		c.fill(tight, 2)
@@ -148,7 +148,7 @@ func TestWatchNeedsOnlyItsPartition(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		if _, err := at.Watch(ctx, nil, ""); err == nil {
+		if _, err := at.OpenWatch(ctx, watch.Request{}); err == nil {
 			t.Error("all partitions are available")
 		}
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 )
 
 // fakeBackups has backups without an end, and reads restores to theirs.
@@ -39,7 +40,7 @@ func (b *fakeBackups) Backup(_ context.Context, _ []byte, start func() io.Writer
 	}
 }
 
-func (b *fakeBackups) Restore(_ context.Context, backup io.Reader) (api.Restored, error) {
+func (b *fakeBackups) Restore(_ context.Context, backup io.Reader, _ backups.RestoreOptions) (api.Restored, error) {
 	b.began = time.Now()
 	_, err := io.Copy(io.Discard, backup)
 	b.end(err)
@@ -49,9 +50,9 @@ func (b *fakeBackups) Restore(_ context.Context, backup io.Reader) (api.Restored
 	return api.Restored{Keys: 3}, nil
 }
 
-func (b *fakeBackups) Import(ctx context.Context, backup io.Reader, prefix, into []byte) (api.Restored, error) {
-	done, err := b.Restore(ctx, backup)
-	done.Skipped = uint64(len(prefix)*10 + len(into))
+func (b *fakeBackups) Import(ctx context.Context, backup io.Reader, opts backups.ImportOptions) (api.Restored, error) {
+	done, err := b.Restore(ctx, backup, backups.RestoreOptions{})
+	done.Skipped = uint64(len(opts.Prefix)*10 + len(opts.Into))
 	return done, err
 }
 

@@ -51,8 +51,6 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, c *conns.Open) {
 			return
 		}
 		r = r.WithContext(context.WithValue(r.Context(), senderKey{}, sender))
-	} else if s.cfg.Authenticate != nil && (r.URL.Path == api.PathRestore || r.URL.Path == api.PathPromote) {
-		r = withoutTokens(r)
 	}
 	if err := s.admit(r, c); err != nil {
 		s.refuse(w, r, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 )
 
 // The client reads slowly, or sends nothing more: the request would last for at least a minute.
@@ -105,7 +106,7 @@ type lateRestores struct {
 	read *int64
 }
 
-func (b lateRestores) Restore(_ context.Context, backup io.Reader) (api.Restored, error) {
+func (b lateRestores) Restore(_ context.Context, backup io.Reader, _ backups.RestoreOptions) (api.Restored, error) {
 	time.Sleep(2500 * time.Millisecond) // on synctest's clock
 	*b.read, _ = io.Copy(io.Discard, backup)
 	return api.Restored{}, b.err

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/network"
 )
 
@@ -47,8 +46,11 @@ func (a *access) guards(mixed *network.MixedTLSConn) bool {
 	return a.cfg.Authenticate != nil && (mixed == nil || mixed.Secured())
 }
 
-// withoutTokens returns r for a sender without a credential, who must not bring tokens in a backup either.
-func withoutTokens(r *http.Request) *http.Request {
-	refusal := detailed{api.ErrForbidden, "the backup has access tokens, and storing those needs a credential: send it again with one, over HTTPS"}
-	return r.WithContext(cluster.RefuseTokens(r.Context(), refusal))
+// tokenRefusal returns the error for access tokens in the backup of r, or nil if its sender may bring some. A sender who needs no
+// credential during the transition may not, because the tokens would outlast it.
+func (a *access) tokenRefusal(r *http.Request) error {
+	if a.cfg.Authenticate == nil || a.needsCredential(r) {
+		return nil
+	}
+	return detailed{api.ErrForbidden, "the backup has access tokens, and storing those needs a credential: send it again with one, over HTTPS"}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -44,8 +45,8 @@ func TestReplicasRoute(t *testing.T) {
 		{"GET", api.PathCluster, "", 200, `"replication":3`},
 		{"PUT", api.PathReplicas, `{"replicas":1}`, 200, `{"replicas":1}`},
 		{"PUT", api.PathReplicas, `{"replicas":3}`, 409, `"code":"replicas_refused"`},
-		{"PUT", api.PathReplicas, fmt.Sprintf(`{"replicas":%d}`, cluster.MaxReplicas), 409, `"code":"replicas_refused"`},
-		{"PUT", api.PathReplicas, fmt.Sprintf(`{"replicas":%d}`, cluster.MaxReplicas+1), 400, "/replicas"},
+		{"PUT", api.PathReplicas, fmt.Sprintf(`{"replicas":%d}`, membership.MaxReplicas), 409, `"code":"replicas_refused"`},
+		{"PUT", api.PathReplicas, fmt.Sprintf(`{"replicas":%d}`, membership.MaxReplicas+1), 400, "/replicas"},
 		{"PUT", api.PathReplicas, strings.Repeat(" ", 2000), 413, "too_large"},
 		{"PUT", api.PathReplicas + "?x=1", `{"replicas":1}`, 400, "query parameter"},
 	}

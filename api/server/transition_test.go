@@ -11,7 +11,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/cluster/requests/tokens"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -46,7 +46,7 @@ func TestTokensNeedACredentialDuringTheTransition(t *testing.T) {
 func TestBackupBringsNoTokensWithoutACredential(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		source := startNode(t, cluster.Config{Partitions: 1})
-		if _, err := source.CreateToken(t.Context(), [32]byte{1}, tokens.TokenRights{Name: "mine", Admin: true}, 0); err != nil {
+		if _, err := source.CreateToken(t.Context(), [32]byte{1}, meta.Token{Name: "mine", Admin: true}, 0); err != nil {
 			t.Fatal(err)
 		}
 		var file bytes.Buffer

@@ -29,6 +29,14 @@ type ImportedJournals struct {
 	CounterOmitted bool     // the prefix has selected entries without their counter
 }
 
+// ImportOptions are the options of an import.
+type ImportOptions struct {
+	// Prefix selects the keys of the backup, and Into takes its place in their names.
+	Prefix, Into []byte
+	// AllowRepeats imports even if a consumer group would repeat effects.
+	AllowRepeats bool
+}
+
 // selection is the keys of a spooled backup that begin with prefix, with into in its place.
 type selection struct {
 	file         *os.File
@@ -36,10 +44,10 @@ type selection struct {
 	header       backupfile.Header // set by eachItem
 }
 
-// Import writes the keys of a backup that begin with prefix, with into in its place. Keys that exist are left as they are, except the
+// Import writes the keys of a backup that opts selects. Keys that exist are left as they are, except the
 // counters of journals: see package liverestore. Nothing is written before the whole backup has been verified: until then it is in a
 // temporary file of this node. Nor is anything written if liverestore.Check refuses. After any error Import may be repeated.
-func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []byte) (Restored, error) {
+func (r *Restorer) Import(ctx context.Context, body io.Reader, opts ImportOptions) (Restored, error) {
 	if r.cfg.Router.State() == nil {
 		return Restored{}, router.ErrNotMember
 	}
@@ -55,11 +63,11 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []by
 		return Restored{}, err
 	}
 	defer func() { _ = file.Close() }()
-	s := &selection{file: file, prefix: prefix, into: into}
+	s := &selection{file: file, prefix: opts.Prefix, into: opts.Into}
 	if err := s.eachItem(checkKeyLength); err != nil {
 		return Restored{}, err
 	}
-	done, err := r.write(ctx, s)
+	done, err := r.write(ctx, s, opts.AllowRepeats)
 	switch {
 	case err != nil && done.Keys > 0:
 		err = fmt.Errorf("%w: %d keys were written; send the backup again for the others: %s", router.ErrUnknownOutcome, done.Keys, err.Error())
@@ -69,11 +77,11 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []by
 	return done, err
 }
 
-func (r *Restorer) write(ctx context.Context, s *selection) (Restored, error) {
+func (r *Restorer) write(ctx context.Context, s *selection, allowRepeats bool) (Restored, error) {
 	var restarted []string
 	live := r.newLiveCluster()
 	cfg := liverestore.Config{
-		Cluster: live, Workers: live.writers, TempDir: r.cfg.DataDir,
+		Cluster: live, Workers: live.writers, TempDir: r.cfg.DataDir, AllowRepeats: allowRepeats,
 		Prefix: string(s.prefix), Into: string(s.into), BackupPrefix: string(s.header.Prefix),
 		CheckSpace: func() error { return checkSpace(r.cfg.DiskUsage) },
 		Restarted: func(key string) {

@@ -62,14 +62,14 @@ func TestLateRestoreChangesNoDefinitions(t *testing.T) {
 			if overtaker == "undo" {
 				err = r.GiveUp(t.Context())
 			} else {
-				_, err = r.Restore(t.Context(), bytes.NewReader(file))
+				_, err = r.Restore(t.Context(), bytes.NewReader(file), RestoreOptions{})
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
 			registry.replaced = 0
 		}
-		if _, err := r.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrNotEmpty) || registry.replaced > 0 {
+		if _, err := r.Restore(t.Context(), bytes.NewReader(file), RestoreOptions{}); !errors.Is(err, ErrNotEmpty) || registry.replaced > 0 {
 			t.Errorf("after the %s, the late request has stored its definitions %d times: %v", overtaker, registry.replaced, err)
 		}
 	}
@@ -77,7 +77,7 @@ func TestLateRestoreChangesNoDefinitions(t *testing.T) {
 
 func TestRepeatedUndoTakesBackTheDefinitions(t *testing.T) {
 	r, registry, file := restorerWithIndexes(t)
-	if _, err := r.Restore(t.Context(), bytes.NewReader(file[:len(file)-1])); !errors.Is(err, ErrBadBackup) {
+	if _, err := r.Restore(t.Context(), bytes.NewReader(file[:len(file)-1]), RestoreOptions{}); !errors.Is(err, ErrBadBackup) {
 		t.Fatalf("a backup that was cut off: %v", err)
 	}
 	registry.revertErr = errors.New("no leader")

@@ -84,9 +84,9 @@ func (l *loader) begin(ctx context.Context, states []command.Result) error {
 
 // finish stores the access tokens of a backup that was loaded to its end, and lets clients in. The seal comes first, so that a restore
 // which can still be undone has brought no token.
-func (l *loader) finish(ctx context.Context, file *backupfile.Reader) error {
+func (l *loader) finish(ctx context.Context, file *backupfile.Reader, opts RestoreOptions) error {
 	floor, err := l.floor(file.Manifest.HighestVersion, file.Header.Created)
-	if err := cmp.Or(err, checkTokens(ctx, file.Manifest.Tokens)); err != nil {
+	if err := cmp.Or(err, checkTokens(file.Manifest.Tokens, opts.RefuseTokens)); err != nil {
 		return err
 	}
 	if _, err := l.step(ctx, decider, command.Restore{Step: command.RestoreSeal, ID: l.id}); err != nil {

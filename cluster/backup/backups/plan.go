@@ -94,11 +94,14 @@ func (b *Views) logReaches(part *viewPart) bool {
 // settle commits transactions on top of the view, unless that is done. It returns the bookkeeping after them.
 func (p *viewPart) settle(view engine.Reader, txns []consistentcut.Settled) (layout.Meta, error) {
 	if p.reader == nil {
-		r, changed, err := consistentcut.ApplyAndName(view, p.Partition, p.Clock, txns)
+		r, changes, err := consistentcut.Apply(view, p.Partition, p.Clock, txns)
 		if err != nil {
 			return layout.Meta{}, err
 		}
-		p.reader, p.settledKeys = r, changed
+		p.reader = r
+		for i := range changes {
+			p.settledKeys = append(p.settledKeys, changes[i].Key)
+		}
 	}
 	if len(txns) == 0 {
 		return p.meta, nil

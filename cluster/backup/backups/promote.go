@@ -25,7 +25,7 @@ func (s *Standby) Promote(ctx context.Context, p *standby.Promotion) (standby.St
 		return status, nil
 	}
 	floor, err := s.r.floor(max(p.HighestVersion, uint64(state.Standby.Revision)), p.Created)
-	if err := cmp.Or(err, checkTokens(ctx, p.Tokens)); err != nil {
+	if err := cmp.Or(err, checkTokens(p.Tokens, p.RefuseTokens)); err != nil {
 		return standby.Status{}, err
 	}
 	if p.DryRun {

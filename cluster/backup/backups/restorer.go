@@ -59,6 +59,12 @@ func NewRestorer(cfg Config) *Restorer {
 	return &Restorer{cfg: cfg, cluster: newRoutedTarget(cfg)}
 }
 
+// RestoreOptions are the options of a restore into an empty cluster.
+type RestoreOptions struct {
+	// RefuseTokens, if set, is the error for a backup that has access tokens. None of them is stored then.
+	RefuseTokens error
+}
+
 // Restored says what a restore brought.
 type Restored struct {
 	Keys, Bytes uint64
@@ -83,7 +89,7 @@ func (r *Restorer) enter() error {
 }
 
 // Restore restores a backup. It may be repeated with the same backup after any error.
-func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error) {
+func (r *Restorer) Restore(ctx context.Context, body io.Reader, opts RestoreOptions) (Restored, error) {
 	partitions := r.cluster.partitions()
 	if partitions == 0 {
 		return Restored{}, router.ErrNotMember
@@ -117,7 +123,7 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 	} else if err != nil {
 		return Restored{}, err
 	}
-	if err := l.finish(ctx, file); err != nil {
+	if err := l.finish(ctx, file, opts); err != nil {
 		return Restored{}, err
 	}
 	return Restored{Keys: file.Manifest.Keys, Bytes: file.Manifest.Bytes, Indexes: len(file.Header.Indexes)}, nil
@@ -279,10 +285,10 @@ func refusalOf(step command.RestoreStep, p ring.PartitionID) error {
 	return fmt.Errorf("%w: this restore was canceled, or another request has finished it", ErrNotEmpty)
 }
 
-// checkTokens returns an error if the access tokens of a backup must not be stored.
-func checkTokens(ctx context.Context, tokens []backupfile.Token) error {
-	if err := tokenRefusal(ctx); err != nil && len(tokens) > 0 {
-		return err
+// checkTokens returns an error if the access tokens of a backup must not be stored. A refusal that is not nil forbids all of them.
+func checkTokens(tokens []backupfile.Token, refusal error) error {
+	if refusal != nil && len(tokens) > 0 {
+		return refusal
 	}
 	for _, t := range tokens {
 		if hash, err := hex.DecodeString(t.Hash); err != nil || len(hash) != 32 {
@@ -304,17 +310,4 @@ func (r *Restorer) restoreTokens(ctx context.Context, tokens []backupfile.Token)
 		return fmt.Errorf("store access token: %w", err)
 	}
 	return nil
-}
-
-type tokenRefusalKey struct{}
-
-// RefuseTokens returns a context with which Restore fails with refusal if the backup has access tokens. It then stores none of them.
-func RefuseTokens(ctx context.Context, refusal error) context.Context {
-	return context.WithValue(ctx, tokenRefusalKey{}, refusal)
-}
-
-// tokenRefusal returns the error that RefuseTokens has set, or nil.
-func tokenRefusal(ctx context.Context) error {
-	refusal, _ := ctx.Value(tokenRefusalKey{}).(error)
-	return refusal
 }

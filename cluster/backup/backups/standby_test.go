@@ -82,7 +82,7 @@ func TestStandbyRefusesAClusterWithKeys(t *testing.T) {
 func TestRestoreAndStandbyExcludeEachOther(t *testing.T) {
 	c, p := newMemoryCluster(t, 4), pointWith(9)
 	s := c.follow(p)
-	if _, err := s.r.Restore(t.Context(), p.step(newSourcePoint(), false)); !errors.Is(err, ErrNotEmpty) || !strings.Contains(err.Error(), "it is a standby") {
+	if _, err := s.r.Restore(t.Context(), p.step(newSourcePoint(), false), RestoreOptions{}); !errors.Is(err, ErrNotEmpty) || !strings.Contains(err.Error(), "it is a standby") {
 		t.Errorf("a restore into a standby: %v", err)
 	}
 	refuses := func(steps ...command.RestoreStep) {
@@ -100,7 +100,7 @@ func TestRestoreAndStandbyExcludeEachOther(t *testing.T) {
 	c.must(s.r.GiveUp(t.Context()))
 	cut := p.step(newSourcePoint(), false)
 	cut.Truncate(cut.Len() - 1)
-	if _, err := s.r.Restore(t.Context(), cut); !errors.Is(err, ErrBadBackup) {
+	if _, err := s.r.Restore(t.Context(), cut, RestoreOptions{}); !errors.Is(err, ErrBadBackup) {
 		t.Fatalf("a backup that was cut off: %v", err)
 	}
 	if _, err := s.Load(t.Context(), "", p.Point, p.step(newSourcePoint(), false)); !errors.Is(err, ErrNotEmpty) {
@@ -128,25 +128,26 @@ func TestPromotionStoresTokensUntilClientsMayRevokeThem(t *testing.T) {
 	s, promotion := c.follow(p), p.promotion()
 	hash := strings.Repeat("ab", 32)
 	promotion.Tokens = []backupfile.Token{{Hash: hash, Rights: []byte("{}")}}
-	try := func(s *Standby, ctx context.Context, state standby.State, stored bool) {
+	try := func(s *Standby, refusal error, state standby.State, stored bool) {
 		t.Helper()
 		clear(c.meta)
-		_, promoteErr := s.Promote(ctx, promotion)
+		promotion.RefuseTokens = refusal
+		_, promoteErr := s.Promote(t.Context(), promotion)
 		status, err := c.node(c).Status(t.Context())
 		c.must(err)
 		if _, has := c.meta[meta.TokenPrefix+hash]; status.State != state || has != stored || (promoteErr == nil) != (state == standby.Promoted) {
 			t.Errorf("the standby is %s, want %s; the token was stored: %t; %v", status.State, state, has, promoteErr)
 		}
 	}
-	try(s, RefuseTokens(t.Context(), errors.New("no credential")), standby.Following, false)
-	try(c.node(failingTarget{c, 0, command.StandbySeal}), t.Context(), standby.Following, false)
-	try(c.node(failingTarget{c, 0, command.StandbyFinish}), t.Context(), standby.Promoting, true)
+	try(s, errors.New("no credential"), standby.Following, false)
+	try(c.node(failingTarget{c, 0, command.StandbySeal}), nil, standby.Following, false)
+	try(c.node(failingTarget{c, 0, command.StandbyFinish}), nil, standby.Promoting, true)
 	if err := s.r.GiveUp(t.Context()); !errors.Is(err, ErrNotEmpty) {
 		t.Errorf("an undo after the seal: %v", err)
 	}
-	try(c.node(failingTarget{c, 1, command.StandbyFinish}), t.Context(), standby.Promoting, true)
-	try(s, t.Context(), standby.Promoted, false)
-	try(s, t.Context(), standby.Promoted, false)
+	try(c.node(failingTarget{c, 1, command.StandbyFinish}), nil, standby.Promoting, true)
+	try(s, nil, standby.Promoted, false)
+	try(s, nil, standby.Promoted, false)
 }
 
 // Without its archive, an operator knows neither the counts nor the highest version. No key has that version: it is a fencing token.

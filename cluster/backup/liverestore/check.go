@@ -39,7 +39,7 @@ type check struct {
 // that. It writes nothing. backup has all keys of the backup with their versions and their own names, even those without cfg.Prefix.
 // Check reads it up to twice. Other errors: ErrTempFile, and those of backup and the Cluster.
 func Check(ctx context.Context, cfg Config, backup iter.Seq2[Item, error]) error {
-	if ctx.Value(allowRepeatsKey{}) != nil {
+	if cfg.AllowRepeats {
 		return nil
 	}
 	cfg.Cluster = digestCluster{cfg.Cluster}

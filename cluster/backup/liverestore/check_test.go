@@ -45,7 +45,9 @@ func (tc *checkCase) check(t *testing.T, c Cluster) error {
 	if tc.overwrite {
 		cfg.Overwrite = newFakeCluster("")
 	}
-	if err := Check(AllowRepeats(t.Context()), cfg, withoutErrors(backup)); err != nil {
+	allowing := cfg
+	allowing.AllowRepeats = true
+	if err := Check(t.Context(), allowing, withoutErrors(backup)); err != nil {
 		t.Errorf("although repeats are allowed: %v", err)
 	}
 	return Check(t.Context(), cfg, withoutErrors(backup))

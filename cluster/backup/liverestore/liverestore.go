@@ -78,6 +78,8 @@ type Config struct {
 	Restarted func(key string)
 	// Unreadable, if set, reports the keys that may be written but not read. Unless KeyToRead names one, it counts as no journal.
 	Unreadable func(key string) bool
+	// AllowRepeats makes Check refuse nothing.
+	AllowRepeats bool
 
 	Workers    int          // journals that are restored at the same time, at least 1
 	TempDir    string       // for the sorted entries; default: that of the system

@@ -1,7 +1,6 @@
 package liverestore
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -87,12 +86,4 @@ func (e *repeatError) omittedPositions() string {
 // IsRefusal reports whether Check has refused a restore. Its other errors say that it could not decide.
 func IsRefusal(err error) bool {
 	return errors.As(err, new(*repeatError)) || errors.Is(err, errTooManyGroups)
-}
-
-type allowRepeatsKey struct{}
-
-// AllowRepeats returns a context with which Check refuses nothing. It carries the caller's decision through the released interfaces
-// between a route and the import of a node.
-func AllowRepeats(ctx context.Context) context.Context {
-	return context.WithValue(ctx, allowRepeatsKey{}, true)
 }

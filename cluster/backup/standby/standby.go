@@ -63,7 +63,7 @@ type Counts struct {
 	Exact       bool // no step was under way meanwhile
 }
 
-// Promotion is a request to promote a standby. All but the last two fields describe its last restore point.
+// Promotion is a request to promote a standby. The first group of fields describes its last restore point.
 type Promotion struct {
 	At             string // the cursor
 	Keys, Bytes    uint64
@@ -73,4 +73,6 @@ type Promotion struct {
 
 	Force  bool // the counts may differ
 	DryRun bool
+	// RefuseTokens, if set, is the error for a promotion that has Tokens. Nothing is done then.
+	RefuseTokens error
 }

@@ -38,8 +38,8 @@ func TestDamageAfterTheTablesOfAPassStartsAnother(t *testing.T) {
 	for after, want := range map[time.Duration]uint64{30 * time.Minute: 1, 90 * time.Minute: 2} {
 		synctest.Test(t, func(t *testing.T) {
 			d := &slowDisk{soleReplica{Engine: memdb.New()}, make(chan struct{}, 1)}
-			s := scrub.New(scrub.Config{Engine: d, Tables: d, Replicas: d, Restore: d.restore, Logger: slog.New(slog.DiscardHandler)})
-			go s.Run(t.Context())
+			s := scrub.New(scrub.Config{Engine: d, Tables: d, Replicas: d, Logger: slog.New(slog.DiscardHandler)})
+			go s.Run(t.Context(), d.restore)
 			d.found <- struct{}{}
 			time.Sleep(after)
 			d.found <- struct{}{}

@@ -94,7 +94,6 @@ func newDisk(t *testing.T, partitions ring.PartitionID, records uint64, commands
 func (d *disk) scrubber(t *testing.T, interval time.Duration) *scrub.Scrubber {
 	return scrub.New(scrub.Config{
 		Interval: interval, Engine: d.above, Tables: d, Logger: slog.New(slog.DiscardHandler), RebuildIndex: func() { t.Error("a wrong index") },
-		Restore: func(context.Context, ring.PartitionID) error { return errors.New("no other replica") },
 	})
 }
 
@@ -213,7 +212,8 @@ func TestOneDamagedTableKeepsTheRate(t *testing.T) {
 				var running sync.WaitGroup
 				defer running.Wait()
 				defer cancel()
-				running.Go(func() { s.Run(ctx) })
+				restore := func(context.Context, ring.PartitionID) error { return errors.New("no other replica") }
+				running.Go(func() { s.Run(ctx, restore) })
 				d.wantReads(t, "the node", 3, func() {
 					find(t, d, s)
 					for range 600 {

@@ -73,8 +73,8 @@ func TestSoleReplicaServesAgainOnceTheDiskHasSpaceToSalvage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &soleReplica{Engine: memdb.New()}
 		r.full.Store(true)
-		s := scrub.New(scrub.Config{Engine: r, Tables: r, Replicas: r, Restore: r.restore, Logger: slog.New(slog.DiscardHandler)})
-		go s.Run(t.Context())
+		s := scrub.New(scrub.Config{Engine: r, Tables: r, Replicas: r, Logger: slog.New(slog.DiscardHandler)})
+		go s.Run(t.Context(), r.restore)
 		s.Pass(t.Context())
 		if time.Sleep(time.Minute); !r.marked.Load() {
 			t.Fatal("the replica is not marked")

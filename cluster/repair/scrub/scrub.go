@@ -41,8 +41,6 @@ type Config struct {
 	// Room returns the free bytes above the disk's reserve.
 	Room func() int64
 
-	// Restore replaces this node's replica of p by a copy of the leader's. After an error it is called again.
-	Restore func(ctx context.Context, p ring.PartitionID) error
 	// Compact has the engine rewrite all tables after a repair. Tables that are a Salvager do not need it.
 	Compact func()
 	// RebuildIndex has the key index discarded and built again. It must not block. Without it the index is not checked.
@@ -80,7 +78,7 @@ type Replicas interface {
 	// Partitions lists them.
 	Partitions(ctx context.Context) ([]ring.PartitionID, error)
 	// Mark marks one as damaged, and Unmark takes that back unless the engine has lost keys of it. They must not block or call the
-	// Scrubber, and take effect before a later Config.Restore.
+	// Scrubber, and take effect before a later restore.
 	Mark(p ring.PartitionID)
 	Unmark(p ring.PartitionID)
 	// MarkLosses marks and reports all of which the engine has lost keys.
@@ -157,11 +155,9 @@ func (s *Scrubber) update(fn func()) {
 // salvagePause is the time until damaged files that could not be replaced are tried again. The disk may have been full.
 const salvagePause = 10 * time.Second
 
-// Run scrubs and repairs until ctx ends.
-func (s *Scrubber) Run(ctx context.Context) { s.RunWith(ctx, s.cfg.Restore) }
-
-// RunWith is Run with restore in place of Config.Restore. So the parts that restore needs can be built later, and report to s.
-func (s *Scrubber) RunWith(ctx context.Context, restore func(context.Context, ring.PartitionID) error) {
+// Run scrubs and repairs until ctx ends. restore replaces this node's replica of a partition by a copy of the leader's, and is called
+// again after an error. It is no part of Config, because the parts that it needs report to s, and so are built later.
+func (s *Scrubber) Run(ctx context.Context, restore func(context.Context, ring.PartitionID) error) {
 	var repairs sync.WaitGroup
 	defer repairs.Wait()
 	repairs.Go(func() { s.repairAll(ctx, restore) })

@@ -29,24 +29,9 @@ type Settled struct {
 	Decision command.Decision
 }
 
-// Apply returns a view of a partition in which the transactions have committed. TTLs that they set count from the time clock.
-// The locks of other transactions in doubt hide nothing.
-func Apply(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []Settled) (engine.Reader, error) {
-	settled, _, err := ApplyAndName(view, p, clock, txns)
-	return settled, err
-}
-
-// ApplyAndName is Apply, and also returns the keys that the commits have changed or let expire.
-func ApplyAndName(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []Settled) (engine.Reader, [][]byte, error) {
-	return apply(view, p, clock, txns, true)
-}
-
-// ApplyAndNameWrites is Apply, and also returns the keys that the commits have put or deleted.
-func ApplyAndNameWrites(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []Settled) (engine.Reader, [][]byte, error) {
-	return apply(view, p, clock, txns, false)
-}
-
-func apply(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []Settled, nameExpired bool) (engine.Reader, [][]byte, error) {
+// Apply returns a view of a partition in which the transactions have committed, and the changes of those commits. Among them are the keys
+// that the commits have let expire. TTLs that they set count from the time clock. The locks of other transactions in doubt hide nothing.
+func Apply(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []Settled) (engine.Reader, []change.Change, error) {
 	if len(txns) == 0 {
 		return view, nil, nil
 	}
@@ -71,10 +56,8 @@ func apply(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []
 		}
 	}
 	changes, err := change.Decode(part.TakeChanges(), 0)
-	changes = slices.DeleteFunc(changes, func(c change.Change) bool { return c.Kind == change.Expire && !nameExpired })
-	keys := make([][]byte, len(changes))
 	for i := range changes {
-		keys[i] = slices.Clone(changes[i].Key)
+		changes[i].Key = slices.Clone(changes[i].Key)
 	}
-	return o, keys, errors.Join(err, part.Flush(o))
+	return o, changes, errors.Join(err, part.Flush(o))
 }

@@ -36,7 +36,7 @@ func TestApplyDeletesAPreparedRange(t *testing.T) {
 	}
 	v := db.View()
 	defer v.Close()
-	settled, err := consistentcut.Apply(v, 0, 0, []consistentcut.Settled{{ID: id, Attempt: 1, Decision: command.DecideThen}})
+	settled, _, err := consistentcut.Apply(v, 0, 0, []consistentcut.Settled{{ID: id, Attempt: 1, Decision: command.DecideThen}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -81,12 +82,13 @@ func (v *View) commit(txns []Txn) error {
 }
 
 func (v *View) commitIn(p ring.PartitionID, clock command.Millis, txns []consistentcut.Settled) error {
-	after, keys, err := consistentcut.ApplyAndNameWrites(v.View, p, clock, txns)
+	after, changes, err := consistentcut.Apply(v.View, p, clock, txns)
 	if err != nil {
 		return err
 	}
-	for _, key := range keys {
-		if !v.keys.Contains(key) {
+	for i := range changes {
+		key := changes[i].Key
+		if changes[i].Kind == change.Expire || !v.keys.Contains(key) {
 			continue
 		}
 		item, err := storage.Get(after, p, key)

@@ -55,7 +55,7 @@ func (t *Tokens) date(ctx context.Context) error {
 			continue
 		}
 		w := keys.Write{Key: old.item.Key, KeepTTL: true, Cond: command.Condition{IfMatch: []command.Version{old.item.Version}}}
-		if w.Value, err = encodeToken(old.TokenRights, old.item.TTL); err != nil {
+		if w.Value, err = encodeToken(old.Token, old.item.TTL); err != nil {
 			return err
 		}
 		if _, err := t.store.WriteMeta(ctx, w); err != nil {

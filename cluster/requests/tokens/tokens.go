@@ -30,12 +30,9 @@ import (
 // tokenIDLength is the length of a token's ID, the beginning of its hash in hex.
 const tokenIDLength = 16
 
-// TokenRights is what the bearer of an access token may do.
-type TokenRights = meta.Token
-
 // Token is an access token as operators see it.
 type Token struct {
-	TokenRights
+	meta.Token
 	ID  string
 	TTL time.Duration // left; 0 if it does not expire
 }
@@ -60,7 +57,7 @@ func New(cfg keys.Config, store *keys.Store, lister *listing.Lister, txns *keys.
 // storedToken is the record of a token. The TTL of its key needs a leader, and stands still while the cluster is down. So the record also
 // has the end of the token by the wall clock, which every node can check alone. The earlier end counts.
 type storedToken struct {
-	TokenRights
+	meta.Token
 	ExpiresAt int64 `json:"expires_at_ms,omitempty"` // since 1970; older builds neither write nor read it
 
 	item keys.Item
@@ -75,8 +72,8 @@ func decodeToken(item keys.Item) (storedToken, error) {
 }
 
 // encodeToken returns the record of a token that has ttl left, 0 if it does not expire.
-func encodeToken(rights TokenRights, ttl time.Duration) ([]byte, error) {
-	t := storedToken{TokenRights: rights}
+func encodeToken(rights meta.Token, ttl time.Duration) ([]byte, error) {
+	t := storedToken{Token: rights}
 	if ttl > 0 {
 		t.ExpiresAt = time.Now().Add(ttl).UnixMilli() + 1
 	}
@@ -85,7 +82,7 @@ func encodeToken(rights TokenRights, ttl time.Duration) ([]byte, error) {
 
 // at returns the token at a time, and false if it has expired.
 func (t *storedToken) at(now time.Time) (Token, bool) {
-	token := Token{TokenRights: t.TokenRights, ID: tokenID(string(t.item.Key)), TTL: t.item.TTL}
+	token := Token{Token: t.Token, ID: tokenID(string(t.item.Key)), TTL: t.item.TTL}
 	if t.ExpiresAt == 0 {
 		return token, true
 	}
@@ -96,7 +93,7 @@ func (t *storedToken) at(now time.Time) (Token, bool) {
 
 // Create stores a token. ttl 0 means that it does not expire. Errors: ErrUpgradePending for what older nodes would ignore;
 // worker.ErrSuspended.
-func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, ttl time.Duration) (Token, error) {
+func (t *Tokens) Create(ctx context.Context, hash [32]byte, token meta.Token, ttl time.Duration) (Token, error) {
 	if err := cmp.Or(t.checkSuspension(), t.checkLimit(token.MaxWork)); err != nil {
 		return Token{}, err
 	}
@@ -108,7 +105,7 @@ func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, t
 	if _, err := t.store.WriteMeta(ctx, keys.Write{Key: []byte(key), Value: value, TTL: ttl}); err != nil {
 		return Token{}, fmt.Errorf("store access token: %w", err)
 	}
-	return Token{TokenRights: token, ID: tokenID(key), TTL: ttl}, nil
+	return Token{Token: token, ID: tokenID(key), TTL: ttl}, nil
 }
 
 // checkSuspension refuses a change that a promoted standby might lack. Revoke does not call it: a suspended cluster still has its data.

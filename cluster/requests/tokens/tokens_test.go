@@ -87,7 +87,7 @@ func TestListOfTokensIsCompleteOrFails(t *testing.T) {
 
 func TestChangesOfTokensThatMustFail(t *testing.T) {
 	_, tokens := nodeWithToken(t, `{"name":"n"}`)
-	if _, err := tokens.Create(t.Context(), [32]byte{2}, TokenRights{}, 0); !errors.Is(err, diskspace.ErrFull) {
+	if _, err := tokens.Create(t.Context(), [32]byte{2}, meta.Token{}, 0); !errors.Is(err, diskspace.ErrFull) {
 		t.Errorf("a token that was not stored: %v", err)
 	}
 	if err := tokens.Revoke(t.Context(), tokenID(tokenKey())[:2]); !errors.Is(err, engine.ErrNotFound) {

@@ -14,7 +14,7 @@ func FuzzCursor(f *testing.F) {
 	c.commit(1, "x", "y")
 	h := watch.New(watch.Config{Cluster: view{c, 1}})
 	f.Cleanup(h.Close)
-	w, err := h.Watch(f.Context(), nil, "")
+	w, err := h.Open(f.Context(), watch.Request{})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -22,7 +22,7 @@ func FuzzCursor(f *testing.F) {
 	w.Close()
 	f.Add("AQAAAAAAAAAAAgAAAAAAAA")
 	f.Fuzz(func(t *testing.T, cursor string) {
-		w, err := h.Watch(t.Context(), nil, cursor)
+		w, err := h.Open(t.Context(), watch.Request{Cursor: cursor})
 		if err != nil {
 			if !errors.Is(err, watch.ErrBadCursor) {
 				t.Fatalf("%q: %v", cursor, err)

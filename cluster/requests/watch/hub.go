@@ -154,11 +154,6 @@ func (h *Hub) Stats() Stats {
 	}
 }
 
-// Watch is Open for the keys with a prefix.
-func (h *Hub) Watch(ctx context.Context, prefix []byte, cursor string) (*Watcher, error) {
-	return h.Open(ctx, Request{Prefix: prefix, Cursor: cursor})
-}
-
 // Open starts a watcher, which the caller must close. ctx applies to this call only.
 //
 // Errors: ErrBadCursor, ErrTooOld, *LimitError, ErrClosed, and errors of Cluster.AppliedIndexes if a watched partition is unavailable

@@ -19,7 +19,7 @@ import (
 
 func begin(t *testing.T, h *watch.Hub, prefix, cursor string) *watch.Watcher {
 	t.Helper()
-	w, err := h.Watch(t.Context(), []byte(prefix), cursor)
+	w, err := h.Open(t.Context(), watch.Request{Prefix: []byte(prefix), Cursor: cursor})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -254,7 +254,7 @@ func TestTooOld(t *testing.T) {
 		}
 		w.Close()
 		f.do(func() { f.nodes[2].floor[0] = 1 })
-		if _, err := h.Watch(t.Context(), nil, cursor); !errors.Is(err, watch.ErrTooOld) {
+		if _, err := h.Open(t.Context(), watch.Request{Cursor: cursor}); !errors.Is(err, watch.ErrTooOld) {
 			t.Errorf("got %v, want ErrTooOld", err)
 		}
 		if got := h.Stats().Resumed; got != 1 {
@@ -281,7 +281,7 @@ func TestWaitForUnavailableSource(t *testing.T) {
 		defer h.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if _, err := h.Watch(ctx, nil, cursor); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := h.Open(ctx, watch.Request{Cursor: cursor}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want DeadlineExceeded", err)
 		}
 		back := time.AfterFunc(2*time.Second, func() { f.do(func() { f.nodes[3].down = false }) })
@@ -290,7 +290,7 @@ func TestWaitForUnavailableSource(t *testing.T) {
 		wantEvents(t, drain(t, w), "0.1.0", "0.2.0")
 		w.Close()
 		f.do(func() { f.nodes[3].floor[0] = 1 })
-		if _, err := h.Watch(t.Context(), nil, cursor); !errors.Is(err, watch.ErrTooOld) {
+		if _, err := h.Open(t.Context(), watch.Request{Cursor: cursor}); !errors.Is(err, watch.ErrTooOld) {
 			t.Errorf("compacted on all nodes: %v, want ErrTooOld", err)
 		}
 	})
@@ -343,7 +343,7 @@ func TestFeedMissesChanges(t *testing.T) {
 		if _, err := w.Next(t.Context(), time.Hour); !errors.Is(err, watch.ErrLagged) {
 			t.Fatalf("got %v, want ErrLagged", err)
 		}
-		if _, err := h.Watch(t.Context(), nil, w.Cursor()); !errors.Is(err, watch.ErrTooOld) {
+		if _, err := h.Open(t.Context(), watch.Request{Cursor: w.Cursor()}); !errors.Is(err, watch.ErrTooOld) {
 			t.Errorf("resume: %v, want ErrTooOld", err)
 		}
 		again := begin(t, h, "", "")
@@ -369,20 +369,34 @@ func TestBadCursors(t *testing.T) {
 		back := f.hub(t, 1, watch.Config{})
 		defer back.Close()
 		for name, try := range map[string]func() (*watch.Watcher, error){
-			"another prefix, cluster":     func() (*watch.Watcher, error) { return o.Watch(t.Context(), []byte("b"), good) },
-			"another prefix":              func() (*watch.Watcher, error) { return h.Watch(t.Context(), []byte("b"), good) },
-			"other partitions":            func() (*watch.Watcher, error) { return wide.Watch(t.Context(), []byte("a"), good) },
-			"cut":                         func() (*watch.Watcher, error) { return h.Watch(t.Context(), []byte("a"), good[:len(good)-1]) },
-			"no base64":                   func() (*watch.Watcher, error) { return h.Watch(t.Context(), []byte("a"), "§") },
-			"much too long":               func() (*watch.Watcher, error) { return h.Watch(t.Context(), []byte("a"), strings.Repeat("A", 1<<20)) },
-			"another letter in the midst": func() (*watch.Watcher, error) { return h.Watch(t.Context(), []byte("a"), good[:9]+"_"+good[10:]) },
+			"another prefix, cluster": func() (*watch.Watcher, error) {
+				return o.Open(t.Context(), watch.Request{Prefix: []byte("b"), Cursor: good})
+			},
+			"another prefix": func() (*watch.Watcher, error) {
+				return h.Open(t.Context(), watch.Request{Prefix: []byte("b"), Cursor: good})
+			},
+			"other partitions": func() (*watch.Watcher, error) {
+				return wide.Open(t.Context(), watch.Request{Prefix: []byte("a"), Cursor: good})
+			},
+			"cut": func() (*watch.Watcher, error) {
+				return h.Open(t.Context(), watch.Request{Prefix: []byte("a"), Cursor: good[:len(good)-1]})
+			},
+			"no base64": func() (*watch.Watcher, error) {
+				return h.Open(t.Context(), watch.Request{Prefix: []byte("a"), Cursor: "§"})
+			},
+			"much too long": func() (*watch.Watcher, error) {
+				return h.Open(t.Context(), watch.Request{Prefix: []byte("a"), Cursor: strings.Repeat("A", 1<<20)})
+			},
+			"another letter in the midst": func() (*watch.Watcher, error) {
+				return h.Open(t.Context(), watch.Request{Prefix: []byte("a"), Cursor: good[:9] + "_" + good[10:]})
+			},
 		} {
 			if _, err := try(); !errors.Is(err, watch.ErrBadCursor) {
 				t.Errorf("%s: %v, want ErrBadCursor", name, err)
 			}
 		}
 		for name, hub := range map[string]*watch.Hub{"another cluster": o, "the future": back} {
-			if _, err := hub.Watch(t.Context(), []byte("a"), good); !errors.Is(err, watch.ErrTooOld) {
+			if _, err := hub.Open(t.Context(), watch.Request{Prefix: []byte("a"), Cursor: good}); !errors.Is(err, watch.ErrTooOld) {
 				t.Errorf("cursor of %s: %v, want ErrTooOld", name, err)
 			}
 		}
@@ -402,11 +416,11 @@ func TestLimits(t *testing.T) {
 		f.commit(0, "k")
 		second := begin(t, h, "", cursor) // has not caught up
 		var limit *watch.LimitError
-		if _, err := h.Watch(t.Context(), nil, ""); !errors.As(err, &limit) || limit.Limit != 2 {
+		if _, err := h.Open(t.Context(), watch.Request{}); !errors.As(err, &limit) || limit.Limit != 2 {
 			t.Errorf("third watcher: %v", err)
 		}
 		w.Close()
-		if _, err := h.Watch(t.Context(), nil, cursor); !errors.As(err, &limit) || limit.Limit != 1 {
+		if _, err := h.Open(t.Context(), watch.Request{Cursor: cursor}); !errors.As(err, &limit) || limit.Limit != 1 {
 			t.Errorf("second to catch up: %v", err)
 		}
 		wantEvents(t, drain(t, second), "0.1.0")
@@ -426,7 +440,7 @@ func TestClose(t *testing.T) {
 			t.Errorf("got %v, want ErrClosed", err)
 		}
 		w.Close()
-		if _, err := h.Watch(t.Context(), nil, ""); !errors.Is(err, watch.ErrClosed) {
+		if _, err := h.Open(t.Context(), watch.Request{}); !errors.Is(err, watch.ErrClosed) {
 			t.Errorf("got %v, want ErrClosed", err)
 		}
 	})
@@ -528,7 +542,7 @@ func (c *chain) start(t *testing.T) {
 	go func() {
 		defer close(c.done)
 		for cursor := c.read(t, w); cursor != ""; {
-			w, err := c.hubs[c.rnd.IntN(len(c.hubs))].Watch(t.Context(), []byte(c.prefix), cursor)
+			w, err := c.hubs[c.rnd.IntN(len(c.hubs))].Open(t.Context(), watch.Request{Prefix: []byte(c.prefix), Cursor: cursor})
 			if err != nil {
 				t.Errorf("resume: %v", err)
 				return

@@ -47,7 +47,7 @@ func TestTooOldWhileASourceIsMissing(t *testing.T) {
 				defer h.Close()
 				for _, limit := range []time.Duration{requestTimeout, time.Second} { // the second client need not wait again
 					ctx, cancel := context.WithTimeout(t.Context(), limit)
-					if _, err := h.Watch(ctx, nil, cursor); !errors.Is(err, watch.ErrTooOld) {
+					if _, err := h.Open(ctx, watch.Request{Cursor: cursor}); !errors.Is(err, watch.ErrTooOld) {
 						t.Errorf("within %v: %v, want ErrTooOld", limit, err)
 					}
 					cancel()
@@ -128,13 +128,13 @@ func TestCutOffNodeEndsAndRefusesWatches(t *testing.T) {
 		}
 
 		cut.Store(true)
-		if _, err := h.Watch(t.Context(), nil, w.Cursor()); !errors.Is(err, errCut) {
+		if _, err := h.Open(t.Context(), watch.Request{Cursor: w.Cursor()}); !errors.Is(err, errCut) {
 			t.Errorf("resumed while the feed runs: %v", err)
 		}
 		if e, err := w.Next(t.Context(), 7*time.Second); !errors.Is(err, watch.ErrClosed) {
 			t.Fatalf("got %v, %v; want ErrClosed", e, err)
 		}
-		if _, err := h.Watch(t.Context(), nil, w.Cursor()); !errors.Is(err, errCut) {
+		if _, err := h.Open(t.Context(), watch.Request{Cursor: w.Cursor()}); !errors.Is(err, errCut) {
 			t.Errorf("resumed afterwards: %v", err)
 		}
 

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/members/local"
+	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
@@ -27,7 +28,7 @@ import (
 const (
 	maxNameBytes       = cluster.MaxNameBytes
 	maxPartitions      = cluster.MaxPartitions
-	maxReplicas        = cluster.MaxReplicas
+	maxReplicas        = membership.MaxReplicas
 	defaultIdleTimeout = server.DefaultIdleTimeout
 )
 

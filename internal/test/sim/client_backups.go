@@ -288,7 +288,7 @@ func (b *simBackup) finish(settled map[ring.PartitionID][]consistentcut.Settled)
 	w := b.w
 	readers := make(map[ring.PartitionID]engine.Reader)
 	for p := range ring.PartitionID(w.cfg.Partitions) {
-		r, err := consistentcut.Apply(b.views[p].view, p, b.views[p].clock, settled[p])
+		r, _, err := consistentcut.Apply(b.views[p].view, p, b.views[p].clock, settled[p])
 		if err != nil {
 			w.violate("backup of partition %d: %w", p, err)
 			return

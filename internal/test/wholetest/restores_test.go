@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 )
 
 // backupOfKeys fills a cluster with keys, and returns its backup and the only node of a new, empty cluster.
@@ -120,7 +121,7 @@ func TestSealedRestoreEndsOnALowDisk(t *testing.T) {
 		w.addToken(w.nodes[0])
 		file, n := w.backupOfKeys(10)
 		for limit := w.shape.fsync; !w.failed(); limit += w.shape.fsync / 2 {
-			if _, err := n.process.node.Load().Restore(w.within(limit), bytes.NewReader(file)); err == nil {
+			if _, err := n.process.node.Load().Restore(w.within(limit), bytes.NewReader(file), backups.RestoreOptions{}); err == nil {
 				w.fail("no interruption came after the seal")
 			}
 			w.pass(time.Second)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -197,7 +198,7 @@ func TestFollowersThatKeepUpCopyNoTokens(t *testing.T) {
 		const tokens, tokenBytes = 1000, 1000
 		leader, learner := w.metaRoles()
 		create := func(i int) error {
-			rights := tokens.TokenRights{Name: "app", Read: []string{strings.Repeat("p", tokenBytes)}}
+			rights := meta.Token{Name: "app", Read: []string{strings.Repeat("p", tokenBytes)}}
 			_, err := leader.process.node.Load().CreateToken(w.t.Context(), sha256.Sum256(fmt.Append(nil, i)), rights, 0)
 			return err
 		}
