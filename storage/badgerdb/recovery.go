@@ -6,13 +6,12 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// recovery is a view that also reads in lost ranges, by asking the tables that were set aside. Most keys in the range of a sparse block
-// were never in it. It is not safe for concurrent use.
-type recovery struct {
+// RecoveryView is a view that also reads in lost ranges, by asking the tables that were set aside. Most keys in the range of a sparse
+// block were never in it. It is not safe for concurrent use.
+type RecoveryView struct {
 	*view
 	opened  bool // the fields below are set
 	aside   []*asideTable
@@ -20,16 +19,11 @@ type recovery struct {
 	openErr error
 }
 
-var (
-	_ capability.Recoverer    = (*view)(nil)
-	_ capability.RecoveryView = (*recovery)(nil)
-)
-
-// Recovery returns a view with the methods of recovery. Closing it closes v.
-func (v *view) Recovery() engine.View { return &recovery{view: v} }
+// RecoveryView opens a RecoveryView of everything committed so far.
+func (e *Engine) RecoveryView() *RecoveryView { return &RecoveryView{view: e.view()} }
 
 // Close implements engine.View.
-func (r *recovery) Close() {
+func (r *RecoveryView) Close() {
 	for _, a := range r.aside {
 		a.release()
 	}
@@ -41,7 +35,7 @@ func (r *recovery) Close() {
 //
 // head, unless it is nil, is a key that each commit writes which writes key. If the newest version of head is known, and key has a value
 // of the same commit, that is its newest too. Otherwise a value of many chunks would be lost by a filter's error for any of them.
-func (r *recovery) Recover(key, head []byte) ([]byte, error) {
+func (r *RecoveryView) Recover(key, head []byte) ([]byte, error) {
 	found, err := r.newest(key)
 	if err != nil {
 		return nil, err
@@ -63,7 +57,7 @@ func (r *recovery) Recover(key, head []byte) ([]byte, error) {
 }
 
 // Guess returns what a Get would return after Glean and ForgetLost. The value may be outdated or deleted: a node must not serve it.
-func (r *recovery) Guess(key []byte) ([]byte, error) {
+func (r *RecoveryView) Guess(key []byte) ([]byte, error) {
 	found, err := r.newest(key)
 	if err != nil {
 		return nil, err
@@ -85,7 +79,7 @@ func newer(a, b y.ValueStruct) y.ValueStruct {
 	return a
 }
 
-func (r *recovery) newest(key []byte) (found versions, err error) {
+func (r *RecoveryView) newest(key []byte) (found versions, err error) {
 	l, err := r.acquire()
 	if err != nil {
 		return found, err
@@ -104,7 +98,7 @@ func (r *recovery) newest(key []byte) (found versions, err error) {
 }
 
 // consult adds to found what the tables of a loss say about a key.
-func (r *recovery) consult(l *loss, key []byte, found *versions) error {
+func (r *RecoveryView) consult(l *loss, key []byte, found *versions) error {
 	tables, err := r.tablesOf(l)
 	if err != nil {
 		return err
@@ -140,7 +134,7 @@ func (r *recovery) consult(l *loss, key []byte, found *versions) error {
 //
 // An origin shows that if all files are readable. Otherwise an unreadable one may have had the same origin, so a table must also have a
 // damaged block at the key. A loss of unknown origin needs both: it may stand for older ones, which an older build has dropped.
-func (r *recovery) explains(tables []*asideTable, l *loss, key []byte) (bool, error) {
+func (r *RecoveryView) explains(tables []*asideTable, l *loss, key []byte) (bool, error) {
 	switch {
 	case l.origin != unknownOrigin && r.allOpen:
 		return len(tables) > 0, nil
@@ -159,7 +153,7 @@ func (r *recovery) explains(tables []*asideTable, l *loss, key []byte) (bool, er
 }
 
 // tablesOf returns the tables in Config.Aside from which a loss may come.
-func (r *recovery) tablesOf(l *loss) ([]*asideTable, error) {
+func (r *RecoveryView) tablesOf(l *loss) ([]*asideTable, error) {
 	if !r.opened {
 		r.opened = true
 		r.aside, r.allOpen, r.openErr = r.tree.openAside()
@@ -171,7 +165,7 @@ func (r *recovery) tablesOf(l *loss) ([]*asideTable, error) {
 }
 
 // ScanRemains is that of the view, with the lost keys that only the tables in Config.Aside have.
-func (r *recovery) ScanRemains(keys engine.KeyRange, fn func(key []byte) (bool, error)) error {
+func (r *RecoveryView) ScanRemains(keys engine.KeyRange, fn func(key []byte) (bool, error)) error {
 	extra, err := r.keysAside(keys)
 	if err != nil {
 		return err
@@ -196,7 +190,7 @@ func (r *recovery) ScanRemains(keys engine.KeyRange, fn func(key []byte) (bool, 
 }
 
 // keysAside returns in order the keys that the tables in Config.Aside have in the lost parts of a range.
-func (r *recovery) keysAside(within engine.KeyRange) (keys [][]byte, err error) {
+func (r *RecoveryView) keysAside(within engine.KeyRange) (keys [][]byte, err error) {
 	collect := func(versioned []byte, _ y.ValueStruct) {
 		keys = append(keys, bytes.Clone(y.ParseKey(versioned)))
 	}

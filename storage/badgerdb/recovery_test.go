@@ -83,7 +83,7 @@ type recovered struct {
 // recoverAll checks that Recover returns only newest versions, and that ScanRemains names their keys.
 func (s *sparse) recoverAll() (n recovered) {
 	s.t.Helper()
-	r := s.view().Recovery().(*recovery)
+	r := s.RecoveryView()
 	defer r.Close()
 	var named []string
 	must(s.t, r.ScanRemains(engine.KeyRange{}, func(key []byte) (bool, error) {
@@ -222,7 +222,7 @@ func TestRecoveryTrustsAChunkOfTheCommitOfItsHead(t *testing.T) {
 	must(t, e.WriteAll(writesOf(0, 4, 'a')))
 	must(t, e.WriteAll(writesOf(1, 2, 'b')))
 	must(t, e.RecordLost(keyRange(2, 4)))
-	r := e.view().Recovery().(*recovery)
+	r := e.RecoveryView()
 	defer r.Close()
 	for head, want := range []error{0: nil, 1: engine.ErrCorrupt, 2: engine.ErrCorrupt} {
 		got, err := r.Recover([]byte(modelKey(3)), []byte(modelKey(head)))
@@ -303,7 +303,7 @@ func TestRecoveryTrustsNoDeletedChunk(t *testing.T) {
 	must(t, e.WriteAll([]engine.Write{{Key: head, Value: []byte("a")}, {Key: chunk, Deleted: true}}))
 	must(t, e.WriteAll(writesOf(2, 3, 'b')))
 	must(t, e.RecordLost(engine.OnlyKey(chunk)))
-	r := e.view().Recovery().(*recovery)
+	r := e.RecoveryView()
 	defer r.Close()
 	if _, err := r.Recover(chunk, head); !errors.Is(err, engine.ErrCorrupt) {
 		t.Errorf("%v; only after ErrCorrupt does the caller ask other replicas", err)

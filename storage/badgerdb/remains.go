@@ -6,7 +6,6 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -39,7 +38,7 @@ func (v *view) ScanRemains(r engine.KeyRange, fn func(key []byte) (bool, error))
 	return *it.err
 }
 
-var _ capability.CommitComparer = (*view)(nil)
+var _ engine.CommitComparer = (*view)(nil)
 
 // WrittenTogether reports whether one commit has written the newest versions that are left of all keys, also in lost ranges.
 func (v *view) WrittenTogether(keys [][]byte) (bool, error) {

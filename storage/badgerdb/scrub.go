@@ -7,14 +7,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/jobs"
-)
-
-var (
-	_ capability.BackgroundCounter = (*Engine)(nil)
-	_ capability.LossRecorder      = (*Engine)(nil)
 )
 
 // Scrub verifies every table on the disk, and what the page cache has of it. It brings nothing into that cache. It marks damaged tables

@@ -7,7 +7,6 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -22,8 +21,8 @@ type view struct {
 }
 
 var (
-	_ capability.Backgrounder = (*view)(nil)
-	_ engine.IntoReader       = (*view)(nil)
+	_ engine.Backgrounder = (*view)(nil)
+	_ engine.IntoReader   = (*view)(nil)
 )
 
 // Background returns another view of the same commit, for a check that reads much once. Its reads leave the page cache as it is. The

@@ -17,7 +17,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -86,7 +85,7 @@ func (e *Engine) View() engine.View { return e.view(false) }
 // If the inner engine can, it also leaves the page cache as it is.
 func (e *Engine) UncachedView() engine.View {
 	v := e.view(true)
-	if inner, ok := v.innerView.View.(capability.Backgrounder); ok {
+	if inner, ok := v.innerView.View.(engine.Backgrounder); ok {
 		shared := v.innerView
 		v.innerView = &innerView{View: inner.Background(), generation: shared.generation}
 		v.innerView.refs.Store(1)
@@ -214,7 +213,7 @@ func (e *Engine) Sync() error {
 	return e.waitFlush()
 }
 
-var _ capability.BackgroundSyncer = (*Engine)(nil)
+var _ engine.BackgroundSyncer = (*Engine)(nil)
 
 // StartSync starts to sync all commits so far in the background. The writer must call the returned function between batches
 // until it returns true, which means that they are durable, or an error.

@@ -1,11 +1,11 @@
 package writeback
 
-import "github.com/ringkv/ringkv/internal/capability"
+import "github.com/ringkv/ringkv/storage/engine"
 
 // keyOverhead is about how many bytes a memtable has for each key outside of its arena: in the index and in the lists of keys.
 const keyOverhead = 32
 
-var _ capability.Retainer = (*view)(nil)
+var _ engine.Retainer = (*view)(nil)
 
 // Retained calls visit for each memtable that the engine has dropped and the view keeps alive, with its size. Views that share a memtable
 // pass the same id. It may be called while the view is read, and after Close.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/capability"
+	"github.com/ringkv/ringkv/api/server/http1"
 )
 
 // boundedListener accepts connections as long as there is room for strangers. A stranger is a connection on which no request has been
@@ -21,7 +21,7 @@ type boundedListener struct {
 	closed  chan struct{}
 }
 
-var _ capability.AcceptQueue = (*boundedListener)(nil)
+var _ http1.AcceptQueue = (*boundedListener)(nil)
 
 // Listen returns a listener whose connections l limits. secure wraps each of them, for TLS.
 func (l *Limiter) Listen(inner net.Listener, secure func(net.Conn) net.Conn) net.Listener {

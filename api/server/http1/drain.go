@@ -5,7 +5,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -65,10 +64,18 @@ func (s *Server) hasUnheard() bool {
 	return len(s.idle.unheard) > 0
 }
 
+// AcceptQueue is a listener whose queue can be emptied before it is closed. A plain net.Listener is none.
+type AcceptQueue interface {
+	// RefuseNew keeps further connections out of the queue, if the system can. It returns false if there is no queue.
+	RefuseNew() bool
+	// HasQueued reports whether connections wait to be accepted.
+	HasQueued() bool
+}
+
 // stopAccepting accepts the connections in the queue and closes the original listener. net/http still accepts
 // connections that are handed over.
 func (l *listener) stopAccepting(ctx context.Context) {
-	if queue, ok := l.Listener.(capability.AcceptQueue); ok && queue.RefuseNew() {
+	if queue, ok := l.Listener.(AcceptQueue); ok && queue.RefuseNew() {
 		routine.Sleep(ctx, drainHandshakes)
 		waitWhile(ctx, drainQueue, queue.HasQueued)
 	} else if _, ok := l.Listener.(*net.TCPListener); ok {

@@ -17,7 +17,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -129,10 +128,13 @@ func (t *taken) position() *backupfile.Position {
 	return p
 }
 
+// Flusher is a writer of a backup that buffers, as a connection does and a file does not. Flush sends what was written.
+type Flusher interface{ Flush() error }
+
 // stream sends the header, which w has written to out, and then the records. An archiver takes the time of a file from the header's
 // arrival (A6).
 func (t *taken) stream(ctx context.Context, prefix []byte, out io.Writer, w *backupfile.Writer) error {
-	if f, ok := out.(capability.Flusher); ok {
+	if f, ok := out.(Flusher); ok {
 		if err := f.Flush(); err != nil {
 			return err
 		}

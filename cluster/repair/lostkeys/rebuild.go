@@ -19,7 +19,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/transfer"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -264,8 +263,6 @@ type offered struct {
 	transfer.File
 	taken bool
 }
-
-var _ capability.OnlyCopier = (*offered)(nil)
 
 // OnlyCopy keeps the worker from giving up the installation on a full disk.
 func (*offered) OnlyCopy() bool { return true }

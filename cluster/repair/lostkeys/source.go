@@ -11,9 +11,9 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -33,7 +33,7 @@ type replicaView struct {
 	worker.Standing
 	p      ring.PartitionID
 	view   engine.View
-	tables capability.RecoveryView
+	tables *badgerdb.RecoveryView
 	lost   []engine.KeyRange
 	// guessing has reads return lost records as "ringkv salvage" would. They may be outdated, so they serve only to count.
 	guessing bool
@@ -54,7 +54,7 @@ func (s *Service) open(ctx context.Context, p ring.PartitionID, first bool) (*re
 			syncErr = w.Sync()
 		}
 		v.view = s.cfg.Engine.UncachedView()
-		v.tables = s.cfg.Tables.View().(capability.Recoverer).Recovery().(capability.RecoveryView)
+		v.tables = s.cfg.Tables.RecoveryView()
 	})
 	if err != nil {
 		return nil, err

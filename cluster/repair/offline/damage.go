@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -193,7 +192,7 @@ func (m *member) value(r engine.Reader, itemKey []byte, item *layout.Item) ([]by
 	if !slices.ContainsFunc(records, func(k []byte) bool { return !m.sure(k) }) {
 		return value, nil
 	}
-	if v, ok := r.(capability.CommitComparer); ok {
+	if v, ok := r.(engine.CommitComparer); ok {
 		if together, err := v.WrittenTogether(records); together || err != nil {
 			return value, err
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -30,10 +29,9 @@ type rateLimiter struct {
 	// keeps all values that are overwritten meanwhile. The view of a large partition is open for an hour.
 	hurryBelow int64
 
-	// disk is nil unless the engine counts what it reads. Keys and values say little of that: tables are compressed, and a read also
-	// passes garbage.
-	disk    capability.BackgroundCounter
-	counted int64 // its count at the last read or pause
+	// counted is Tables.BackgroundBytes at the last read or pause. Keys and values say little of what the engine reads: tables are
+	// compressed, and a read also passes garbage.
+	counted int64
 }
 
 func (s *Scrubber) newRateLimiter(ctx context.Context) *rateLimiter {
@@ -45,9 +43,7 @@ func (s *Scrubber) newRateLimiter(ctx context.Context) *rateLimiter {
 	if seconds == 0 {
 		return nil // a test's interval
 	}
-	l := &rateLimiter{s: s, ctx: ctx, rate: max(minRate, readsOfData*float64(s.cfg.Engine.DiskBytes())/float64(seconds))}
-	l.disk, _ = s.cfg.Tables.(capability.BackgroundCounter)
-	return l
+	return &rateLimiter{s: s, ctx: ctx, rate: max(minRate, readsOfData*float64(s.cfg.Engine.DiskBytes())/float64(seconds))}
 }
 
 // wait counts bytes that were read, and pauses after each maxBurst of them. The readers take turns at each pause, so one that counts whole
@@ -87,21 +83,13 @@ func (s *Scrubber) pauseFor(bytes int, rate float64) time.Duration {
 // readFromDisk returns what the engine has read in the background since the last call. While two readers run at the same moment, both
 // count it, which only lowers the rate.
 func (l *rateLimiter) readFromDisk() int {
-	if l.disk == nil {
-		return 0
-	}
 	before := l.counted
-	l.counted = l.disk.BackgroundBytes()
+	l.counted = l.s.cfg.Tables.BackgroundBytes()
 	return int(l.counted - before)
 }
 
-// waitAfter is wait for a record that a view has returned.
-func (l *rateLimiter) waitAfter(key, value []byte) error {
-	if l.disk == nil {
-		return l.wait(len(key) + len(value))
-	}
-	return l.wait(l.readFromDisk())
-}
+// waitAfterRead is wait for what the engine has read for a view.
+func (l *rateLimiter) waitAfterRead() error { return l.wait(l.readFromDisk()) }
 
 // Limit returns a reader that reads r, an UncachedView, until ctx ends. It shares the rate of a pass.
 func (s *Scrubber) Limit(ctx context.Context, r engine.Reader) engine.Reader {
@@ -128,14 +116,14 @@ type limitedReader struct {
 func (r limitedReader) Get(key []byte) ([]byte, error) {
 	value, err := r.Reader.Get(key)
 	if err == nil {
-		err = r.limit.waitAfter(key, value)
+		err = r.limit.waitAfterRead()
 	}
 	return value, err
 }
 
 func (r limitedReader) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
 	err := r.Reader.Scan(start, end, keysOnly, func(key, value []byte) (bool, error) {
-		if err := r.limit.waitAfter(key, value); err != nil {
+		if err := r.limit.waitAfterRead(); err != nil {
 			return false, err
 		}
 		return fn(key, value)
@@ -143,5 +131,5 @@ func (r limitedReader) Scan(start, end []byte, keysOnly bool, fn func(key, value
 	if err != nil {
 		return err
 	}
-	return r.limit.waitAfter(nil, nil) // a scan also reads where it finds nothing
+	return r.limit.waitAfterRead() // a scan also reads where it finds nothing
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,7 +15,13 @@ import (
 )
 
 // largeTables are endless tables of the size that a large node has.
-type largeTables struct{ *memdb.Engine }
+type largeTables struct {
+	*memdb.Engine
+	read *atomic.Int64
+}
+
+func (l largeTables) BackgroundBytes() int64 { return l.read.Load() }
+func (largeTables) Lost() []engine.KeyRange  { return nil }
 
 func (l largeTables) UncachedView() engine.View { return l.View() }
 
@@ -25,19 +32,23 @@ func (largeTables) Scrub(_ context.Context, wait func(bytes int) error) (err err
 	return err
 }
 
-// oneValue has the same value under every key.
+// oneValue has the same value under every key, and reads it from tables.
 type oneValue struct {
 	engine.Reader
-	value []byte
+	tables largeTables
+	value  []byte
 }
 
-func (r oneValue) Get([]byte) ([]byte, error) { return r.value, nil }
+func (r oneValue) Get([]byte) ([]byte, error) {
+	r.tables.read.Add(int64(len(r.value)))
+	return r.value, nil
+}
 
 // A comparison of replicas holds a view, which keeps garbage on the disk. So it gets half of the rate beside a pass, however large the
 // tables are.
 func TestComparisonGetsItsShareOfTheRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tables := largeTables{memdb.New()}
+		tables := largeTables{memdb.New(), new(atomic.Int64)}
 		s := scrub.New(scrub.Config{Interval: 24 * time.Hour, Engine: tables, Tables: tables, Logger: slog.New(slog.DiscardHandler)})
 		ctx, cancel := context.WithCancel(t.Context())
 		var pass sync.WaitGroup
@@ -45,7 +56,7 @@ func TestComparisonGetsItsShareOfTheRate(t *testing.T) {
 		defer cancel()
 		pass.Go(func() { s.Pass(ctx) })
 		const replicaBytes, valueBytes = 100 * mib, 32 << 10
-		replica, began := s.Limit(ctx, oneValue{value: make([]byte, valueBytes)}), time.Now()
+		replica, began := s.Limit(ctx, oneValue{tables: tables, value: make([]byte, valueBytes)}), time.Now()
 		for range replicaBytes / valueBytes {
 			_, err := replica.Get(nil)
 			must(t, err)
@@ -59,9 +70,9 @@ func TestComparisonGetsItsShareOfTheRate(t *testing.T) {
 // A view of a large partition keeps all that is overwritten while it is read. So the reader stops pausing before the disk fills up.
 func TestReaderHurriesWhenTheDiskFillsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tables, room := largeTables{memdb.New()}, int64(1000*mib)
+		tables, room := largeTables{memdb.New(), new(atomic.Int64)}, int64(1000*mib)
 		s := scrub.New(scrub.Config{Interval: 24 * time.Hour, Engine: tables, Tables: tables, Room: func() int64 { return room }})
-		replica := s.Limit(t.Context(), oneValue{value: make([]byte, mib)})
+		replica := s.Limit(t.Context(), oneValue{tables: tables, value: make([]byte, mib)})
 		for _, room = range []int64{1000 * mib, 501 * mib, 499 * mib} {
 			began := time.Now()
 			_, err := replica.Get(nil)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -119,7 +118,6 @@ func (s *Scrubber) keep(ctx context.Context, p ring.PartitionID, d *damage, err 
 
 // lostKeys reports whether the engine knows that it has lost keys of p. Reading that replica cannot show that it is whole.
 func (s *Scrubber) lostKeys(p ring.PartitionID) bool {
-	tables, ok := s.cfg.Tables.(capability.LossRecorder)
 	start, end := layout.StateRange(p)
-	return ok && slices.ContainsFunc(tables.Lost(), engine.KeyRange{Start: start, End: end}.Overlaps)
+	return slices.ContainsFunc(s.cfg.Tables.Lost(), engine.KeyRange{Start: start, End: end}.Overlaps)
 }

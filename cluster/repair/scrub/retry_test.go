@@ -25,6 +25,8 @@ type soleReplica struct {
 func (r *soleReplica) UncachedView() engine.View { return damagedView{r.View(), r} }
 
 func (r *soleReplica) Scrub(context.Context, func(int) error) error { return r.damage() }
+func (*soleReplica) BackgroundBytes() int64                         { return 0 }
+func (*soleReplica) Lost() []engine.KeyRange                        { return nil }
 func (r *soleReplica) DamageFound() <-chan struct{}                 { return nil }
 
 func (r *soleReplica) damage() error {

@@ -63,6 +63,10 @@ type Engine interface {
 type Tables interface {
 	// Scrub verifies all of them. It calls wait after every few bytes, unless wait is nil, and ends with its error.
 	Scrub(ctx context.Context, wait func(bytes int) error) error
+	// BackgroundBytes is how much the engine's uncached views have read from the files.
+	BackgroundBytes() int64
+	// Lost returns the ranges in which the engine knows that it has lost keys.
+	Lost() []engine.KeyRange
 }
 
 // Salvager is implemented by Tables that find and replace damaged files themselves.

@@ -18,6 +18,8 @@ import (
 type tables struct{ damage error }
 
 func (t *tables) Scrub(context.Context, func(int) error) error { return t.damage }
+func (*tables) BackgroundBytes() int64                         { return 0 }
+func (*tables) Lost() []engine.KeyRange                        { return nil }
 
 func TestCompactReplacesTablesThatCannotSalvage(t *testing.T) {
 	inner, err := memdb.NewDisk().Open(memdb.Options{})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/network/wire"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -47,7 +48,7 @@ func (r *Router) announce(leading []wire.Leader, send func(ring.NodeID, []wire.L
 			continue
 		}
 		until := time.Now().Add(announceInterval)
-		r.SendAsync(p.ID, NumberLeads, until, appendLeads(r.self(), leading), func([]byte, error) {}) // the next one repeats it
+		r.SendAsync(p.ID, NumberLeads, until, appendLeads(r.self(), leading), func([]byte, traffic.Waits, error) {}) // the next one repeats it
 	}
 }
 

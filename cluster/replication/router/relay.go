@@ -37,13 +37,8 @@ func (r *Router) call(ctx context.Context, to ring.NodeID, method Number, body [
 	return r.relayed(r.peers.Call(ctx, via, uint8(NumberRelay), appendRelay(to, method, body)))
 }
 
-// SendAsync is Send without waiting. done is called as transport.Go says.
-func (r *Router) SendAsync(to ring.NodeID, method Number, until time.Time, body []byte, done func(resp []byte, err error)) {
-	r.SendForClient(to, method, until, body, func(resp []byte, _ traffic.Waits, err error) { done(resp, err) })
-}
-
-// SendForClient is SendAsync that also tells what the request has waited for at the other node. It is for this module.
-func (r *Router) SendForClient(to ring.NodeID, method Number, until time.Time, body []byte, done func([]byte, traffic.Waits, error)) {
+// SendAsync is Send without waiting. done is called as transport.Go says. It also learns what the request has waited for at the other node.
+func (r *Router) SendAsync(to ring.NodeID, method Number, until time.Time, body []byte, done func([]byte, traffic.Waits, error)) {
 	via := r.RelayTo(to)
 	if via == 0 {
 		r.peers.Go(to, uint8(method), until, body, func(resp []byte, err error) { done(splitWaits(resp, err)) })

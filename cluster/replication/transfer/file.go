@@ -68,6 +68,9 @@ func sizeOf(f *os.File) int64 {
 	return info.Size()
 }
 
+// OnlyCopy implements worker.SnapshotFile. The sender of the file still has the state.
+func (File) OnlyCopy() bool { return false }
+
 // Remove deletes the file. If that fails, Clear deletes it at the next start.
 func (f File) Remove() {
 	if f.dir == nil {

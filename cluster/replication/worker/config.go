@@ -40,6 +40,8 @@ type SnapshotFile interface {
 	Name() string
 	Open() (io.ReadCloser, error)
 	Remove()
+	// OnlyCopy reports whether the file may be the only copy of its state. The worker then keeps installing it even on a full disk.
+	OnlyCopy() bool
 }
 
 // ChangeLog records the changes of applied entries for watchers. Its failures do not affect the state machines.

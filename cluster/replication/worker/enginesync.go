@@ -3,7 +3,7 @@ package worker
 import (
 	"fmt"
 
-	"github.com/ringkv/ringkv/internal/capability"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -50,7 +50,7 @@ func (d *durability) syncInBackground(groups []*group) error {
 	if !d.sync.due {
 		return nil
 	}
-	e, ok := d.engine.(capability.BackgroundSyncer)
+	e, ok := d.engine.(engine.BackgroundSyncer)
 	if !ok {
 		return d.syncEngine(groups)
 	}

@@ -6,7 +6,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ringkv/ringkv/cluster/replication/replica"
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -74,8 +73,7 @@ func (g *group) installsOnlyCopy() bool {
 	if g.restore == nil {
 		return false
 	}
-	file, ok := g.restore.file.(capability.OnlyCopier)
-	return ok && file.OnlyCopy() || g.restore.resumed || g.rep.Leader() == 0 || g.rep.Leading()
+	return g.restore.file.OnlyCopy() || g.restore.resumed || g.rep.Leader() == 0 || g.rep.Leading()
 }
 
 func isGiveUp(e *raftpb.Entry) bool {

@@ -257,6 +257,8 @@ type snapshotFile struct {
 
 func (s snapshotFile) Name() string { return s.name }
 
+func (snapshotFile) OnlyCopy() bool { return false }
+
 func (s snapshotFile) Remove() {
 	if !s.m.keepsSnapshots {
 		delete(s.m.snapshots, s.name)

@@ -52,7 +52,7 @@ func (in *inbox) call(r *router.Router, m *message, until time.Time, method rout
 }
 
 func (in *inbox) send(r *router.Router, m *message, until time.Time, method router.Number, body []byte) {
-	r.SendForClient(m.to, method, until, body, func(answer []byte, waits traffic.Waits, err error) {
+	r.SendAsync(m.to, method, until, body, func(answer []byte, waits traffic.Waits, err error) {
 		if method == router.NumberBatchRest && errors.Is(err, transport.ErrUnreachable) && r.Reaches(m.to) && !in.abandoned.Load() {
 			time.AfterFunc(restPause, func() { in.send(r, m, until, method, body) }) // a relay has stopped, but the leader has the results
 			return

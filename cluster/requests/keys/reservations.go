@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -66,7 +67,7 @@ func (s *Reservations) release(leader ring.NodeID, p ring.PartitionID, which wor
 		return
 	}
 	body := encodeReserve(p, reserveRequest{which: which})
-	s.cfg.Router.SendAsync(leader, router.NumberReserve, time.Now().Add(which.Limit), body, func([]byte, error) {})
+	s.cfg.Router.SendAsync(leader, router.NumberReserve, time.Now().Add(which.Limit), body, func([]byte, traffic.Waits, error) {})
 }
 
 func (s *Reservations) reserveLocal(ctx context.Context, p ring.PartitionID, r reserveRequest) (command.ReadSet, error) {

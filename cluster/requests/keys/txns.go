@@ -69,7 +69,7 @@ func (t *Txns) Begin(p ring.PartitionID, cmd []byte, until time.Time, done func(
 	case to == t.cfg.Router.Self():
 		t.beginLocal(p, cmd, within, func(res command.Result, err error) { done(res, t.attemptError(p, to, err)) })
 	default:
-		t.cfg.Router.SendForClient(to, router.NumberTransact, until, router.EncodeBytes(p, cmd), func(resp []byte, w traffic.Waits, err error) {
+		t.cfg.Router.SendAsync(to, router.NumberTransact, until, router.EncodeBytes(p, cmd), func(resp []byte, w traffic.Waits, err error) {
 			var res command.Result
 			if err != nil {
 				err = router.DecodeError(p, err)

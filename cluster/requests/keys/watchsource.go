@@ -11,7 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
-	"github.com/ringkv/ringkv/internal/capability"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
@@ -32,11 +32,6 @@ type WatchSource struct {
 	appliedIndexes router.Method[[]ring.PartitionID, []uint64]
 	history        router.Method[watch.Query, []watch.Answer]
 }
-
-var (
-	_ capability.Severable = (*WatchSource)(nil)
-	_ capability.Divisible = (*WatchSource)(nil)
-)
 
 // NewWatchSource returns the WatchSource of a node. stop is closed when the node stops.
 func NewWatchSource(cfg Config, changes *changelog.Log, clusterID func() string, stop <-chan struct{}) *WatchSource {
@@ -147,7 +142,8 @@ func (s *WatchSource) verifyLeader(p ring.PartitionID) {
 	if leader == 0 || leader == r.Self() || 2*len(slices.DeleteFunc(replicas, r.Reaches)) < placed {
 		return
 	}
-	r.SendAsync(leader, router.NumberAppliedIndex, time.Now().Add(historyGrace), router.EncodeNothing(p, struct{}{}), func(_ []byte, err error) {
+	body := router.EncodeNothing(p, struct{}{})
+	r.SendAsync(leader, router.NumberAppliedIndex, time.Now().Add(historyGrace), body, func(_ []byte, _ traffic.Waits, err error) {
 		if err != nil {
 			r.ShouldRetry(p, leader, router.Options{}, router.DecodeError(p, err))
 		}

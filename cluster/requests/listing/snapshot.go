@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/rangecut"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
@@ -299,6 +300,7 @@ func (r *Lister) notify(to ring.NodeID, n notice) {
 	case r.cfg.Router.Self():
 		r.noticeLocal(n)
 	default:
-		r.cfg.Router.SendAsync(to, router.NumberSnapshotNotice, time.Now().Add(noticeTimeout), encodeNotice(n), func([]byte, error) {})
+		until := time.Now().Add(noticeTimeout)
+		r.cfg.Router.SendAsync(to, router.NumberSnapshotNotice, until, encodeNotice(n), func([]byte, traffic.Waits, error) {})
 	}
 }

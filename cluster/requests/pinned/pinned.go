@@ -14,9 +14,9 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 const (
@@ -265,7 +265,7 @@ func (r *Registry[V]) closeStalled() {
 }
 
 func (e *entry[V]) eachRetained(visit func(id any, bytes int64)) {
-	if v, ok := any(e.view).(capability.Retainer); ok {
+	if v, ok := any(e.view).(engine.Retainer); ok {
 		v.Retained(visit)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
@@ -47,11 +46,11 @@ func (v *View) Writes(r rangeread.Range) []Write {
 	return v.writes[min(search(r.Start), to):to]
 }
 
-var _ capability.Retainer = (*View)(nil)
+var _ engine.Retainer = (*View)(nil)
 
-// Retained implements capability.Retainer.
+// Retained implements engine.Retainer.
 func (v *View) Retained(visit func(id any, bytes int64)) {
-	if r, ok := v.View.(capability.Retainer); ok {
+	if r, ok := v.View.(engine.Retainer); ok {
 		r.Retained(visit)
 	}
 	if n := v.bytes.Load(); n > 0 {

@@ -17,6 +17,13 @@ type Cluster interface {
 	// AppliedIndexes returns a committed index of every partition. All writes that were acknowledged or read before the call are at or
 	// below it.
 	AppliedIndexes(ctx context.Context) ([]uint64, error)
+	// PartitionIndex is AppliedIndexes for one partition. It does not ask the others.
+	PartitionIndex(ctx context.Context, p ring.PartitionID) (uint64, error)
+	// CutOff returns an error if this node has lost contact with others, so that a watcher of all partitions may miss changes that they
+	// get. Its change logs then stand still without an error. CutOff does not block.
+	CutOff() error
+	// CutOffFrom is CutOff for a watcher of one partition.
+	CutOffFrom(p ring.PartitionID) error
 	// Sources returns the nodes that may have the change log of a partition, the preferred one first.
 	Sources(p ring.PartitionID) []ring.NodeID
 	// Read reads change logs from a node, which may be this one. It returns as soon as it has an answer to any of the wants, or

@@ -3,7 +3,6 @@ package watch
 import (
 	"time"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -24,10 +23,10 @@ func (s *scope) need() ring.PartitionID {
 // checkCutOff returns an error once the node has been cut off from what a watcher needs for cutOffLimit. The caller holds mu.
 func (h *Hub) checkCutOff(need ring.PartitionID) error {
 	var err error
-	if s, ok := h.cluster.(capability.Severable); ok && need == allPartitions {
-		err = s.CutOff()
-	} else if ok {
-		err = s.CutOffFrom(need)
+	if need == allPartitions {
+		err = h.cluster.CutOff()
+	} else {
+		err = h.cluster.CutOffFrom(need)
 	}
 	switch since, known := h.cutOffSince[need]; {
 	case err == nil:

@@ -110,6 +110,14 @@ func (s view) AppliedIndexes(context.Context) ([]uint64, error) {
 	return indexes, nil
 }
 
+func (s view) PartitionIndex(ctx context.Context, p ring.PartitionID) (uint64, error) {
+	all, err := s.AppliedIndexes(ctx)
+	return all[p], err
+}
+
+func (view) CutOff() error                     { return nil }
+func (view) CutOffFrom(ring.PartitionID) error { return nil }
+
 func (s view) Sources(p ring.PartitionID) []ring.NodeID {
 	s.mu.Lock()
 	defer s.mu.Unlock()

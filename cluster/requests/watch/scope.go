@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -54,10 +53,10 @@ func (h *Hub) newWatcher(r Request) (*Watcher, error) {
 // now returns an index for each partition of a scope that is at or above everything written or read before the call. The caller
 // must not modify the result.
 func (h *Hub) now(ctx context.Context, s *scope) ([]uint64, error) {
-	if c, ok := h.cluster.(capability.Divisible); ok && s.narrow {
+	if s.narrow {
 		ctx, cancel := context.WithTimeout(ctx, indexTimeout)
 		defer cancel()
-		index, err := c.PartitionIndex(ctx, s.first)
+		index, err := h.cluster.PartitionIndex(ctx, s.first)
 		return []uint64{index}, err
 	}
 	all, err := h.indexes.read(ctx, h)

@@ -103,6 +103,13 @@ func (s severable) CutOff() error {
 
 func (s severable) CutOffFrom(ring.PartitionID) error { return s.CutOff() }
 
+func (s severable) PartitionIndex(ctx context.Context, p ring.PartitionID) (uint64, error) {
+	if err := s.CutOff(); err != nil {
+		return 0, err
+	}
+	return s.view.PartitionIndex(ctx, p)
+}
+
 func (s severable) AppliedIndexes(ctx context.Context) ([]uint64, error) {
 	if err := s.CutOff(); err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ var layers = []string{
 	"internal/fieldindex",
 
 	// What one replica holds.
-	"storage/engine", "internal/keyrange", "internal/capability", "storage/jobs",
+	"storage/engine", "internal/keyrange", "storage/jobs",
 	"storage/command", "internal/backup/position", "storage/layout", "storage/locktable", "storage/change",
 	"storage/internal/derived", "storage/indexing",
 	"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/datasync", "storage/filelock", "storage/raftlog",
@@ -97,7 +97,7 @@ var exactImports = map[string][]string{
 	"cluster/replication/worker": {
 		"internal/metric", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
 		"storage/change", "storage/snapshot", "storage/lease", "storage", "storage/raftlog", "cluster/replication/replica", "cluster/replication/meta",
-		"cluster/replication/readindex", "cluster/replication/lockqueue", "internal/load/hotkeys", "cluster/replication/leaders", "internal/capability",
+		"cluster/replication/readindex", "cluster/replication/lockqueue", "internal/load/hotkeys", "cluster/replication/leaders",
 		"internal/mediatype", "internal/fieldindex", "cluster/internal/inventory",
 	},
 	"cluster/requests/rangeread": {"internal/sched", "internal/load/traffic", "ring", "storage/change"},

@@ -50,6 +50,9 @@ func (s snapshotFile) Open() (io.ReadCloser, error) {
 	return io.NopCloser(bytes.NewReader(b)), nil
 }
 
+// OnlyCopy implements worker.SnapshotFile.
+func (snapshotFile) OnlyCopy() bool { return false }
+
 // Remove implements worker.SnapshotFile.
 func (s snapshotFile) Remove() { delete(s.disk.snapshots, s.name) }
 

@@ -4,7 +4,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/memdb"
@@ -103,10 +102,10 @@ func (n *node) countLostCommits() {
 // probed reports every commit of the worker to world.probe.
 func (n *node) probed(e engine.Engine) engine.Engine {
 	p := probedEngine{e, n}
-	if s, ok := e.(capability.BackgroundSyncer); ok {
+	if s, ok := e.(engine.BackgroundSyncer); ok {
 		return struct {
 			probedEngine
-			capability.BackgroundSyncer
+			engine.BackgroundSyncer
 		}{p, s}
 	}
 	return p

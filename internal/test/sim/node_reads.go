@@ -7,7 +7,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/readindex"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -300,7 +299,7 @@ func (n *node) schedulingDelay() time.Duration {
 // interleaving wraps an engine so that other tasks run during its commits.
 func interleaving(e engine.Engine, n *node) engine.Engine {
 	i := interleavedEngine{e, n}
-	if s, ok := e.(capability.BackgroundSyncer); ok {
+	if s, ok := e.(engine.BackgroundSyncer); ok {
 		return interleavedSyncer{i, s}
 	}
 	return i
@@ -313,7 +312,7 @@ type interleavedEngine struct {
 
 type interleavedSyncer struct {
 	interleavedEngine
-	capability.BackgroundSyncer
+	engine.BackgroundSyncer
 }
 
 // Batch implements storage.Engine.
