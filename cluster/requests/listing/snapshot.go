@@ -71,48 +71,31 @@ const transferRoundTrips = 5
 func (s *snapshotRead) run(ctx context.Context) (Page, error) {
 	l := s.list
 	s.leaderless.Store(nil)
-	s.busy = false
-	reader, keys := s.reader(), rangeread.Range{Start: l.Start, End: l.End}
+	s.finder = rangecut.Finder{Scheduler: sched.System{}, Nodes: s, RoundTrip: s.lister.cfg.Router.LongestRoundTrip()}
+	keys := rangeread.Range{Start: l.Start, End: l.End}
 	if l.Stream == nil {
-		page, err := rangeread.ReadPage(ctx, reader, s, rangeread.Query{Range: keys, Limit: l.Limit, MaxBytes: l.MaxBytes, Reverse: l.Reverse})
+		q := rangeread.Query{Range: keys, Limit: l.Limit, MaxBytes: l.MaxBytes, Reverse: l.Reverse}
+		page, err := rangecut.ReadPage(ctx, &s.finder, s, q, func() (rangeread.Page[Item], error) {
+			page, err := s.pageFromViews(ctx, nil)
+			return rangeread.Page[Item](page), err
+		})
 		if large, ok := errors.AsType[*largeValuesError](err); ok {
 			return s.pageFromViews(ctx, large.next)
 		}
-		if s.busy = errors.Is(err, rangeread.ErrBusy); s.busy {
-			return s.pageFromViews(ctx, nil)
-		}
 		return Page(page), err
 	}
-	if err := l.Stream.open(ctx, reader, s, keys); err != nil {
+	if err := l.Stream.open(ctx, s, keys); err != nil {
 		return Page{}, err
 	}
 	return l.Stream.page(ctx, l)
 }
 
-func (s *snapshotRead) reader() rangeread.Reader {
-	cfg := &s.lister.cfg
-	return rangeread.Reader{
-		Scheduler: sched.System{}, Cluster: s, RoundTrip: cfg.Router.LongestRoundTrip(),
-	}
-}
-
-// openViews opens the views of one moment: without delaying a write if it can, and otherwise by a cut (S3).
-func (s *snapshotRead) openViews(ctx context.Context, reader rangeread.Reader, keys rangeread.Range) (uint64, []rangeread.Share, error) {
-	if !s.busy {
-		id, shares, err := reader.OpenViews(ctx, s, keys)
-		if s.busy = errors.Is(err, rangeread.ErrBusy); !s.busy {
-			return id, shares, err
-		}
-	}
-	return rangecut.Reader{Scheduler: reader.Scheduler, Cluster: s, RoundTrip: reader.RoundTrip}.OpenViews(ctx, keys)
-}
-
 // open opens the views unless they are open.
-func (s *SnapshotStream) open(ctx context.Context, reader rangeread.Reader, read *snapshotRead, keys rangeread.Range) error {
+func (s *SnapshotStream) open(ctx context.Context, read *snapshotRead, keys rangeread.Range) error {
 	if s.read != nil {
 		return nil
 	}
-	id, shares, err := read.openViews(ctx, reader, keys)
+	id, shares, err := read.finder.OpenViews(ctx, keys)
 	if err == nil {
 		*s = SnapshotStream{read, id, shares}
 	}
@@ -163,7 +146,7 @@ type snapshotRead struct {
 	list       List
 	nodes      int  // that the present attempt asks
 	repeated   bool // it is not the first one
-	busy       bool // the range keeps changing, so it takes a cut
+	finder     rangecut.Finder
 	claim      *budget.Claim
 	before     int64 // what claim had before the request
 	// leaderless is since when attempts have failed for want of a leader. It is nil once an attempt has reached its verification.

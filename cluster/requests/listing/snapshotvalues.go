@@ -63,7 +63,7 @@ func (s *snapshotRead) readViews(ctx context.Context, l List) (page Page, full b
 	var views SnapshotStream
 	defer views.Close()
 	s.claim.Reuse(s.before)
-	if err := views.open(ctx, s.reader(), s, rangeread.Range{Start: l.Start, End: l.End}); err != nil {
+	if err := views.open(ctx, s, rangeread.Range{Start: l.Start, End: l.End}); err != nil {
 		return Page{}, false, err
 	}
 	for rest := l; ; rest = l.from(page.Next) {

@@ -1,5 +1,5 @@
 // Package rangecut opens views that show a range as of one moment, in a fixed number of round trips whatever the writers do. Snapshots use
-// it when the attempts of package rangeread keep meeting writes.
+// it when the attempts of package rangeread keep meeting writes. A Finder joins the two.
 //
 // A Reader has the leaders freeze the range, and then settles the transactions in doubt as a backup does. A Node executes its steps. The
 // package has no I/O and waits through a sched.Scheduler, so the simulator runs it. DESIGN.md has the rules F1 to F5 and the proof.

@@ -33,7 +33,7 @@ type Items[T any] interface {
 // ReadPage returns a page as of one moment during the call. It has a Next only if it has reached a limit of q. Errors: ErrBusy,
 // ErrNoMoment, and those of the interfaces.
 func ReadPage[T any](ctx context.Context, r Reader, items Items[T], q Query) (page Page[T], err error) {
-	err = r.repeat(ctx, q.Range, func(shares []Share) (err error) {
+	err = r.repeat(ctx, func(shares []Share) (err error) {
 		a := attempt[T]{Reader: r, items: items, shares: shares, marks: make([][]Mark, len(shares))}
 		if page, err = a.read(ctx, q); err != nil {
 			return err

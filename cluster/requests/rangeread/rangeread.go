@@ -1,9 +1,9 @@
 // Package rangeread reads a range of keys as of one moment, over any number of partitions, without locks and without a clock.
 //
 // A Reader has every leading node read (Open), and then verify that nothing in the range has changed since (Verify). If writers keep
-// changing it, the Reader leaves the range to package rangecut, or below feature level 11 has all nodes delay them (Pauses). The package
-// has the decisions of this protocol and no I/O: it reaches nodes through interfaces and waits through a sched.Scheduler, so the
-// simulator runs it. DESIGN.md has the rules S1 to S4 and their reasons.
+// changing it, the Reader leaves the range to package rangecut. The package has the decisions of this protocol and no I/O: it reaches
+// nodes through interfaces and waits through a sched.Scheduler, so the simulator runs it. DESIGN.md has the rules S1 to S5 and their
+// reasons.
 package rangeread
 
 import (
@@ -19,7 +19,7 @@ var (
 	// ErrMoved is returned, or wrapped, by a Reader's interfaces when a node could not answer for all its partitions and another attempt
 	// may succeed. A Reader returns the last one if its context ends.
 	ErrMoved = errors.New("the leader of a partition has changed")
-	// ErrBusy is returned by a Reader with CanCut when the range keeps changing.
+	// ErrBusy is returned by a Reader when the range keeps changing. Its caller then cuts the range.
 	ErrBusy = errors.New("the range keeps changing")
 	// ErrNoMoment is returned when a range changed or was locked in every attempt until the context ended.
 	ErrNoMoment = errors.New("writes and transactions prevented a consistent snapshot of the range")

@@ -94,9 +94,6 @@ func (w *world) Verify(ctx context.Context, _ ring.NodeID, c rangeread.Check) er
 
 func (w *world) Unconfirmed() []ring.NodeID { return w.unconfirmed }
 
-func (w *world) Pause(uint64, rangeread.Range) { w.step("pause") }
-func (w *world) Resume(uint64)                 { w.step("resume") }
-
 func (w *world) Read(_ context.Context, s rangeread.Share, q rangeread.Query) (page rangeread.Page[string], _ []rangeread.Mark, _ error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -136,30 +133,32 @@ func TestReadPage(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		name             string
-		query            rangeread.Query
-		setup            func(*world)
-		want             string // the keys, and + if the page has a Next
-		attempts, pauses int
+		name     string
+		query    rangeread.Query
+		setup    func(*world)
+		want     string // the keys, and + if the page has a Next
+		attempts int
 	}{
-		{"quiet", all, putAt(""), "ACbdf", 1, 0},
-		{"limit", two, putAt(""), "AC+", 1, 0},
-		{"bytes", rangeread.Query{Limit: 9, MaxBytes: 3}, putAt(""), "ACb+", 1, 0},
-		{"reverse", lastTwo, putAt(""), "fd+", 1, 0},
-		{"insert after the view", all, putAt("view", "a"), "ACabdf", 2, 0},
-		{"insert while values are read", two, putAt("complete", "B"), "AB+", 2, 0},
-		{"commit just before the locks are checked", all, putAt("locks", "a"), "ACabdf", 2, 0},
-		{"write behind the page", two, putAt("complete", "e"), "AC+", 1, 0},
-		{"write behind the reversed page", lastTwo, putAt("complete", "B"), "fd+", 1, 0},
-		{"write in the reversed page", lastTwo, putAt("complete", "e"), "fe+", 2, 0},
-		{"second change in the log", two, func(w *world) { w.at["complete"] = []func(){func() { w.put("Z"); w.put("B") }} }, "AB+", 2, 0},
-		{"lost log", two, func(w *world) { w.lost = true; putAt("complete", "e")(w) }, "AC+", 2, 0},
-		{"lock behind the page", two, func(w *world) { w.locked = []string{"e"} }, "AC+", 1, 0},
-		{"lock on an absent key", two, func(w *world) { w.locked, w.at["pause"] = []string{"B"}, []func(){func() { w.locked = nil }} }, "AC+", 3, 1},
+		{"quiet", all, putAt(""), "ACbdf", 1},
+		{"limit", two, putAt(""), "AC+", 1},
+		{"bytes", rangeread.Query{Limit: 9, MaxBytes: 3}, putAt(""), "ACb+", 1},
+		{"reverse", lastTwo, putAt(""), "fd+", 1},
+		{"insert after the view", all, putAt("view", "a"), "ACabdf", 2},
+		{"insert while values are read", two, putAt("complete", "B"), "AB+", 2},
+		{"commit just before the locks are checked", all, putAt("locks", "a"), "ACabdf", 2},
+		{"write behind the page", two, putAt("complete", "e"), "AC+", 1},
+		{"write behind the reversed page", lastTwo, putAt("complete", "B"), "fd+", 1},
+		{"write in the reversed page", lastTwo, putAt("complete", "e"), "fe+", 2},
+		{"second change in the log", two, func(w *world) { w.at["complete"] = []func(){func() { w.put("Z"); w.put("B") }} }, "AB+", 2},
+		{"lost log", two, func(w *world) { w.lost = true; putAt("complete", "e")(w) }, "AC+", 2},
+		{"lock behind the page", two, func(w *world) { w.locked = []string{"e"} }, "AC+", 1},
+		{"lock on an absent key", two, func(w *world) {
+			w.locked, w.at["complete"] = []string{"B"}, []func(){func() {}, func() {}, func() { w.locked = nil }}
+		}, "AC+", 3},
 		{"change that only a second verification sees", all, func(w *world) {
 			w.unconfirmed, w.at["locks"] = []ring.NodeID{1}, []func(){func() {}, func() { w.put("a") }}
-		}, "ACabdf", 2, 0},
-		{"busy writer", all, putAt("complete", "b", "b", "b", "b"), "ACbdf", 5, 1},
+		}, "ACabdf", 2},
+		{"busy writer", all, putAt("complete", "b", "b", "b", "b"), "ACbdf", 5},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -170,7 +169,7 @@ func TestReadPage(t *testing.T) {
 				if page.Next != nil {
 					got += "+"
 				}
-				if err != nil || got != c.want || w.count("complete") != c.attempts || w.count("pause") != c.pauses || w.count("resume") != c.pauses {
+				if err != nil || got != c.want || w.count("complete") != c.attempts {
 					t.Errorf("%q, %v; want %q. Steps: %v", got, err, c.want, w.steps)
 				}
 			})
@@ -178,82 +177,25 @@ func TestReadPage(t *testing.T) {
 	}
 }
 
-func TestNoMoment(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld("a")
-		w.locked = []string{"a"}
-		ctx, cancel := context.WithTimeout(t.Context(), 3*rangeread.MaxPause)
-		defer cancel()
-		_, err := rangeread.ReadPage(ctx, rangeread.Reader{Scheduler: sched.System{}, Cluster: w}, w, rangeread.Query{Limit: 1, MaxBytes: 9})
-		if !errors.Is(err, rangeread.ErrNoMoment) || w.count("pause") != 2 || w.count("confirm") == 0 || w.steps[len(w.steps)-1] != "resume" {
-			t.Errorf("%v after %v", err, w.steps)
-		}
-	})
-}
-
-// pausingWorld is a world whose pauses delay a writer.
-type pausingWorld struct {
-	*world
-	pauses *rangeread.Pauses
-}
-
-func (w pausingWorld) Pause(id uint64, r rangeread.Range) { w.pauses.Begin(id, r) }
-func (w pausingWorld) Resume(id uint64)                   { w.pauses.End(id) }
-
-// No pause ends a transaction in doubt, for example one that waits for a node that is down.
-func TestReaderWithoutMomentLeavesWritersHalfOfTheTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const timeout = 20 * rangeread.MaxPause
-		w := pausingWorld{newWorld("a"), rangeread.NewPauses(sched.System{})}
-		w.locked = []string{"a"}
-		ctx, cancel := context.WithTimeout(t.Context(), timeout)
-		defer cancel()
-		go func() {
-			_, _ = rangeread.ReadPage(ctx, rangeread.Reader{Scheduler: sched.System{}, Cluster: w}, w, rangeread.Query{Limit: 1, MaxBytes: 9})
-		}()
-		var delayed time.Duration
-		for sched.Sleep(ctx, sched.System{}, time.Millisecond) {
-			began := time.Now()
-			w.pauses.Wait(ctx, time.Time{}, func(_, _ []byte) bool { return true })
-			delayed += time.Since(began)
-		}
-		if delayed < timeout/4 || delayed > timeout/2 {
-			t.Errorf("a writer was delayed for %v of %v", delayed, timeout)
-		}
-	})
-}
-
-func TestPauses(t *testing.T) {
-	paused := rangeread.Range{Start: []byte("b"), End: []byte("d")}
+func TestRangeThatStaysLocked(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		key     string
-		timeout time.Duration
-		then    func(*rangeread.Pauses) // after 50 ms
-		want    time.Duration
+		name     string
+		timeout  time.Duration
+		want     error
+		attempts int
 	}{
-		{"outside", "d", 0, func(*rangeread.Pauses) {}, 0},
-		{"ended", "b", 0, func(p *rangeread.Pauses) { p.End(1) }, 50 * time.Millisecond},
-		{"not ended", "c", time.Minute, func(p *rangeread.Pauses) { p.End(2) }, rangeread.MaxPause},
-		{"later pauses", "c", 0, func(p *rangeread.Pauses) { p.Begin(1, paused); p.Begin(2, paused) }, rangeread.MaxPause},
-		{"little time", "c", 60 * time.Millisecond, func(*rangeread.Pauses) {}, 30 * time.Millisecond},
+		{"the time ends first", 5 * time.Millisecond, rangeread.ErrNoMoment, 3},
+		{"the attempts end first", time.Second, rangeread.ErrBusy, 5},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p, began := rangeread.NewPauses(sched.System{}), time.Now()
-				p.Begin(1, paused)
-				time.AfterFunc(50*time.Millisecond, func() { c.then(p) })
-				var deadline time.Time
-				if c.timeout > 0 {
-					deadline = began.Add(c.timeout)
-				}
-				met := p.Holds([]byte(c.key))
-				p.Wait(t.Context(), deadline, func(start, end []byte) bool { return rangeread.Range{Start: start, End: end}.Contains([]byte(c.key)) })
-				if got := time.Since(began); met != (c.want > 0) || got != c.want {
-					t.Errorf("met a pause: %t; waited %v, want %v", met, got, c.want)
-				}
-				if time.Sleep(2 * rangeread.MaxPause); p.Any() {
-					t.Error("a pause is left")
+				w := newWorld("a")
+				w.locked = []string{"a"}
+				ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
+				defer cancel()
+				_, err := rangeread.ReadPage(ctx, rangeread.Reader{Scheduler: sched.System{}, Cluster: w}, w, rangeread.Query{Limit: 1, MaxBytes: 9})
+				if !errors.Is(err, c.want) || w.count("complete") != c.attempts || w.count("confirm") == 0 {
+					t.Errorf("%v after %v", err, w.steps)
 				}
 			})
 		})

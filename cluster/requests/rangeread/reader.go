@@ -25,19 +25,18 @@ type Cluster interface {
 type Reader struct {
 	Scheduler sched.Scheduler
 	Cluster   Cluster
-	RoundTrip time.Duration // the longest one to another node
 }
 
 const (
-	// failuresBeforeCut is higher, because a cut fails the writes that have no time to wait, and a pause does not.
+	// failuresBeforeCut lets a few writes pass a reader without a cut, which delays writers and fails those that have no time to wait.
 	failuresBeforeCut = 5
-	// The wait between two attempts doubles. A transaction takes milliseconds, and several attempts must fit into one pause.
+	// The wait between two attempts doubles. A transaction takes milliseconds.
 	minWait = time.Millisecond
 	maxWait = 32 * time.Millisecond
 )
 
-// repeat calls attempt until it returns neither ErrChanged nor ErrMoved, and gives up or pauses the range if that takes too many (S3).
-func (r Reader) repeat(ctx context.Context, keys Range, attempt func(shares []Share) error) error {
+// repeat calls attempt until it returns neither ErrChanged nor ErrMoved. It returns ErrBusy if the range changes too often (S3).
+func (r Reader) repeat(ctx context.Context, attempt func(shares []Share) error) error {
 	var (
 		failures int
 		last     error
@@ -101,7 +100,7 @@ type Views interface {
 // OpenViews opens views that together show a range as of one moment during the call (S4). The caller reads the partitions of each share
 // in the view of its node, and must close the views. Errors: ErrBusy, ErrNoMoment, and those of the interfaces.
 func (r Reader) OpenViews(ctx context.Context, views Views, keys Range) (id uint64, open []Share, err error) {
-	err = r.repeat(ctx, keys, func(shares []Share) error {
+	err = r.repeat(ctx, func(shares []Share) error {
 		id, open = r.Scheduler.Seed(), shares
 		marks := make([][]Mark, len(shares))
 		err := r.each(ctx, shares, func(_ context.Context, i int) (err error) {

@@ -61,18 +61,17 @@ func (l *rangeWorkload) checkCalmTxn(t *clientTxn, took time.Duration, refusedLa
 	}
 }
 
-// startBusyWriters starts writers that leave a range no quiet moment, and a reader. One cut must be enough for it. So must one pause
-// if the writers do not conflict: then their running transactions end within milliseconds.
+// startBusyWriters starts writers that leave a range no quiet moment, and a reader. One cut must be enough for it.
 func (l *rangeWorkload) startBusyWriters(stopped func() bool) {
 	w := l.w
 	d := l.current()
 	for w.cfg.Partitions > 1 && d.partitionOf(d.tags[0]) == d.partitionOf(d.tags[1]) {
 		d = l.newDataset()
 	}
-	d.mustCut = w.chance(0.5)
+	conflict := w.chance(0.5)
 	for i := range keysOfTag {
 		c, name := w.newRangeClient(i), strconv.Itoa(i)
-		if d.mustCut { // the writers wait for each other
+		if conflict { // the writers wait for each other
 			name = "0"
 		}
 		l.repeat(stopped, 10*time.Millisecond, func(then func()) {
@@ -83,7 +82,7 @@ func (l *rangeWorkload) startBusyWriters(stopped func() bool) {
 	l.repeat(stopped, 30*time.Millisecond, func(then func()) {
 		reader.readSnapshot(d, w.randomNode(), sortedmap.List(sortedmap.Prefix(d.prefix), 0), func(s *snapshotRead) {
 			if s == nil || s.cuts > 1 {
-				w.violate("a snapshot has found no moment during its pause or cut, without any fault")
+				w.violate("a snapshot has found no moment in one cut, without any fault")
 			}
 			then()
 		})
@@ -93,7 +92,7 @@ func (l *rangeWorkload) startBusyWriters(stopped func() bool) {
 // startSlowCuts starts a writer, and a reader whose steps reach the nodes so far apart that several writes fit between them.
 func (l *rangeWorkload) startSlowCuts(stopped func() bool) {
 	w, d := l.w, l.current()
-	d.mustCut, d.slowCuts = true, true
+	d.slowCuts = true
 	writer, reader := w.newRangeClient(0), w.newRangeClient(1)
 	l.repeat(stopped, 10*time.Millisecond, func(then func()) { writer.writeKey(d, then) })
 	l.repeat(stopped, 30*time.Millisecond, func(then func()) {

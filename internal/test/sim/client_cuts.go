@@ -13,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// cutRead connects one request of package rangecut to the nodes, like package listing.
+// cutRead connects one request of package rangecut to the nodes, like package listing. It implements rangecut.Nodes.
 type cutRead struct {
 	*snapshotRead
 	kept  []keptView
@@ -27,13 +27,17 @@ type keptView struct {
 	at *scheduler
 }
 
-// cut reads the whole range by a cut. The items are in any order.
-func (s *snapshotRead) cut(ctx context.Context) (items []sortedmap.Item, err error) {
-	c := &cutRead{snapshotRead: s}
-	defer c.end()
-	id, shares, err := rangecut.Reader{Scheduler: s, Cluster: c}.OpenViews(ctx, s.keys)
+// readViews reads the whole range in the views that open returns, with a cut or without one. The items are in any order.
+func (c *cutRead) readViews(
+	ctx context.Context, open func(context.Context, rangeread.Range) (uint64, []rangeread.Share, error),
+) (items []sortedmap.Item, err error) {
+	s := c.snapshotRead
+	id, shares, err := open(ctx, s.keys)
 	if err != nil {
 		return nil, err
+	}
+	if s.cuts == 0 {
+		return s.views[id], nil
 	}
 	for _, share := range shares {
 		var part []sortedmap.Item

@@ -29,8 +29,7 @@ type dataset struct {
 	history  *sortedmap.Recorder
 	actions  []rangeAction
 	writers  int               // the other clients only take snapshots
-	slow     bool              // all snapshots are slow, and their pauses are lost
-	mustCut  bool              // each snapshot is a cut
+	slow     bool              // all snapshots are slow, and none begins with a cut
 	slowCuts bool              // their steps stall, also in a calm cluster
 	ttls     float64           // the share of puts with a TTL
 	seen     map[string]string // the latest value of each key that a client has read

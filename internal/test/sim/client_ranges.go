@@ -202,15 +202,14 @@ func (c *rangeClient) getKey(d *dataset, key string, then func()) {
 	}})
 }
 
-// writeKey puts or deletes a key without a transaction. Like package keys, its gateway first waits for the pauses of snapshots.
+// writeKey puts or deletes a key without a transaction.
 func (c *rangeClient) writeKey(d *dataset, then func()) {
 	key, gateway := d.someKey(), c.w.randomNode()
-	switch {
-	case gateway == nil:
+	if gateway == nil {
 		then()
-	default:
-		c.sendWrite(d, gateway, key, then)
+		return
 	}
+	c.sendWrite(d, gateway, key, then)
 }
 
 func (c *rangeClient) sendWrite(d *dataset, gateway *node, key string, then func()) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/rangecut"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
@@ -66,18 +67,17 @@ func (c *rangeClient) readSnapshot(d *dataset, gateway *node, op sortedmap.Op, t
 	})
 }
 
-// snapshotRead connects one request of package rangeread to the nodes, like package keys.
+// snapshotRead connects one request of package rangeread to the nodes, like package listing.
 type snapshotRead struct {
-	*scheduler  // of the gateway
-	partitions  []ring.PartitionID
-	keys        rangeread.Range
-	stalls      float64 // how often a goroutine of a leader waits for long, so that whole transactions pass it
-	losesPauses bool
-	mustCut     bool
-	calm        bool // see checkProgress
-	cuts        int  // attempts
-	limit       int  // the items of one read; it must exceed the keys of the range
-	views       map[uint64][]sortedmap.Item
+	*scheduler // of the gateway
+	partitions []ring.PartitionID
+	keys       rangeread.Range
+	stalls     float64 // how often a goroutine of a leader waits for long, so that whole transactions pass it
+	cutsAtOnce float64 // how often a whole range is cut without the attempts before, so that cuts meet all kinds of writes
+	calm       bool    // see checkProgress
+	cuts       int     // attempts
+	limit      int     // the items of one read; it must exceed the keys of the range
+	views      map[uint64][]sortedmap.Item
 }
 
 var (
@@ -89,47 +89,70 @@ var (
 func (w *world) newSnapshotRead(gateway *node, span sortedmap.Span) *snapshotRead {
 	return &snapshotRead{
 		scheduler: gateway.sched, partitions: w.allGroups()[1:], keys: rangeread.Range{Start: []byte(span.Start), End: []byte(span.End)},
-		limit: 100, views: make(map[uint64][]sortedmap.Item),
+		cutsAtOnce: 0.4, limit: 100, views: make(map[uint64][]sortedmap.Item),
 	}
 }
 
 func (d *dataset) newSnapshotRead(gateway *node, span sortedmap.Span) *snapshotRead {
 	w := d.l.w
 	s := w.newSnapshotRead(gateway, span)
-	s.calm, s.mustCut = d.l.calm, d.mustCut
+	s.calm = d.l.calm
 	if prefix := d.prefixOf(span); ring.HasTag([]byte(prefix)) {
 		s.partitions = []ring.PartitionID{d.partitionOf(prefix)}
 	}
 	switch {
 	case d.slowCuts:
-		s.stalls = 0.4
+		s.stalls, s.cutsAtOnce = 0.4, 1
 	case s.calm:
 	case d.slow:
-		s.stalls, s.losesPauses = 0.5, true
+		s.stalls, s.cutsAtOnce = 0.5, 0
 	case w.chance(0.5):
 		s.stalls = 0.2
 	}
 	return s
 }
 
+// list reads a page or a stream as package listing does: a range that keeps changing is cut.
 func (s *snapshotRead) list(ctx context.Context, op sortedmap.Op) (rangeread.Page[sortedmap.Item], error) {
-	reader, q := rangeread.Reader{Scheduler: s, Cluster: s}, s.everything()
+	c := &cutRead{snapshotRead: s}
+	defer c.end()
+	w, q := s.n.w, s.everything()
+	finder := &rangecut.Finder{Scheduler: s, Nodes: c}
+	afterAttempts := func(cuts *int) (rangeread.Page[sortedmap.Item], error) {
+		items, err := c.readViews(ctx, finder.OpenViews)
+		if err == nil && s.cuts > 0 {
+			*cuts++
+		}
+		return pageOf(items, q), err
+	}
 	switch {
 	case op.Limit > 0:
 		q.Limit, q.Reverse = op.Limit, op.Reverse
-	case s.mustCut || !s.losesPauses && s.n.w.chance(0.4):
-		items, err := s.cut(ctx)
-		return sortedPage(items), err
-	case s.n.w.chance(0.2):
-		id, _, err := reader.OpenViews(ctx, s, s.keys)
-		return sortedPage(s.views[id]), err
+	case w.chance(s.cutsAtOnce):
+		items, err := c.readViews(ctx, rangecut.Reader{Scheduler: s, Cluster: c}.OpenViews)
+		return pageOf(items, q), err
+	case w.chance(0.2):
+		return afterAttempts(&w.stats.BusyStreamsCut)
 	}
-	return rangeread.ReadPage(ctx, reader, s, q)
+	return rangecut.ReadPage(ctx, finder, s, q, func() (rangeread.Page[sortedmap.Item], error) {
+		return afterAttempts(&w.stats.BusyPagesCut)
+	})
 }
 
-func sortedPage(items []sortedmap.Item) rangeread.Page[sortedmap.Item] {
+// pageOf returns the page that q asks for, given all items of its range in any order.
+func pageOf(items []sortedmap.Item, q rangeread.Query) rangeread.Page[sortedmap.Item] {
 	slices.SortFunc(items, func(a, b sortedmap.Item) int { return strings.Compare(a.Key, b.Key) })
-	return rangeread.Page[sortedmap.Item]{Items: items}
+	if q.Reverse {
+		slices.Reverse(items)
+	}
+	if len(items) <= q.Limit {
+		return rangeread.Page[sortedmap.Item]{Items: items}
+	}
+	next := []byte(items[q.Limit-1].Key)
+	if !q.Reverse {
+		next = append(next, 0)
+	}
+	return rangeread.Page[sortedmap.Item]{Items: items[:q.Limit], Next: next}
 }
 
 func (s *snapshotRead) everything() rangeread.Query {
@@ -144,7 +167,7 @@ func (s *snapshotRead) Leaders(partitions []ring.PartitionID, attempt int) (shar
 	led := make(map[ring.NodeID][]ring.PartitionID)
 	for _, p := range partitions {
 		id := (&request{w: s.n.w, gateway: s.n, group: p, attempt: attempt}).chooseTarget()
-		if s.calm { // a hint that was dropped must not cost the reader its pause
+		if s.calm { // a hint that was dropped must not cost the reader a second cut
 			if leader, _ := s.n.w.leaderOf(p); leader != nil {
 				id = leader.id
 			}

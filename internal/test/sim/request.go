@@ -157,10 +157,7 @@ func (r *request) sendAttempt(to *node, serial int) {
 	if d, ok := r.w.net.transmit(r.gateway, to); ok {
 		switch r.kind {
 		case writeKey, txnCommand:
-			submit := func() { to.enqueue(func(wk *worker.Worker) { to.submit(wk, r, serial, to.op(r)) }) }
-			r.w.after(d, func() {
-				submit()
-			})
+			r.w.after(d, func() { to.enqueue(func(wk *worker.Worker) { to.submit(wk, r, serial, to.op(r)) }) })
 		default:
 			r.w.after(d, func() { to.runConcurrently(0, func() { to.startRead(r, serial) }) })
 		}

@@ -244,7 +244,8 @@ func missingFaults(s sim.Stats) []string {
 		{"transactions with ranges over several groups", s.RangeTxnsAcross}, {"replayed answers with ranges", s.RangeReplays},
 		{"listed keys", s.RangeKeysListed}, {"deleted ranges", s.RangeKeysDeleted}, {"false counts", s.CountsFailed},
 		{"cuts of ranges", s.RangeCuts}, {"writes that cuts have settled", s.RangeCutWrites},
-		{"snapshots of ranges", s.RangeSnapshots}, {"paused ranges", s.RangePauses}, {"scans of the index", s.IndexScans},
+		{"snapshots of ranges", s.RangeSnapshots}, {"scans of the index", s.IndexScans},
+		{"cuts for pages of busy ranges", s.BusyPagesCut}, {"cuts for streams of busy ranges", s.BusyStreamsCut},
 	})
 }
 

@@ -73,6 +73,8 @@ type RangeStats struct {
 	RangeSnapshots       int // pages and streams
 	RangeSnapshotsFailed int
 	RangeCuts            int
+	BusyPagesCut         int // of these, for pages whose attempts have ended with rangeread.ErrBusy
+	BusyStreamsCut       int // the same for streams
 	RangeCutWrites       int // that cuts have taken from transactions in doubt
 	IndexScans           int
 	DatasetsChecked      int           // histories that are strictly serializable
@@ -109,6 +111,8 @@ func (s *RangeStats) add(o *RangeStats) {
 	s.RangeSnapshots += o.RangeSnapshots
 	s.RangeSnapshotsFailed += o.RangeSnapshotsFailed
 	s.RangeCuts += o.RangeCuts
+	s.BusyPagesCut += o.BusyPagesCut
+	s.BusyStreamsCut += o.BusyStreamsCut
 	s.RangeCutWrites += o.RangeCutWrites
 	s.IndexScans += o.IndexScans
 	s.DatasetsChecked += o.DatasetsChecked
