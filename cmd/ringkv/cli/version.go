@@ -10,7 +10,7 @@ import (
 )
 
 // nextRelease is the number of the release that this source will become. CHANGELOG.md lists the releases.
-const nextRelease = "0.9.0"
+const nextRelease = "0.10.0"
 
 // BuildVersion describes how this program was built.
 type BuildVersion struct {

@@ -40,7 +40,7 @@ from ._async_watch import AsyncFollower, AsyncWatch
 from ._async_txn import AsyncTx, AsyncTxn
 from ._async_client import AsyncClient
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 
 __all__ = [
     "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch", "Call",
