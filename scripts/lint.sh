@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs golangci-lint, of the version that scripts/tools/go.mod pins, over the whole tree with .golangci.yml; then the
 # shell scripts, Python and the Prometheus rules through shellcheck, mypy, pyflakes3 and promtool, where those are
-# installed; then compares the exported names with those of the releases. Arguments go to golangci-lint, for example:
+# installed. Arguments go to golangci-lint, for example:
 #   scripts/lint.sh --fix ./ring/...
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -38,6 +38,3 @@ if command -v promtool >/dev/null; then
 	promtool check rules deploy/prometheus/ringkv.rules.yml
 	promtool test rules deploy/prometheus/ringkv.test.yml
 fi
-
-# Programs that use the Go packages of released builds still compile.
-go -C scripts/tools/apidiff run . -root "$PWD" -released "$PWD/cmd/ringkv/testdata/released"

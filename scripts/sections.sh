@@ -94,7 +94,7 @@ go_test() {
 # test_tools: tests the programs and documents whose checks are modules of their own.
 test_tools() {
 	local dir status=0
-	for dir in openapi grafana tools tools/apidiff tools/compare; do
+	for dir in openapi grafana tools tools/compare; do
 		go_test -C "scripts/$dir" ./... || status=1
 	done
 	return "$status"

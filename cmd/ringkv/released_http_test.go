@@ -7,16 +7,18 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ringkv/ringkv/internal/test/release"
 )
 
-// TestReleasedHTTP shows that programs for the HTTP API of released builds still work: routes, parameters, statuses, error
+// TestReleasedHTTP shows that programs for the HTTP API of the latest release still work: routes, parameters, statuses, error
 // codes and JSON fields still exist. A test of package server checks that the OpenAPI document matches the server.
 func TestReleasedHTTP(t *testing.T) {
 	text, err := os.ReadFile("../../api/server/openapi.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkReleased(t, "openapi.yaml", httpOffer(t, text), httpOffer)
+	checkReleased(t, release.RoutesRecord, httpOffer(t, text), httpOffer)
 }
 
 type object = map[string]any

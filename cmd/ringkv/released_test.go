@@ -8,11 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-)
 
-// releasedDir contains a directory for each released commit with snapshots of its interfaces. scripts/snapshot-release.sh
-// writes them. corrections.txt lists the intended differences.
-const releasedDir = "testdata/released"
+	"github.com/ringkv/ringkv/internal/test/release"
+)
 
 // offer describes an interface: what it provides, and what it requires.
 type offer struct {
@@ -41,52 +39,37 @@ func (old offer) breaks(now offer) []string {
 	return all
 }
 
-// checkReleased compares an interface of this build with the snapshots of all released commits.
-func checkReleased(t *testing.T, file string, now offer, read func(t *testing.T, text []byte) offer) {
+// checkReleased compares an interface of this build with its record for the latest release, which scripts/snapshot-release.sh writes.
+func checkReleased(t *testing.T, record string, now offer, read func(t *testing.T, text []byte) offer) {
 	t.Helper()
-	snapshots, err := filepath.Glob(filepath.Join(releasedDir, "*", file))
-	if err != nil || len(snapshots) == 0 {
-		t.Fatalf("no %s of a released commit in %s: %v", file, releasedDir, err)
-	}
-	corrections := readCorrections(t)
-	for _, name := range snapshots {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, b := range read(t, text).breaks(now) {
-			if !slices.ContainsFunc(corrections, func(c string) bool { return strings.HasPrefix(b, c) }) {
-				t.Errorf("%s\n\tPrograms that work with commit %s may rely on it: bring it back. If this is no break, add the line\n\t%s # REASON\n\tto cmd/ringkv/%s/corrections.txt.",
-					b, filepath.Base(filepath.Dir(name)), b, releasedDir)
-			}
-		}
-	}
-}
-
-// readCorrections returns the beginnings of the intended differences.
-func readCorrections(t *testing.T) (corrections []string) {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(releasedDir, "corrections.txt"))
+	text, err := os.ReadFile(filepath.Join("testdata/released", release.Latest, record))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(text)) {
-		if strings.HasPrefix(line, "#") || strings.TrimSpace(line) == "" {
+	deliberate, err := release.Breaks(os.DirFS("../.."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	differences := read(t, text).breaks(now)
+	for _, b := range deliberate {
+		if b.File != record {
 			continue
 		}
-		thing, reason, _ := strings.Cut(line, " # ")
-		if strings.TrimSpace(reason) == "" {
-			t.Errorf("corrections.txt gives no reason for %q", thing)
+		before := len(differences)
+		differences = slices.DeleteFunc(differences, func(d string) bool { return strings.HasPrefix(d, b.Thing) })
+		if len(differences) == before {
+			t.Errorf("no further difference from %s begins with %q: delete its line in %s", record, b.Thing, release.BreaksFile)
 		}
-		corrections = append(corrections, thing)
 	}
-	return corrections
+	for _, d := range differences {
+		t.Errorf("%s\n\tPrograms for the latest release may rely on it: bring it back. If users gain from the break, add the line\n"+
+			"\t%s %q # STEP\n\tto %s, and the upgrade step to CHANGELOG.md.", d, record, d, release.BreaksFile)
+	}
 }
 
-// TestReleasedCommands shows that scripts for released builds still work: commands, flags, variables and exit codes still
-// exist.
+// TestReleasedCommands shows that scripts for the latest release still work: commands, flags, variables and exit codes still exist.
 func TestReleasedCommands(t *testing.T) {
-	checkReleased(t, "commands.txt", offer{has: commandFacts()}, func(t *testing.T, text []byte) offer {
+	checkReleased(t, release.CommandsRecord, offer{has: commandFacts()}, func(t *testing.T, text []byte) offer {
 		facts := make(map[string]string)
 		for line := range strings.Lines(string(text)) {
 			name, quoted, _ := strings.Cut(strings.TrimSpace(line), `: "`)

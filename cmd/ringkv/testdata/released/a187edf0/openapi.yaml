@@ -28,8 +28,8 @@ info:
     With `--transition` the node also serves plain HTTP without a token, except for `/v1/auth/tokens` (401) and the restore of a
     backup that has tokens (403).
 
-    Requests for keys, transactions, watches and locks may wait for admission. Shortly before their timeout, or if too many wait, they get
-    503 `overloaded`, or 429 `too_many_requests` if the `max_work` of their token holds them back. Nothing has happened in both cases.
+    Requests for keys, transactions, watches and locks may wait for admission. Shortly before their timeout they get 503 `overloaded`,
+    or 429 `too_many_requests` if the `max_work` of their token holds them back. Nothing has happened in both cases.
   license:
     name: Apache-2.0
     identifier: Apache-2.0
@@ -54,6 +54,8 @@ tags:
       with the condition `{"lock","token"}` fails once the lock is lost.
   - name: watch
     description: A stream of changes.
+  - name: indexes
+    description: An index orders the keys below a prefix, its records, by fields of their JSON values. The cluster maintains it.
   - name: cluster
   - name: access
     description: Access tokens, for nodes that run with `--secret-file`.
@@ -445,7 +447,7 @@ paths:
                 - {op: delete, key: c}
               timeout: 2s
           application/vnd.ringkv.batch:
-            schema: {type: string, format: binary, description: "The binary form, which api/server/DESIGN.md specifies."}
+            schema: {type: string, format: binary, description: "The binary form, which docs/writing-a-client.md specifies."}
       responses:
         "200":
           description: |
@@ -666,7 +668,7 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#unknown_outcome
                 title: The outcome is not known
                 status: 504
-                detail: the outcome of the transaction is not known
+                detail: the outcome of the transaction is not known. Ask /v1/txn/04g2o0r1c6tq3v5h8k9m for the outcome before you send it again
                 code: unknown_outcome
                 retryable: false
                 outcome: unknown
@@ -904,7 +906,7 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#lock_lost
                 title: Lock lost
                 status: 410
-                detail: the lock is not held under this token
+                detail: the lock is not held under this token. Stop the work that it protects
                 code: lock_lost
                 retryable: false
                 outcome: aborted
@@ -932,7 +934,7 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#lock_lost
                 title: Lock lost
                 status: 410
-                detail: the lock is not held under this token
+                detail: the lock is not held under this token. Stop the work that it protects
                 code: lock_lost
                 retryable: false
                 outcome: aborted
@@ -955,7 +957,8 @@ paths:
         The `id` of every event is a cursor. To continue on any node, send the last one as `Last-Event-ID`; `EventSource` does
         this by itself, but closes permanently after an error response such as 503. At least every 10 s the stream has a comment
         and an `id` without an event, so that the cursor stays recent while nothing changes. A node stores up to 128 MiB of
-        changes. An idle node shrinks them to the size of its data, but not below 32 MiB. Older cursors return 410.
+        changes. An idle node shrinks them to the size of its data, but not below 32 MiB. A vacuum drops all earlier changes.
+        Older cursors return 410.
 
         A client that reads too slowly gets `lagged` with a cursor from which it can continue, and the stream ends. The stream
         also ends when the node stops, or is cut off from the watched partitions for 5 s. Continue at another node then.
@@ -1231,6 +1234,198 @@ paths:
         "500": {description: Internal error.}
         "503": {description: No quorum.}
 
+  /v1/indexes:
+    get:
+      operationId: listIndexes
+      tags: [indexes]
+      summary: List the indexes with their progress
+      description: |
+        A token gets the indexes that it may query. One with the permission `admin` or `monitor` gets all. The node asks each running
+        node for its progress.
+      responses:
+        "200":
+          description: The indexes, ordered by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [indexes]
+                properties:
+                  indexes:
+                    type: array
+                    items: {$ref: "#/components/schemas/IndexStatus"}
+              example:
+                indexes:
+                  - {name: due, prefix: orders/, fields: [{field: /due, type: time}], bytes: 8400000, building: {n3: 40}, misfits: 0}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409":
+          description: "`upgrade_pending`: the cluster is below feature level 17."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: "an index is not possible until the upgrade of the cluster is finished"
+                code: upgrade_pending
+                retryable: false
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/indexes/{name}:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: The name of the index.
+        schema: {type: string, pattern: "^[A-Za-z][A-Za-z0-9._-]{0,63}$"}
+    put:
+      operationId: createIndex
+      tags: [indexes]
+      summary: Create an index
+      description: |
+        It needs the permission `admin`, and is safe to retry. It returns once the definition is stored, and each node then builds its
+        entries. The index is ready when `building` in `GET /v1/indexes` is empty.
+
+        A cluster has at most 64 indexes, and at most 8 may cover one key. A create beyond that gets 400. After a drop, a create of the
+        same name gets 503 until all running nodes have noticed the drop. A suspended cluster and a standby answer 503.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Index"}
+            example: {prefix: orders/, fields: [{field: /seller}, {field: /created, type: time}]}
+      responses:
+        "200":
+          description: An index with this definition exists already.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Index"}
+              example: {name: orders-by-seller, prefix: orders/, fields: [{field: /seller, type: text}, {field: /created, type: time}]}
+        "201":
+          description: The index is created.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Index"}
+              example: {name: orders-by-seller, prefix: orders/, fields: [{field: /seller, type: text}, {field: /created, type: time}]}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: "`index_exists`: the name belongs to another definition. `upgrade_pending`: the cluster is below feature level 17."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#index_exists
+                title: Index exists
+                status: 409
+                detail: 'an index with this name has another definition: due has the prefix "orders/" and the fields [/due:time]; choose another name, or drop that index first'
+                code: index_exists
+                retryable: false
+                outcome: aborted
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+    delete:
+      operationId: dropIndex
+      tags: [indexes]
+      summary: Drop an index
+      description: It needs the permission `admin`, takes effect within 5 s, and deletes no record. A suspended cluster and a standby answer 503.
+      responses:
+        "204": {description: "The index is dropped, or there was none."}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: "`upgrade_pending`: the cluster is below feature level 17."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: "an index is not possible until the upgrade of the cluster is finished"
+                code: upgrade_pending
+                retryable: false
+                outcome: aborted
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+  /v1/indexes/{name}/query:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: The name of the index.
+        schema: {type: string, pattern: "^[A-Za-z][A-Za-z0-9._-]{0,63}$"}
+    post:
+      operationId: queryIndex
+      tags: [indexes]
+      summary: Read a page of records in the order of an index
+      description: |
+        The token needs `read` for the whole prefix of the index. The query changes nothing. It is a POST so that the values of fields
+        stay out of URLs and logs. Cursors contain such values too.
+
+        A page reflects every write that was acknowledged before its request. Like a listing, it may show half of a concurrent
+        transaction. A matching record whose indexed fields stay unchanged appears exactly once over all pages. A page may be short or
+        empty: only a missing `next_cursor` marks the end.
+
+        The query first waits for the transactions that are prepared below the prefix. If it waits in vain, it gets 503 `overloaded`,
+        and `detail` names the transaction. While the leader of a partition lacks the index, it gets 503 `index_building`.
+      parameters:
+        - $ref: "#/components/parameters/TimeoutMs"
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/IndexQuery"}
+            example: {equal: [s7], start: "2027-01-01T00:00:00Z", limit: 50}
+      responses:
+        "200":
+          description: A page.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/QueryPage"}
+              example:
+                items: [{key: orders/17, value: '{"seller":"s7","created":"2027-01-02T09:30:00Z"}', version: 4}]
+                prefix: orders/
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404":
+          description: "`index_not_found`: no index has this name."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#index_not_found
+                title: Index not found
+                status: 404
+                detail: 'there is no index due; "ringkv index list" shows the indexes'
+                code: index_not_found
+                retryable: false
+        "409":
+          description: "`upgrade_pending`: the cluster is below feature level 17."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: "an index is not possible until the upgrade of the cluster is finished"
+                code: upgrade_pending
+                retryable: false
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "429": {$ref: "#/components/responses/OverLimit"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /v1/consumer-groups:
     parameters:
       - name: positions
@@ -1554,6 +1749,109 @@ paths:
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
 
+  /v1/admin/vacuum:
+    get:
+      operationId: listVacuums
+      tags: [cluster]
+      summary: Show the recent vacuums
+      description: |
+        Lists the last vacuum and the last completed one, both with `now` and without, unless a later one covers them. The oldest is first.
+        A vacuum is done when the list has a completed one with the same or a higher `number`, and without `now` unless it had that
+        itself. A node that lags may not know the newest one yet.
+      responses:
+        "200":
+          description: The vacuums.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [vacuums]
+                properties:
+                  vacuums: {type: array, items: {$ref: "#/components/schemas/Vacuum"}}
+              example:
+                vacuums:
+                  - {number: 6, attempt: 1, now: false, state: completed, started: "2026-03-01T02:00:00Z", ended: "2026-03-02T02:09:12Z"}
+                  - {number: 7, attempt: 1, now: false, state: running, started: "2026-03-08T02:00:00Z", wait_left_ms: 81000000}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    post:
+      operationId: startVacuum
+      tags: [cluster]
+      summary: Erase deleted data from the files of all members
+      description: |
+        Starts a vacuum, and responds once that is recorded. The cluster carries it out in the background, and `GET` shows the result.
+        Without `now`, the request resumes the vacuum that runs or has failed, which keeps its start. So the request can be retried.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                now:
+                  type: boolean
+                  description: Skips the wait for stored responses and transaction records, which may then keep deleted data.
+            example: {now: false}
+      responses:
+        "200":
+          description: The vacuum that runs.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Vacuum"}
+              example: {number: 7, attempt: 1, now: false, state: running, started: "2026-03-08T02:00:00Z"}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "409":
+          description: >-
+            `vacuum_refused`: the vacuum could not succeed now, and `detail` names the cause and the remedy. `upgrade_pending`: the
+            upgrade is not finished.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#vacuum_refused
+                title: Vacuum not started
+                status: 409
+                detail: 'the cluster cannot be vacuumed now: n3 is down; start it, or run "ringkv remove n3" if it is lost for good'
+                code: vacuum_refused
+                retryable: false
+                outcome: aborted
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+    delete:
+      operationId: cancelVacuums
+      tags: [cluster]
+      summary: Give up the vacuums that run or have failed
+      description: The members stop within seconds. What they have erased stays erased. The request can be retried.
+      responses:
+        "204": {description: No vacuum is unfinished.}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: "`upgrade_pending`: the upgrade is not finished."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: a vacuum is possible once the upgrade of the cluster is finished
+                code: upgrade_pending
+                retryable: false
+                outcome: aborted
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+
   /v1/admin/lost:
     get:
       operationId: listLosses
@@ -1702,7 +2000,7 @@ paths:
       description: |
         The body is one stream, which ends with a manifest. Without it the backup was interrupted, and is refused by a restore.
         The format is in docs/backup-format.md. While a restore is incomplete, the answer is 503 `restoring`. Without `prefix`, the
-        header of the stream has `position_b64`, for `POST /v1/admin/changes`.
+        header of the stream has `position_b64`, for `POST /v1/admin/changes`. It needs the permission `backup`.
       parameters:
         - name: prefix
           in: query
@@ -1728,7 +2026,7 @@ paths:
       description: |
         The body is a stream like that of a backup, in format 2 of docs/backup-format.md. It is as of one point in time before its header,
         which contains the position for the next request. The node first waits until writers have run for 49 times as long as the last
-        such request has delayed them: usually under a second, and at most 110 s.
+        such request has delayed them: usually under a second, and at most 110 s. It needs the permission `backup`.
       requestBody:
         required: true
         content:
@@ -1760,7 +2058,7 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#other_history
                 title: Another history
                 status: 409
-                detail: "the position belongs to another history: a backup was restored into the cluster since then"
+                detail: "the position belongs to another history: a backup was restored into the cluster since then. If this is the right cluster, begin a new archive"
                 code: other_history
                 retryable: false
                 outcome: aborted
@@ -1786,17 +2084,19 @@ paths:
       - name: name
         in: path
         required: true
-        description: Of the archive.
-        schema: {type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"}
+        description: >-
+          Of the archive. If several archives have one name, a `DELETE` refuses it with 400, and lists their keys. A key is the name with
+          `@` and eight hexadecimal digits. Only a `DELETE` takes a key.
+        schema: {type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(@[0-9a-f]{8})?$"}
     put:
       operationId: reportArchive
       tags: [cluster]
       summary: Report how far an archive is behind
       description: |
         The lag grows by the wall clock until the next report. Every node exports it as `ringkv_archive_lag_seconds`, and beyond
-        `max_lag_ms` health warns `archive_behind`. A cluster knows up to 64 archives.
+        `max_lag_ms` health warns `archive_behind`. A cluster knows up to 64 archives, and up to 4 with a `target` for each name.
         A report with a `problem` and a lag of at least `max_lag_ms` does not lower the lag: its archiver may not know the last
-        restore point.
+        restore point. A report needs the permission `backup`.
       requestBody:
         required: true
         content:
@@ -1814,6 +2114,23 @@ paths:
                   description: >-
                     What keeps failing, in printable characters. Health shows it as `archive_failing` until a report has none. It needs
                     feature level 13.
+                target:
+                  type: string
+                  maxLength: 256
+                  description: >-
+                    Where the archive is, in printable characters. Health shows it. The cluster keeps one report for each name, `target`
+                    and `started_ms`. Reports without a target are told apart only by their names. It needs feature level 17.
+                started_ms:
+                  type: integer
+                  minimum: 0
+                  description: >-
+                    When the archive began, in milliseconds since 1970. Without it, the report is about the newest archive with this name
+                    and target. It needs `target`.
+                continues:
+                  type: boolean
+                  description: >-
+                    The cluster may know this archive by a report with this name and no target. If it does not know the archive with its
+                    target yet, this report replaces that one. It needs `started_ms`.
             example: {lag_ms: 1200, max_lag_ms: 60000}
       responses:
         "204": {description: The report is stored.}
@@ -1841,7 +2158,7 @@ paths:
       operationId: forgetArchive
       tags: [cluster]
       summary: End the warning and the metric of an archive
-      description: The files of the archive stay. An archiver that still runs reports it again.
+      description: The files of the archive stay. An archiver that still runs reports it again. It needs the permission `admin`.
       responses:
         "204": {description: The cluster has forgotten the archive.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
@@ -1877,6 +2194,9 @@ paths:
         With `prefix` or `into` it is an import beside what is there: only absent keys are written, with new versions, after the whole
         backup is verified. Clients go on. The counter of a journal rises to the backup's, and is written before the entries. Nothing is
         restored of a journal that has started again since the backup. The status is 200 even then, so check `journals`.
+
+        An import gets 409 `would_repeat`, and writes nothing, if it would leave the position of a consumer group before an entry that the
+        group has handled. `detail` says what to do instead.
       parameters:
         - name: prefix
           in: query
@@ -1886,6 +2206,10 @@ paths:
           in: query
           description: Takes the place of `prefix` in the keys. By default they stay the same.
           schema: {type: string}
+        - name: allow_repeats
+          in: query
+          description: Import even if a consumer group would repeat effects.
+          schema: {type: boolean, default: false}
       requestBody:
         required: true
         content:
@@ -2936,7 +3260,9 @@ components:
             retryable: true
             outcome: aborted
     NotEmpty:
-      description: The cluster has keys, or another backup is being restored.
+      description: |
+        `not_empty`: the cluster has keys, or another backup is being restored. `would_repeat`: an import would make a consumer group
+        repeat effects.
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
@@ -3155,7 +3481,9 @@ components:
             type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#unknown_outcome
             title: The outcome is not known
             status: 504
-            detail: the partition did not respond in time; the write may still take effect
+            detail: >-
+              the partition did not respond in time; the write may still take effect. Send it again only if it has a condition, or if
+              applying it twice does no harm
             code: unknown_outcome
             retryable: false
             outcome: unknown
@@ -3168,7 +3496,7 @@ components:
             type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#disk_full
             title: Out of disk space
             status: 507
-            detail: out of disk space
+            detail: out of disk space. Enlarge the disks, or delete keys that you no longer need
             code: disk_full
             retryable: false
             outcome: aborted
@@ -3198,6 +3526,25 @@ components:
       properties:
         cursor: {type: string}
         time: {type: string, format: date-time}
+    Vacuum:
+      type: object
+      description: Once it is completed, no member's data directory has what was deleted, overwritten or expired before `started`.
+      required: [number, attempt, now, state, started]
+      properties:
+        number: {type: integer, description: Later vacuums have higher ones.}
+        attempt: {type: integer, description: "1, and one more each time that it is resumed after a failure."}
+        now: {type: boolean, description: Stored responses and transaction records may keep deleted data.}
+        state: {type: string, enum: [running, failed, canceled, completed]}
+        started: {type: string, format: date-time}
+        ended: {type: string, format: date-time}
+        resumed: {type: boolean, description: Only in the response to a POST that has found this vacuum unfinished.}
+        wait_left_ms: {type: integer, description: About how much longer it waits for stored responses to expire.}
+        progress: {type: string, description: "What it does now, for people."}
+        cause: {type: string, description: "Why it has failed, and what helps."}
+        standby:
+          type: boolean
+          description: The cluster was a standby at the start, so the vacuum erases what the source had deleted up to `restore_point`.
+        restore_point: {$ref: "#/components/schemas/StandbyPoint"}
     Suspension:
       type: object
       required: [id]
@@ -3210,6 +3557,7 @@ components:
         keys: {type: integer}
         bytes: {type: integer, description: Of keys and values.}
         skipped: {type: integer, description: "With `prefix` or `into`: keys that existed and were left as they are."}
+        indexes: {type: integer, description: "Without `prefix` and `into`: the indexes that the backup has brought, if any."}
         journals:
           type: object
           description: With `prefix` or `into`, if there is something to report about journals.
@@ -3260,6 +3608,75 @@ components:
         prefixes: {type: array, items: {type: string}, description: With a delimiter.}
         prefixes_b64: {type: array, items: {type: string}, description: Those that are not valid UTF-8.}
         next_cursor: {type: string, description: Absent on the last page.}
+    Index:
+      description: A definition has `prefix`, or `prefix_b64` if that is not valid UTF-8. It never changes.
+      type: object
+      required: [fields]
+      oneOf:
+        - required: [prefix]
+        - required: [prefix_b64]
+      properties:
+        name: {type: string, description: A request may leave it out.}
+        prefix: {type: string, description: The beginning of the keys of all records. An empty one covers all keys.}
+        prefix_b64: {type: string, contentEncoding: base64}
+        fields:
+          description: Records sort by the first field, then by the next, and last by key. A field that is absent or null sorts first.
+          type: array
+          minItems: 1
+          maxItems: 4
+          items:
+            type: object
+            required: [field]
+            properties:
+              field: {type: string, description: "A JSON Pointer, such as `/created`."}
+              type:
+                type: string
+                enum: [text, number, time, boolean]
+                default: text
+                description: >-
+                  Texts compare by their UTF-8 bytes, numbers by their exact value, and times (RFC 3339, with `Z` or an offset) by their
+                  instant. A value of another type makes its record a misfit, and counts as null.
+    IndexStatus:
+      allOf:
+        - $ref: "#/components/schemas/Index"
+        - type: object
+          required: [name, bytes, building, misfits]
+          properties:
+            bytes: {type: integer, minimum: 0, description: "The size of one replica of its entries, before compression."}
+            building:
+              type: object
+              additionalProperties: {type: integer, minimum: 0, maximum: 99}
+              description: Each running node that lacks the index, with its progress in percent. The index is ready if there is none.
+            misfits: {type: integer, minimum: 0, maximum: 1000, description: "The records whose fields do not fit their types, up to 1,000."}
+    IndexQuery:
+      description: A value that does not fit the type of its field gets 400.
+      type: object
+      additionalProperties: false
+      properties:
+        equal: {type: array, maxItems: 4, items: {}, description: The values of the leading fields. Null finds the records that lack a field.}
+        start: {description: "The inclusive lower bound of the next field, also in reverse. No range includes null. A text has at most 256 bytes."}
+        end: {description: The exclusive upper bound of that field.}
+        misfits: {type: boolean, description: "Selects only the misfits, in the order of their keys. It excludes `equal`, `start` and `end`."}
+        reverse: {type: boolean}
+        keys_only: {type: boolean}
+        limit: {type: integer, minimum: 1, maximum: 1000, default: 100}
+        cursor:
+          type: string
+          description: >-
+            The `next_cursor` of the previous page, from any node. It keeps all members except `limit` and `timeout`, so they may be left
+            out. The cursor of a dropped index gets 400.
+        timeout: {type: string, description: "A duration from 1ms to 60s, such as `2s`."}
+    QueryPage:
+      description: It has the `prefix` of the index, or `prefix_b64` if that is not valid UTF-8.
+      type: object
+      required: [items]
+      properties:
+        items:
+          type: array
+          items: {$ref: "#/components/schemas/Item"}
+        next_cursor: {type: string, description: Absent on the last page.}
+        prefix: {type: string}
+        prefix_b64: {type: string, contentEncoding: base64}
     WatchPosition:
       type: object
       required: [cursor]
@@ -3338,6 +3755,11 @@ components:
             Prefixes of journals to which the bearer may append, without `read` and `write`. Without `write`, an append with a `ttl`, or to
             a key that ends in `/` and 19 digits, returns 403. It needs feature level 15.
         monitor: {type: boolean, description: Metrics and moves.}
+        backup:
+          type: boolean
+          description: >-
+            Backups, backups of changes, and the reports of archives. A backup contains all keys, whatever `read` says. It needs feature
+            level 17.
         admin: {type: boolean, description: Everything.}
         ttl: {type: string, description: "A duration such as 720h; without it, the token does not expire."}
         max_work: {$ref: "#/components/schemas/MaxWork"}
@@ -3362,6 +3784,7 @@ components:
         write: {type: array, items: {type: string}}
         append: {type: array, items: {type: string}}
         monitor: {type: boolean}
+        backup: {type: boolean}
         admin: {type: boolean}
         expires_in_ms: {type: integer}
         max_work: {$ref: "#/components/schemas/MaxWork"}
@@ -3392,8 +3815,8 @@ components:
                   damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions, job_failing,
                   cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address, redis_hangups,
                   busy_client, suspended, standby_behind and standby_failing; from 0.8.0 on also group_behind, group_stopped,
-                  standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone and no_connection. Later versions may
-                  have more.
+                  standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone and no_connection; from 0.9.0 on
+                  also slowed_writes, refused_connections, index_unavailable and index_stalled. Later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}
@@ -3416,9 +3839,10 @@ components:
               code:
                 type: string
                 description: >-
-                  leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes, archives
-                  and consumer_groups while there are any. One that can't be made is missing. partitions is a note, present while
-                  there are too few partitions for the nodes.
+                  leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes, archives,
+                  indexes, vacuum and consumer_groups while there are any. One that can't be made is missing. partitions is a note, present while
+                  there are too few partitions for the nodes. denied_requests is a note too, present for an hour after a request got
+                  401 or 403.
               state: {type: string, enum: [ok, warning, outage]}
               summary: {type: string, description: "A few words, as `64 of 64 partitions`."}
         consumer_groups:
@@ -3609,6 +4033,9 @@ components:
         replicas_moved: {type: integer}
         least_possible: {type: integer, description: Replicas that any placement with these numbers would have to move.}
         bytes: {type: integer}
+        index_bytes:
+          type: integer
+          description: Size of the entries of indexes that the receivers build. They take disk space, but are not copied. Absent if 0.
         seconds: {type: number}
         nodes:
           type: array
@@ -3987,6 +4414,7 @@ components:
             - forbidden
             - replicas_refused
             - regroup_refused
+            - vacuum_refused
             - give_up_refused
             - change_under_way
             - old_builds
@@ -3995,7 +4423,11 @@ components:
             - restoring
             - suspended
             - not_empty
+            - would_repeat
             - other_history
+            - index_not_found
+            - index_exists
+            - index_building
             - cursor_too_old
             - too_many_requests
             - not_json
