@@ -56,7 +56,7 @@ func manualShell(a *fleet.Archiver, dir, block string) *exec.Cmd {
 const historyGuide = "docs/history.md"
 
 // commandWith returns the first block of sh, or else the first command of a console block, that contains a text.
-func commandWith(t *testing.T, page, text string) string {
+func commandWith(t testing.TB, page, text string) string {
 	t.Helper()
 	commands := blocks(page, "sh")
 	for _, block := range blocks(page, "console") {

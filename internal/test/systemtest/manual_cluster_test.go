@@ -27,6 +27,7 @@ import (
 type manualCluster struct {
 	welcome string
 	dir     string // the reader's directory
+	module  string // the directory in which the reader runs the go command
 	env     []string
 	actual  []string // pairs of an address or a pid in the pages and that of this cluster
 	// jobs has a function that stops each command in the background, by the text of that command.
@@ -109,7 +110,7 @@ func (m *manualCluster) adapt(text string) string {
 var savedFile = regexp.MustCompile(`^# (\w+\.py)\n`)
 
 // runPage saves the files of a page, and then runs its commands, its Go and its other Python.
-func (m *manualCluster) runPage(t *testing.T, page string) {
+func (m *manualCluster) runPage(t testing.TB, page string) {
 	python := ""
 	for _, block := range blocks(page, "python") {
 		if name := savedFile.FindStringSubmatch(block); name != nil {
@@ -125,7 +126,7 @@ func (m *manualCluster) runPage(t *testing.T, page string) {
 	m.runPython(t, python)
 }
 
-func (m *manualCluster) save(t *testing.T, name, text string) {
+func (m *manualCluster) save(t testing.TB, name, text string) {
 	if err := os.WriteFile(filepath.Join(m.dir, name), []byte(m.adapt(text)), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +147,7 @@ const pollInterval = 100 * time.Millisecond
 
 // runConsole runs the commands of a block, and compares what they print with the lines below them. It ends the test at the first
 // difference, because the later commands depend on the earlier ones.
-func (m *manualCluster) runConsole(t *testing.T, block string) {
+func (m *manualCluster) runConsole(t testing.TB, block string) {
 	previousExitCode := 0
 	for _, step := range strings.Split("\n"+block, "\n$ ")[1:] {
 		command, want := splitStep(step)
@@ -187,7 +188,7 @@ func (m *manualCluster) runConsole(t *testing.T, block string) {
 }
 
 // assign runs a command that sets a variable, and passes that variable to all later commands.
-func (m *manualCluster) assign(t *testing.T, command string) (output string, exitCode int) {
+func (m *manualCluster) assign(t testing.TB, command string) (output string, exitCode int) {
 	name := assignment.FindStringSubmatch(command)[1]
 	file := filepath.Join(t.TempDir(), "value")
 	output, exitCode = m.shell(t, fmt.Sprintf("set -e\n%s\nprintf %%s \"$%s\" > '%s'", command, name, file), nil)
@@ -219,14 +220,14 @@ func (m *manualCluster) learnPIDs(page string) {
 }
 
 // refuseForeignAddress ends the test if a command would reach a socket that the test has not opened.
-func refuseForeignAddress(t *testing.T, command string) {
+func refuseForeignAddress(t testing.TB, command string) {
 	if address := foreignAddress.FindString(command); address != "" {
 		t.Fatalf("the test has no replacement for %q: use another address, or a block of sh, for\n%s", address, command)
 	}
 }
 
 // shell runs a command. If enough is not nil, it ends the command as soon as enough accepts the output.
-func (m *manualCluster) shell(t *testing.T, command string, enough func(output string) bool) (output string, exitCode int) {
+func (m *manualCluster) shell(t testing.TB, command string, enough func(output string) bool) (output string, exitCode int) {
 	refuseForeignAddress(t, command)
 	// A pid that was not replaced would be that of somebody else's process.
 	if kill := regexp.MustCompile(`kill -9 (\d+)`).FindStringSubmatch(command); kill != nil && !strings.Contains(m.welcome, "pid "+kill[1]+"\n") {
@@ -238,7 +239,7 @@ func (m *manualCluster) shell(t *testing.T, command string, enough func(output s
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	limit := 2 * fleet.Patience
 	if strings.HasPrefix(command, "go ") {
-		cmd.Dir, limit = checkout, 10*fleet.Patience // it may have to compile
+		cmd.Dir, limit = m.module, 10*fleet.Patience // it may have to compile
 	}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -262,7 +263,7 @@ func (m *manualCluster) shell(t *testing.T, command string, enough func(output s
 }
 
 // background starts a command that runs until the page stops it, or until the end of the test. Its output is not compared.
-func (m *manualCluster) background(t *testing.T, command string) {
+func (m *manualCluster) background(t testing.TB, command string) {
 	refuseForeignAddress(t, command)
 	var out testlog.Log
 	cmd := exec.Command("bash", "-c", "exec "+command)
@@ -291,7 +292,7 @@ func (m *manualCluster) background(t *testing.T, command string) {
 }
 
 // stopJob does what "kill %?TEXT" does in the reader's shell, and waits for the end of the command.
-func (m *manualCluster) stopJob(t *testing.T, text string) {
+func (m *manualCluster) stopJob(t testing.TB, text string) {
 	text = strings.Trim(text, `'"`)
 	commands := slices.DeleteFunc(slices.Collect(maps.Keys(m.jobs)), func(command string) bool { return !strings.Contains(command, text) })
 	if len(commands) != 1 {
@@ -314,7 +315,7 @@ func sameOutput(page, printed string) bool {
 }
 
 // runPython runs the Python blocks of a page as one program. What a line prints is in its comment.
-func (m *manualCluster) runPython(t *testing.T, program string) {
+func (m *manualCluster) runPython(t testing.TB, program string) {
 	if program == "" {
 		return
 	}

@@ -41,7 +41,7 @@ func must(err error) {
 // runGo runs the Go blocks of a page. A block of statements has ctx and a client c, and must get no error. A block of declarations is part
 // of a test file. A whole program is left to the commands of its page, and a block that waits for ever is only compiled.
 // A block must print the comments that follow its line "// Output:".
-func (m *manualCluster) runGo(t *testing.T, code []string) {
+func (m *manualCluster) runGo(t testing.TB, code []string) {
 	var names, decls string
 	for i, block := range code {
 		switch {
@@ -83,7 +83,7 @@ func (m *manualCluster) runGo(t *testing.T, code []string) {
 }
 
 // checked adds to the statements of an example what a page leaves out: a use of each variable, and a check of each err.
-func checked(t *testing.T, function string) string {
+func checked(t testing.TB, function string) string {
 	const header = "package page\n"
 	file, err := parser.ParseFile(token.NewFileSet(), "", header+function, 0)
 	if err != nil {

@@ -13,12 +13,16 @@ import (
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
-// partitionsPage is the one page that TestManual runs with testPartitionsGuide, because its examples name several machines.
+// partitionsPage is the one page that TestManual runs with runPartitionsGuide, because its examples name several machines.
 const partitionsPage = "docs/change-partitions.md"
 
-// testPartitionsGuide follows the guide from three nodes with one partition, which have an archiver already. A machine is a directory, a
+func runPartitionsGuide(t *testing.T, m manual, _ []string, judge judge) {
+	fleet.InWay(t, func(t *testing.T) { followPartitionsGuide(t, m.read(t, partitionsPage), judge) }, fleet.Secured)
+}
+
+// followPartitionsGuide follows the guide from three nodes with one partition, which have an archiver already. A machine is a directory, a
 // name and some loopback ports.
-func testPartitionsGuide(t *testing.T) {
+func followPartitionsGuide(t *testing.T, guide string, judge judge) {
 	old, c := fleet.StartCluster(t, 3, "--partitions", "1")
 	if _, err := c.Put(t.Context(), "greeting", []byte("hello")); err != nil {
 		t.Fatal(err)
@@ -33,10 +37,15 @@ func testPartitionsGuide(t *testing.T) {
 			actual = append(actual, fmt.Sprintf("10.0.0.%d:%d", i+1, [...]int{9080, 8947, 8946, 6380}[j]), addr)
 		}
 	}
-	guide := readFile(t, partitionsPage)
+	env := securedEnv(t)
+	judge(t, func(t testing.TB) { moveToSecondService(t, guide, old, actual, env) })
+}
+
+// moveToSecondService runs the steps of the guide, and checks that the new nodes serve without the old ones.
+func moveToSecondService(t testing.TB, guide string, old *fleet.Fleet, actual, env []string) {
 	var m *manualCluster
 	for i := range old.Nodes {
-		m = &manualCluster{dir: t.TempDir(), actual: actual, env: securedEnv(t)}
+		m = &manualCluster{dir: t.TempDir(), actual: actual, env: env}
 		m.startSecondService(t, guide, i+1)
 	}
 	for _, block := range blocks(guide, "console") {
@@ -60,7 +69,7 @@ func securedEnv(t *testing.T) []string {
 }
 
 // startSecondService writes the guide's settings and unit for the machine with a number. Then it does what systemd would do.
-func (m *manualCluster) startSecondService(t *testing.T, guide string, number int) {
+func (m *manualCluster) startSecondService(t testing.TB, guide string, number int) {
 	settings := regexp.MustCompile(`(?m)^(\w+): 10.0.0.1:`).ReplaceAllString(blocks(guide, "yaml")[0], fmt.Sprintf("$1: 10.0.0.%d:", number))
 	settings = strings.Replace(settings, "name: n1", fmt.Sprint("name: n", number), 1)
 	refuseForeignAddress(t, m.adapt(settings))

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -25,65 +24,129 @@ const (
 	pagesAtOnce = 3
 )
 
-// TestManual runs the examples of every page on a new "ringkv dev". The guides for a first service share one cluster and one directory,
-// because each continues the one before. docs/contributing.md says how to write an example.
+// TestManual runs the examples of every page on a new "ringkv dev". docs/contributing.md says how to write an example.
 func TestManual(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	var running errgroup.Group
-	running.SetLimit(pagesAtOnce)
-	run := func(name string, test func(*testing.T)) {
-		running.Go(func() error {
-			t.Run(name, test)
-			return nil
-		})
-	}
-	defer running.Wait()
-
-	first := firstGuides(t)
-	run("first service", func(t *testing.T) {
-		m := startManualCluster(t)
-		for _, page := range first {
-			t.Log(page)
-			m.runPage(t, readFile(t, page))
-		}
-	})
-	examples := 0
-	for _, page := range manualPages(t) {
-		text := readFile(t, page)
-		n := len(blocks(text, "(?:console|go|python)"))
-		examples += n
-		switch {
-		case n == 0 || slices.Contains(first, page):
-		case page == partitionsPage:
-			run(path.Base(page), func(t *testing.T) { fleet.InWay(t, testPartitionsGuide, fleet.Secured) })
-		default:
-			run(path.Base(page), func(t *testing.T) { startManualCluster(t).runPage(t, text) })
-		}
-	}
-	t.Logf("%d examples", examples)
-	if examples < minExamples {
-		t.Errorf("found %d examples, want at least %d", examples, minExamples)
+	subtests := newSubtests(t)
+	defer subtests.wait()
+	for _, l := range manual(checkout).lessons(t) {
+		subtests.run(l.name, func(t *testing.T) { l.follow(t, checkout, mustWork) })
 	}
 }
 
-func manualPages(t *testing.T) []string {
-	pages, err := fs.Glob(os.DirFS(checkout), "docs/*.md")
+// subtests runs pagesAtOnce subtests at a time.
+type subtests struct {
+	t       *testing.T
+	running errgroup.Group
+}
+
+func newSubtests(t *testing.T) *subtests {
+	s := &subtests{t: t}
+	s.running.SetLimit(pagesAtOnce)
+	return s
+}
+
+func (s *subtests) run(name string, test func(*testing.T)) {
+	s.running.Go(func() error {
+		s.t.Run(name, test)
+		return nil
+	})
+}
+
+func (s *subtests) wait() { _ = s.running.Wait() } // a subtest reports its own failure
+
+// manual is a directory with the README, docs and recipes: the checkout, or the source of a release.
+type manual string
+
+// lesson is a part of a manual that a reader follows from its beginning, without anything that another part has left behind.
+type lesson struct {
+	name  string
+	files []string
+	// examples has the blocks of the pages that run uses. It is nil if the files are programs.
+	examples []string
+	// run prepares what the lesson needs, and then hands the examples to the judge.
+	run func(t *testing.T, m manual, files []string, judge judge)
+}
+
+func (l lesson) follow(t *testing.T, m manual, judge judge) { l.run(t, m, l.files, judge) }
+
+func (l lesson) sameExamples(other lesson) bool {
+	return l.name == other.name && slices.Equal(l.examples, other.examples)
+}
+
+// judge runs examples, and decides what their failure means for the test.
+type judge func(t *testing.T, examples func(testing.TB))
+
+func mustWork(t *testing.T, examples func(testing.TB)) { examples(t) }
+
+// lessons returns a lesson for each page with examples. The guides for a first service are one lesson, because each continues the one
+// before.
+func (m manual) lessons(t *testing.T) []lesson {
+	const runnable = "(?:console|go|python)"
+	first := lesson{name: "first service", files: m.firstGuides(t), run: runPages}
+	for _, page := range first.files {
+		first.examples = append(first.examples, blocks(m.read(t, page), runnable)...)
+	}
+	lessons, total := []lesson{first}, 0
+	for _, page := range m.pages(t) {
+		text := m.read(t, page)
+		l := lesson{name: path.Base(page), files: []string{page}, examples: blocks(text, runnable), run: runPages}
+		total += len(l.examples)
+		if len(l.examples) == 0 || slices.Contains(first.files, page) {
+			continue
+		}
+		if page == partitionsPage {
+			l.examples, l.run = blocks(text, `\w+`), runPartitionsGuide
+		}
+		lessons = append(lessons, l)
+	}
+	if total < minExamples {
+		t.Errorf("found %d examples in %s, want at least %d", total, m, minExamples)
+	}
+	return lessons
+}
+
+// runPages runs some pages on one new cluster, and in one directory.
+func runPages(t *testing.T, m manual, pages []string, judge judge) {
+	cluster := startManualCluster(t)
+	cluster.module = string(m)
+	judge(t, func(t testing.TB) {
+		for _, page := range pages {
+			t.Log(page)
+			cluster.runPage(t, m.read(t, page))
+		}
+	})
+}
+
+func (m manual) pages(t *testing.T) []string { return append(m.glob(t, "docs/*.md"), "README.md") }
+
+func (m manual) glob(t *testing.T, pattern string) []string {
+	names, err := fs.Glob(os.DirFS(string(m)), pattern)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return append(pages, "README.md")
+	return names
 }
 
 // firstGuides returns the pages of the numbered list with which the index of the manual begins.
-func firstGuides(t *testing.T) (pages []string) {
-	for _, match := range regexp.MustCompile(`(?m)^\d\. \[.*?\]\((.*?)\)`).FindAllStringSubmatch(readFile(t, "docs/README.md"), -1) {
+func (m manual) firstGuides(t *testing.T) (pages []string) {
+	for _, match := range regexp.MustCompile(`(?m)^\d\. \[.*?\]\((.*?)\)`).FindAllStringSubmatch(m.read(t, "docs/README.md"), -1) {
 		pages = append(pages, "docs/"+match[1])
 	}
 	if len(pages) == 0 {
 		t.Fatal("docs/README.md has no numbered list of guides")
 	}
 	return pages
+}
+
+func (m manual) read(t testing.TB, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(string(m), name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }
 
 func TestGoGuideShowsItsWholeProgram(t *testing.T) {
@@ -123,13 +186,10 @@ func TestOutputOfExamplesIsCompared(t *testing.T) {
 	}
 }
 
-func readFile(t *testing.T, name string) string {
+// readFile returns a file of the checkout.
+func readFile(t testing.TB, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(checkout, name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
+	return manual(checkout).read(t, name)
 }
 
 // blocks returns the blocks of code of one language in a page. A block in a list item loses the indentation of that item.

@@ -181,7 +181,7 @@ func loadHalfAStep(t *testing.T, c *client.Client, version command.Version) {
 // Before each line of the guides that suspends a source for a switchover, the last promotion is a dry run of the same one.
 func TestGuideTriesEachSwitchoverFirst(t *testing.T) {
 	switchovers := 0
-	for _, page := range manualPages(t) {
+	for _, page := range manual(checkout).pages(t) {
 		previous := ""
 		for _, line := range regexp.MustCompile(`(?m)ringkv standby promote .*$`).FindAllString(readFile(t, page), -1) {
 			if promote, _, suspends := strings.Cut(line, ` "$(ringkv suspend`); suspends {
