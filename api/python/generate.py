@@ -1,7 +1,7 @@
 """Joins the modules in src/ringkv into ringkv.py, the one file that users copy and pip installs. Run it after each change of a module.
 
 The modules share one namespace in that file. So a module imports from the others only with "from ._name import", and no two define the
-same name. An import under "if TYPE_CHECKING" may name any module, because it does not affect their order.
+same name. Each module follows those that it imports, so their imports must form no circle.
 """
 
 import ast
@@ -20,11 +20,10 @@ class Module:
     def __init__(self, name: str) -> None:
         text = (HERE / "src" / "ringkv" / f"{name}.py").read_text(encoding="utf-8")
         tree = ast.parse(text)
-        head = [node for node in tree.body if isinstance(node, (ast.Import, ast.ImportFrom, ast.If))]
         self.name = name
         self.doc = ast.get_docstring(tree, clean=False) or ""
-        self.imports = [node for node in head if not isinstance(node, ast.If)]
-        self.code = "\n".join(text.split("\n")[head[-1].end_lineno :]).strip()
+        self.imports = [node for node in tree.body if isinstance(node, (ast.Import, ast.ImportFrom))]
+        self.code = "\n".join(text.split("\n")[self.imports[-1].end_lineno :]).strip()
 
 
 def load(name: str, loaded: Dict[str, Module]) -> None:
@@ -44,7 +43,7 @@ def standard_imports(modules: List[Module]) -> Iterator[str]:
         if isinstance(node, ast.Import):
             whole.update(alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and not node.level:
-            parts.setdefault(str(node.module), set()).update(alias.name for alias in node.names if alias.name != "TYPE_CHECKING")
+            parts.setdefault(str(node.module), set()).update(alias.name for alias in node.names)
     yield f"from __future__ import {', '.join(sorted(parts.pop('__future__')))}\n"
     yield from (f"import {name}" for name in sorted(whole))
     for name in sorted(parts):

@@ -73,6 +73,30 @@ __all__ = [
 ]
 
 
+# ----------------------------------------------------------------------------------------------------------------------------- _outcomes.py
+# What became of a write. Both results and errors contain these values.
+
+
+@dataclass(frozen=True)
+class Written:
+    """The result of a put or delete."""
+
+    version: int  # 0 after a delete
+    replayed: bool  # an earlier call with the same idempotency key did it; the key may have changed since
+
+
+@dataclass(frozen=True)
+class Failure:
+    """Why a transaction failed."""
+
+    section: str  # "if", "then" or "else"
+    index: int  # of the condition or operation in its section
+    key: str  # of a range: its prefix
+    version: int  # the key's current version, 0 if it is absent
+    code: str  # of an operation: "bound", "overflow", "not_a_number", "absent", "too_many", "exists", "not_json" or "too_large"
+    count: int = 0  # of if_count: the keys in the range; counting stops at max + 1
+
+
 # ------------------------------------------------------------------------------------------------------------------------------- _errors.py
 # The exceptions that the client raises.
 
@@ -140,24 +164,6 @@ class KeyLostError(Error):
 
 class CursorTooOldError(Error):
     """The changes since the cursor are not stored any more. Watch again with initial=True, and without the cursor."""
-
-
-class TrimmedError(Error):
-    """The next entry of a journal was deleted or has expired. To accept the loss, follow after Position(first - 1, 0)."""
-
-    first = 0  # the first number that is left; if no entry is left, the number that the next one will get
-    _left: Optional[Position] = None  # of an entry after the gap
-
-
-class JournalChangedError(Error):
-    """A restore or a writer has replaced entries that were already read.
-
-    A restore, an import, a touch and a patch give an entry a new version. If it still stands for the same event, follow after
-    Position(position.number, 0). Otherwise compare the journal with what the consumer has done, and choose a new position.
-    """
-
-    position: Position  # of the follower
-    _restarted = False  # the counter exists, and is below the position
 
 
 class InvalidRequestError(Error, ValueError):
@@ -418,26 +424,6 @@ class Item:
 
 
 @dataclass(frozen=True)
-class Written:
-    """The result of a put or delete."""
-
-    version: int  # 0 after a delete
-    replayed: bool  # an earlier call with the same idempotency key did it; the key may have changed since
-
-
-@dataclass(frozen=True)
-class Failure:
-    """Why a transaction failed."""
-
-    section: str  # "if", "then" or "else"
-    index: int  # of the condition or operation in its section
-    key: str  # of a range: its prefix
-    version: int  # the key's current version, 0 if it is absent
-    code: str  # of an operation: "bound", "overflow", "not_a_number", "absent", "too_many", "exists", "not_json" or "too_large"
-    count: int = 0  # of if_count: the keys in the range; counting stops at max + 1
-
-
-@dataclass(frozen=True)
 class TxnResult:
     """The result of a committed transaction: result[0] is the key as the first operation left or found it.
 
@@ -615,6 +601,28 @@ class IndexStatus:
         return not self.building
 
 
+# ----------------------------------------------------------------------------------------------------------------------- _journal_errors.py
+# The exceptions that contain a position in a journal.
+
+
+class TrimmedError(Error):
+    """The next entry of a journal was deleted or has expired. To accept the loss, follow after Position(first - 1, 0)."""
+
+    first = 0  # the first number that is left; if no entry is left, the number that the next one will get
+    _left: Optional[Position] = None  # of an entry after the gap
+
+
+class JournalChangedError(Error):
+    """A restore or a writer has replaced entries that were already read.
+
+    A restore, an import, a touch and a patch give an entry a new version. If it still stands for the same event, follow after
+    Position(position.number, 0). Otherwise compare the journal with what the consumer has done, and choose a new position.
+    """
+
+    position: Position  # of the follower
+    _restarted = False  # the counter exists, and is below the position
+
+
 # --------------------------------------------------------------------------------------------------------------------------------- _hook.py
 # Reports each call to the hook of its client, for tracing and metrics.
 
@@ -772,20 +780,12 @@ class _Interruption:
 _interruption: contextvars.ContextVar[Optional[_Interruption]] = contextvars.ContextVar("ringkv interruption", default=None)
 
 
-# ----------------------------------------------------------------------------------------------------------------------------- _messages.py
-# A request, its answer, and the ways in which one attempt can end without an answer.
+# ------------------------------------------------------------------------------------------------------------------------------- _answer.py
+# The answer to a request, and the ways in which another server can answer in place of a node of the cluster.
 
 
 # The type of every problem document of a node begins with this, in all releases.
 _PROBLEM_TYPE = "https://github.com/ringkv/ringkv/"
-
-
-class _GivenUp(Exception):
-    """Another thread has ended a wait for a lock."""
-
-
-class _NewToken(Exception):
-    """A wait for a lock has ended with an access token that has been replaced: ask again for the time that is left."""
 
 
 def _redacted(text: str) -> str:
@@ -794,32 +794,10 @@ def _redacted(text: str) -> str:
 
 
 @dataclass
-class _Request:
-    op: str  # for error texts
-    method: str
-    target: str
-    body: Optional[bytes] = None
-    headers: Dict[str, str] = field(default_factory=dict)
-    write: bool = False
-    repeat: bool = True  # a second copy has no effect, so it may be sent although the first one may have arrived
-    wait: float = 0  # how long the node may take in addition
-    absent: str = ""  # the code of a problem that is a result, too
-    exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
-    idempotency_key: str = ""  # as the caller names it
-    batch: bool = False
-    timed: bool = False  # each attempt tells the node how much time is left
-    reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
-    slow: bool = False  # a read that may take as long as a write
-    stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
-    meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
-
-
-@dataclass
 class _Answer:
     status: int
     headers: http.client.HTTPMessage
     body: bytes
-    stream: Optional[_Stream] = None
     node: str = ""  # host:port
     token: str = field(default="", repr=False)  # the access token of the request
 
@@ -894,11 +872,615 @@ class _Unnamed(OSError):
         self.status = status
 
 
+# -------------------------------------------------------------------------------------------------------------------------- _credentials.py
+# The access token of a client, and the authorities that it trusts. Both may be replaced while the program runs.
+
+
+class _TLS:
+    """How to recognise the nodes of a secured cluster."""
+
+    def __init__(self, ca: Optional[str]) -> None:
+        self._ca = os.path.abspath(ca) if ca else ""  # the program may change its directory
+        self._text = b""  # of the file when it was last read again
+        self._read()
+
+    def _read(self) -> None:
+        try:
+            context = ssl.create_default_context(cafile=self._ca or None)
+        except ssl.SSLError as e:
+            raise ValueError(f"{self._ca} has no certificates in PEM ({e}): write it with \"ringkv ca\"") from None
+        certificates: List[Any] = context.get_ca_certs() if self._ca else []
+        names = [value for c in certificates for part in c["subject"] for name, value in part if name == "commonName"]
+        ours = bool(names) and all(name.startswith("ringkv HTTPS") for name in names)
+        self.context, self.server = context, "ringkv.internal" if ours else ""  # the name in all certificates that nodes make
+
+    def reread(self) -> bool:
+        """Reads the file again, and returns whether it could be used. Otherwise it is being replaced, and the old authorities stay."""
+        if not os.path.isfile(self._ca):  # a pipe would block
+            return False
+        try:
+            with open(self._ca, "rb") as file:
+                text = file.read()
+            if text != self._text:  # a new context ends all kept connections
+                self._read()
+                self._text = text
+        except (OSError, ValueError):
+            return False
+        return True
+
+    def secure(self, sock: socket.socket, host: str) -> ssl.SSLSocket:
+        """Does the handshake. After an error the socket is closed."""
+        return self.context.wrap_socket(sock, server_hostname=self.server or host)
+
+
+def _checked_token(text: str, source: str) -> str:
+    """Returns an access token without the white space around it. An error names its source, and never the token."""
+    if not isinstance(text, str):
+        raise TypeError(f"{source} is of type {type(text).__name__}: pass a str")
+    token = text.strip()
+    if not re.fullmatch("[!-~]*", token):
+        raise ValueError(f"{source} contains a character that is not allowed in a header")
+    return token
+
+
+class _Credentials:
+    """The token and the authorities of a client. The defaults come from the environment."""
+
+    def __init__(self, ca: Optional[str], token: Optional[str], token_file: Optional[str]) -> None:
+        env = os.environ.get
+        if token is None:
+            self.file = token_file or env("RINGKV_TOKEN_FILE") or ""
+            self.token = "" if self.file else _checked_token(env("RINGKV_TOKEN", ""), "RINGKV_TOKEN")
+        else:
+            self.file = token_file or ""
+            self.token = _checked_token(token, "the token")
+        if self.file:
+            self.file = os.path.abspath(self.file)  # the program may change its directory
+        if self.file and not self.token:
+            self.token = self.read_token()
+        ca = ca or env("RINGKV_CA")
+        self.tls = _TLS(ca) if ca or self.token else None
+
+    def read_token(self) -> str:
+        try:
+            with open(self.file, "rb") as file:
+                raw = file.read(65537)
+        except OSError as e:
+            e.filename = _redacted(self.file)  # the token itself may have been given in place of its file
+            raise
+        if len(raw) > 65536:
+            raise ValueError(f"the token file {self.file} is larger than 65536 bytes")
+        text = raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")  # as Windows saves it
+        token = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith("#")).strip()
+        if not token:
+            raise ValueError(f"the token file {self.file} is empty")
+        return _checked_token(token, f"the token file {self.file}")
+
+    def replaced(self, sent: str, status: int) -> bool:
+        """Takes the status of an answer to a request with the token sent. Returns whether that was refused, and there is another.
+
+        Nodes refuse with 429 once an address has sent many wrong tokens.
+        """
+        if status not in (401, 403, 429) or not os.path.isfile(self.file):  # a pipe would block
+            return False
+        if self.tls:
+            self.tls.reread()  # tokens are revoked after a secret has leaked: its authority must go too
+        try:
+            self.token = token = self.read_token()
+        except (OSError, ValueError):  # it is being replaced; the error of the request says enough
+            token = self.token
+        return token != sent
+
+
+# --------------------------------------------------------------------------------------------------------------------------- _connection.py
+# The HTTP connections to one node.
+
+
+class _Connection(http.client.HTTPConnection):
+    """A kept connection to one node."""
+
+    def __init__(self, host: str, port: int, tls: Optional[_TLS]) -> None:
+        super().__init__(host, port)
+        self._tls = tls
+        self.process = os.getpid()
+        self.used = 0.0  # when the last answer came
+        self.cluster = ""  # that the other end has named to verify
+        self.headerless = False  # the node omits Ringkv-Cluster: it is of 0.2.0 or older, is no member yet, or a proxy removes it
+
+    def connect(self) -> None:
+        super().connect()
+        if not self._tls:
+            return
+        try:
+            self.sock = self._tls.secure(self.sock, self.host)
+        except ssl.SSLCertVerificationError:
+            if not self._tls.reread():
+                raise
+            super().connect()
+            self.sock = self._tls.secure(self.sock, self.host)
+
+    def __del__(self) -> None:
+        self.close()
+
+    def usable(self) -> bool:
+        """Whether the node has kept it open. A child process must not use the connections of its parent."""
+        if self.sock is None or self.process != os.getpid() or time.monotonic() - self.used > 60:
+            return False
+        if self._tls and isinstance(self.sock, ssl.SSLSocket) and self.sock.context is not self._tls.context:
+            return False  # its authority may have leaked, so it must not get the next token
+        self.sock.settimeout(0)
+        try:
+            socket.socket.recv(self.sock, 1, socket.MSG_PEEK)
+            return False  # the end of the stream, the close_notify of TLS, or an answer that nobody has asked for
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return True
+        except OSError:
+            return False
+
+    def ping(self, timeout: float) -> None:
+        """Raises an OSError if the node does not answer in time. A frozen one still accepts connections."""
+        self._get("/healthz", {}, timeout)
+
+    def identify(self, headers: Dict[str, str], timeout: float) -> Tuple[str, int]:
+        """Returns the cluster of the node at the other end, "" if it does not tell, and the status of that answer.
+
+        Raises an OSError unless a node answers. The last path is for a proxy that forwards only requests for keys.
+        """
+        for target in ("/healthz", "/v1/cluster", "/v1/kv/"):
+            answer = self._get(target, headers, timeout)
+            found, fields = answer.headers.get("Ringkv-Cluster"), answer.fields()
+            self.headerless, self.used = found is None, time.monotonic()
+            if found or "cluster_id" in fields or answer.problem():
+                return str(found or fields.get("cluster_id", "")), answer.status
+        raise _NotRingkv(answer)
+
+    def verify(self, cluster: str, headers: Dict[str, str], timeout: float) -> None:
+        """Raises an OSError unless a node of this cluster answers. Older builds would ignore that a request names one."""
+        found, status = self.identify(headers, timeout)
+        if not found:
+            raise _Unnamed(status)
+        if found != cluster:
+            raise _WrongCluster()
+        self.cluster = cluster
+
+    def _get(self, target: str, headers: Dict[str, str], timeout: float) -> _Answer:
+        if self.sock is None:
+            self.timeout = timeout
+            self.connect()
+        assert self.sock
+        self.sock.settimeout(timeout)
+        self.request("GET", target, headers=headers)
+        try:
+            response = self.getresponse()
+            answer = _Answer(response.status, response.headers, response.read())
+        except http.client.HTTPException as e:
+            raise OSError(f"it does not speak HTTP: {e!r}") from None
+        if self.sock is None:  # a proxy has closed it
+            self.connect()
+        return answer
+
+
+class _Node:
+    """One node, with its idle connections. All threads may use it: each step is atomic."""
+
+    def __init__(self, name: str, tls: Optional[_TLS]) -> None:
+        if not isinstance(name, str):
+            raise TypeError("nodes are arguments of their own: Client(*nodes)")
+        scheme = "https" if tls else "http"
+        url = urllib.parse.urlsplit(name if "://" in name else f"{scheme}://{name}")
+        if not url.hostname or not url.port or url.path.strip("/") or url.query or url.username:
+            raise ValueError(f"node {name!r}: want host:port")
+        if url.scheme == "https" and not tls:
+            raise ValueError(f"node {name!r}: https needs ca or a token: pass ca and token_file, or set RINGKV_CA and RINGKV_TOKEN_FILE")
+        if url.scheme != scheme:
+            raise ValueError(f"node {name!r}: want {scheme}://, because there is {'a' if tls else 'no'} ca or token")
+        self.host, self.port, self._tls = url.hostname, url.port, tls
+        self.address = url.netloc
+        self.cluster = ""  # the id of the cluster that the address must lead to; "" if the program has named the address
+        self.idle: List[_Connection] = []
+        self.accepted = False  # it has led to the client's cluster at some time
+        self.failures = 0  # in a row
+        self.heard = 0.0  # when it last answered
+        self.retry_at = 0.0  # until then, others are asked first
+
+    def unspecified(self) -> bool:
+        """Whether the address says only that the node listens everywhere."""
+        try:
+            return ipaddress.ip_address(self.host).is_unspecified
+        except ValueError:
+            return False
+
+    def belongs_to(self, cluster: str) -> None:
+        """Notes that a cluster has named this address. Failures in another cluster do not count."""
+        if cluster != self.cluster:
+            self.cluster = cluster
+            self.answered()
+
+    def new(self) -> _Connection:
+        return _Connection(self.host, self.port, self._tls)
+
+    def connect(self, deadline: float, headers: Dict[str, str], follow: Callable[[_Node, str, float], None]) -> _Connection:
+        """Returns a connection for requests with these headers. A node of the client's cluster has answered on it.
+
+        If the headers name no cluster, follow gets the one at the other end of a new connection, and raises if that is a wrong one.
+        """
+        cluster = headers.get("Ringkv-Cluster", "")
+        while self.idle:
+            try:
+                connection = self.idle.pop()
+            except IndexError:
+                break
+            if connection.cluster == cluster and connection.usable():
+                return connection
+            connection.close()
+        connection = self.new()
+        connection.timeout = timeout = _share(deadline, 4, _CONNECT)
+        try:
+            if cluster:
+                connection.verify(cluster, headers, timeout)
+            else:
+                follow(self, connection.identify(headers, timeout)[0], deadline)
+        except OSError:
+            connection.close()
+            raise
+        return connection
+
+    def keep(self, connection: _Connection) -> None:
+        connection.used = time.monotonic()
+        self.idle.append(connection)
+
+    def answered(self) -> None:
+        self.failures, self.retry_at, self.heard = 0, 0.0, time.monotonic()
+
+    def check(self, silence: float) -> None:
+        """Raises an OSError if the node is frozen. An answer to another thread is proof enough: in a crowd, health checks time out."""
+        began = time.monotonic()
+        try:
+            if began - self.heard >= silence:
+                self.new().ping(min(_CONNECT, silence))
+        except OSError:
+            if self.heard < began:
+                raise
+
+    def failed(self, cause: Optional[Exception] = None) -> None:
+        """Notes that the node did not answer: others are asked first, for a time that grows. It grows faster if asking costs a timeout."""
+        self.failures += 5 if isinstance(cause, socket.timeout) else 1
+        self.retry_at = time.monotonic() + min(0.25 * 2 ** min(self.failures, 7), 30.0)
+        self.close()
+
+    def close(self) -> None:
+        while self.idle:
+            try:
+                self.idle.pop().close()
+            except IndexError:
+                return
+
+
+def _shut_down(sock: socket.socket) -> None:
+    """Ends a connection for all threads and processes that have it."""
+    try:
+        socket.socket.shutdown(sock, socket.SHUT_RDWR)
+    except OSError:
+        pass  # it has ended already
+
+
+# ------------------------------------------------------------------------------------------------------------------------------ _request.py
+# A request, and one exchange of it with a node.
+
+
+class _GivenUp(Exception):
+    """Another thread has ended a wait for a lock."""
+
+
+class _NewToken(Exception):
+    """A wait for a lock has ended with an access token that has been replaced: ask again for the time that is left."""
+
+
+@dataclass
+class _Request:
+    op: str  # for error texts
+    method: str
+    target: str
+    body: Optional[bytes] = None
+    headers: Dict[str, str] = field(default_factory=dict)
+    write: bool = False
+    repeat: bool = True  # a second copy has no effect, so it may be sent although the first one may have arrived
+    wait: float = 0  # how long the node may take in addition
+    absent: str = ""  # the code of a problem that is a result, too
+    exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
+    idempotency_key: str = ""  # as the caller names it
+    batch: bool = False
+    timed: bool = False  # each attempt tells the node how much time is left
+    reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
+    slow: bool = False  # a read that may take as long as a write
+    stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
+    meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
+
+
+class _Guarded(io.RawIOBase):
+    """Stands in for a socket during one request. It waits until the limit, but only while the node answers health checks.
+
+    A read is not worth that check: it ends after the first silence, and another node is asked.
+    """
+
+    def __init__(self, sock: socket.socket, node: _Node, request: _Request, deadline: float) -> None:
+        self._sock, self._node, self._request = sock, node, request
+        # A silence and a check leave half of the time for another node.
+        parts = 4 if (request.write or request.timed) and request.repeat else 2
+        self._silence = _share(deadline, parts, _SILENCE)
+        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
+
+    def sendall(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._wait_for(self._sock.send, rest) :]
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        count = self._wait_for(self._sock.recv_into, buffer)
+        self._limit = max(self._limit, time.monotonic() + self._silence)  # a long answer may take its time while it flows
+        return count
+
+    def close(self) -> None:
+        """Does nothing: http.client closes a socket before it has read the last answer."""
+
+    def _wait_for(self, transfer: Callable[[Any], int], buffer: Any) -> int:
+        request, check = self._request, time.monotonic() + self._silence
+        while True:
+            now = time.monotonic()
+            self._sock.settimeout(max(0.001, min(check - now, self._limit - now, _GLANCE if request.stop else _SILENCE)))
+            try:
+                return transfer(buffer)
+            except socket.timeout:
+                if time.monotonic() >= self._limit:
+                    raise
+            if request.stop and request.stop.is_set():
+                _shut_down(self._sock)  # a forked process may have a copy of the socket
+                raise _GivenUp()
+            if time.monotonic() >= check:
+                self._node.check(self._silence)
+                check = time.monotonic() + self._silence
+                if request.meanwhile:
+                    request.meanwhile(self._node)
+
+
+def _exchange(
+    connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
+) -> _Answer:
+    """Sends a request and reads the answer. Raises an OSError or HTTPException if none comes in time."""
+    sock, broken = connection.sock, False
+    connection.sock = _Guarded(sock, node, request, deadline)
+    try:
+        try:
+            connection.request(request.method, request.target, request.body, headers)
+        except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
+            broken = True
+        response = connection.getresponse()
+        answer = _Answer(response.status, response.headers, response.read())
+    finally:
+        connection.sock = sock
+    if answer.status == 202 and request.stop:  # heartbeats, and then the lock, or a problem with the status
+        try:
+            answer.status = json.loads(answer.body).get("status", 201)
+        except ValueError:
+            raise ConnectionError("the wait for the lock was cut") from None
+    if response.will_close or broken:
+        connection.close()
+    else:
+        node.keep(connection)
+    return answer
+
+
+# ------------------------------------------------------------------------------------------------------------------------------ _cluster.py
+# Discovery: which cluster a client belongs to, which nodes that has, and which of them to ask next.
+
+
+# Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
+_DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")
+_LEARN = 30.0  # how often to ask for the members of the cluster
+
+
+class _Cluster:
+    """The nodes that the program has named, and those that the client has learned from them. All threads may use it."""
+
+    def __init__(self, addresses: Sequence[str], credentials: _Credentials, direct: bool, name: str) -> None:
+        self.credentials = credentials
+        self._direct = direct
+        self._name = name  # The client sends this name with each request.
+        addresses = addresses or [n.strip() for n in os.environ.get("RINGKV_NODES", "").split(",") if n.strip()] or _DEFAULT_NODES
+        self.known = {node.address: node for node in (_Node(address, credentials.tls) for address in addresses)}
+        self._in_order = list(self.known.values())  # until the cluster is known, so that all clients choose the same one
+        self.named = self._in_order[:]
+        if not direct:
+            random.shuffle(self.named)  # clients spread over the nodes
+        self.nodes = self.named
+        self.id = ""  # It stays "" until a node has named its cluster.
+        self.met = False  # a node has answered
+        self._follower: Optional[threading.Thread] = None  # the last one of _follow_aside
+        self._learn_at = 0.0
+        self._relearn = False  # an address has led to another cluster: ask the next named node that answers
+
+    def close(self) -> None:
+        """Closes the idle connections."""
+        for node in list(self.known.values()):
+            node.close()
+
+    def headers(self, node: _Node, token: str) -> Dict[str, str]:
+        """The headers of every request to a node."""
+        headers = {"Ringkv-Cluster": node.cluster} if node.cluster else {}
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
+        if self._name:
+            headers["Ringkv-Client"] = self._name
+        return headers
+
+    def choose(self, tried: Set[_Node]) -> _Node:
+        """The next node for a request: one that has answered last time, if possible."""
+        known = self.nodes if self.id else self._in_order
+        nodes = [n for n in known if n not in tried]
+        if not nodes:
+            tried.clear()
+            nodes = known
+        now = time.monotonic()
+        return min(nodes, key=lambda n: max(n.retry_at - now, 0.0))
+
+    def check(self, node: _Node, answer: _Answer, headerless: bool, deadline: float) -> None:
+        """Raises an OSError unless an answer counts. Behind a proxy, one connection may lead to several servers."""
+        found = answer.headers.get("Ringkv-Cluster", "")
+        if not found and not headerless and answer.status < 400:  # a proxy's own page, such as one to log in
+            raise _NotRingkv(answer)
+        self.follow(node, found, deadline)
+
+    def follow(self, node: _Node, found: str, deadline: float) -> None:
+        """Takes the cluster that a node has named. The first one becomes the client's.
+
+        Another one replaces it only if the client's own no longer answers, as after a restore into new nodes. Otherwise a
+        _WrongCluster is raised.
+        """
+        if not found or node.cluster:  # learned addresses are verified, and refuse requests for another cluster
+            return
+        own = self.id
+        if own and found != own and self._still_answers(own, node, deadline):
+            if time.monotonic() >= deadline and not (self._follower and self._follower.is_alive()):
+                follower = threading.Thread(target=self._follow_aside, args=(node, found), name="ringkv cluster", daemon=True)
+                follower.start()
+                self._follower = follower
+            raise _WrongCluster()
+        if own != self.id:  # another thread has chosen meanwhile
+            return self.follow(node, found, deadline)
+        if found != own:
+            self.nodes, self.id, self._relearn = self.named, found, True
+        if own and found != own:
+            for other in self.named:
+                other.close()  # its connections lead to the old cluster
+        node.accepted = True
+
+    def _follow_aside(self, node: _Node, found: str) -> None:
+        """Is follow without a deadline. One silent address may outlast every call of a program."""
+        try:
+            self.follow(node, found, float("inf"))
+        except _WrongCluster:
+            return
+        node.answered()
+
+    def _still_answers(self, own: str, stray: _Node, deadline: float) -> bool:
+        """Whether a named node other than stray answers for the cluster own; also True if there is no time to find out.
+
+        If stray has never led there, nothing was rebuilt behind it, so learned nodes count too: a restart of the named nodes must
+        not move the client to another cluster.
+        """
+        for node in sorted(self.nodes, key=lambda n: n.failures):
+            if node is stray or node.cluster and (stray.accepted or node.failures):
+                continue
+            timeout = min(_CONNECT, deadline - time.monotonic())
+            if timeout <= 0:
+                return True
+            connection = node.new()
+            try:
+                if connection.identify(self.headers(node, self.credentials.token), timeout)[0] == own:
+                    return True
+            except OSError as e:
+                node.failed(e)
+            finally:
+                connection.close()
+        return time.monotonic() >= deadline
+
+    def drop(self, node: _Node) -> None:
+        """Gives up a learned address that leads to another cluster."""
+        self.nodes = [n for n in self.nodes if n is not node]
+        self._relearn = True
+
+    def learn_aside(self, node: _Node) -> None:
+        """Is learn during a watch or a wait for a lock at node, which it does not delay. A program may make no other call for days."""
+        if not self._direct and time.monotonic() >= self._learn_at:
+            self._learn_at = time.monotonic() + _LEARN
+            with contextlib.suppress(RuntimeError):  # the process may have no further thread, and a watch must not lose its event for that
+                threading.Thread(target=self._ask_for_members, args=(node,), name="ringkv members", daemon=True).start()
+
+    def learn(self, node: _Node) -> None:
+        """Asks node, which has just answered, for the others from time to time. They are used when none of the named ones answers."""
+        if self._direct:
+            return
+        now = time.monotonic()
+        if not node.cluster and self._relearn:
+            self._relearn = False
+        elif now < self._learn_at:
+            return
+        self._learn_at = now + _LEARN
+        self._ask_for_members(node)
+
+    def _ask_for_members(self, node: _Node) -> None:
+        if node.cluster not in ("", self.id):
+            return
+        now = time.monotonic()
+        request, headers = _Request("cluster", "GET", "/v1/cluster"), self.headers(node, self.credentials.token)
+        try:
+            answer = _exchange(node.connect(now + _CONNECT, headers, self.follow), node, request, headers, now + _CONNECT)
+            if answer.status != 200:
+                return
+            described = answer.json()
+            cluster = described["cluster_id"]
+            self.follow(node, cluster, now + 2 * _CONNECT)
+            found = [_Node(m["http"], self.credentials.tls) for m in described["nodes"] if m["state"] != "left"]
+        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
+            return  # the next call works without, and a later one asks again
+        others = [self.known.setdefault(n.address, n) for n in found if not n.unspecified()]
+        others = [n for n in others if n not in self.named]
+        for other in others:
+            other.belongs_to(cluster)
+        if cluster == self.id:
+            self.nodes = self.named + others
+
+
+# ---------------------------------------------------------------------------------------------------------------------------- _protocols.py
+# What the parts of the client need from Client, which imports them all.
+#
+# A part that needs more extends one of these protocols in its own module. Client inherits from none: the type checker compares them.
+
+
+class _Requester(Protocol):
+    """Sends requests for the keys with one prefix."""
+
+    _prefix: bytes  # Nodes know each key and lock with this prefix, and the program names them without it.
+    _timeout: float  # This is the time limit of a call that is given none, in seconds.
+    _exactly_once: bool
+    _cluster: _Cluster
+    _hook: Optional[Callable[[Call], ContextManager[object]]]
+
+    def _limit(self, timeout: Optional[Seconds]) -> float:
+        """Returns the seconds that a call with this timeout may take."""
+
+    def _send(self, request: _Request, timeout: Optional[Seconds]) -> _Answer:
+        """Sends a request with all its retries. It raises an Error unless the answer is a result."""
+
+
+class _Reader(_Requester, Protocol):
+    """Reads keys too. Client documents the methods."""
+
+    def get(self, key: Data, *, timeout: Optional[Seconds] = None) -> Optional[Item]: ...
+
+    def list(
+        self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
+        reverse: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
+    ) -> Iterator[Item]: ...
+
+    def _snapshot(self, keys: Sequence[Data], timeout: Optional[Seconds]) -> List[Optional[Item]]: ...
+
+
 # --------------------------------------------------------------------------------------------------------------------------------- _lock.py
 # Distributed locks.
 
 
 _MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
+
+
+class _LockClient(_Requester, Protocol):
+    _waits: Set[Lock]  # Closing the client ends the waits for these locks.
 
 
 class Lock:
@@ -920,7 +1502,7 @@ class Lock:
     token: int  # the fencing token; 0 before acquire
 
     def __init__(
-        self, client: Client, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]
+        self, client: _LockClient, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]
     ) -> None:
         if owner is not None and (not owner or any("\ud800" <= c <= "\udfff" for c in owner)):
             raise InvalidRequestError(f"{_quoted('lock', name)}: the owner is empty, or no valid text; leave it out for the default")
@@ -1154,377 +1736,6 @@ class Lock:
         self._client._send(_Request(_quoted(op, self.name), method, f"{self._target}?token={self.token}", body, headers, True), timeout)
 
 
-# -------------------------------------------------------------------------------------------------------------------------- _credentials.py
-# The access token of a client, and the authorities that it trusts. Both may be replaced while the program runs.
-
-
-class _TLS:
-    """How to recognise the nodes of a secured cluster."""
-
-    def __init__(self, ca: Optional[str]) -> None:
-        self._ca = os.path.abspath(ca) if ca else ""  # the program may change its directory
-        self._text = b""  # of the file when it was last read again
-        self._read()
-
-    def _read(self) -> None:
-        try:
-            context = ssl.create_default_context(cafile=self._ca or None)
-        except ssl.SSLError as e:
-            raise ValueError(f"{self._ca} has no certificates in PEM ({e}): write it with \"ringkv ca\"") from None
-        certificates: List[Any] = context.get_ca_certs() if self._ca else []
-        names = [value for c in certificates for part in c["subject"] for name, value in part if name == "commonName"]
-        ours = bool(names) and all(name.startswith("ringkv HTTPS") for name in names)
-        self.context, self.server = context, "ringkv.internal" if ours else ""  # the name in all certificates that nodes make
-
-    def reread(self) -> bool:
-        """Reads the file again, and returns whether it could be used. Otherwise it is being replaced, and the old authorities stay."""
-        if not os.path.isfile(self._ca):  # a pipe would block
-            return False
-        try:
-            with open(self._ca, "rb") as file:
-                text = file.read()
-            if text != self._text:  # a new context ends all kept connections
-                self._read()
-                self._text = text
-        except (OSError, ValueError):
-            return False
-        return True
-
-    def secure(self, sock: socket.socket, host: str) -> ssl.SSLSocket:
-        """Does the handshake. After an error the socket is closed."""
-        return self.context.wrap_socket(sock, server_hostname=self.server or host)
-
-
-def _checked_token(text: str, source: str) -> str:
-    """Returns an access token without the white space around it. An error names its source, and never the token."""
-    if not isinstance(text, str):
-        raise TypeError(f"{source} is of type {type(text).__name__}: pass a str")
-    token = text.strip()
-    if not re.fullmatch("[!-~]*", token):
-        raise ValueError(f"{source} contains a character that is not allowed in a header")
-    return token
-
-
-class _Credentials:
-    """The token and the authorities of a client. The defaults come from the environment."""
-
-    def __init__(self, ca: Optional[str], token: Optional[str], token_file: Optional[str]) -> None:
-        env = os.environ.get
-        if token is None:
-            self.file = token_file or env("RINGKV_TOKEN_FILE") or ""
-            self.token = "" if self.file else _checked_token(env("RINGKV_TOKEN", ""), "RINGKV_TOKEN")
-        else:
-            self.file = token_file or ""
-            self.token = _checked_token(token, "the token")
-        if self.file:
-            self.file = os.path.abspath(self.file)  # the program may change its directory
-        if self.file and not self.token:
-            self.token = self.read_token()
-        ca = ca or env("RINGKV_CA")
-        self.tls = _TLS(ca) if ca or self.token else None
-
-    def read_token(self) -> str:
-        try:
-            with open(self.file, "rb") as file:
-                raw = file.read(65537)
-        except OSError as e:
-            e.filename = _redacted(self.file)  # the token itself may have been given in place of its file
-            raise
-        if len(raw) > 65536:
-            raise ValueError(f"the token file {self.file} is larger than 65536 bytes")
-        text = raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")  # as Windows saves it
-        token = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith("#")).strip()
-        if not token:
-            raise ValueError(f"the token file {self.file} is empty")
-        return _checked_token(token, f"the token file {self.file}")
-
-    def replaced(self, sent: str, status: int) -> bool:
-        """Takes the status of an answer to a request with the token sent. Returns whether that was refused, and there is another.
-
-        Nodes refuse with 429 once an address has sent many wrong tokens.
-        """
-        if status not in (401, 403, 429) or not os.path.isfile(self.file):  # a pipe would block
-            return False
-        if self.tls:
-            self.tls.reread()  # tokens are revoked after a secret has leaked: its authority must go too
-        try:
-            self.token = token = self.read_token()
-        except (OSError, ValueError):  # it is being replaced; the error of the request says enough
-            token = self.token
-        return token != sent
-
-
-# --------------------------------------------------------------------------------------------------------------------------- _connection.py
-# The HTTP connections to one node, and one exchange of a request and its answer.
-
-
-class _Connection(http.client.HTTPConnection):
-    """A kept connection to one node."""
-
-    def __init__(self, host: str, port: int, tls: Optional[_TLS]) -> None:
-        super().__init__(host, port)
-        self._tls = tls
-        self.process = os.getpid()
-        self.used = 0.0  # when the last answer came
-        self.cluster = ""  # that the other end has named to verify
-        self.headerless = False  # the node omits Ringkv-Cluster: it is of 0.2.0 or older, is no member yet, or a proxy removes it
-
-    def connect(self) -> None:
-        super().connect()
-        if not self._tls:
-            return
-        try:
-            self.sock = self._tls.secure(self.sock, self.host)
-        except ssl.SSLCertVerificationError:
-            if not self._tls.reread():
-                raise
-            super().connect()
-            self.sock = self._tls.secure(self.sock, self.host)
-
-    def __del__(self) -> None:
-        self.close()
-
-    def usable(self) -> bool:
-        """Whether the node has kept it open. A child process must not use the connections of its parent."""
-        if self.sock is None or self.process != os.getpid() or time.monotonic() - self.used > 60:
-            return False
-        if self._tls and isinstance(self.sock, ssl.SSLSocket) and self.sock.context is not self._tls.context:
-            return False  # its authority may have leaked, so it must not get the next token
-        self.sock.settimeout(0)
-        try:
-            socket.socket.recv(self.sock, 1, socket.MSG_PEEK)
-            return False  # the end of the stream, the close_notify of TLS, or an answer that nobody has asked for
-        except (BlockingIOError, ssl.SSLWantReadError):
-            return True
-        except OSError:
-            return False
-
-    def ping(self, timeout: float) -> None:
-        """Raises an OSError if the node does not answer in time. A frozen one still accepts connections."""
-        self._get("/healthz", {}, timeout)
-
-    def identify(self, headers: Dict[str, str], timeout: float) -> Tuple[str, int]:
-        """Returns the cluster of the node at the other end, "" if it does not tell, and the status of that answer.
-
-        Raises an OSError unless a node answers. The last path is for a proxy that forwards only requests for keys.
-        """
-        for target in ("/healthz", "/v1/cluster", "/v1/kv/"):
-            answer = self._get(target, headers, timeout)
-            found, fields = answer.headers.get("Ringkv-Cluster"), answer.fields()
-            self.headerless, self.used = found is None, time.monotonic()
-            if found or "cluster_id" in fields or answer.problem():
-                return str(found or fields.get("cluster_id", "")), answer.status
-        raise _NotRingkv(answer)
-
-    def verify(self, cluster: str, headers: Dict[str, str], timeout: float) -> None:
-        """Raises an OSError unless a node of this cluster answers. Older builds would ignore that a request names one."""
-        found, status = self.identify(headers, timeout)
-        if not found:
-            raise _Unnamed(status)
-        if found != cluster:
-            raise _WrongCluster()
-        self.cluster = cluster
-
-    def _get(self, target: str, headers: Dict[str, str], timeout: float) -> _Answer:
-        if self.sock is None:
-            self.timeout = timeout
-            self.connect()
-        assert self.sock
-        self.sock.settimeout(timeout)
-        self.request("GET", target, headers=headers)
-        try:
-            response = self.getresponse()
-            answer = _Answer(response.status, response.headers, response.read())
-        except http.client.HTTPException as e:
-            raise OSError(f"it does not speak HTTP: {e!r}") from None
-        if self.sock is None:  # a proxy has closed it
-            self.connect()
-        return answer
-
-
-class _Node:
-    """One node, with its idle connections. All threads may use it: each step is atomic."""
-
-    def __init__(self, name: str, tls: Optional[_TLS]) -> None:
-        if not isinstance(name, str):
-            raise TypeError("nodes are arguments of their own: Client(*nodes)")
-        scheme = "https" if tls else "http"
-        url = urllib.parse.urlsplit(name if "://" in name else f"{scheme}://{name}")
-        if not url.hostname or not url.port or url.path.strip("/") or url.query or url.username:
-            raise ValueError(f"node {name!r}: want host:port")
-        if url.scheme == "https" and not tls:
-            raise ValueError(f"node {name!r}: https needs ca or a token: pass ca and token_file, or set RINGKV_CA and RINGKV_TOKEN_FILE")
-        if url.scheme != scheme:
-            raise ValueError(f"node {name!r}: want {scheme}://, because there is {'a' if tls else 'no'} ca or token")
-        self.host, self.port, self._tls = url.hostname, url.port, tls
-        self.address = url.netloc
-        self.cluster = ""  # the id of the cluster that the address must lead to; "" if the program has named the address
-        self.idle: List[_Connection] = []
-        self.accepted = False  # it has led to the client's cluster at some time
-        self.failures = 0  # in a row
-        self.heard = 0.0  # when it last answered
-        self.retry_at = 0.0  # until then, others are asked first
-
-    def unspecified(self) -> bool:
-        """Whether the address says only that the node listens everywhere."""
-        try:
-            return ipaddress.ip_address(self.host).is_unspecified
-        except ValueError:
-            return False
-
-    def belongs_to(self, cluster: str) -> None:
-        """Notes that a cluster has named this address. Failures in another cluster do not count."""
-        if cluster != self.cluster:
-            self.cluster = cluster
-            self.answered()
-
-    def new(self) -> _Connection:
-        return _Connection(self.host, self.port, self._tls)
-
-    def connect(self, deadline: float, headers: Dict[str, str], follow: Callable[[_Node, str, float], None]) -> _Connection:
-        """Returns a connection for requests with these headers. A node of the client's cluster has answered on it.
-
-        If the headers name no cluster, follow gets the one at the other end of a new connection, and raises if that is a wrong one.
-        """
-        cluster = headers.get("Ringkv-Cluster", "")
-        while self.idle:
-            try:
-                connection = self.idle.pop()
-            except IndexError:
-                break
-            if connection.cluster == cluster and connection.usable():
-                return connection
-            connection.close()
-        connection = self.new()
-        connection.timeout = timeout = _share(deadline, 4, _CONNECT)
-        try:
-            if cluster:
-                connection.verify(cluster, headers, timeout)
-            else:
-                follow(self, connection.identify(headers, timeout)[0], deadline)
-        except OSError:
-            connection.close()
-            raise
-        return connection
-
-    def keep(self, connection: _Connection) -> None:
-        connection.used = time.monotonic()
-        self.idle.append(connection)
-
-    def answered(self) -> None:
-        self.failures, self.retry_at, self.heard = 0, 0.0, time.monotonic()
-
-    def check(self, silence: float) -> None:
-        """Raises an OSError if the node is frozen. An answer to another thread is proof enough: in a crowd, health checks time out."""
-        began = time.monotonic()
-        try:
-            if began - self.heard >= silence:
-                self.new().ping(min(_CONNECT, silence))
-        except OSError:
-            if self.heard < began:
-                raise
-
-    def failed(self, cause: Optional[Exception] = None) -> None:
-        """Notes that the node did not answer: others are asked first, for a time that grows. It grows faster if asking costs a timeout."""
-        self.failures += 5 if isinstance(cause, socket.timeout) else 1
-        self.retry_at = time.monotonic() + min(0.25 * 2 ** min(self.failures, 7), 30.0)
-        self.close()
-
-    def close(self) -> None:
-        while self.idle:
-            try:
-                self.idle.pop().close()
-            except IndexError:
-                return
-
-
-class _Guarded(io.RawIOBase):
-    """Stands in for a socket during one request. It waits until the limit, but only while the node answers health checks.
-
-    A read is not worth that check: it ends after the first silence, and another node is asked.
-    """
-
-    def __init__(self, sock: socket.socket, node: _Node, request: _Request, deadline: float) -> None:
-        self._sock, self._node, self._request = sock, node, request
-        # A silence and a check leave half of the time for another node.
-        parts = 4 if (request.write or request.timed) and request.repeat else 2
-        self._silence = _share(deadline, parts, _SILENCE)
-        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
-
-    def sendall(self, data: bytes) -> None:
-        rest = memoryview(data)
-        while rest:
-            rest = rest[self._wait_for(self._sock.send, rest) :]
-
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        count = self._wait_for(self._sock.recv_into, buffer)
-        self._limit = max(self._limit, time.monotonic() + self._silence)  # a long answer may take its time while it flows
-        return count
-
-    def close(self) -> None:
-        """Does nothing: http.client closes a socket before it has read the last answer."""
-
-    def _wait_for(self, transfer: Callable[[Any], int], buffer: Any) -> int:
-        request, check = self._request, time.monotonic() + self._silence
-        while True:
-            now = time.monotonic()
-            self._sock.settimeout(max(0.001, min(check - now, self._limit - now, _GLANCE if request.stop else _SILENCE)))
-            try:
-                return transfer(buffer)
-            except socket.timeout:
-                if time.monotonic() >= self._limit:
-                    raise
-            if request.stop and request.stop.is_set():
-                _shut_down(self._sock)  # a forked process may have a copy of the socket
-                raise _GivenUp()
-            if time.monotonic() >= check:
-                self._node.check(self._silence)
-                check = time.monotonic() + self._silence
-                if request.meanwhile:
-                    request.meanwhile(self._node)
-
-
-def _shut_down(sock: socket.socket) -> None:
-    """Ends a connection for all threads and processes that have it."""
-    try:
-        socket.socket.shutdown(sock, socket.SHUT_RDWR)
-    except OSError:
-        pass  # it has ended already
-
-
-def _exchange(
-    connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
-) -> _Answer:
-    """Sends a request and reads the answer. Raises an OSError or HTTPException if none comes in time."""
-    sock, broken = connection.sock, False
-    connection.sock = _Guarded(sock, node, request, deadline)
-    try:
-        try:
-            connection.request(request.method, request.target, request.body, headers)
-        except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
-            broken = True
-        response = connection.getresponse()
-        answer = _Answer(response.status, response.headers, response.read())
-    finally:
-        connection.sock = sock
-    if answer.status == 202 and request.stop:  # heartbeats, and then the lock, or a problem with the status
-        try:
-            answer.status = json.loads(answer.body).get("status", 201)
-        except ValueError:
-            raise ConnectionError("the wait for the lock was cut") from None
-    if response.will_close or broken:
-        connection.close()
-    else:
-        node.keep(connection)
-    return answer
-
-
 # ------------------------------------------------------------------------------------------------------------------------------- _stream.py
 # Reads the server-sent events of a watch.
 
@@ -1532,9 +1743,14 @@ def _exchange(
 _HEARTBEATS = 15.0  # a watch that is silent for so long is dead: nodes send something every 10 s
 
 
+@dataclass
+class _StreamAnswer(_Answer):
+    stream: Optional[_Stream] = None  # It is set if the status is 200.
+
+
 def _open_stream(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
-) -> _Answer:
+) -> _StreamAnswer:
     """Opens a stream of events. http.client cannot read it: after a timeout it could not go on."""
     stream = _Stream(connection, node)
     until = time.monotonic() + _share(deadline, 2, _SILENCE)
@@ -1549,7 +1765,7 @@ def _open_stream(
     status = line.split()[1:2]
     if not status or not status[0].isdigit():
         raise http.client.BadStatusLine(repr(line))
-    answer = _Answer(int(status[0]), http.client.parse_headers(io.BytesIO(fields + b"\r\n\r\n")), b"")
+    answer = _StreamAnswer(int(status[0]), http.client.parse_headers(io.BytesIO(fields + b"\r\n\r\n")), b"")
     if answer.headers.get("Transfer-Encoding", "").lower() == "chunked":
         stream.begin_chunks()
     if answer.status == 200:
@@ -1687,7 +1903,7 @@ class Watch:
 
     def __init__(
         self,
-        client: Client,
+        client: _Requester,
         prefix: Data,
         cursor: Optional[str],
         timeout: Optional[Seconds],
@@ -1790,6 +2006,7 @@ class Watch:
                 raise
             self.cursor = _INITIAL  # it was asked for without the state, because of an older build
             return self._connect(timeout)
+        assert isinstance(answer, _StreamAnswer)  # _open has made it
         self._stream = answer.stream
         if self._closed:  # meanwhile
             self.close()
@@ -1847,6 +2064,12 @@ class Watch:
 # Keys that live as long as their client.
 
 
+class _EphemeralClient(_Reader, Protocol):
+    _ephemerals: Set[Ephemeral]  # Closing the client deletes these keys.
+
+    def watch(self, *, key: Data) -> Watch: ...
+
+
 class Ephemeral:
     """A key that lives as long as its client. Client.put_ephemeral makes one.
 
@@ -1862,7 +2085,7 @@ class Ephemeral:
 
     key: str
 
-    def __init__(self, client: Client, key: Data, value: Data, ttl: float, timeout: float) -> None:
+    def __init__(self, client: _EphemeralClient, key: Data, value: Data, ttl: float, timeout: float) -> None:
         self.key, self._done = _text(_bytes(key, "key")), threading.Event()
         self._client, self._value, self._ttl = client, _bytes(value, "value"), ttl
         self._op, self._target = _quoted("ephemeral key", key), _path("/v1/kv/", client._prefix, key)
@@ -2062,7 +2285,7 @@ class _Op:
 class _Operations:
     """Conditions and operations. All methods return the object itself."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: _Requester) -> None:
         self._client = client
         self._if: List[Dict[str, Any]] = []
         self._then: List[_Op] = []
@@ -2357,13 +2580,19 @@ def _refuse_generator_over(tx: object, result: object) -> None:
 # Transactions that run a function, and run it again after a conflict.
 
 
+class _TxClient(_Reader, Protocol):
+    _commits: _Commits
+
+
 class Tx(_Operations):
     """One run of a function that Client.run_transaction calls. Its writes happen when the function has returned.
 
     From then on it refuses writes and conditions with a RuntimeError, because nothing would commit them.
     """
 
-    def __init__(self, client: Client, deadline: float, runs: Optional[_Runs] = None) -> None:
+    _client: _TxClient
+
+    def __init__(self, client: _TxClient, deadline: float, runs: Optional[_Runs] = None) -> None:
         super().__init__(client)
         self._deadline = deadline
         self._runs = runs or _Runs(max(deadline - time.monotonic(), 0.0), client._commits)
@@ -2560,7 +2789,7 @@ class _Runs:
         self._window = 0.0  # 0 until a run has lost
         self._count = 0
 
-    def begin(self, client: Client) -> Tx:
+    def begin(self, client: _TxClient) -> Tx:
         """Returns the transaction for the next run."""
         self._count += 1
         _attempted(self._count)
@@ -2633,7 +2862,7 @@ def _parse_time(text: str) -> Tuple[datetime, bool]:
 class _Journal:
     """The key of a journal, during one call that reads or trims it. timeout is for each request."""
 
-    def __init__(self, client: Client, op: str, key: Data, timeout: Optional[Seconds]) -> None:
+    def __init__(self, client: _Reader, op: str, key: Data, timeout: Optional[Seconds]) -> None:
         self._client, self._timeout = client, timeout
         self.key, self.op = _bytes(key, "key"), _quoted(op, key)
         if not _has_tag(_full(client._prefix, key)):
@@ -2716,7 +2945,7 @@ class Follower:
     position: Optional[Position]  # of the last entry that was returned; before the first, the one that was given
 
     def __init__(
-        self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0, op: str = "follow",
+        self, client: _Reader, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0, op: str = "follow",
     ) -> None:
         self._journal = _Journal(client, op, key, None)
         self._page_size = page or _ROUND_ENTRIES  # at least 2, because a listing begins with the entry at position
@@ -2909,7 +3138,7 @@ class Follower:
 class _EntryPages:
     """One call of Client.entries. It sends requests only for next_page."""
 
-    def __init__(self, client: Client, key: Data, after: Union[Position, Data, None]) -> None:
+    def __init__(self, client: _Reader, key: Data, after: Union[Position, Data, None]) -> None:
         self._open = functools.partial(Follower, client, key, after, op="entries")
         self._follower: Optional[Follower] = None
         self._last = 0  # The counter had this number at the first read.
@@ -3149,14 +3378,22 @@ class _Call:
 
 _BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
 
+_Batcher = TypeVar("_Batcher", bound="_BatchClient")
+
+
+class _BatchClient(_Reader, Protocol):
+    _refusing: Optional[Set[str]]  # _many sets it in a copy of the client, which then asks these nodes last.
+
+    def with_prefix(self: _Batcher, prefix: Data) -> _Batcher: ...
+
 
 def _get_each(
-    client: Client, keys: Sequence[Data], timeout: Optional[Seconds], batched: bool = False,
+    client: _BatchClient, keys: Sequence[Data], timeout: Optional[Seconds], batched: bool = False,
 ) -> List[Union[Optional[Item], Error]]:
     """With batched, a key fails instead of being read alone. So the values take no more memory than one batch may return."""
     names = [_bytes(key, "key") for key in keys]
 
-    def alone(kv: Client, i: int, left: float) -> Optional[Item]:
+    def alone(kv: _BatchClient, i: int, left: float) -> Optional[Item]:
         if batched:
             raise InvalidRequestError("get_many: the batch has not returned this key")
         return kv.get(names[i], timeout=left)
@@ -3173,8 +3410,8 @@ def _get_each(
 
 
 def _many(
-    client: Client, name: str, ops: Sequence[_Op], take: Callable[[int, Mapping[str, Any]], T], alone: Callable[[Client, int, float], T],
-    timeout: Optional[Seconds],
+    client: _Batcher, name: str, ops: Sequence[_Op], take: Callable[[int, Mapping[str, Any]], T],
+    alone: Callable[[_Batcher, int, float], T], timeout: Optional[Seconds],
 ) -> List[Union[T, Error]]:
     """Runs independent operations of one kind in rounds. Each gets one attempt in a round, so none uses up the time of the others.
 
@@ -3212,7 +3449,7 @@ def _many(
         todo, pause = again, min(2 * pause, 1.0)
 
 
-def _batches(client: Client, name: str, ops: Sequence[_Op], deadline: float) -> Iterator[Union[Mapping[str, Any], Error]]:
+def _batches(client: _Requester, name: str, ops: Sequence[_Op], deadline: float) -> Iterator[Union[Mapping[str, Any], Error]]:
     """Sends ops in batches until the deadline, and yields the result of each: {} if it must be sent alone."""
     texts = [json.dumps(op.json(client._prefix), ensure_ascii=False, separators=(",", ":")).encode() for op in ops]
     begin = 0
@@ -3224,7 +3461,7 @@ def _batches(client: Client, name: str, ops: Sequence[_Op], deadline: float) -> 
         begin = end
 
 
-def _batch(client: Client, name: str, ops: Sequence[_Op], text: bytes, left: float) -> Sequence[Union[Mapping[str, Any], Error]]:
+def _batch(client: _Requester, name: str, ops: Sequence[_Op], text: bytes, left: float) -> Sequence[Union[Mapping[str, Any], Error]]:
     kind = ops[0].kind
     write = kind != "get"
     # The node must answer for the other keys while one is locked or unavailable, before the client gives up the request.
@@ -3245,7 +3482,7 @@ def _batch(client: Client, name: str, ops: Sequence[_Op], text: bytes, left: flo
     return [_batch_result(client, op, result, answer) for op, result in zip(ops, results)]
 
 
-def _batch_result(client: Client, op: _Op, result: Dict[str, Any], batch: _Answer) -> Union[Mapping[str, Any], Error]:
+def _batch_result(client: _Requester, op: _Op, result: Dict[str, Any], batch: _Answer) -> Union[Mapping[str, Any], Error]:
     """Judges the result of one operation of a batch, as _batches yields it."""
     if "code" not in result or op.kind == "get" and result["code"] == "not_found":
         return result
@@ -3261,167 +3498,6 @@ def _batch_result(client: Client, op: _Op, result: Dict[str, Any], batch: _Answe
         error._refusal = client._cluster.credentials.replaced(batch.token, result["status"]) or bool(result.get("retryable"))
     error.code, error.node = result["code"], batch.node
     return error
-
-
-# ------------------------------------------------------------------------------------------------------------------------------ _cluster.py
-# Discovery: which cluster a client belongs to, which nodes that has, and which of them to ask next.
-
-
-# Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
-_DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")
-_LEARN = 30.0  # how often to ask for the members of the cluster
-
-
-class _Cluster:
-    """The nodes that the program has named, and those that the client has learned from them. All threads may use it."""
-
-    def __init__(self, addresses: Sequence[str], credentials: _Credentials, direct: bool, name: str) -> None:
-        self.credentials = credentials
-        self._direct = direct
-        self._name = name  # The client sends this name with each request.
-        addresses = addresses or [n.strip() for n in os.environ.get("RINGKV_NODES", "").split(",") if n.strip()] or _DEFAULT_NODES
-        self.known = {node.address: node for node in (_Node(address, credentials.tls) for address in addresses)}
-        self._in_order = list(self.known.values())  # until the cluster is known, so that all clients choose the same one
-        self.named = self._in_order[:]
-        if not direct:
-            random.shuffle(self.named)  # clients spread over the nodes
-        self.nodes = self.named
-        self.id = ""  # It stays "" until a node has named its cluster.
-        self.met = False  # a node has answered
-        self._follower: Optional[threading.Thread] = None  # the last one of _follow_aside
-        self._learn_at = 0.0
-        self._relearn = False  # an address has led to another cluster: ask the next named node that answers
-
-    def close(self) -> None:
-        """Closes the idle connections."""
-        for node in list(self.known.values()):
-            node.close()
-
-    def headers(self, node: _Node, token: str) -> Dict[str, str]:
-        """The headers of every request to a node."""
-        headers = {"Ringkv-Cluster": node.cluster} if node.cluster else {}
-        if token:
-            headers["Authorization"] = f"Bearer {token}"
-        if self._name:
-            headers["Ringkv-Client"] = self._name
-        return headers
-
-    def choose(self, tried: Set[_Node]) -> _Node:
-        """The next node for a request: one that has answered last time, if possible."""
-        known = self.nodes if self.id else self._in_order
-        nodes = [n for n in known if n not in tried]
-        if not nodes:
-            tried.clear()
-            nodes = known
-        now = time.monotonic()
-        return min(nodes, key=lambda n: max(n.retry_at - now, 0.0))
-
-    def check(self, node: _Node, answer: _Answer, headerless: bool, deadline: float) -> None:
-        """Raises an OSError unless an answer counts. Behind a proxy, one connection may lead to several servers."""
-        found = answer.headers.get("Ringkv-Cluster", "")
-        if not found and not headerless and answer.status < 400:  # a proxy's own page, such as one to log in
-            raise _NotRingkv(answer)
-        self.follow(node, found, deadline)
-
-    def follow(self, node: _Node, found: str, deadline: float) -> None:
-        """Takes the cluster that a node has named. The first one becomes the client's.
-
-        Another one replaces it only if the client's own no longer answers, as after a restore into new nodes. Otherwise a
-        _WrongCluster is raised.
-        """
-        if not found or node.cluster:  # learned addresses are verified, and refuse requests for another cluster
-            return
-        own = self.id
-        if own and found != own and self._still_answers(own, node, deadline):
-            if time.monotonic() >= deadline and not (self._follower and self._follower.is_alive()):
-                follower = threading.Thread(target=self._follow_aside, args=(node, found), name="ringkv cluster", daemon=True)
-                follower.start()
-                self._follower = follower
-            raise _WrongCluster()
-        if own != self.id:  # another thread has chosen meanwhile
-            return self.follow(node, found, deadline)
-        if found != own:
-            self.nodes, self.id, self._relearn = self.named, found, True
-        if own and found != own:
-            for other in self.named:
-                other.close()  # its connections lead to the old cluster
-        node.accepted = True
-
-    def _follow_aside(self, node: _Node, found: str) -> None:
-        """Is follow without a deadline. One silent address may outlast every call of a program."""
-        try:
-            self.follow(node, found, float("inf"))
-        except _WrongCluster:
-            return
-        node.answered()
-
-    def _still_answers(self, own: str, stray: _Node, deadline: float) -> bool:
-        """Whether a named node other than stray answers for the cluster own; also True if there is no time to find out.
-
-        If stray has never led there, nothing was rebuilt behind it, so learned nodes count too: a restart of the named nodes must
-        not move the client to another cluster.
-        """
-        for node in sorted(self.nodes, key=lambda n: n.failures):
-            if node is stray or node.cluster and (stray.accepted or node.failures):
-                continue
-            timeout = min(_CONNECT, deadline - time.monotonic())
-            if timeout <= 0:
-                return True
-            connection = node.new()
-            try:
-                if connection.identify(self.headers(node, self.credentials.token), timeout)[0] == own:
-                    return True
-            except OSError as e:
-                node.failed(e)
-            finally:
-                connection.close()
-        return time.monotonic() >= deadline
-
-    def drop(self, node: _Node) -> None:
-        """Gives up a learned address that leads to another cluster."""
-        self.nodes = [n for n in self.nodes if n is not node]
-        self._relearn = True
-
-    def learn_aside(self, node: _Node) -> None:
-        """Is learn during a watch or a wait for a lock at node, which it does not delay. A program may make no other call for days."""
-        if not self._direct and time.monotonic() >= self._learn_at:
-            self._learn_at = time.monotonic() + _LEARN
-            with contextlib.suppress(RuntimeError):  # the process may have no further thread, and a watch must not lose its event for that
-                threading.Thread(target=self._ask_for_members, args=(node,), name="ringkv members", daemon=True).start()
-
-    def learn(self, node: _Node) -> None:
-        """Asks node, which has just answered, for the others from time to time. They are used when none of the named ones answers."""
-        if self._direct:
-            return
-        now = time.monotonic()
-        if not node.cluster and self._relearn:
-            self._relearn = False
-        elif now < self._learn_at:
-            return
-        self._learn_at = now + _LEARN
-        self._ask_for_members(node)
-
-    def _ask_for_members(self, node: _Node) -> None:
-        if node.cluster not in ("", self.id):
-            return
-        now = time.monotonic()
-        request, headers = _Request("cluster", "GET", "/v1/cluster"), self.headers(node, self.credentials.token)
-        try:
-            answer = _exchange(node.connect(now + _CONNECT, headers, self.follow), node, request, headers, now + _CONNECT)
-            if answer.status != 200:
-                return
-            described = answer.json()
-            cluster = described["cluster_id"]
-            self.follow(node, cluster, now + 2 * _CONNECT)
-            found = [_Node(m["http"], self.credentials.tls) for m in described["nodes"] if m["state"] != "left"]
-        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
-            return  # the next call works without, and a later one asks again
-        others = [self.known.setdefault(n.address, n) for n in found if not n.unspecified()]
-        others = [n for n in others if n not in self.named]
-        for other in others:
-            other.belongs_to(cluster)
-        if cluster == self.id:
-            self.nodes = self.named + others
 
 
 # -------------------------------------------------------------------------------------------------------------------------------- _group.py
@@ -3443,10 +3519,16 @@ def _folder(what: str, prefix: Data) -> str:
     return folder
 
 
+class _GroupClient(_BatchClient, Protocol):
+    def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]: ...
+
+    def txn(self) -> Txn: ...
+
+
 class _Group:
     """The keys of a consumer group. The Go SDK shares them; its DESIGN.md lists them. timeout is for each request."""
 
-    def __init__(self, client: Client, journals: str, positions: str, timeout: Optional[Seconds] = None) -> None:
+    def __init__(self, client: _GroupClient, journals: str, positions: str, timeout: Optional[Seconds] = None) -> None:
         self.client, self.journals, self.positions, self._timeout = client, journals, positions, timeout
 
     def keys(self, name: str) -> List[str]:
@@ -3923,6 +4005,38 @@ _JOURNAL_TURN = 0.25  # how long a worker stays with one journal while others wa
 _STALL = 30.0  # how long a call of handle may run, or reads may fail, until a worker reports that
 
 
+class _TurnClient(_GroupClient, Protocol):
+    def run_transaction(self, fn: Callable[[Tx], T], *, timeout: Optional[Seconds] = None) -> T: ...
+
+
+class _TurnWorker(Protocol):
+    """What a turn needs from its worker. _Worker documents the methods."""
+
+    group: _Group
+    due: _DueJournals
+    ended: threading.Event
+    from_first_left: bool
+    timeout: Optional[float]
+
+    @property
+    def client(self) -> _TurnClient: ...
+
+    @property
+    def handle(self) -> Callable[[Tx, GroupEntry], object]: ...
+
+    def owns(self, name: str) -> bool: ...
+
+    def wake(self, name: str, number: int) -> None: ...
+
+    def report(self, problem: JournalProblem, once: bool = False) -> None: ...
+
+    def note_folder_gone(self) -> None: ...
+
+    def spawn(self, task: Callable[[], None]) -> threading.Thread: ...
+
+    def add_turn_threads(self) -> None: ...
+
+
 class _JournalTurn:
     """Handles at most one page of a journal. It begins with what the cluster has stored, so a worker remembers no position."""
 
@@ -3932,7 +4046,7 @@ class _JournalTurn:
     # entry or the counter, still has this version.
     _witness: Tuple[str, int]
 
-    def __init__(self, worker: _Worker, due: _Due) -> None:
+    def __init__(self, worker: _TurnWorker, due: _Due) -> None:
         self._worker, self._due, self._name = worker, due, due.name
         self._key, self._position_key, self._problem_key = worker.group.keys(due.name)
         self._tried = 0  # for how many entries the last run of a transaction has called handle
@@ -4221,6 +4335,15 @@ class _Pacer:
         return True
 
 
+class _WorkerClient(_TurnClient, Protocol):
+    _name: str
+    _workers: Set[_Worker]  # Closing the client ends these workers.
+
+    def watch(self, prefix: Data, *, initial: bool) -> Watch: ...
+
+    def _group_target(self, positions: str) -> str: ...
+
+
 class _Worker:
     """One call of Client.consume. Its correctness rests on counters and positions alone.
 
@@ -4229,7 +4352,7 @@ class _Worker:
     """
 
     def __init__(
-        self, client: Client, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
+        self, client: _WorkerClient, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
         on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, concurrency: Optional[int], takeover: Seconds,
         timeout: Optional[Seconds], max_lag: Optional[Seconds],
     ) -> None:
@@ -4722,7 +4845,7 @@ def _short_field(field: Dict[str, str]) -> str:
     return field["field"] if _parse_field(field["field"]) == field else f"{field['field']}:{field['type']}"
 
 
-def _send_to_indexes(client: Client, request: _Request, timeout: Optional[Seconds]) -> _Answer:
+def _send_to_indexes(client: _Requester, request: _Request, timeout: Optional[Seconds]) -> _Answer:
     """Sends a request below /v1/indexes.
 
     A node may wait for other nodes or for a transaction, and then names them in its error. So the client listens as long as for a write.
@@ -4738,25 +4861,25 @@ def _send_to_indexes(client: Client, request: _Request, timeout: Optional[Second
         raise older from None
 
 
-def _request_page(client: Client, name: str, body: str, timeout: Optional[Seconds]) -> Any:
+def _request_page(client: _Requester, name: str, body: str, timeout: Optional[Seconds]) -> Any:
     """Sends the JSON text of a query, and returns its page."""
     request = _Request(_quoted("query", name), "POST", _index_target(name) + "/query", body.encode(), {"Content-Type": "application/json"})
     return _send_to_indexes(client, request, timeout).json()
 
 
-def _require_no_prefix(client: Client, op: str) -> None:
+def _require_no_prefix(client: _Requester, op: str) -> None:
     if client._prefix:
         raise InvalidRequestError(f"{op}: a client with a prefix can only query indexes: use the client that with_prefix was called on")
 
 
-def _drop_index(client: Client, name: str, timeout: Optional[Seconds]) -> None:
+def _drop_index(client: _Requester, name: str, timeout: Optional[Seconds]) -> None:
     target = _index_target(name)
     op = _quoted("drop_index", name)
     _require_no_prefix(client, op)
     _send_to_indexes(client, _Request(op, "DELETE", target, write=True), timeout)
 
 
-def _list_indexes(client: Client, op: str, timeout: Optional[Seconds]) -> List[IndexStatus]:
+def _list_indexes(client: _Requester, op: str, timeout: Optional[Seconds]) -> List[IndexStatus]:
     _require_no_prefix(client, op)
     answer = _send_to_indexes(client, _Request(op, "GET", "/v1/indexes"), timeout)
     return [_index_status(index) for index in answer.json()["indexes"]]
@@ -4768,10 +4891,14 @@ def _index_status(index: Dict[str, Any]) -> IndexStatus:
     return IndexStatus(index["name"], prefix, fields, index.get("bytes", 0), index.get("building", {}), index.get("misfits", 0))
 
 
+class _IndexClient(_Requester, Protocol):
+    _creations: Set[_Creation]  # Closing the client ends the waits of these calls.
+
+
 class _Creation:
     """One call of Client.create_index, which documents the arguments."""
 
-    def __init__(self, client: Client, name: str, timeout: Optional[Seconds]) -> None:
+    def __init__(self, client: _IndexClient, name: str, timeout: Optional[Seconds]) -> None:
         self._client, self._name = client, name
         self._target = _index_target(name)
         self._op = _quoted("create_index", name)
@@ -4861,7 +4988,7 @@ class _Listing:
     """One call of Client.list, which documents the arguments. It sends a request only for next_page."""
 
     def __init__(
-        self, client: Client, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool, snapshot: bool,
+        self, client: _Requester, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool, snapshot: bool,
         delimiter: Data,
     ) -> None:
         params = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}
@@ -4962,7 +5089,7 @@ class _Query:
     """One call of Client.query or Client.query_page, which document the arguments. It sends requests only for next_page."""
 
     def __init__(
-        self, client: Client, name: str, equal: Sequence[Operand], start: Operand, end: Operand, misfits: bool, reverse: bool,
+        self, client: _Requester, name: str, equal: Sequence[Operand], start: Operand, end: Operand, misfits: bool, reverse: bool,
         limit: Optional[int], keys_only: bool, cursor: Optional[str],
     ) -> None:
         _index_target(name)
@@ -5066,7 +5193,7 @@ class _Retention(_Journal):
     """One call of Client.trim or Client.delete_journal."""
 
     def __init__(
-        self, client: Client, op: str, key: Data, older_than: Union[datetime, timedelta, None], stamp: str,
+        self, client: _GroupClient, op: str, key: Data, older_than: Union[datetime, timedelta, None], stamp: str,
         positions: Union[str, Iterable[str]], no_consumers: bool, dry_run: bool, timeout: Optional[Seconds],
     ) -> None:
         super().__init__(client, op, key, timeout)
@@ -5947,8 +6074,6 @@ class Client:
 
         If the journal was deleted in another way, and there is no older_than, it deletes the positions that are left. It refuses a
         number without entries, because that may be a balance, unless a named group has handled an entry of that journal.
-
-        Upgrade all workers first: a slow one of release 0.7.0 could repeat the first entry of a deleted journal.
         """
         return _Retention(self, "delete journal", key, older_than, stamp, positions, no_consumers, dry_run, timeout).delete()
 
@@ -6360,6 +6485,12 @@ class _LockWaits:
             self.abandon(lock)
 
 
+class _AsyncLockClient(Protocol):
+    _blocking: Client
+    _threads: _Threads
+    _waits: _LockWaits
+
+
 class AsyncLock:
     """The asyncio version of Lock. AsyncClient.lock makes one. Each task needs its own.
 
@@ -6373,7 +6504,7 @@ class AsyncLock:
 
     name: Data
 
-    def __init__(self, client: AsyncClient, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]) -> None:
+    def __init__(self, client: _AsyncLockClient, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]) -> None:
         self.name = name
         self._threads = client._threads
         self._waits = client._waits

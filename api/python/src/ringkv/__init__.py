@@ -19,14 +19,13 @@ A client may be shared by threads, and inherited by a forked process. Locks and 
 acquired them. An inherited watch connects anew. The calls of a Client block: under asyncio, use AsyncClient.
 """
 
+from ._outcomes import Failure, Written
 from ._errors import (
     AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, IndexExistsError, IndexNotFoundError,
-    InvalidRequestError, JournalChangedError, KeyLostError, KeyReusedError, LockHeldError, LockLostError, NotJSONError, OutcomeUnknownError,
-    TrimmedError, UnavailableError,
+    InvalidRequestError, KeyLostError, KeyReusedError, LockHeldError, LockLostError, NotJSONError, OutcomeUnknownError, UnavailableError,
 )
-from ._values import (
-    DeleteJournalResult, Entry, Event, Failure, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, TxnResult, Written,
-)
+from ._values import DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, TxnResult
+from ._journal_errors import JournalChangedError, TrimmedError
 from ._hook import Call
 from ._lock import Lock
 from ._watch import Watch

@@ -24,8 +24,9 @@ from ._functions import _require_function
 from ._group_worker import _Worker
 from ._hook import Call
 from ._listing import _Listing
+from ._outcomes import Written
 from ._query import Operand, _Query
-from ._values import DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, Written
+from ._values import DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult
 
 
 class AsyncClient:

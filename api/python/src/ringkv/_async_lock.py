@@ -10,17 +10,15 @@ import functools
 import math
 import threading
 import time
-from typing import TYPE_CHECKING, Any, Callable, ContextManager, Deque, Dict, Iterator, Optional, Tuple, Type
+from typing import Any, Callable, ContextManager, Deque, Dict, Iterator, Optional, Protocol, Tuple, Type
 
 from ._async_threads import _Job, _Threads
+from ._client import Client
 from ._deadlines import _GLANCE
 from ._encoding import Data, Seconds, _quoted, _seconds
 from ._ephemeral import Ephemeral
 from ._errors import LockHeldError
 from ._lock import Lock
-
-if TYPE_CHECKING:
-    from ._async_client import AsyncClient
 
 
 class _AsyncEvent:
@@ -105,6 +103,12 @@ class _LockWaits:
             self.abandon(lock)
 
 
+class _AsyncLockClient(Protocol):
+    _blocking: Client
+    _threads: _Threads
+    _waits: _LockWaits
+
+
 class AsyncLock:
     """The asyncio version of Lock. AsyncClient.lock makes one. Each task needs its own.
 
@@ -118,7 +122,7 @@ class AsyncLock:
 
     name: Data
 
-    def __init__(self, client: AsyncClient, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]) -> None:
+    def __init__(self, client: _AsyncLockClient, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]) -> None:
         self.name = name
         self._threads = client._threads
         self._waits = client._waits

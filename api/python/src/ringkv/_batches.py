@@ -6,30 +6,37 @@ import itertools
 import json
 import random
 import time
-from typing import TYPE_CHECKING, Any, Callable, Dict, Iterator, List, Mapping, Optional, Sequence, Set, Union
+from typing import Any, Callable, Dict, Iterator, List, Mapping, Optional, Protocol, Sequence, Set, TypeVar, Union
 
+from ._answer import _Answer, _not_ours
 from ._call import _Call
 from ._deadlines import _SILENCE
 from ._encoding import Data, Seconds, T, _bytes, _from_json, _go_duration, _quoted, _text
 from ._errors import Error, InvalidRequestError, OutcomeUnknownError, UnavailableError
 from ._hook import _attempted
-from ._messages import _Answer, _Request, _not_ours
+from ._protocols import _Reader, _Requester
+from ._request import _Request
 from ._txn import _Op
 from ._values import Item
 
-if TYPE_CHECKING:
-    from ._client import Client
-
 _BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
+
+_Batcher = TypeVar("_Batcher", bound="_BatchClient")
+
+
+class _BatchClient(_Reader, Protocol):
+    _refusing: Optional[Set[str]]  # _many sets it in a copy of the client, which then asks these nodes last.
+
+    def with_prefix(self: _Batcher, prefix: Data) -> _Batcher: ...
 
 
 def _get_each(
-    client: Client, keys: Sequence[Data], timeout: Optional[Seconds], batched: bool = False,
+    client: _BatchClient, keys: Sequence[Data], timeout: Optional[Seconds], batched: bool = False,
 ) -> List[Union[Optional[Item], Error]]:
     """With batched, a key fails instead of being read alone. So the values take no more memory than one batch may return."""
     names = [_bytes(key, "key") for key in keys]
 
-    def alone(kv: Client, i: int, left: float) -> Optional[Item]:
+    def alone(kv: _BatchClient, i: int, left: float) -> Optional[Item]:
         if batched:
             raise InvalidRequestError("get_many: the batch has not returned this key")
         return kv.get(names[i], timeout=left)
@@ -46,8 +53,8 @@ def _get_each(
 
 
 def _many(
-    client: Client, name: str, ops: Sequence[_Op], take: Callable[[int, Mapping[str, Any]], T], alone: Callable[[Client, int, float], T],
-    timeout: Optional[Seconds],
+    client: _Batcher, name: str, ops: Sequence[_Op], take: Callable[[int, Mapping[str, Any]], T],
+    alone: Callable[[_Batcher, int, float], T], timeout: Optional[Seconds],
 ) -> List[Union[T, Error]]:
     """Runs independent operations of one kind in rounds. Each gets one attempt in a round, so none uses up the time of the others.
 
@@ -85,7 +92,7 @@ def _many(
         todo, pause = again, min(2 * pause, 1.0)
 
 
-def _batches(client: Client, name: str, ops: Sequence[_Op], deadline: float) -> Iterator[Union[Mapping[str, Any], Error]]:
+def _batches(client: _Requester, name: str, ops: Sequence[_Op], deadline: float) -> Iterator[Union[Mapping[str, Any], Error]]:
     """Sends ops in batches until the deadline, and yields the result of each: {} if it must be sent alone."""
     texts = [json.dumps(op.json(client._prefix), ensure_ascii=False, separators=(",", ":")).encode() for op in ops]
     begin = 0
@@ -97,7 +104,7 @@ def _batches(client: Client, name: str, ops: Sequence[_Op], deadline: float) -> 
         begin = end
 
 
-def _batch(client: Client, name: str, ops: Sequence[_Op], text: bytes, left: float) -> Sequence[Union[Mapping[str, Any], Error]]:
+def _batch(client: _Requester, name: str, ops: Sequence[_Op], text: bytes, left: float) -> Sequence[Union[Mapping[str, Any], Error]]:
     kind = ops[0].kind
     write = kind != "get"
     # The node must answer for the other keys while one is locked or unavailable, before the client gives up the request.
@@ -118,7 +125,7 @@ def _batch(client: Client, name: str, ops: Sequence[_Op], text: bytes, left: flo
     return [_batch_result(client, op, result, answer) for op, result in zip(ops, results)]
 
 
-def _batch_result(client: Client, op: _Op, result: Dict[str, Any], batch: _Answer) -> Union[Mapping[str, Any], Error]:
+def _batch_result(client: _Requester, op: _Op, result: Dict[str, Any], batch: _Answer) -> Union[Mapping[str, Any], Error]:
     """Judges the result of one operation of a batch, as _batches yields it."""
     if "code" not in result or op.kind == "get" and result["code"] == "not_found":
         return result

@@ -8,6 +8,7 @@ import ssl
 import time
 from typing import Any, Dict, List, Optional, Set, Type
 
+from ._answer import _Answer, _NotRingkv
 from ._connection import _Node
 from ._deadlines import _WRITE, _interruption, _reserve
 from ._encoding import _from_json, _quoted, _short, _text
@@ -15,8 +16,8 @@ from ._errors import (
     AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, IndexExistsError, IndexNotFoundError,
     InvalidRequestError, KeyReusedError, LockHeldError, LockLostError, NotJSONError, OutcomeUnknownError, UnavailableError,
 )
-from ._messages import _Answer, _GivenUp, _NotRingkv, _Request
-from ._values import Failure
+from ._outcomes import Failure
+from ._request import _GivenUp, _Request
 
 _FIRST_CONTACT = 3.0  # how long to look for a first node that answers: the addresses may be wrong
 _ERRORS: Dict[str, Type[Error]] = {

@@ -13,6 +13,7 @@ import urllib.parse
 from datetime import datetime, timedelta
 from typing import Any, Callable, ContextManager, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Tuple, Union
 
+from ._answer import _Answer
 from ._batches import _get_each, _many
 from ._cluster import _Cluster
 from ._credentials import _Credentials
@@ -29,13 +30,14 @@ from ._indexes import _Creation, _drop_index, _list_indexes
 from ._journal import _Journal, _point_in_time
 from ._listing import _Listing
 from ._lock import Lock
-from ._messages import _Answer, _Request
+from ._outcomes import Written
 from ._query import Operand, _Query
+from ._request import _Request
 from ._retention import _Retention
 from ._sender import _Sender
 from ._tx import Tx, _Commits, _Runs, _Stale
 from ._txn import Txn, _Op
-from ._values import DeleteJournalResult, Entry, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, Written
+from ._values import DeleteJournalResult, Entry, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult
 from ._watch import Watch
 
 
@@ -546,8 +548,6 @@ class Client:
 
         If the journal was deleted in another way, and there is no older_than, it deletes the positions that are left. It refuses a
         number without entries, because that may be a balance, unless a named group has handled an entry of that journal.
-
-        Upgrade all workers first: a slow one of release 0.7.0 could repeat the first entry of a deleted journal.
         """
         return _Retention(self, "delete journal", key, older_than, stamp, positions, no_consumers, dry_run, timeout).delete()
 

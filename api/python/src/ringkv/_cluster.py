@@ -10,10 +10,11 @@ import threading
 import time
 from typing import Dict, Optional, Sequence, Set
 
-from ._connection import _Node, _exchange
+from ._answer import _Answer, _NotRingkv, _WrongCluster
+from ._connection import _Node
 from ._credentials import _Credentials
 from ._deadlines import _CONNECT
-from ._messages import _Answer, _NotRingkv, _Request, _WrongCluster
+from ._request import _Request, _exchange
 
 # Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
 _DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")

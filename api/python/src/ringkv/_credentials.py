@@ -8,7 +8,7 @@ import socket
 import ssl
 from typing import Any, List, Optional
 
-from ._messages import _redacted
+from ._answer import _redacted
 
 
 class _TLS:

@@ -6,16 +6,21 @@ import os
 import threading
 import time
 import uuid
-from typing import TYPE_CHECKING, Dict, Optional
+from typing import Dict, Optional, Protocol, Set
 
+from ._answer import _Answer
 from ._encoding import Data, Seconds, _HOLDER, _OCTETS, _bytes, _go_duration, _path, _quoted, _text, _ttl
 from ._errors import ConditionFailedError, Error, InvalidRequestError, KeyLostError, OutcomeUnknownError, UnavailableError
 from ._hook import _background, _hooked
-from ._messages import _Answer, _Request
+from ._protocols import _Reader
+from ._request import _Request
 from ._watch import Watch
 
-if TYPE_CHECKING:
-    from ._client import Client
+
+class _EphemeralClient(_Reader, Protocol):
+    _ephemerals: Set[Ephemeral]  # Closing the client deletes these keys.
+
+    def watch(self, *, key: Data) -> Watch: ...
 
 
 class Ephemeral:
@@ -33,7 +38,7 @@ class Ephemeral:
 
     key: str
 
-    def __init__(self, client: Client, key: Data, value: Data, ttl: float, timeout: float) -> None:
+    def __init__(self, client: _EphemeralClient, key: Data, value: Data, ttl: float, timeout: float) -> None:
         self.key, self._done = _text(_bytes(key, "key")), threading.Event()
         self._client, self._value, self._ttl = client, _bytes(value, "value"), ttl
         self._op, self._target = _quoted("ephemeral key", key), _path("/v1/kv/", client._prefix, key)

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Optional, Sequence, Union
+from typing import Sequence, Union
 
-if TYPE_CHECKING:
-    from ._values import Failure, Position, Written
+from ._outcomes import Failure, Written
 
 
 class Error(Exception):
@@ -71,24 +70,6 @@ class KeyLostError(Error):
 
 class CursorTooOldError(Error):
     """The changes since the cursor are not stored any more. Watch again with initial=True, and without the cursor."""
-
-
-class TrimmedError(Error):
-    """The next entry of a journal was deleted or has expired. To accept the loss, follow after Position(first - 1, 0)."""
-
-    first = 0  # the first number that is left; if no entry is left, the number that the next one will get
-    _left: Optional[Position] = None  # of an entry after the gap
-
-
-class JournalChangedError(Error):
-    """A restore or a writer has replaced entries that were already read.
-
-    A restore, an import, a touch and a patch give an entry a new version. If it still stands for the same event, follow after
-    Position(position.number, 0). Otherwise compare the journal with what the consumer has done, and choose a new position.
-    """
-
-    position: Position  # of the follower
-    _restarted = False  # the counter exists, and is below the position
 
 
 class InvalidRequestError(Error, ValueError):

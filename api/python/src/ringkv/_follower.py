@@ -5,17 +5,16 @@ from __future__ import annotations
 import functools
 import threading
 import time
-from typing import TYPE_CHECKING, List, Optional, Tuple, Union
+from typing import List, Optional, Tuple, Union
 
 from ._encoding import Data, Seconds, _bytes, _entry_key, _entry_number, _seconds
-from ._errors import Error, JournalChangedError, TrimmedError, UnavailableError
+from ._errors import Error, UnavailableError
 from ._hook import _hooked
 from ._journal import _Journal
+from ._journal_errors import JournalChangedError, TrimmedError
+from ._protocols import _Reader
 from ._values import Entry, Position
 from ._watch import Watch
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 _POLL = 5.0  # how often a follower reads its journal if no watch wakes it
 _ROUND_ENTRIES, _ROUND_BYTES = 500, 4 << 20  # a follower stops reading when it has so many entries, or bytes of them
@@ -40,7 +39,7 @@ class Follower:
     position: Optional[Position]  # of the last entry that was returned; before the first, the one that was given
 
     def __init__(
-        self, client: Client, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0, op: str = "follow",
+        self, client: _Reader, key: Data, after: Union[Position, Data, None], timeout: Optional[Seconds], page: int = 0, op: str = "follow",
     ) -> None:
         self._journal = _Journal(client, op, key, None)
         self._page_size = page or _ROUND_ENTRIES  # at least 2, because a listing begins with the entry at position
@@ -233,7 +232,7 @@ class Follower:
 class _EntryPages:
     """One call of Client.entries. It sends requests only for next_page."""
 
-    def __init__(self, client: Client, key: Data, after: Union[Position, Data, None]) -> None:
+    def __init__(self, client: _Reader, key: Data, after: Union[Position, Data, None]) -> None:
         self._open = functools.partial(Follower, client, key, after, op="entries")
         self._follower: Optional[Follower] = None
         self._last = 0  # The counter had this number at the first read.

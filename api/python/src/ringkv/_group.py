@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import os
-from typing import TYPE_CHECKING, List, Optional, Tuple
+from typing import Iterable, List, Optional, Protocol, Tuple
 
+from ._batches import _BatchClient
 from ._encoding import Data, Seconds, _bytes, _entry_number, _full, _has_tag, _quoted, _text
-from ._errors import (
-    ConditionFailedError, ConflictError, CursorTooOldError, InvalidRequestError, JournalChangedError, OutcomeUnknownError, UnavailableError,
-)
+from ._errors import ConditionFailedError, ConflictError, CursorTooOldError, InvalidRequestError, OutcomeUnknownError, UnavailableError
 from ._journal import _Journal
+from ._journal_errors import JournalChangedError
+from ._txn import Txn
 from ._values import Item, JournalProblem, Position
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 _FOLDER = "group/journals"  # the key below the positions of a group that has the path to its journals
 _PROBLEMS, _LIVE = "problems/", "live/"  # folders below the positions of a group, as in the Go SDK
@@ -31,10 +29,16 @@ def _folder(what: str, prefix: Data) -> str:
     return folder
 
 
+class _GroupClient(_BatchClient, Protocol):
+    def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]: ...
+
+    def txn(self) -> Txn: ...
+
+
 class _Group:
     """The keys of a consumer group. The Go SDK shares them; its DESIGN.md lists them. timeout is for each request."""
 
-    def __init__(self, client: Client, journals: str, positions: str, timeout: Optional[Seconds] = None) -> None:
+    def __init__(self, client: _GroupClient, journals: str, positions: str, timeout: Optional[Seconds] = None) -> None:
         self.client, self.journals, self.positions, self._timeout = client, journals, positions, timeout
 
     def keys(self, name: str) -> List[str]:

@@ -9,24 +9,54 @@ import json
 import math
 import threading
 import time
-from typing import TYPE_CHECKING, List, Mapping, Optional, Tuple, Union
+from typing import Callable, List, Mapping, Optional, Protocol, Tuple, Union
 
-from ._encoding import _bytes, _entry_key, _text
-from ._errors import ConditionFailedError, Error, InvalidRequestError, JournalChangedError, TrimmedError
+from ._encoding import Seconds, T, _bytes, _entry_key, _text
+from ._errors import ConditionFailedError, Error, InvalidRequestError
 from ._follower import Follower, _ROUND_ENTRIES
 from ._functions import _refuse_coroutine
-from ._group import _PASSING, _Status
-from ._group_queue import _Due, _SHARED, _SHARED_TIME, _SharedRead, _TurnResult
+from ._group import _Group, _GroupClient, _PASSING, _Status
+from ._group_queue import _Due, _DueJournals, _SHARED, _SHARED_TIME, _SharedRead, _TurnResult
 from ._hook import _within
+from ._journal_errors import JournalChangedError, TrimmedError
 from ._tx import Tx
 from ._txn import Ops
 from ._values import Entry, GroupEntry, JournalProblem, Position, _version
 
-if TYPE_CHECKING:
-    from ._group_worker import _Worker
-
 _JOURNAL_TURN = 0.25  # how long a worker stays with one journal while others wait
 _STALL = 30.0  # how long a call of handle may run, or reads may fail, until a worker reports that
+
+
+class _TurnClient(_GroupClient, Protocol):
+    def run_transaction(self, fn: Callable[[Tx], T], *, timeout: Optional[Seconds] = None) -> T: ...
+
+
+class _TurnWorker(Protocol):
+    """What a turn needs from its worker. _Worker documents the methods."""
+
+    group: _Group
+    due: _DueJournals
+    ended: threading.Event
+    from_first_left: bool
+    timeout: Optional[float]
+
+    @property
+    def client(self) -> _TurnClient: ...
+
+    @property
+    def handle(self) -> Callable[[Tx, GroupEntry], object]: ...
+
+    def owns(self, name: str) -> bool: ...
+
+    def wake(self, name: str, number: int) -> None: ...
+
+    def report(self, problem: JournalProblem, once: bool = False) -> None: ...
+
+    def note_folder_gone(self) -> None: ...
+
+    def spawn(self, task: Callable[[], None]) -> threading.Thread: ...
+
+    def add_turn_threads(self) -> None: ...
 
 
 class _JournalTurn:
@@ -38,7 +68,7 @@ class _JournalTurn:
     # entry or the counter, still has this version.
     _witness: Tuple[str, int]
 
-    def __init__(self, worker: _Worker, due: _Due) -> None:
+    def __init__(self, worker: _TurnWorker, due: _Due) -> None:
         self._worker, self._due, self._name = worker, due, due.name
         self._key, self._position_key, self._problem_key = worker.group.keys(due.name)
         self._tried = 0  # for how many entries the last run of a transaction has called handle

@@ -15,24 +15,21 @@ import re
 import threading
 import time
 import uuid
-from typing import TYPE_CHECKING, Any, Callable, Dict, Iterator, List, Optional, Set, Tuple
+from typing import Any, Callable, Dict, Iterator, List, Optional, Protocol, Set, Tuple
 
 from ._deadlines import _GLANCE, _Interruption, _PARTING, _SILENCE, _interruption
-from ._encoding import Seconds, _HOLDER, _bytes, _entry_number, _full, _has_tag, _integers, _path, _quoted, _seconds, _text, _ttl
+from ._encoding import Data, Seconds, _HOLDER, _bytes, _entry_number, _full, _has_tag, _integers, _path, _quoted, _seconds, _text, _ttl
 from ._errors import Error, InvalidRequestError, UnavailableError
 from ._follower import _POLL
 from ._functions import _refuse_coroutine, _require_plain
 from ._group import _FOLDER, _Group, _LIVE, _PASSING, _RESUMED, _WORKERS, _folder
 from ._group_queue import _CURRENT, _DueJournals, _MOST_SHARING, _PHASES, _SCANNING, _ScanRequest, _TurnResult
-from ._group_turn import _JournalTurn, _STALL
+from ._group_turn import _JournalTurn, _STALL, _TurnClient
 from ._hook import _background, _within
-from ._messages import _Request
+from ._request import _Request
 from ._tx import Tx
 from ._values import Event, GroupEntry, Item, JournalProblem, Position
 from ._watch import Watch, _INITIAL
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 _SCAN = 600.0  # the longest time for which a worker of a consumer group relies on its watch
 _SPARE = 64  # turns with such a call that do not count towards the default concurrency
@@ -57,6 +54,15 @@ class _Pacer:
         return True
 
 
+class _WorkerClient(_TurnClient, Protocol):
+    _name: str
+    _workers: Set[_Worker]  # Closing the client ends these workers.
+
+    def watch(self, prefix: Data, *, initial: bool) -> Watch: ...
+
+    def _group_target(self, positions: str) -> str: ...
+
+
 class _Worker:
     """One call of Client.consume. Its correctness rests on counters and positions alone.
 
@@ -65,7 +71,7 @@ class _Worker:
     """
 
     def __init__(
-        self, client: Client, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
+        self, client: _WorkerClient, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
         on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, concurrency: Optional[int], takeover: Seconds,
         timeout: Optional[Seconds], max_lag: Optional[Seconds],
     ) -> None:

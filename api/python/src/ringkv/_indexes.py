@@ -8,15 +8,14 @@ import math
 import re
 import threading
 import time
-from typing import TYPE_CHECKING, Any, Dict, List, Optional, Sequence
+from typing import Any, Dict, List, Optional, Protocol, Sequence, Set
 
+from ._answer import _Answer
 from ._encoding import Data, Seconds, _from_json, _json_field, _quoted, _seconds, _text, _utf8
 from ._errors import Error, IndexExistsError, IndexNotFoundError, InvalidRequestError, UnavailableError
-from ._messages import _Answer, _Request
+from ._protocols import _Requester
+from ._request import _Request
 from ._values import IndexStatus
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 _FIELD_TYPES = ("text", "number", "time", "boolean")
 
@@ -46,7 +45,7 @@ def _short_field(field: Dict[str, str]) -> str:
     return field["field"] if _parse_field(field["field"]) == field else f"{field['field']}:{field['type']}"
 
 
-def _send_to_indexes(client: Client, request: _Request, timeout: Optional[Seconds]) -> _Answer:
+def _send_to_indexes(client: _Requester, request: _Request, timeout: Optional[Seconds]) -> _Answer:
     """Sends a request below /v1/indexes.
 
     A node may wait for other nodes or for a transaction, and then names them in its error. So the client listens as long as for a write.
@@ -62,25 +61,25 @@ def _send_to_indexes(client: Client, request: _Request, timeout: Optional[Second
         raise older from None
 
 
-def _request_page(client: Client, name: str, body: str, timeout: Optional[Seconds]) -> Any:
+def _request_page(client: _Requester, name: str, body: str, timeout: Optional[Seconds]) -> Any:
     """Sends the JSON text of a query, and returns its page."""
     request = _Request(_quoted("query", name), "POST", _index_target(name) + "/query", body.encode(), {"Content-Type": "application/json"})
     return _send_to_indexes(client, request, timeout).json()
 
 
-def _require_no_prefix(client: Client, op: str) -> None:
+def _require_no_prefix(client: _Requester, op: str) -> None:
     if client._prefix:
         raise InvalidRequestError(f"{op}: a client with a prefix can only query indexes: use the client that with_prefix was called on")
 
 
-def _drop_index(client: Client, name: str, timeout: Optional[Seconds]) -> None:
+def _drop_index(client: _Requester, name: str, timeout: Optional[Seconds]) -> None:
     target = _index_target(name)
     op = _quoted("drop_index", name)
     _require_no_prefix(client, op)
     _send_to_indexes(client, _Request(op, "DELETE", target, write=True), timeout)
 
 
-def _list_indexes(client: Client, op: str, timeout: Optional[Seconds]) -> List[IndexStatus]:
+def _list_indexes(client: _Requester, op: str, timeout: Optional[Seconds]) -> List[IndexStatus]:
     _require_no_prefix(client, op)
     answer = _send_to_indexes(client, _Request(op, "GET", "/v1/indexes"), timeout)
     return [_index_status(index) for index in answer.json()["indexes"]]
@@ -92,10 +91,14 @@ def _index_status(index: Dict[str, Any]) -> IndexStatus:
     return IndexStatus(index["name"], prefix, fields, index.get("bytes", 0), index.get("building", {}), index.get("misfits", 0))
 
 
+class _IndexClient(_Requester, Protocol):
+    _creations: Set[_Creation]  # Closing the client ends the waits of these calls.
+
+
 class _Creation:
     """One call of Client.create_index, which documents the arguments."""
 
-    def __init__(self, client: Client, name: str, timeout: Optional[Seconds]) -> None:
+    def __init__(self, client: _IndexClient, name: str, timeout: Optional[Seconds]) -> None:
         self._client, self._name = client, name
         self._target = _index_target(name)
         self._op = _quoted("create_index", name)

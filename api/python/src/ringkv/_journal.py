@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import re
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Optional, Tuple, Union
+from typing import Optional, Tuple, Union
 
 from ._encoding import Data, Seconds, _bytes, _entry_key, _entry_number, _full, _has_tag, _quoted
 from ._errors import InvalidRequestError
+from ._protocols import _Reader
 from ._values import Entry, Item, Position
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 
 def _point_in_time(when: Union[datetime, timedelta]) -> datetime:
@@ -44,7 +42,7 @@ def _parse_time(text: str) -> Tuple[datetime, bool]:
 class _Journal:
     """The key of a journal, during one call that reads or trims it. timeout is for each request."""
 
-    def __init__(self, client: Client, op: str, key: Data, timeout: Optional[Seconds]) -> None:
+    def __init__(self, client: _Reader, op: str, key: Data, timeout: Optional[Seconds]) -> None:
         self._client, self._timeout = client, timeout
         self.key, self.op = _bytes(key, "key"), _quoted(op, key)
         if not _has_tag(_full(client._prefix, key)):

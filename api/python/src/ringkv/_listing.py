@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import math
 import urllib.parse
-from typing import TYPE_CHECKING, Any, Dict, Iterator, List, Optional
+from typing import Any, Dict, Iterator, List, Optional
 
+from ._answer import _Answer
 from ._encoding import Data, Seconds, _bytes, _from_json, _quoted, _short
 from ._errors import UnavailableError
 from ._hook import _hooked
-from ._messages import _Answer, _Request
+from ._protocols import _Requester
+from ._request import _Request
 from ._values import Item
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 _PAGE, _LARGEST_PAGE = 500, 1000  # A request asks for so many keys.
 
@@ -31,7 +30,7 @@ class _Listing:
     """One call of Client.list, which documents the arguments. It sends a request only for next_page."""
 
     def __init__(
-        self, client: Client, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool, snapshot: bool,
+        self, client: _Requester, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool, snapshot: bool,
         delimiter: Data,
     ) -> None:
         params = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}

@@ -9,18 +9,20 @@ import socket
 import threading
 import time
 import uuid
-from typing import TYPE_CHECKING, Optional
+from typing import Optional, Protocol, Set
 
 from ._deadlines import _PARTING
 from ._encoding import Data, Seconds, _go_duration, _path, _quoted, _seconds, _ttl
 from ._errors import Error, InvalidRequestError, LockHeldError, LockLostError, OutcomeUnknownError, UnavailableError
 from ._hook import _background, _hooked
-from ._messages import _GivenUp, _NewToken, _Request
-
-if TYPE_CHECKING:
-    from ._client import Client
+from ._protocols import _Requester
+from ._request import _GivenUp, _NewToken, _Request
 
 _MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
+
+
+class _LockClient(_Requester, Protocol):
+    _waits: Set[Lock]  # Closing the client ends the waits for these locks.
 
 
 class Lock:
@@ -42,7 +44,7 @@ class Lock:
     token: int  # the fencing token; 0 before acquire
 
     def __init__(
-        self, client: Client, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]
+        self, client: _LockClient, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]
     ) -> None:
         if owner is not None and (not owner or any("\ud800" <= c <= "\udfff" for c in owner)):
             raise InvalidRequestError(f"{_quoted('lock', name)}: the owner is empty, or no valid text; leave it out for the default")

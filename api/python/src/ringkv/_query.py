@@ -7,17 +7,15 @@ import math
 import time
 from datetime import datetime
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Dict, List, Optional, Sequence, Tuple, Union
+from typing import Any, Dict, List, Optional, Sequence, Tuple, Union
 
 from ._encoding import Seconds, _from_json, _quoted, _rfc3339
 from ._errors import IndexNotFoundError, InvalidRequestError
 from ._hook import _hooked
 from ._indexes import _index_target, _request_page
 from ._listing import _LARGEST_PAGE, _PAGE, _page_items
+from ._protocols import _Requester
 from ._values import Item
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 Operand = Union[str, int, float, Decimal, bool, datetime, None]  # a value with which a field is compared
 
@@ -59,7 +57,7 @@ class _Query:
     """One call of Client.query or Client.query_page, which document the arguments. It sends requests only for next_page."""
 
     def __init__(
-        self, client: Client, name: str, equal: Sequence[Operand], start: Operand, end: Operand, misfits: bool, reverse: bool,
+        self, client: _Requester, name: str, equal: Sequence[Operand], start: Operand, end: Operand, misfits: bool, reverse: bool,
         limit: Optional[int], keys_only: bool, cursor: Optional[str],
     ) -> None:
         _index_target(name)

@@ -5,17 +5,15 @@ from __future__ import annotations
 import contextlib
 import itertools
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Iterable, List, Optional, Sequence, Union
+from typing import Iterable, List, Optional, Sequence, Union
 
 from ._encoding import Data, Seconds, _bytes, _entry_key, _entry_number, _text
-from ._errors import ConditionFailedError, Error, InvalidRequestError, JournalChangedError
-from ._group import _Group, _Status, _folder
+from ._errors import ConditionFailedError, Error, InvalidRequestError
+from ._group import _Group, _GroupClient, _Status, _folder
 from ._journal import _Journal, _point_in_time
+from ._journal_errors import JournalChangedError
 from ._txn import Txn
 from ._values import DeleteJournalResult, Entry, Item, Position, TrimResult, _version
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 _TRIM_STEP = 256  # entries that one transaction of trim deletes
 
@@ -24,7 +22,7 @@ class _Retention(_Journal):
     """One call of Client.trim or Client.delete_journal."""
 
     def __init__(
-        self, client: Client, op: str, key: Data, older_than: Union[datetime, timedelta, None], stamp: str,
+        self, client: _GroupClient, op: str, key: Data, older_than: Union[datetime, timedelta, None], stamp: str,
         positions: Union[str, Iterable[str]], no_consumers: bool, dry_run: bool, timeout: Optional[Seconds],
     ) -> None:
         super().__init__(client, op, key, timeout)

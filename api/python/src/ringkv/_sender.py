@@ -9,13 +9,13 @@ import socket
 import time
 from typing import Dict, Optional, Set
 
+from ._answer import _Answer, _NotRingkv, _Unnamed, _WrongCluster
 from ._call import _Call
 from ._cluster import _Cluster
-from ._connection import _exchange
 from ._deadlines import _CONNECT, _SILENCE, _share
 from ._errors import Error, OutcomeUnknownError
 from ._hook import _attempted, _current
-from ._messages import _Answer, _NewToken, _NotRingkv, _Request, _Unnamed, _WrongCluster
+from ._request import _NewToken, _Request, _exchange
 from ._turns import _Turns, _WRITERS
 
 _DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers

@@ -8,18 +8,25 @@ import os
 import socket
 import ssl
 import time
+from dataclasses import dataclass
 from typing import Dict, Optional
 
+from ._answer import _Answer
 from ._connection import _Connection, _Node, _shut_down
 from ._deadlines import _SILENCE, _share
-from ._messages import _Answer, _Request
+from ._request import _Request
 
 _HEARTBEATS = 15.0  # a watch that is silent for so long is dead: nodes send something every 10 s
 
 
+@dataclass
+class _StreamAnswer(_Answer):
+    stream: Optional[_Stream] = None  # It is set if the status is 200.
+
+
 def _open_stream(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
-) -> _Answer:
+) -> _StreamAnswer:
     """Opens a stream of events. http.client cannot read it: after a timeout it could not go on."""
     stream = _Stream(connection, node)
     until = time.monotonic() + _share(deadline, 2, _SILENCE)
@@ -34,7 +41,7 @@ def _open_stream(
     status = line.split()[1:2]
     if not status or not status[0].isdigit():
         raise http.client.BadStatusLine(repr(line))
-    answer = _Answer(int(status[0]), http.client.parse_headers(io.BytesIO(fields + b"\r\n\r\n")), b"")
+    answer = _StreamAnswer(int(status[0]), http.client.parse_headers(io.BytesIO(fields + b"\r\n\r\n")), b"")
     if answer.headers.get("Transfer-Encoding", "").lower() == "chunked":
         stream.begin_chunks()
     if answer.status == 200:

@@ -5,18 +5,20 @@ from __future__ import annotations
 import random
 import time
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Callable, Dict, Iterable, List, Optional, Sequence, Set
+from typing import Any, Callable, Dict, Iterable, List, Optional, Protocol, Sequence, Set
 
 from ._deadlines import _reserve
 from ._encoding import Data, T, _OCTETS, _bytes, _entry_key, _entry_number, _has_tag, _key_list, _quoted, _text
 from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
 from ._functions import _refuse_coroutine, _refuse_generator_over
 from ._hook import _attempted, _batched, _hooked
+from ._protocols import _Reader
 from ._txn import Txn, _Op, _Operations, _Range
 from ._values import Item, TxnResult
 
-if TYPE_CHECKING:
-    from ._client import Client
+
+class _TxClient(_Reader, Protocol):
+    _commits: _Commits
 
 
 class Tx(_Operations):
@@ -25,7 +27,9 @@ class Tx(_Operations):
     From then on it refuses writes and conditions with a RuntimeError, because nothing would commit them.
     """
 
-    def __init__(self, client: Client, deadline: float, runs: Optional[_Runs] = None) -> None:
+    _client: _TxClient
+
+    def __init__(self, client: _TxClient, deadline: float, runs: Optional[_Runs] = None) -> None:
         super().__init__(client)
         self._deadline = deadline
         self._runs = runs or _Runs(max(deadline - time.monotonic(), 0.0), client._commits)
@@ -222,7 +226,7 @@ class _Runs:
         self._window = 0.0  # 0 until a run has lost
         self._count = 0
 
-    def begin(self, client: Client) -> Tx:
+    def begin(self, client: _TxClient) -> Tx:
         """Returns the transaction for the next run."""
         self._count += 1
         _attempted(self._count)

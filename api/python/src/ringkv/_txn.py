@@ -6,7 +6,7 @@ import hashlib
 import json
 import uuid
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Dict, List, Mapping, Optional, TypeVar, Union
+from typing import Any, Dict, List, Mapping, Optional, TypeVar, Union
 
 from ._encoding import (
     Data, Document, Seconds, _bounds, _bytes, _document, _from_json, _full, _integers, _json_copy, _json_field, _pointer, _quoted, _short,
@@ -15,11 +15,9 @@ from ._encoding import (
 from ._errors import InvalidRequestError
 from ._hook import _hooked
 from ._lock import Lock
-from ._messages import _Request
+from ._protocols import _Requester
+from ._request import _Request
 from ._values import Item, TxnResult
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 Ops = TypeVar("Ops", bound="_Operations")
 
@@ -61,7 +59,7 @@ class _Op:
 class _Operations:
     """Conditions and operations. All methods return the object itself."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: _Requester) -> None:
         self._client = client
         self._if: List[Dict[str, Any]] = []
         self._then: List[_Op] = []

@@ -6,18 +6,17 @@ import json
 import socket
 import time
 import urllib.parse
-from typing import TYPE_CHECKING, Dict, Optional
+from typing import Dict, Optional
 
+from ._answer import _Answer, _PROBLEM_TYPE
 from ._connection import _Connection, _Node
 from ._deadlines import _SILENCE, _share
 from ._encoding import Data, Seconds, _bytes, _from_json, _quoted, _seconds, _short, _text
 from ._errors import CursorTooOldError, UnavailableError
-from ._messages import _Answer, _PROBLEM_TYPE, _Request
-from ._stream import _Stream, _open_stream
+from ._protocols import _Requester
+from ._request import _Request
+from ._stream import _Stream, _StreamAnswer, _open_stream
 from ._values import Event
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 _BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
 _INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
@@ -36,7 +35,7 @@ class Watch:
 
     def __init__(
         self,
-        client: Client,
+        client: _Requester,
         prefix: Data,
         cursor: Optional[str],
         timeout: Optional[Seconds],
@@ -139,6 +138,7 @@ class Watch:
                 raise
             self.cursor = _INITIAL  # it was asked for without the state, because of an older build
             return self._connect(timeout)
+        assert isinstance(answer, _StreamAnswer)  # _open has made it
         self._stream = answer.stream
         if self._closed:  # meanwhile
             self.close()

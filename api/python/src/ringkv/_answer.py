@@ -1,4 +1,4 @@
-"""A request, its answer, and the ways in which one attempt can end without an answer."""
+"""The answer to a request, and the ways in which another server can answer in place of a node of the cluster."""
 
 from __future__ import annotations
 
@@ -6,27 +6,14 @@ import email.utils
 import http.client
 import json
 import re
-import threading
 import time
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Callable, Dict, Optional
+from typing import Any, Dict
 
 from ._errors import Error, InvalidRequestError
 
-if TYPE_CHECKING:
-    from ._connection import _Connection, _Node
-    from ._stream import _Stream
-
 # The type of every problem document of a node begins with this, in all releases.
 _PROBLEM_TYPE = "https://github.com/ringkv/ringkv/"
-
-
-class _GivenUp(Exception):
-    """Another thread has ended a wait for a lock."""
-
-
-class _NewToken(Exception):
-    """A wait for a lock has ended with an access token that has been replaced: ask again for the time that is left."""
 
 
 def _redacted(text: str) -> str:
@@ -35,32 +22,10 @@ def _redacted(text: str) -> str:
 
 
 @dataclass
-class _Request:
-    op: str  # for error texts
-    method: str
-    target: str
-    body: Optional[bytes] = None
-    headers: Dict[str, str] = field(default_factory=dict)
-    write: bool = False
-    repeat: bool = True  # a second copy has no effect, so it may be sent although the first one may have arrived
-    wait: float = 0  # how long the node may take in addition
-    absent: str = ""  # the code of a problem that is a result, too
-    exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
-    idempotency_key: str = ""  # as the caller names it
-    batch: bool = False
-    timed: bool = False  # each attempt tells the node how much time is left
-    reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
-    slow: bool = False  # a read that may take as long as a write
-    stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
-    meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
-
-
-@dataclass
 class _Answer:
     status: int
     headers: http.client.HTTPMessage
     body: bytes
-    stream: Optional[_Stream] = None
     node: str = ""  # host:port
     token: str = field(default="", repr=False)  # the access token of the request
 

@@ -1,0 +1,124 @@
+"""A request, and one exchange of it with a node."""
+
+from __future__ import annotations
+
+import io
+import json
+import socket
+import ssl
+import threading
+import time
+from dataclasses import dataclass, field
+from typing import Any, Callable, Dict, Optional
+
+from ._answer import _Answer
+from ._connection import _Connection, _Node, _shut_down
+from ._deadlines import _GLANCE, _SILENCE, _WRITE, _share
+
+
+class _GivenUp(Exception):
+    """Another thread has ended a wait for a lock."""
+
+
+class _NewToken(Exception):
+    """A wait for a lock has ended with an access token that has been replaced: ask again for the time that is left."""
+
+
+@dataclass
+class _Request:
+    op: str  # for error texts
+    method: str
+    target: str
+    body: Optional[bytes] = None
+    headers: Dict[str, str] = field(default_factory=dict)
+    write: bool = False
+    repeat: bool = True  # a second copy has no effect, so it may be sent although the first one may have arrived
+    wait: float = 0  # how long the node may take in addition
+    absent: str = ""  # the code of a problem that is a result, too
+    exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
+    idempotency_key: str = ""  # as the caller names it
+    batch: bool = False
+    timed: bool = False  # each attempt tells the node how much time is left
+    reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
+    slow: bool = False  # a read that may take as long as a write
+    stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
+    meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
+
+
+class _Guarded(io.RawIOBase):
+    """Stands in for a socket during one request. It waits until the limit, but only while the node answers health checks.
+
+    A read is not worth that check: it ends after the first silence, and another node is asked.
+    """
+
+    def __init__(self, sock: socket.socket, node: _Node, request: _Request, deadline: float) -> None:
+        self._sock, self._node, self._request = sock, node, request
+        # A silence and a check leave half of the time for another node.
+        parts = 4 if (request.write or request.timed) and request.repeat else 2
+        self._silence = _share(deadline, parts, _SILENCE)
+        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
+
+    def sendall(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._wait_for(self._sock.send, rest) :]
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        count = self._wait_for(self._sock.recv_into, buffer)
+        self._limit = max(self._limit, time.monotonic() + self._silence)  # a long answer may take its time while it flows
+        return count
+
+    def close(self) -> None:
+        """Does nothing: http.client closes a socket before it has read the last answer."""
+
+    def _wait_for(self, transfer: Callable[[Any], int], buffer: Any) -> int:
+        request, check = self._request, time.monotonic() + self._silence
+        while True:
+            now = time.monotonic()
+            self._sock.settimeout(max(0.001, min(check - now, self._limit - now, _GLANCE if request.stop else _SILENCE)))
+            try:
+                return transfer(buffer)
+            except socket.timeout:
+                if time.monotonic() >= self._limit:
+                    raise
+            if request.stop and request.stop.is_set():
+                _shut_down(self._sock)  # a forked process may have a copy of the socket
+                raise _GivenUp()
+            if time.monotonic() >= check:
+                self._node.check(self._silence)
+                check = time.monotonic() + self._silence
+                if request.meanwhile:
+                    request.meanwhile(self._node)
+
+
+def _exchange(
+    connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
+) -> _Answer:
+    """Sends a request and reads the answer. Raises an OSError or HTTPException if none comes in time."""
+    sock, broken = connection.sock, False
+    connection.sock = _Guarded(sock, node, request, deadline)
+    try:
+        try:
+            connection.request(request.method, request.target, request.body, headers)
+        except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
+            broken = True
+        response = connection.getresponse()
+        answer = _Answer(response.status, response.headers, response.read())
+    finally:
+        connection.sock = sock
+    if answer.status == 202 and request.stop:  # heartbeats, and then the lock, or a problem with the status
+        try:
+            answer.status = json.loads(answer.body).get("status", 201)
+        except ValueError:
+            raise ConnectionError("the wait for the lock was cut") from None
+    if response.will_close or broken:
+        connection.close()
+    else:
+        node.keep(connection)
+    return answer
