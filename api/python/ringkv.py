@@ -784,7 +784,7 @@ _interruption: contextvars.ContextVar[Optional[_Interruption]] = contextvars.Con
 # The answer to a request, and the ways in which another server can answer in place of a node of the cluster.
 
 
-# The type of every problem document of a node begins with this, in all releases.
+# The type of every problem document of a node begins with this.
 _PROBLEM_TYPE = "https://github.com/ringkv/ringkv/"
 
 
@@ -865,7 +865,7 @@ class _NotRingkv(OSError):
 
 
 class _Unnamed(OSError):
-    """A node of an older build has not said which cluster it belongs to."""
+    """A node has not said which cluster it belongs to: it is no member yet, or a proxy removes the header."""
 
     def __init__(self, status: int) -> None:
         super().__init__(f"it does not name its cluster: status {status}")
@@ -985,7 +985,7 @@ class _Connection(http.client.HTTPConnection):
         self.process = os.getpid()
         self.used = 0.0  # when the last answer came
         self.cluster = ""  # that the other end has named to verify
-        self.headerless = False  # the node omits Ringkv-Cluster: it is of 0.2.0 or older, is no member yet, or a proxy removes it
+        self.headerless = False  # the node omits Ringkv-Cluster: it is no member yet, or a proxy removes it
 
     def connect(self) -> None:
         super().connect()
@@ -1035,7 +1035,7 @@ class _Connection(http.client.HTTPConnection):
         raise _NotRingkv(answer)
 
     def verify(self, cluster: str, headers: Dict[str, str], timeout: float) -> None:
-        """Raises an OSError unless a node of this cluster answers. Older builds would ignore that a request names one."""
+        """Raises an OSError unless a node of this cluster answers. A proxy may remove the header by which a request names one."""
         found, status = self.identify(headers, timeout)
         if not found:
             raise _Unnamed(status)
@@ -1886,7 +1886,6 @@ class _Chunks:
 # Watches of keys.
 
 
-_BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
 _INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
 
 
@@ -1916,7 +1915,6 @@ class Watch:
         self._op = _quoted("watch", prefix)
         self._name = _bytes(prefix, "key" if exact else "prefix")
         self._exact, self._initial = exact, initial or cursor == _INITIAL
-        self._mark = _BY_PREFIX if exact and self.cursor.startswith(_BY_PREFIX) else ""
         self._ready = False  # poll has returned "ready", and no "reset" since
         self._closed = False
         self._failures = 0  # streams that broke since the last event
@@ -1993,45 +1991,31 @@ class Watch:
 
     def _position(self) -> str:
         """The cursor as nodes know it; "" if there is none yet."""
-        return "" if self.cursor == _INITIAL else self.cursor[len(self._mark) :]
+        return "" if self.cursor == _INITIAL else self.cursor
 
     def _connect(self, timeout: Optional[Seconds]) -> None:
         last = self._position()
         headers = {"Accept": "text/event-stream", **({"Last-Event-ID": last} if last else {})}
-        request = _Request(self._op, "GET", self._target(self._initial), None, headers, exchange=self._open)
-        try:
-            answer = self._client._send(request, timeout)
-        except CursorTooOldError:
-            if not self._initial or not last:
-                raise
-            self.cursor = _INITIAL  # it was asked for without the state, because of an older build
-            return self._connect(timeout)
+        answer = self._client._send(_Request(self._op, "GET", self._target(), None, headers, exchange=self._open), timeout)
         assert isinstance(answer, _StreamAnswer)  # _open has made it
         self._stream = answer.stream
         if self._closed:  # meanwhile
             self.close()
 
-    def _target(self, initial: bool) -> str:
-        name = "key" if self._exact and not self._mark else "prefix"
-        return "/v1/watch?" + urllib.parse.urlencode({name: self._client._prefix + self._name}) + ("&initial=true" if initial else "")
+    def _target(self) -> str:
+        query = urllib.parse.urlencode({"key" if self._exact else "prefix": self._client._prefix + self._name})
+        return "/v1/watch?" + query + ("&initial=true" if self._initial else "")
 
     def _open(self, connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float) -> _Answer:
-        """Opens a stream. Builds up to feature level 6 refuse key and initial. Then the request is sent again: with a prefix in
-        place of the key if it has no cursor yet, and without initial if it has one."""
+        """Opens a stream, and takes its first cursor if the watch has none yet."""
         answer = _open_stream(connection, node, request, headers, deadline)
         if answer.stream and not self._position():  # a process that is forked before the first poll needs it
             first = answer.stream.block(time.monotonic() + _share(deadline, 2, _SILENCE), peek=True)
             if first is None:
                 raise socket.timeout("no first event in time")
             if first.get("event") == "ready":
-                self.cursor = self._mark + first.get("id", "")
-        if answer.status != 400 or answer.problem().get("where") not in ('query parameter "key"', 'query parameter "initial"'):
-            return answer
-        if self._exact and not self._initial and not self.cursor:
-            self._mark = _BY_PREFIX
-        request.target = self._target(self._initial and not self._position())
-        detail = "this node's build can neither watch a single key nor send the state"
-        return _Answer(503, answer.headers, json.dumps({"type": _PROBLEM_TYPE, "code": "upgrade_pending", "detail": detail}).encode())
+                self.cursor = first.get("id", "")
+        return answer
 
     def _disconnect(self) -> None:
         if self._stream:
@@ -2044,7 +2028,7 @@ class Watch:
         if kind == "reset":
             self.cursor = _INITIAL
         elif block.get("id"):
-            self.cursor = self._mark + block["id"]
+            self.cursor = block["id"]
         if kind == "reset" or kind == "ready" and self._initial and not self._ready:
             self._ready = kind == "ready"
             return Event(kind, "", None, 0, "", self.cursor)
@@ -2054,7 +2038,7 @@ class Watch:
             return None
         data = json.loads(block["data"])
         key = _short(self._client._prefix, data)
-        if not key or self._exact and key != _text(self._name):
+        if not key:
             return None
         ttl = data["ttl_ms"] / 1000 if "ttl_ms" in data else None
         return Event(kind, key, _from_json(data, "value"), data["version"], data.get("txn", ""), self.cursor, ttl)
@@ -3327,18 +3311,15 @@ class _Call:
         if kind is None:
             kind = UnavailableError if answer.status >= 500 or problem.get("retryable") else InvalidRequestError
         detail = problem.get("detail") or problem.get("title") or f"status {answer.status}: {answer.excerpt(200)!r}"
-        where = problem.get("where", "")
-        if code == "invalid_request" and not detail.startswith(where):  # nodes of the first release leave it out
-            detail = f"{where} {detail}"
         if b"HTTP request to an HTTPS server" in answer.body:
             detail = "the cluster has a secret: pass ca and token_file to Client, or set RINGKV_CA and RINGKV_TOKEN_FILE"
-        if answer.status == 426 and b"ringkv" in answer.body:  # its text is meant for an older node
+        if answer.status == 426 and b"ringkv" in answer.body:  # its text is meant for another node
             detail = "this is the peer port of a node: use its --http address"
         if self._prefix:
             detail = self._without_prefix(detail, code, failed)
         error = kind(f"{self.request.op}: {detail}")
         error.code, error.replayed = code, answer.replayed
-        error._where = where
+        error._where = problem.get("where", "")
         if isinstance(error, KeyReusedError):
             error.earlier_status = problem.get("earlier_status", 0)
         if isinstance(error, ConditionFailedError):
@@ -3471,7 +3452,7 @@ def _batch(client: _Requester, name: str, ops: Sequence[_Op], text: bytes, left:
     unsent: Mapping[str, Any] = {}
     try:
         answer = client._send(request, left)
-    except Error as e:  # the 404 of a node without batches, or one bad key, says nothing about the others
+    except Error as e:  # a proxy's refusal of the whole batch, or one bad key, says nothing about the others
         return [unsent if isinstance(e, InvalidRequestError) or e.code == "forbidden" else e] * len(ops)
     try:
         results = json.loads(answer.body)["results"]
@@ -4581,7 +4562,7 @@ class _Worker:
 
     @staticmethod
     def _decode_figures(value: Optional[bytes]) -> Dict[str, Any]:
-        """The figures in the key of a worker; none for one of release 0.7.0."""
+        """The figures in the key of a worker; none if its value cannot be read."""
         try:
             figures = json.loads(value or b"")
             counts = {name: int(figures[name]) for name in ("lag_ms", "max_lag_ms", "failing", "stopped")}
@@ -4627,7 +4608,7 @@ class _Worker:
         self._send_report(report)
 
     def _send_report(self, figures: Dict[str, Any]) -> None:
-        """Ends no worker: older nodes know no reports, and health notices that they are missing."""
+        """A failure ends no worker: health notices that the reports are missing."""
         body = json.dumps({name: value for name, value in figures.items() if name != "view" and value != _CURRENT}).encode()
         try:
             self.client._send(_Request(self.op, "PUT", self.client._group_target(self.positions), body, write=True), _REPORT)
@@ -4715,7 +4696,7 @@ class _Worker:
                 journals.append(name)
                 # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
                 ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
-                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)  # 0.8.0 also stores a mark there
+                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)  # 0.8.0 has stored marks there
             else:  # another key of the group
                 continue
             if due and self.owns(name):
@@ -4851,14 +4832,7 @@ def _send_to_indexes(client: _Requester, request: _Request, timeout: Optional[Se
     A node may wait for other nodes or for a transaction, and then names them in its error. So the client listens as long as for a write.
     """
     request.timed = request.slow = True
-    try:
-        return client._send(request, timeout)
-    except InvalidRequestError as e:
-        if e.code != "no_route":
-            raise
-        older = InvalidRequestError(f"{request.op}: the node runs a release without indexes: upgrade all nodes of the cluster")
-        older.code, older.node = "upgrade_pending", e.node  # An upgraded node of the same cluster answers with this code.
-        raise older from None
+    return client._send(request, timeout)
 
 
 def _request_page(client: _Requester, name: str, body: str, timeout: Optional[Seconds]) -> Any:
@@ -5992,8 +5966,7 @@ class Client:
 
         With initial it begins with the current state: an event "reset", the keys as changes, and "ready".
         Apply them in their order; a key may recur, even with an older version. The state comes again if its stream breaks,
-        and in place of a CursorTooOldError. With a cursor that is recent enough, the first event is "ready". Nodes of older
-        builds cannot send the state: they count as unavailable.
+        and in place of a CursorTooOldError. With a cursor that is recent enough, the first event is "ready".
 
         Events before "ready" have the cursor "initial", which implies initial. An empty cursor is like none.
         """

@@ -33,8 +33,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if node.down:
             self.close_connection = True
             return None
-        own = {} if node.released else {"Ringkv_Cluster": node.cluster}
-        if named and named != node.cluster and not node.released:
+        own = {} if node.headerless else {"Ringkv_Cluster": node.cluster}
+        if named and named != node.cluster and not node.headerless:
             return say(421, document("wrong_cluster", retryable=False), **own)(self)
         if self.path in ("/healthz", "/v1/cluster"):
             return say(200, {"cluster_id": node.cluster, "nodes": [{"http": node.advertised, "state": "active"}]}, **own)(self)
@@ -48,12 +48,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Member(http.server.ThreadingHTTPServer):
-    """A node of a cluster. A released one does not know the header Ringkv-Cluster."""
+    """A node of a cluster. A headerless one is behind a proxy that removes the header Ringkv-Cluster."""
 
-    def __init__(self, test: unittest.TestCase, cluster: str, released: bool, advertised: str = "") -> None:
+    def __init__(self, test: unittest.TestCase, cluster: str, headerless: bool, advertised: str = "") -> None:
         super().__init__(("127.0.0.1", 0), Handler)
         self.address = f"127.0.0.1:{self.server_port}"
-        self.cluster, self.released, self.advertised, self.down = cluster, released, advertised or self.address, False
+        self.cluster, self.headerless, self.advertised, self.down = cluster, headerless, advertised or self.address, False
         self.served: List[Optional[str]] = []  # the cluster that each request for a key has named
         self.connections: List[socket.socket] = []
         thread = threading.Thread(target=self.serve_forever, args=(0.01,))
@@ -72,7 +72,7 @@ class Member(http.server.ThreadingHTTPServer):
 class TestOwnCluster(unittest.TestCase):
     def connect(self, learned: Member) -> ringkv.Client:
         """Returns a client that has learned an address from self.given, which is down since."""
-        self.given = Member(self, "own", learned.released, learned.address)
+        self.given = Member(self, "own", learned.headerless, learned.address)
         kv = ringkv.Client(self.given.address)
         self.addCleanup(kv.close)
         self.assertEqual(self.answering(kv), "own")
@@ -86,17 +86,17 @@ class TestOwnCluster(unittest.TestCase):
         return item.json()
 
     def test_learned_address_of_another_cluster_is_not_used(self) -> None:
-        for released in (False, True):
-            with self.subTest(released=released):
-                other = Member(self, "other", released)
+        for headerless in (False, True):
+            with self.subTest(headerless=headerless):
+                other = Member(self, "other", headerless)
                 kv = self.connect(other)
                 self.assertRaises(ringkv.UnavailableError, kv.get, "k", timeout=0.3)
                 self.assertEqual(other.served, [])
 
     def test_learned_address_is_checked_after_a_reconnect(self) -> None:
-        for released in (False, True):
-            with self.subTest(released=released):
-                learned = Member(self, "own", released)
+        for headerless in (False, True):
+            with self.subTest(headerless=headerless):
+                learned = Member(self, "own", headerless)
                 kv = self.connect(learned)
                 self.assertEqual(self.answering(kv), "own")
                 learned.cluster = "other"

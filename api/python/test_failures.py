@@ -83,11 +83,6 @@ def problem(status: int, code: str, outcome: str, retryable: bool = False, **fie
     return say(status, document(code, **{"detail": code, "outcome": outcome, "retryable": retryable, **fields}), Retry_After="0")
 
 
-def unknown(parameter: str) -> Answer:
-    """Refuses a query parameter, as older builds do."""
-    return problem(400, "invalid_request", "", where=f'query parameter "{parameter}"')
-
-
 def cut(handler: http.server.BaseHTTPRequestHandler) -> None:
     """Breaks the connection in the middle of an answer."""
     handler.send_response(200)
@@ -136,7 +131,7 @@ class TestMany(unittest.TestCase):
         self.addCleanup(kv.close)
         return kv, node
 
-    def test_node_without_batches(self) -> None:
+    def test_keys_of_a_refused_batch_go_alone(self) -> None:
         kv, node = self.client(problem(404, "no_route", "aborted"), say(200, 7, ETag='"3"'), problem(404, "not_found", ""))
         self.assertEqual([item and item.number for item in kv.get_many(["a", "b"])], [7, None])
         self.assertEqual([r[1] for r in node.requests], ["/v1/batch", "/v1/kv/a", "/v1/kv/b"])
@@ -156,7 +151,7 @@ class TestMany(unittest.TestCase):
         self.assertEqual([[op["key"] for op in json.loads(r[3])["ops"]] for r in node.requests], [["a", "b"], ["a"]])
 
     def test_unavailable_key_holds_up_no_other(self) -> None:
-        """The first key is refused until all others are stored, also by a node without batches."""
+        """The first key is refused until all others are stored, even if the batch is refused as a whole."""
 
         def store(key: str) -> Dict[str, Any]:
             if key == "down" and len(stored) < others:
@@ -229,10 +224,9 @@ class TestFailures(unittest.TestCase):
             self.client(Fake(self, cut), Fake(self, problem(412, "condition_failed", "aborted"))).put("a", "1")
 
     def test_error_names_the_place(self) -> None:
-        for detail in ("is no duration", "/then/0/ttl is no duration"):
-            server = Fake(self, say(400, document("invalid_request", where="/then/0/ttl", detail=detail)))
-            with self.assertRaisesRegex(ringkv.InvalidRequestError, "^put 'a': /then/0/ttl is no duration$"):
-                self.client(server).put("a", "1")
+        server = Fake(self, say(400, document("invalid_request", where="/then/0/ttl", detail="/then/0/ttl is no duration")))
+        with self.assertRaisesRegex(ringkv.InvalidRequestError, "^put 'a': /then/0/ttl is no duration$"):
+            self.client(server).put("a", "1")
 
     def test_frozen_node_is_left(self) -> None:
         with mock.patch.object(ringkv, "_SILENCE", 0.1), mock.patch.object(ringkv, "_WRITE", 0.3):
@@ -308,36 +302,29 @@ class TestFailures(unittest.TestCase):
             self.assertEqual(list(watch), [])
         self.assertEqual([r[2].get("Last-Event-ID") for r in second.requests], ["c2", "c3"])
 
-    def test_watch_of_a_key_at_an_older_build(self) -> None:
-        other = ["event: put", 'data: {"key":"k2","version":1}', "id: c1", ""]
-        old = Fake(self, unknown("key"), events(*READY, *other, *put_event(2), then=freeze))
-        with self.client(old).watch(key="k") as watch:
+    def test_watch_of_a_key_resumes_from_its_cursor(self) -> None:
+        server = Fake(self, events(*READY, *put_event(2), then=freeze))
+        with self.client(server).watch(key="k") as watch:
             event = next(watch)
         self.assertEqual((event.key, event.version), ("k", 2))
-        self.client(old).watch(key="k", cursor=event.cursor).close()
-        asked = [(r[1].partition("?")[2], r[2].get("Last-Event-ID")) for r in old.requests]
-        self.assertEqual(asked, [("key=k", None), ("prefix=k", None), ("prefix=k", "c2")])
+        self.client(server).watch(key="k", cursor=event.cursor).close()
+        asked = [(r[1].partition("?")[2], r[2].get("Last-Event-ID")) for r in server.requests]
+        self.assertEqual(asked, [("key=k", None), ("key=k", "c2")])
 
-    def test_watch_with_the_state_at_an_older_build(self) -> None:
-        with self.assertRaises(ringkv.UnavailableError) as caught:
-            self.client(Fake(self, unknown("initial"))).watch("k", initial=True, timeout=0.2)
-        self.assertEqual(caught.exception.code, "upgrade_pending")
+    def test_watch_with_the_state_outlasts_broken_streams(self) -> None:
         reset, put = ["event: reset", "data: {}", "id:", ""], ["event: put", 'data: {"key":"k","value":"","version":1}', ""]
         server = Fake(
             self,
             events(*reset, *put),  # breaks before the state is complete
             events(*reset, *put, *READY),
-            unknown("initial"),
             events(*READY, *put_event(2)),
-            unknown("initial"),
-            problem(410, "cursor_too_old", ""),
             events(*reset, *READY, then=freeze),
         )
         with self.client(server).watch("k", initial=True) as watch:
             got = [next(watch).kind for _ in range(8)]
         self.assertEqual(got, ["reset", "put", "reset", "put", "ready", "put", "reset", "ready"])
         asked = [("initial" in r[1], "Last-Event-ID" in r[2]) for r in server.requests]
-        self.assertEqual(asked, [(True, False)] * 2 + [(True, True), (False, True)] * 2 + [(True, False)])
+        self.assertEqual(asked, [(True, False)] * 2 + [(True, True)] * 2)
 
     def test_watch_leaves_a_node_that_is_cut_off(self) -> None:
         cut_off = Fake(self, events(*READY, ": ", "id: c1", ""), problem(503, "unavailable", "", retryable=True))

@@ -119,10 +119,10 @@ class TestStrayNode(unittest.TestCase):
         return item.json()
 
     def test_client_stays_while_a_named_node_answers_for_its_cluster(self) -> None:
-        for released in (False, True):
+        for headerless in (False, True):
             for direct in (False, True):
-                first, stray, last = Member(self, "own", released), Member(self, "stray", released), Member(self, "own", released)
-                with self.subTest(released=released, direct=direct):
+                first, stray, last = Member(self, "own", headerless), Member(self, "stray", headerless), Member(self, "own", headerless)
+                with self.subTest(headerless=headerless, direct=direct):
                     with mock.patch("random.shuffle", lambda nodes: nodes.insert(0, nodes.pop(1))):  # the stray node comes first
                         kv = ringkv.Client(first.address, stray.address, last.address, direct=direct, timeout=PATIENCE)
                     self.addCleanup(kv.close)

@@ -327,13 +327,12 @@ class TestPreparedAnswers(unittest.TestCase):
         with mock.patch.object(ringkv._Turns, "turn", side_effect=AssertionError("the query has asked for a turn")):
             self.assertEqual(self.client(page()).query_page("x"), ([], None))
 
-    def test_cluster_without_indexes_asks_for_an_upgrade(self):
-        for answer, text in ((problem(404, "no_route", ""), "upgrade all nodes"), (problem(409, "upgrade_pending", "aborted"), "upgrade")):
-            kv = self.client(answer)
-            for call in (*CALLS_WITH_A_NAME, lambda kv, _: kv.indexes()):
-                with self.assertRaisesRegex(ringkv.InvalidRequestError, text) as caught:
-                    call(kv, "x")
-                self.assertEqual((caught.exception.code, caught.exception.node), ("upgrade_pending", self.node.address))
+    def test_refusal_names_its_code_and_node(self):
+        kv = self.client(problem(409, "upgrade_pending", "aborted"))
+        for call in (*CALLS_WITH_A_NAME, lambda kv, _: kv.indexes()):
+            with self.assertRaisesRegex(ringkv.InvalidRequestError, "upgrade") as caught:
+                call(kv, "x")
+            self.assertEqual((caught.exception.code, caught.exception.node), ("upgrade_pending", self.node.address))
 
     def test_create_outlasts_the_timeout_of_the_client(self):
         kv = self.client(problem(503, "unavailable", "aborted", True), cut, CREATED, listed(n1=40), listed(n1=80), listed())

@@ -8,6 +8,8 @@ import sys
 import tempfile
 import unittest
 
+import ringkv
+
 HERE = pathlib.Path(__file__).resolve().parent
 OFFLINE = ("--isolated", "--no-build-isolation", "--no-index", "--no-cache-dir", "--disable-pip-version-check")
 
@@ -36,6 +38,12 @@ def commit_client(repository: pathlib.Path) -> str:
 
 
 class TestInstall(unittest.TestCase):
+    def execute(self, top: pathlib.Path, *command: str, status: int = 0) -> str:
+        """Runs a command in top, with the packages in its folder site, and returns the output."""
+        done = subprocess.run(command, cwd=top, env={**os.environ, "PYTHONPATH": str(top / "site")}, capture_output=True, text=True)
+        self.assertEqual(done.returncode, status, done.stdout + done.stderr)
+        return done.stdout
+
     def test_from_a_git_url(self) -> None:
         """pip makes a checkout, and installs from that."""
         python = python_with_pip(self)
@@ -44,17 +52,22 @@ class TestInstall(unittest.TestCase):
             top = pathlib.Path(directory)
             repository, site = top / "repository", top / "site"
 
-            def run(*command: str, status: int = 0) -> str:
-                done = subprocess.run(command, cwd=top, env={**os.environ, "PYTHONPATH": str(site)}, capture_output=True, text=True)
-                self.assertEqual(done.returncode, status, done.stdout + done.stderr)
-                return done.stdout
-
-            run(python, "-m", "pip", "install", *OFFLINE, "--target", str(site), commit_client(repository))
+            self.execute(top, python, "-m", "pip", "install", *OFFLINE, "--target", str(site), commit_client(repository))
 
             self.assertEqual([p.relative_to(site).as_posix() for p in site.rglob("*.py")], ["ringkv/__init__.py"])
-            self.assertEqual(run(python, "-c", "import ringkv; print(ringkv.Item('k', b'7', 1).number)"), "7\n")
+            self.assertEqual(self.execute(top, python, "-c", "import ringkv; print(ringkv.Item('k', b'7', 1).number)"), "7\n")
             (top / "program.py").write_text("import ringkv\ntext: str = ringkv.Client().exists('k')\n")
-            self.assertIn('expression has type "bool"', run("mypy", "--cache-dir", os.devnull, "program.py", status=1))
+            self.assertIn('expression has type "bool"', self.execute(top, "mypy", "--cache-dir", os.devnull, "program.py", status=1))
+
+    def test_from_a_wheel(self) -> None:
+        python = python_with_pip(self)
+        with tempfile.TemporaryDirectory() as directory:
+            top = pathlib.Path(directory)
+            commit_client(top / "repository")
+            self.execute(top, python, "-m", "pip", "wheel", *OFFLINE, "--wheel-dir", ".", "./repository/api/python")
+            wheel = f"ringkv-{ringkv.__version__}-py3-none-any.whl"
+            self.execute(top, python, "-m", "pip", "install", *OFFLINE, "--target", "site", wheel)
+            self.assertEqual(self.execute(top, python, "-c", "import ringkv; print(ringkv.__version__)"), ringkv.__version__ + "\n")
 
 
 if __name__ == "__main__":

@@ -63,6 +63,15 @@ def app(request, respond):
 """
 
 
+class TestImport(test_ringkv.NodesTest):
+    def test_beside_a_module_named_queue(self) -> None:
+        program = "import ringkv, sys; ringkv.Client(*sys.argv[1:], timeout=120).get('k')"
+        with tempfile.TemporaryDirectory() as directory:
+            with open(os.path.join(directory, "queue.py"), "w", encoding="utf-8") as file:
+                file.write("raise SystemExit('the client has imported queue.py')")
+            subprocess.run([sys.executable, "-c", program, *self.cluster.addresses], cwd=directory, env={"PYTHONPATH": HERE}, check=True)
+
+
 class TestFork(test_ringkv.NodesTest):
     def environment(self) -> Dict[str, str]:
         return {**os.environ, "PYTHONPATH": HERE, "RINGKV_NODES": ",".join(self.cluster.addresses), "PREFIX": self.at}

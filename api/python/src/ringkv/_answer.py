@@ -12,7 +12,7 @@ from typing import Any, Dict
 
 from ._errors import Error, InvalidRequestError
 
-# The type of every problem document of a node begins with this, in all releases.
+# The type of every problem document of a node begins with this.
 _PROBLEM_TYPE = "https://github.com/ringkv/ringkv/"
 
 
@@ -93,7 +93,7 @@ class _NotRingkv(OSError):
 
 
 class _Unnamed(OSError):
-    """A node of an older build has not said which cluster it belongs to."""
+    """A node has not said which cluster it belongs to: it is no member yet, or a proxy removes the header."""
 
     def __init__(self, status: int) -> None:
         super().__init__(f"it does not name its cluster: status {status}")

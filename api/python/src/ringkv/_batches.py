@@ -114,7 +114,7 @@ def _batch(client: _Requester, name: str, ops: Sequence[_Op], text: bytes, left:
     unsent: Mapping[str, Any] = {}
     try:
         answer = client._send(request, left)
-    except Error as e:  # the 404 of a node without batches, or one bad key, says nothing about the others
+    except Error as e:  # a proxy's refusal of the whole batch, or one bad key, says nothing about the others
         return [unsent if isinstance(e, InvalidRequestError) or e.code == "forbidden" else e] * len(ops)
     try:
         results = json.loads(answer.body)["results"]

@@ -186,18 +186,15 @@ class _Call:
         if kind is None:
             kind = UnavailableError if answer.status >= 500 or problem.get("retryable") else InvalidRequestError
         detail = problem.get("detail") or problem.get("title") or f"status {answer.status}: {answer.excerpt(200)!r}"
-        where = problem.get("where", "")
-        if code == "invalid_request" and not detail.startswith(where):  # nodes of the first release leave it out
-            detail = f"{where} {detail}"
         if b"HTTP request to an HTTPS server" in answer.body:
             detail = "the cluster has a secret: pass ca and token_file to Client, or set RINGKV_CA and RINGKV_TOKEN_FILE"
-        if answer.status == 426 and b"ringkv" in answer.body:  # its text is meant for an older node
+        if answer.status == 426 and b"ringkv" in answer.body:  # its text is meant for another node
             detail = "this is the peer port of a node: use its --http address"
         if self._prefix:
             detail = self._without_prefix(detail, code, failed)
         error = kind(f"{self.request.op}: {detail}")
         error.code, error.replayed = code, answer.replayed
-        error._where = where
+        error._where = problem.get("where", "")
         if isinstance(error, KeyReusedError):
             error.earlier_status = problem.get("earlier_status", 0)
         if isinstance(error, ConditionFailedError):

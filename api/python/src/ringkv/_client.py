@@ -466,8 +466,7 @@ class Client:
 
         With initial it begins with the current state: an event "reset", the keys as changes, and "ready".
         Apply them in their order; a key may recur, even with an older version. The state comes again if its stream breaks,
-        and in place of a CursorTooOldError. With a cursor that is recent enough, the first event is "ready". Nodes of older
-        builds cannot send the state: they count as unavailable.
+        and in place of a CursorTooOldError. With a cursor that is recent enough, the first event is "ready".
 
         Events before "ready" have the cursor "initial", which implies initial. An empty cursor is like none.
         """

@@ -25,7 +25,7 @@ class _Connection(http.client.HTTPConnection):
         self.process = os.getpid()
         self.used = 0.0  # when the last answer came
         self.cluster = ""  # that the other end has named to verify
-        self.headerless = False  # the node omits Ringkv-Cluster: it is of 0.2.0 or older, is no member yet, or a proxy removes it
+        self.headerless = False  # the node omits Ringkv-Cluster: it is no member yet, or a proxy removes it
 
     def connect(self) -> None:
         super().connect()
@@ -75,7 +75,7 @@ class _Connection(http.client.HTTPConnection):
         raise _NotRingkv(answer)
 
     def verify(self, cluster: str, headers: Dict[str, str], timeout: float) -> None:
-        """Raises an OSError unless a node of this cluster answers. Older builds would ignore that a request names one."""
+        """Raises an OSError unless a node of this cluster answers. A proxy may remove the header by which a request names one."""
         found, status = self.identify(headers, timeout)
         if not found:
             raise _Unnamed(status)

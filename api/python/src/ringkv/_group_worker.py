@@ -300,7 +300,7 @@ class _Worker:
 
     @staticmethod
     def _decode_figures(value: Optional[bytes]) -> Dict[str, Any]:
-        """The figures in the key of a worker; none for one of release 0.7.0."""
+        """The figures in the key of a worker; none if its value cannot be read."""
         try:
             figures = json.loads(value or b"")
             counts = {name: int(figures[name]) for name in ("lag_ms", "max_lag_ms", "failing", "stopped")}
@@ -346,7 +346,7 @@ class _Worker:
         self._send_report(report)
 
     def _send_report(self, figures: Dict[str, Any]) -> None:
-        """Ends no worker: older nodes know no reports, and health notices that they are missing."""
+        """A failure ends no worker: health notices that the reports are missing."""
         body = json.dumps({name: value for name, value in figures.items() if name != "view" and value != _CURRENT}).encode()
         try:
             self.client._send(_Request(self.op, "PUT", self.client._group_target(self.positions), body, write=True), _REPORT)
@@ -434,7 +434,7 @@ class _Worker:
                 journals.append(name)
                 # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
                 ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
-                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)  # 0.8.0 also stores a mark there
+                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)  # 0.8.0 has stored marks there
             else:  # another key of the group
                 continue
             if due and self.owns(name):

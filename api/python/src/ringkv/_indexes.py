@@ -51,14 +51,7 @@ def _send_to_indexes(client: _Requester, request: _Request, timeout: Optional[Se
     A node may wait for other nodes or for a transaction, and then names them in its error. So the client listens as long as for a write.
     """
     request.timed = request.slow = True
-    try:
-        return client._send(request, timeout)
-    except InvalidRequestError as e:
-        if e.code != "no_route":
-            raise
-        older = InvalidRequestError(f"{request.op}: the node runs a release without indexes: upgrade all nodes of the cluster")
-        older.code, older.node = "upgrade_pending", e.node  # An upgraded node of the same cluster answers with this code.
-        raise older from None
+    return client._send(request, timeout)
 
 
 def _request_page(client: _Requester, name: str, body: str, timeout: Optional[Seconds]) -> Any:

@@ -8,17 +8,16 @@ import time
 import urllib.parse
 from typing import Dict, Optional
 
-from ._answer import _Answer, _PROBLEM_TYPE
+from ._answer import _Answer
 from ._connection import _Connection, _Node
 from ._deadlines import _SILENCE, _share
-from ._encoding import Data, Seconds, _bytes, _from_json, _quoted, _seconds, _short, _text
-from ._errors import CursorTooOldError, UnavailableError
+from ._encoding import Data, Seconds, _bytes, _from_json, _quoted, _seconds, _short
+from ._errors import UnavailableError
 from ._protocols import _Requester
 from ._request import _Request
 from ._stream import _Stream, _StreamAnswer, _open_stream
 from ._values import Event
 
-_BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
 _INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
 
 
@@ -48,7 +47,6 @@ class Watch:
         self._op = _quoted("watch", prefix)
         self._name = _bytes(prefix, "key" if exact else "prefix")
         self._exact, self._initial = exact, initial or cursor == _INITIAL
-        self._mark = _BY_PREFIX if exact and self.cursor.startswith(_BY_PREFIX) else ""
         self._ready = False  # poll has returned "ready", and no "reset" since
         self._closed = False
         self._failures = 0  # streams that broke since the last event
@@ -125,45 +123,31 @@ class Watch:
 
     def _position(self) -> str:
         """The cursor as nodes know it; "" if there is none yet."""
-        return "" if self.cursor == _INITIAL else self.cursor[len(self._mark) :]
+        return "" if self.cursor == _INITIAL else self.cursor
 
     def _connect(self, timeout: Optional[Seconds]) -> None:
         last = self._position()
         headers = {"Accept": "text/event-stream", **({"Last-Event-ID": last} if last else {})}
-        request = _Request(self._op, "GET", self._target(self._initial), None, headers, exchange=self._open)
-        try:
-            answer = self._client._send(request, timeout)
-        except CursorTooOldError:
-            if not self._initial or not last:
-                raise
-            self.cursor = _INITIAL  # it was asked for without the state, because of an older build
-            return self._connect(timeout)
+        answer = self._client._send(_Request(self._op, "GET", self._target(), None, headers, exchange=self._open), timeout)
         assert isinstance(answer, _StreamAnswer)  # _open has made it
         self._stream = answer.stream
         if self._closed:  # meanwhile
             self.close()
 
-    def _target(self, initial: bool) -> str:
-        name = "key" if self._exact and not self._mark else "prefix"
-        return "/v1/watch?" + urllib.parse.urlencode({name: self._client._prefix + self._name}) + ("&initial=true" if initial else "")
+    def _target(self) -> str:
+        query = urllib.parse.urlencode({"key" if self._exact else "prefix": self._client._prefix + self._name})
+        return "/v1/watch?" + query + ("&initial=true" if self._initial else "")
 
     def _open(self, connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float) -> _Answer:
-        """Opens a stream. Builds up to feature level 6 refuse key and initial. Then the request is sent again: with a prefix in
-        place of the key if it has no cursor yet, and without initial if it has one."""
+        """Opens a stream, and takes its first cursor if the watch has none yet."""
         answer = _open_stream(connection, node, request, headers, deadline)
         if answer.stream and not self._position():  # a process that is forked before the first poll needs it
             first = answer.stream.block(time.monotonic() + _share(deadline, 2, _SILENCE), peek=True)
             if first is None:
                 raise socket.timeout("no first event in time")
             if first.get("event") == "ready":
-                self.cursor = self._mark + first.get("id", "")
-        if answer.status != 400 or answer.problem().get("where") not in ('query parameter "key"', 'query parameter "initial"'):
-            return answer
-        if self._exact and not self._initial and not self.cursor:
-            self._mark = _BY_PREFIX
-        request.target = self._target(self._initial and not self._position())
-        detail = "this node's build can neither watch a single key nor send the state"
-        return _Answer(503, answer.headers, json.dumps({"type": _PROBLEM_TYPE, "code": "upgrade_pending", "detail": detail}).encode())
+                self.cursor = first.get("id", "")
+        return answer
 
     def _disconnect(self) -> None:
         if self._stream:
@@ -176,7 +160,7 @@ class Watch:
         if kind == "reset":
             self.cursor = _INITIAL
         elif block.get("id"):
-            self.cursor = self._mark + block["id"]
+            self.cursor = block["id"]
         if kind == "reset" or kind == "ready" and self._initial and not self._ready:
             self._ready = kind == "ready"
             return Event(kind, "", None, 0, "", self.cursor)
@@ -186,7 +170,7 @@ class Watch:
             return None
         data = json.loads(block["data"])
         key = _short(self._client._prefix, data)
-        if not key or self._exact and key != _text(self._name):
+        if not key:
             return None
         ttl = data["ttl_ms"] / 1000 if "ttl_ms" in data else None
         return Event(kind, key, _from_json(data, "value"), data["version"], data.get("txn", ""), self.cursor, ttl)
