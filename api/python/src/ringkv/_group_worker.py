@@ -434,7 +434,8 @@ class _Worker:
                 journals.append(name)
                 # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
                 ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
-                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)  # 0.8.0 has stored marks there
+                # The key of a problem may hold a mark without a kind, which 0.8.0 has stored.
+                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)
             else:  # another key of the group
                 continue
             if due and self.owns(name):

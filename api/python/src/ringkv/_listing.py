@@ -30,8 +30,8 @@ class _Listing:
     """One call of Client.list, which documents the arguments. It sends a request only for next_page."""
 
     def __init__(
-        self, client: _Requester, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool, snapshot: bool,
-        delimiter: Data,
+        self, client: _Requester, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool,
+        snapshot: bool, delimiter: Data,
     ) -> None:
         params = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}
         for name, bound in (("start", start), ("end", end)):
