@@ -184,7 +184,7 @@ func (n *Node) newSnapshots() *transfer.Service {
 	n.files = transfer.NewDir(datadir.Snapshots(n.cfg.DataDir), n.space.Usage)
 	return transfer.New(transfer.Config{
 		Context: n.ctx, Go: n.tasks.Go, Files: n.files, Disk: n.space, Stored: n.storedBytes, Memory: n.memory.Peers,
-		StallTimeout: n.cfg.stallTimeout, BytesPerSecond: n.cfg.CopyBytesPerSecond, Client: n.peers.Client(), ClientWithin: n.peers.ClientWithin, Addr: n.addrOf,
+		StallTimeout: n.cfg.stallTimeout, BytesPerSecond: n.cfg.CopyBytesPerSecond, Client: n.peers.Client(), Addr: n.addrOf,
 		Member: n.proc.IsMember, ClusterID: n.ClusterID, Jobs: n.proc.Jobs,
 		LedElsewhere: func(p ring.PartitionID) ring.NodeID {
 			if leader := n.router.Leader(p); leader != n.ID() {

@@ -28,7 +28,6 @@ type recorded struct {
 func newRecorded(t tb, id ring.PartitionID) *recorded {
 	r := &recorded{replica: newReplica(t, id)}
 	r.p.RecordChanges()
-	r.p.RecordTTLs()
 	return r
 }
 
@@ -37,7 +36,6 @@ func (r *recorded) reopen() {
 	r.take()
 	r.open()
 	r.p.RecordChanges()
-	r.p.RecordTTLs()
 }
 
 func (r *recorded) take() {

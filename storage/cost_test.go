@@ -41,7 +41,7 @@ func TestCostCountsTheLastRecordThatAGCRemoves(t *testing.T) {
 	r.apply(&command.Command{Kind: command.KindWatermark, Txn: &command.Txn{ID: command.TxnID{Node: 1, Incarnation: 1}, Watermark: 4}})
 }
 
-// Touched values count once in entries of level 6. Below it they count twice, as on the replicas of older builds.
+// Touched values count once in entries of level 6. In the entries that older builds have logged they count twice.
 func TestTouchedValuesCountOnce(t *testing.T) {
 	r := newReplica(t, 0)
 	var touches []command.TxnOp
@@ -50,10 +50,10 @@ func TestTouchedValuesCountOnce(t *testing.T) {
 		r.apply(&command.Command{Kind: command.KindPut, Key: touches[i].Key, Value: make([]byte, 1<<20)})
 	}
 	for seq, c := range []struct {
-		kind    command.Kind
-		cluster feature.Level
-		keys    int
-		fits    bool
+		kind  command.Kind
+		level feature.Level // of the cluster that has logged the entry
+		keys  int
+		fits  bool
 	}{
 		{command.KindSingle, 5, 4, true}, {command.KindSingle, 5, 5, false}, {command.KindPrepare, 5, 5, false},
 		{command.KindSingle, 6, 8, true}, {command.KindPrepare, 6, 8, true}, {command.KindSingle, 6, 9, false},
@@ -63,13 +63,15 @@ func TestTouchedValuesCountOnce(t *testing.T) {
 			txn.Prepare.Protocol = command.Auto
 		}
 		entry := command.TxnCommand(c.kind, txn)
-		command.UseLevel(entry, c.cluster)
+		if c.level >= feature.LargeTouches {
+			command.UseLevel(entry)
+		}
 		reply := r.applyEntry(entry).Txn
 		if reply.Kind == command.ReplyYes {
 			reply = r.apply(&command.Command{Kind: command.KindCommit, Txn: &command.Txn{ID: txn.ID, Attempt: 1, Decision: command.DecideThen}}).Txn
 		}
 		committed := reply.Kind == command.ReplyCommitted || reply.Kind == command.ReplyAck
-		if committed != c.fits || (reply.Reason == command.ReasonTooLarge) == c.fits || command.LevelOf(entry) > c.cluster {
+		if committed != c.fits || (reply.Reason == command.ReasonTooLarge) == c.fits || command.LevelOf(entry) > c.level {
 			t.Errorf("%+v: entry of level %d: %+v", c, command.LevelOf(entry), reply)
 		}
 	}

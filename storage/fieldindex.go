@@ -12,11 +12,10 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// FieldIndexes returns what maintains the field indexes of the batch's engine, for the nodes of this module. The batch must be empty
-// while they call its methods.
+// FieldIndexes returns what maintains the field indexes of the batch's engine. The batch must be empty while its methods are called.
 func (b *Batch) FieldIndexes() *indexing.Keeper { return b.fields }
 
-// ReadFieldIndexes returns the field indexes in one state of an engine, for the nodes of this module.
+// ReadFieldIndexes returns the field indexes in one state of an engine.
 func ReadFieldIndexes(r engine.Reader) indexing.Reader { return indexing.NewReader(r) }
 
 // noteChanged tells the field indexes that the item of a key is written or deleted. It has no result, so no index can affect a command.
@@ -28,7 +27,7 @@ func (p *Partition) noteChanged(key []byte) {
 	}
 }
 
-// ScanFieldIndex is ScanIndex in the order of a field index, for the nodes of this module. Positions in x take the place of keys: in
+// ScanFieldIndex is ScanIndex in the order of a field index. Positions in x take the place of keys: in
 // Start, in End, which must be set, in next, and in the Key of each item. It ignores Folders.
 //
 // The caller must have checked that x is complete in the selected partitions. It returns fieldindex.ErrDamaged if an entry cannot be read

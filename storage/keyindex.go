@@ -24,8 +24,7 @@ func IndexComplete(r engine.Reader) bool {
 	return err == nil && state.Phase == layout.IndexComplete
 }
 
-// CreateIndex gives an empty engine a complete key index. The cluster must be at feature.KeyIndex, as for the next two functions.
-// Each of them commits one batch, so no other may be open.
+// CreateIndex gives an empty engine a complete key index. Like the next two functions it commits one batch, so no other may be open.
 func CreateIndex(e engine.Engine) error { return setIndexPhase(e, layout.IndexComplete) }
 
 // DiscardIndex makes the key index incomplete. BuildIndex then starts again, and first deletes all entries.

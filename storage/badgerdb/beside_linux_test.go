@@ -21,6 +21,7 @@ import (
 	"github.com/dgraph-io/badger/v4/pb"
 	"github.com/dgraph-io/ristretto/v2/z"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -49,7 +50,7 @@ type ours struct{ *badgerdb.Engine }
 func openOurs(dir string) (contender, error) {
 	e, err := badgerdb.Open(badgerdb.Config{Dir: dir, CheckBytes: 16 << 20}) // as a node does
 	if err == nil {
-		err = e.Upgrade()
+		err = e.Raise(feature.LargeEngines)
 	}
 	return ours{e}, err
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -97,7 +98,7 @@ func newMeteredTest(t *testing.T) *garbageTest {
 	t.Helper()
 	g := &garbageTest{t: t, dir: t.TempDir(), policy: garbagePolicy(), valueBytes: 2000}
 	g.open(&meteredFS{fileSystem: newOSFS()})
-	must(t, g.Upgrade())
+	must(t, g.Raise(feature.LargeEngines))
 	return g
 }
 

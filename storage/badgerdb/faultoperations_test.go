@@ -16,7 +16,7 @@ func writerOperations() []operation {
 		effect:  func(p picture) picture { return p.with(5, 12, 'c').with(24, 28, absent) },
 	}, {
 		name: "Upgrade", run: func(tr *trial) error {
-			if err := tr.Upgrade(); err != nil {
+			if err := tr.Raise(feature.LargeEngines); err != nil {
 				return err
 			}
 			return tr.WriteAll(writesOf(5, 12, 'u'))

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/memfs"
 	"github.com/ringkv/ringkv/storage/jobs"
 )
@@ -22,7 +23,7 @@ func TestHarmlessFailuresThatLastAreOnTheBoard(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tr := newTrial(t)
-			tr.must(tr.Upgrade())
+			tr.must(tr.Raise(feature.LargeEngines))
 			board := jobs.NewBoard(slog.New(slog.DiscardHandler))
 			tr.tree.board = board
 			work := func() {

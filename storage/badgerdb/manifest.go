@@ -204,7 +204,7 @@ func applyChanges(listed map[uint64]listing, changes []byte, upgraded bool) erro
 //
 // If a length exceeds the file, Badger assumes a torn record, cuts it off, and deletes the tables that the rest does not list. But the
 // length itself may be damaged. So a record counts as torn only if no shorter length matches the checksum and no intact record follows.
-// After Upgrade that one must end the file: a summary has keys of callers, which may look like a record.
+// After the upgrade that one must end the file: a summary has keys of callers, which may look like a record.
 func whyNotTorn(b []byte, at int, st state) string {
 	switch {
 	case at == len(b):

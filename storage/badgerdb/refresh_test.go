@@ -22,7 +22,7 @@ func TestBitInTheManifestOfARunningEngineIsMended(t *testing.T) {
 				c.Salvage = true
 				e, err := Open(c)
 				if must(t, err); upgraded {
-					must(t, e.Upgrade())
+					must(t, e.Raise(feature.LargeEngines))
 				}
 				must(t, e.WriteAll(writesOf(0, 10, 'a')))
 				must(t, kind.File(filepath.Join(c.Dir, manifestName), 17))
@@ -61,7 +61,7 @@ func TestScrubAndCloseEachMendWhatOnlyOpenReads(t *testing.T) {
 
 func TestScrubAndCloseNeedNoSpace(t *testing.T) {
 	tr := newTrial(t)
-	tr.must(tr.Upgrade())
+	tr.must(tr.Raise(feature.LargeEngines))
 	full := func(op memfs.Op, name string) error {
 		if op == memfs.OpCreate && filepath.Ext(name) == ".tmp" {
 			return syscall.ENOSPC

@@ -38,7 +38,7 @@ const (
 
 // format says what the files may contain. A field that is set stays so.
 type format struct {
-	upgraded bool // see Engine.Upgrade
+	upgraded bool // see Engine.Raise
 	narrow   bool // summaries have prefixes, and losses have origins
 }
 

@@ -18,7 +18,7 @@ func TestStatsAfterFlushAndCompact(t *testing.T) {
 		}
 	}
 	commitUpTo(t, e, 1)
-	if err := e.Flush(); err != nil {
+	if err := e.Sync(); err != nil {
 		t.Fatal(err)
 	}
 	check(1, 1)

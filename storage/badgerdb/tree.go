@@ -21,7 +21,7 @@ type tree struct {
 	builders *z.AllocatorPool // memory of two builders: the writer's and the compactor's
 	buffers  sync.Pool        // of *[]byte, for the contents of files
 
-	upgraded     atomic.Bool // see Engine.Upgrade
+	upgraded     atomic.Bool // see Engine.Raise
 	narrow       atomic.Bool // see format
 	compressFrom int64       // compressFromBytes, but for tests
 	// salvageForRead, unless it is nil, replaces the damaged tables when a read has met one; see starting.go.

@@ -13,17 +13,18 @@ import (
 	"github.com/dgraph-io/badger/v4/pb"
 	"github.com/klauspost/compress/s2"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Until Upgrade the manifest is one record without summaries, and no table is compressed.
+// Until the upgrade the manifest is one record without summaries, and no table is compressed.
 func TestOnlyUpgradeChangesTheFormat(t *testing.T) {
 	l := newLayered(t, 256)
 	l.tree.compressFrom = 0
 	for _, upgraded := range []bool{false, true} {
 		if upgraded {
-			must(t, l.Upgrade())
+			must(t, l.Raise(feature.LargeEngines))
 		}
 		must(t, errors.Join(l.WriteAll(writesOf(0, 9, 'a')), l.Compact(), l.WriteAll(writesOf(0, 1, 'b'))))
 		st, _, err := readState(l.fs, l.dir)

@@ -18,7 +18,7 @@ const (
 	wireLast = 1 << iota
 	wireValue
 	wireTxn
-	wireTTL   // since feature level 2
+	wireTTL
 	wireFlags = 1<<iota - 1
 )
 

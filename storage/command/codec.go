@@ -97,11 +97,11 @@ func SetClock(b []byte, clock Millis) {
 	}
 }
 
-// UseLevel raises the level of an encoded command in place, if the cluster's level has a better rule for it. The leader calls it when
-// it proposes the command. So the entry says which rule applies, and all replicas use the same one.
-func UseLevel(b []byte, cluster feature.Level) {
+// UseLevel raises the level of an encoded command in place, if a later level up to feature.Oldest has a better rule for it. The leader
+// calls it when it proposes the command. So the entry says which rule applies, and all replicas use the same one.
+func UseLevel(b []byte) {
 	level, kind := LevelOf(b), KindOf(b)
-	if cluster < feature.LargeTouches || level < feature.RicherTxns || level >= feature.LargeTouches || kind != KindPrepare && kind != KindSingle {
+	if level < feature.RicherTxns || level >= feature.LargeTouches || kind != KindPrepare && kind != KindSingle {
 		return
 	}
 	touches := false

@@ -13,7 +13,7 @@ import (
 // Limits of ranges in transactions.
 const (
 	MaxTxnRanges  = 16              // in the conditions and both branches, without those of appends
-	MaxTxnAppends = 128             // in both branches; below feature.ManyAppends they count towards MaxTxnRanges
+	MaxTxnAppends = 128             // in both branches; entries below feature.ManyAppends have at most MaxTxnRanges
 	MaxRangeKeys  = 1000            // the largest Min, Max and Limit, and the keys that a delete without a Limit removes
 	MaxBoundBytes = MaxKeyBytes + 1 // of Start and End: a zero byte after a key gives the next key
 )

@@ -34,7 +34,7 @@ type ReadSet struct {
 	// absent all the time between them.
 	LastRemoval Version
 
-	// Detailed says that the set has Clock, and its items their details. Builds below feature level 9 cannot decode such a set.
+	// Detailed says that the set has Clock, and its items their details.
 	Detailed bool
 	Clock    Millis // of the partition
 }

@@ -3,14 +3,6 @@ package disk
 
 import "os"
 
-// Syncer syncs files as Sync does.
-//
-// Deprecated: Use Sync.
-type Syncer struct{}
-
-// Sync makes everything written to f durable.
-func (s *Syncer) Sync(f *os.File) error { return Sync(f) }
-
 // Sync makes everything written to f durable. Other goroutines run meanwhile, however long the disk takes.
 func Sync(f *os.File) error { return syncData(f) }
 

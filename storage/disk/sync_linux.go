@@ -18,7 +18,4 @@ func syncData(f *os.File) error {
 	}
 }
 
-// syncMapped is a plain sync: on Linux mappings and files share their pages.
-func syncMapped(f *os.File) error { return syncData(f) }
-
 func startWrite(f *os.File) { _ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) }

@@ -4,12 +4,9 @@ package disk
 
 import (
 	"errors"
-	"os"
 )
 
 // Nodes run on Unix only. Elsewhere this package must compile, because package clienttest imports the HTTP server.
 
 // FreeBytes fails on this system.
 func FreeBytes(string) (int64, error) { return 0, errors.ErrUnsupported }
-
-func syncMapped(*os.File) error { return errors.ErrUnsupported }

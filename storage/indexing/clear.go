@@ -8,8 +8,8 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// Clear takes one step of deleting all records of this package, and returns its work. It is for an engine in which Clearing holds. The
-// cluster must be at feature.FieldIndexes. After an engine.ErrCorrupt nothing has changed: repeat it when the engine has forgotten the loss.
+// Clear takes one step of deleting all records of this package, and returns its work. It is for an engine in which Clearing holds.
+// After an engine.ErrCorrupt nothing has changed: repeat it when the engine has forgotten the loss.
 func (k *Keeper) Clear() (work int, err error) {
 	err = k.update(func(b engine.Batch) error {
 		c := k.catalog

@@ -79,7 +79,7 @@ func readIndexState(r engine.Reader, key []byte) (IndexState, error) {
 	return IndexState{Phase: IndexPhase(b[0]), Next: slices.Clone(b[1:])}, nil
 }
 
-// SetIndexState stores the state of the key index. The cluster must be at feature.KeyIndex.
+// SetIndexState stores the state of the key index.
 func SetIndexState(b engine.Batch, s IndexState) error {
 	return b.Set(MetaKey(IndexPartition, MetaRecord), append([]byte{byte(s.Phase)}, s.Next...))
 }

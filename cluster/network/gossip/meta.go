@@ -21,9 +21,9 @@ type Meta struct {
 	Peer    string      // host:port of its peer port
 	Name    string
 	LowDisk bool // the disk is nearly full, so other nodes should lead
-	// FullDisk: the node stores nothing, not even deletes. Older builds do not send it.
+	// FullDisk: the node stores nothing, not even deletes.
 	FullDisk bool
-	// TightDisk: the node's free space is what deletes need, or less. Older builds do not send it.
+	// TightDisk: the node's free space is what deletes need, or less.
 	TightDisk bool
 	// Security is text for operators: how the node is secured. It is left out if the encoding would be too long. "" if the node's build
 	// does not send it.

@@ -9,14 +9,13 @@ import (
 // streamConn is the connection of a stream. A read fails if nothing arrives for timeout. Only one goroutine reads.
 type streamConn struct {
 	net.Conn
-	level        atomic.Uint32 // of dialed streams: the cluster level that the other node was told
-	levelUpdates bool          // of dialed streams: the other node understands wire.KindLevel
-	renewal      bool          // of dialed streams: see headerRenewal
-	tlsChanges   uint64        // of dialed streams: Transport.tlsChanges before the connection was opened
-	timeout      time.Duration
-	deadlineSet  time.Time   // when the read deadline was last set; used by the reader only
-	received     atomic.Bool // set whenever bytes arrive
-	counters     *counters
+	level       atomic.Uint32 // of dialed streams: the cluster level that the other node was told
+	renewal     bool          // of dialed streams: see headerRenewal
+	tlsChanges  uint64        // of dialed streams: Transport.tlsChanges before the connection was opened
+	timeout     time.Duration
+	deadlineSet time.Time   // when the read deadline was last set; used by the reader only
+	received    atomic.Bool // set whenever bytes arrive
+	counters    *counters
 }
 
 func newStreamConn(conn net.Conn, timeout time.Duration, n *counters) *streamConn {

@@ -23,8 +23,6 @@ const leavePoll = time.Millisecond
 
 // Leave refuses new streams, and says goodbye on those of other nodes. The requests that are being handled get up to wait to end. Then
 // the dialers get as long to close their streams: closing one here could destroy a goodbye that is not read yet. Close must follow.
-//
-// Streams of builds below feature.Goodbyes are served until Close.
 func (t *Transport) Leave(wait time.Duration) {
 	ctx, cancel := context.WithTimeout(t.ctx, 2*wait)
 	defer cancel()

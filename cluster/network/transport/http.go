@@ -75,13 +75,7 @@ func (t *Transport) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	t.mux.ServeHTTP(w, r)
 }
 
-// ClientWithin is like Client, but its requests may make no progress for up to stall. It keeps no idle connections. It is for handlers
-// of the first release, which respond only when they are done.
-func (t *Transport) ClientWithin(stall time.Duration) *http.Client {
-	return t.newClient(stall, true)
-}
-
-func (t *Transport) newClient(stall time.Duration, closeAfterUse bool) *http.Client {
+func (t *Transport) newClient(stall time.Duration) *http.Client {
 	return &http.Client{Transport: levelRoundTripper{t: t, Transport: &http.Transport{
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, t.cfg.DialTimeout)
@@ -96,7 +90,6 @@ func (t *Transport) newClient(stall time.Duration, closeAfterUse bool) *http.Cli
 		IdleConnTimeout:       idleTimeout,
 		MaxIdleConnsPerHost:   4,
 		DisableCompression:    true,
-		DisableKeepAlives:     closeAfterUse,
 	}}}
 }
 

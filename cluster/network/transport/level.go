@@ -14,7 +14,9 @@ import (
 )
 
 // The handshake of every stream and every plain HTTP request carry two feature levels: the highest one that the sender's build
-// understands, and the cluster level that the sender knows. The first release sends neither header and is at level 0.
+// understands, and the cluster level that the sender knows. A missing header counts as level 0.
+//
+// A node has no stream to or from a build below feature.Oldest, even before it knows its cluster level.
 //
 // A node refuses peers that do not understand its cluster level. It adopts a higher cluster level before it reads anything more from
 // a stream, and then announces it on its own streams before it uses it. So a command of a level never reaches a node that has not
@@ -34,11 +36,11 @@ type levels struct {
 }
 
 // Level returns the highest feature level that a node's build understands, as of the latest stream in either direction. It
-// is 0 for the first release and for a node that never connected.
+// is feature.Oldest for a node that has not connected yet, because no older build gets a stream.
 func (t *Transport) Level(id ring.NodeID) feature.Level {
 	level, _ := t.levels.peers.Load(id)
 	l, _ := level.(feature.Level)
-	return l
+	return max(l, feature.Oldest)
 }
 
 // ClusterLevel returns the feature level set by SetClusterLevel.
@@ -46,9 +48,8 @@ func (t *Transport) ClusterLevel() feature.Level { return feature.Level(t.levels
 
 func (t *Transport) announcedLevel() feature.Level { return feature.Level(t.levels.announced.Load()) }
 
-// SetClusterLevel must be called after this node has adopted a feature level. It announces the level on all streams. Streams to builds that
-// do not understand wire.KindLevel end instead, and are opened again at the new level. Nodes that do not understand the level lose their
-// streams to this node.
+// SetClusterLevel must be called after this node has adopted a feature level. It announces the level on all streams. Nodes that do
+// not understand the level lose their streams to this node.
 func (t *Transport) SetClusterLevel(level feature.Level) {
 	if feature.Level(t.levels.announced.Swap(uint32(level))) == level {
 		return

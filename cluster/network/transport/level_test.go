@@ -4,9 +4,9 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -23,8 +23,8 @@ func TestLevelOfPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, newNetwork(), nil)
 		synctest.Wait()
-		if level := a.Level(3); level != 0 {
-			t.Errorf("a node without a stream is at level %d, want 0", level)
+		if level := a.Level(3); level != feature.Oldest {
+			t.Errorf("a node without a stream is at level %d, want %d", level, feature.Oldest)
 		}
 		if level := a.Level(2); level != feature.Newest {
 			t.Errorf("the dialer has node 2 at level %d, want %d", level, feature.Newest)
@@ -49,11 +49,11 @@ func TestLevelIsAdoptedInHandshake(t *testing.T) {
 		}
 		b = start(t, cfg)
 		a := start(t, net.config(1, "a"))
-		a.SetClusterLevel(1)
+		a.SetClusterLevel(feature.Newest)
 		a.SetPeers(map[ring.NodeID]string{2: "b"})
 		time.Sleep(5 * time.Second) // virtual time; longer than any pause between attempts
-		if adopted.Load() != 1 || b.ClusterLevel() != 1 {
-			t.Errorf("node 2 adopted level %d, want 1", adopted.Load())
+		if feature.Level(adopted.Load()) != feature.Newest || b.ClusterLevel() != feature.Newest {
+			t.Errorf("node 2 adopted level %d, want %d", adopted.Load(), feature.Newest)
 		}
 		if !a.Peers()[0].Connected {
 			t.Error("no new stream")
@@ -86,9 +86,9 @@ func TestLevelRisesDuringCalls(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		a.SetClusterLevel(1)
-		if got, err := a.Call(t.Context(), 2, 1, nil); err != nil || got[0] != 1 {
-			t.Errorf("a later call found level %v, %v; want 1", got, err)
+		a.SetClusterLevel(feature.Newest)
+		if got, err := a.Call(t.Context(), 2, 1, nil); err != nil || got[0] != byte(feature.Newest) {
+			t.Errorf("a later call found level %v, %v; want %d", got, err, feature.Newest)
 		}
 		early.Wait()
 	})
@@ -118,23 +118,22 @@ func TestLevelOvertakesQueue(t *testing.T) {
 			queued = append(queued, call(t.Context(), a, 2, make([]byte, 900)))
 		}
 		synctest.Wait()
-		a.SetClusterLevel(1)
+		a.SetClusterLevel(feature.Newest)
 		resume()
 		synctest.Wait()
 		for i, c := range queued {
-			if o := ended(t, c); o.err != nil || o.body[0] != 1 {
-				t.Errorf("queued call %d found level %v, %v; want 1", i, o.body, o.err)
+			if o := ended(t, c); o.err != nil || o.body[0] != byte(feature.Newest) {
+				t.Errorf("queued call %d found level %v, %v; want %d", i, o.body, o.err, feature.Newest)
 			}
 		}
 	})
 }
 
-// A build that does not understand KindLevel gets a new stream, whose handshake names the level.
-func TestLevelForOlderBuild(t *testing.T) {
+// A dialer gives up a stream that a build below the oldest level has accepted, even if it knows no cluster level yet.
+func TestNoStreamToBuildBelowOldest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newNetwork()
 		ln := net.listen("b")
-		var named []string // the cluster levels of the handshakes
 		serving := make(chan struct{})
 		go func() {
 			defer close(serving)
@@ -144,27 +143,40 @@ func TestLevelForOlderBuild(t *testing.T) {
 					return
 				}
 				r := bufio.NewReader(conn)
-				req, err := http.ReadRequest(r)
-				if err != nil {
+				if _, err := http.ReadRequest(r); err != nil {
 					t.Error(err)
 					return
 				}
-				named = append(named, req.Header.Get("Ringkv-Cluster-Level"))
-				_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nRingkv-Level: 4\r\n\r\n")
+				_, _ = fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nRingkv-Level: %d\r\n\r\n", feature.Oldest-1)
 				go func() { _, _ = io.Copy(io.Discard, r) }()
 			}
 		}()
 		a := start(t, net.config(1, "a"))
 		a.SetPeers(map[ring.NodeID]string{2: "b"})
 		synctest.Wait()
-		a.SetClusterLevel(3)
-		time.Sleep(time.Second)
+		if p := a.Peers()[0]; p.Connected || !strings.Contains(p.LastError, "start a newer build") {
+			t.Errorf("connected %v, error %q", p.Connected, p.LastError)
+		}
 		_ = ln.Close()
 		<-serving
-		if !slices.Equal(named, []string{"0", "3"}) {
-			t.Errorf("the handshakes named the levels %q, want 0 and 3", named)
-		}
 	})
+}
+
+func TestNoStreamFromBuildBelowOldest(t *testing.T) {
+	for name, level := range map[string]string{"no level": "", "the level before": fmt.Sprint(feature.Oldest - 1)} {
+		synctest.Test(t, func(t *testing.T) {
+			net := newNetwork()
+			b := start(t, net.config(2, "b"))
+			for _, cluster := range []feature.Level{0, feature.Oldest} {
+				b.SetClusterLevel(cluster)
+				resp, conn := handshake(t, net, func(h http.Header) { h.Set("Ringkv-Level", level) })
+				defer conn.Close()
+				if resp.StatusCode != http.StatusUpgradeRequired {
+					t.Errorf("%s, at cluster level %d: %s", name, cluster, resp.Status)
+				}
+			}
+		})
+	}
 }
 
 func TestStreamIsRefusedUntilLevelIsAdopted(t *testing.T) {
@@ -173,7 +185,7 @@ func TestStreamIsRefusedUntilLevelIsAdopted(t *testing.T) {
 			cfg.Adopt = func(feature.Level) error { return errors.New("the disk is full") }
 		})
 		synctest.Wait()
-		a.SetClusterLevel(1)
+		a.SetClusterLevel(feature.Newest)
 		time.Sleep(5 * time.Second) // virtual time; longer than any pause between attempts
 		if p := a.Peers()[0]; p.Connected || !strings.Contains(p.LastError, "the disk is full") {
 			t.Errorf("connected %v, error %q", p.Connected, p.LastError)
@@ -181,18 +193,19 @@ func TestStreamIsRefusedUntilLevelIsAdopted(t *testing.T) {
 	})
 }
 
-// The first release sends no level. It is accepted until the cluster level rises.
+// The previous release is accepted until the cluster level rises.
 func TestOldBuildIsRefusedAtNextLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newNetwork()
 		b := start(t, net.config(2, "b"))
-		old := func(http.Header) {}
+		b.SetClusterLevel(feature.Oldest)
+		old := func(h http.Header) { h.Set("Ringkv-Level", fmt.Sprint(feature.Oldest)) }
 		resp, conn := handshake(t, net, old)
 		defer conn.Close()
 		if resp.StatusCode != http.StatusSwitchingProtocols {
-			t.Fatalf("at level 0: %s", resp.Status)
+			t.Fatalf("at the oldest level: %s", resp.Status)
 		}
-		b.SetClusterLevel(1)
+		b.SetClusterLevel(feature.Newest)
 		if _, err := io.Copy(io.Discard, conn); err != nil && !errors.Is(err, io.ErrClosedPipe) {
 			t.Fatalf("the stream of the old build ended with %v", err)
 		}
@@ -200,10 +213,10 @@ func TestOldBuildIsRefusedAtNextLevel(t *testing.T) {
 		defer again.Close()
 		body, _ := io.ReadAll(resp.Body)
 		if resp.StatusCode != http.StatusUpgradeRequired || !strings.Contains(string(body), "start a newer build") {
-			t.Errorf("at level 1: %s %s", resp.Status, body)
+			t.Errorf("at the newest level: %s %s", resp.Status, body)
 		}
-		if level := resp.Header.Get("Ringkv-Cluster-Level"); level != "1" {
-			t.Errorf("the refusal has level %q, want 1", level)
+		if level := resp.Header.Get("Ringkv-Cluster-Level"); level != fmt.Sprint(feature.Newest) {
+			t.Errorf("the refusal has level %q, want %d", level, feature.Newest)
 		}
 	})
 }

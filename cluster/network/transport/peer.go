@@ -106,37 +106,26 @@ func (p *peer) attempt() (lasted time.Duration, err error) {
 		p.session.Store(s)
 	}
 	p.conn.Store(conn)
-	if !p.announceLevel() { // the level rose during the handshake, when SetClusterLevel may not have seen conn
-		p.endSession(errLevelRaised)
-		return 0, errLevelRaised
-	}
+	p.announceLevel() // the level may have risen during the handshake, when SetClusterLevel could not see conn
 	start := time.Now()
 	p.setConnected(true)
 	err = p.serveRenewing(s, conn, r)
-	if p.conn.Load().level.Load() < p.t.levels.announced.Load() { // announceLevel has closed the latest connection
-		err = errLevelRaised
-	}
 	p.endSession(err)
 	p.setConnected(false)
 	return time.Since(start), err
 }
 
-// announceLevel tells the other node the cluster level, before anything that is still queued. If its build does not understand
-// that, it closes the connection and returns false; run reconnects.
-func (p *peer) announceLevel() bool {
+// announceLevel tells the other node the cluster level, before anything that is still queued.
+// Without a stream it does nothing, because the next handshake names the level.
+func (p *peer) announceLevel() {
 	p.mu.Lock() // replaceStream replaces both, and callers must not overtake each other
+	defer p.mu.Unlock()
 	conn, s, level := p.conn.Load(), p.session.Load(), p.t.levels.announced.Load()
-	known := conn == nil || conn.level.Load() >= level
-	if !known && conn.levelUpdates && s != nil {
-		s.out.addFirst(func(dst []byte) []byte { return wire.AppendLevel(dst, level) })
-		conn.level.Store(level)
-		known = true
+	if conn == nil || s == nil || conn.level.Load() >= level {
+		return
 	}
-	p.mu.Unlock()
-	if !known {
-		_ = conn.Close()
-	}
-	return known
+	s.out.addFirst(func(dst []byte) []byte { return wire.AppendLevel(dst, level) })
+	conn.level.Store(level)
 }
 
 // endSession removes the session and ends its calls.
@@ -233,9 +222,6 @@ func (p *peer) setConnected(connected bool) {
 // recordFailure records why an attempt or a connection ended. It logs the first failure since the last connection, and later
 // ones only if the peer refuses for a new reason.
 func (p *peer) recordFailure(err error) {
-	if errors.Is(err, errLevelRaised) {
-		return // not a failure
-	}
 	reason, level := "unreachable", slog.LevelWarn
 	if refused, ok := errors.AsType[*refusedError](err); ok {
 		reason = refused.reason

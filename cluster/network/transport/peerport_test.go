@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/ringkv/ringkv/internal/feature"
 )
 
 func TestClientAtPeerPortIsToldSo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newNetwork()
-		start(t, net.config(2, "b")).SetClusterLevel(1)
+		start(t, net.config(2, "b")).SetClusterLevel(feature.Oldest)
 		conn, err := net.dial(t.Context(), "", "b")
 		if err != nil {
 			t.Fatal(err)

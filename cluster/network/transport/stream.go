@@ -25,7 +25,8 @@ const (
 	headerFrom     = "Ringkv-From"
 	headerTo       = "Ringkv-To"
 	headerInstance = "Ringkv-Run"
-	// headerLevelUpdates in the answer says that the node understands wire.KindLevel.
+	// headerLevelUpdates in the answer says that the node understands wire.KindLevel. Every peer does, but release 0.9.0 still reads
+	// the header.
 	headerLevelUpdates = "Ringkv-Level-Updates"
 
 	maxClusterID = 128      // bytes of another node's cluster ID that are shown
@@ -103,7 +104,9 @@ func (t *Transport) handshake(conn *streamConn, r *bufio.Reader, self Identity, 
 		if level < told {
 			return &refusedError{reason: fmt.Sprintf("its build understands feature level %d, the cluster is at %d: start a newer build there", level, told)}
 		}
-		conn.levelUpdates = resp.Header.Get(headerLevelUpdates) != ""
+		if level < feature.Oldest {
+			return &refusedError{reason: tooOld(level)}
+		}
 		return nil
 	}
 	t.checkRefusal(resp)
@@ -118,8 +121,7 @@ func (t *Transport) handshake(conn *streamConn, r *bufio.Reader, self Identity, 
 
 // acceptStream handles a handshake. If it accepts the stream, it serves it until it ends.
 func (t *Transport) acceptStream(w http.ResponseWriter, r *http.Request) {
-	level := parseLevel(r.Header, headerLevel)
-	// it is counted before the check, so Leave waits for every stream that is not refused
+	// The stream is counted before the check, so Leave waits for every stream that is not refused.
 	t.awaitingGoodbye.Add(1)
 	defer t.awaitingGoodbye.Add(-1)
 	from, status, reason := t.checkHandshake(r.Header)
@@ -144,7 +146,7 @@ func (t *Transport) acceptStream(w http.ResponseWriter, r *http.Request) {
 	if err := t.accept(conn); err != nil {
 		return
 	}
-	t.levels.peers.Store(from, level)
+	t.levels.peers.Store(from, parseLevel(r.Header, headerLevel))
 	t.serveInbound(from, r.Header.Get(headerInstance), r.Header.Get(headerRenewal) != "", order, conn)
 }
 
@@ -187,7 +189,16 @@ func (t *Transport) checkHandshake(h http.Header) (from ring.NodeID, status int,
 		return from, http.StatusLocked, fmt.Sprintf("another process runs as node %d and is connected from %s", from, addr)
 	}
 	status, reason = t.checkLevels(h, true)
+	if level := parseLevel(h, headerLevel); reason == "" && level < feature.Oldest {
+		return from, http.StatusUpgradeRequired, tooOld(level)
+	}
 	return from, status, reason
+}
+
+// tooOld is the reason why a build below feature.Oldest gets no stream.
+func tooOld(level feature.Level) string {
+	return fmt.Sprintf("a build that understands only feature level %d cannot run beside one that needs %d: start a newer build of ringkv",
+		level, feature.Oldest)
 }
 
 // duplicateOf returns the address of another process that has a stream here with the identity of node from. The stream of a dead

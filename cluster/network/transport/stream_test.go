@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/network/transport"
 	"github.com/ringkv/ringkv/cluster/network/wire"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -214,7 +215,7 @@ func handshake(t *testing.T, net *network, change func(h http.Header)) (*http.Re
 	req, _ := http.NewRequest(http.MethodGet, "http://b/peer/v1/stream", nil)
 	for k, v := range map[string]string{
 		"Connection": "Upgrade", "Upgrade": "ringkv-peer/1",
-		"Ringkv-Cluster": "c1", "Ringkv-From": "1", "Ringkv-To": "2",
+		"Ringkv-Cluster": "c1", "Ringkv-From": "1", "Ringkv-To": "2", "Ringkv-Level": fmt.Sprint(feature.Oldest),
 	} {
 		req.Header.Set(k, v)
 	}

@@ -84,7 +84,7 @@ func New(cfg Config) (*Transport, error) {
 	t.calls.New = func() any { return &call{ended: make(chan struct{}, 1)} }
 	t.peers.Store(&map[ring.NodeID]*peer{})
 	t.server = t.newServer()
-	t.client = t.newClient(t.cfg.StallTimeout, false)
+	t.client = t.newClient(t.cfg.StallTimeout)
 	t.mux.HandleFunc("GET "+streamPath, t.acceptStream)
 	return t, nil
 }

@@ -79,18 +79,17 @@ type State struct {
 
 	// Former lists, by partition, the nodes that get it back when members that are down or draining return. It is nil while there are no
 	// such members. It begins with the placement from before the first of them; after any other change of the placement it has only
-	// those members. It only saves copies, so it may be dropped. Since feature.FormerPlacements.
+	// those members. It only saves copies, so it may be dropped.
 	Former [][]ring.NodeID `json:"former,omitempty"`
 
 	// ZonesPending is set when the first node of a cluster without zones gets one, and until every node that takes replicas has one.
 	// Meanwhile partitions ignore zones. Otherwise the first node with a zone would get a replica of every partition.
 	//
-	// It is not derived from the nodes, because a cluster with zones must go on using them when a node starts without one. Since
-	// feature.PendingZones.
+	// It is not derived from the nodes, because a cluster with zones must go on using them when a node starts without one.
 	ZonesPending bool `json:"zones_pending,omitempty"`
 
 	// FirstLevel is set only while a cluster forms: the highest feature level that all founders understand, 0 if one has not told. The
-	// metadata group does not store it. Builds up to 0.3.0 drop it, and all founders must store the same bytes.
+	// metadata group does not store it. All founders must store the same bytes, and those of release 0.9.0 leave it out.
 	FirstLevel feature.Level `json:"first_level,omitempty"`
 }
 

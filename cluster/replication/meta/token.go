@@ -6,7 +6,7 @@ import (
 )
 
 // TokenPrefix begins the keys of access tokens in the metadata partition. The hash of the token follows, in hex. The TTL of the key is
-// that of the token. The first release stores these keys but does not read them.
+// that of the token.
 const TokenPrefix = "token/"
 
 // Token is the name and the rights of an access token. Package cluster stores them together with the token's end by the wall clock.
@@ -14,11 +14,11 @@ type Token struct {
 	Name    string   `json:"name"`
 	Read    []string `json:"read,omitempty"`   // prefixes of keys
 	Write   []string `json:"write,omitempty"`  // prefixes of keys
-	Append  []string `json:"append,omitempty"` // prefixes of journals; since feature.AppendTokens
+	Append  []string `json:"append,omitempty"` // prefixes of journals
 	Monitor bool     `json:"monitor,omitempty"`
 	Admin   bool     `json:"admin,omitempty"`
-	MaxWork int64    `json:"max_work,omitempty"` // units of work a second at each node, 0 for no limit; since feature.TokenLimits
-	Backup  bool     `json:"backup,omitempty"`   // since feature.BackupTokens
+	MaxWork int64    `json:"max_work,omitempty"` // units of work a second at each node, 0 for no limit
+	Backup  bool     `json:"backup,omitempty"`
 }
 
 // Encode returns the stored form of a token that has no end by the wall clock.

@@ -9,7 +9,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// More keys of the metadata partition. The first release stores them like any key but does not read them.
+// More keys of the metadata partition.
 const (
 	// UpgradeKey is the key of the Upgrade.
 	UpgradeKey = "upgrade"
@@ -48,8 +48,7 @@ func DecodeUpgrade(b []byte) (*Upgrade, error) {
 	return u, nil
 }
 
-// BuildOf returns the build of a member. It returns false if the member's current incarnation has recorded none: it may be a build
-// without feature levels.
+// BuildOf returns the build of a member. It returns false if the member's current incarnation has recorded none yet.
 func (u *Upgrade) BuildOf(n *Node) (Build, bool) {
 	i := slices.IndexFunc(u.Builds, func(b Build) bool { return b.Node == n.ID && b.Incarnation == n.Incarnation })
 	if i < 0 {
@@ -152,7 +151,7 @@ func (u *Upgrade) hasUnrecorded(s *State) bool {
 // OldBuildsError is returned when members run builds that do not understand the next feature level.
 type OldBuildsError struct {
 	Nodes      []string
-	Unrecorded bool // a member has recorded no build since its start: it may do that soon, unless it runs the first release
+	Unrecorded bool // a member has recorded no build since its start: it may do that soon
 }
 
 func (e *OldBuildsError) Error() string {

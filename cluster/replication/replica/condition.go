@@ -23,8 +23,7 @@ func (r *Replica) ConditionOf(id ID) Condition { return r.conditions[id] }
 // counts on it when it removes another voter.
 func (r *Replica) SetCondition(c Condition) { r.condition = c }
 
-// answersLeader reports whether a message carries the condition of its sender. That is in Vote, which raft and builds up to 0.2.0 ignore
-// in these messages.
+// answersLeader reports whether a message carries the condition of its sender. That is in Vote, which raft ignores in these messages.
 func answersLeader(m *raftpb.Message) bool {
 	return m.GetType() == raftpb.MsgAppResp || m.GetType() == raftpb.MsgHeartbeatResp
 }

@@ -13,7 +13,7 @@ import (
 // third member has committed. raft does not notice that: a follower acknowledges everything up to its commit index without a look.
 //
 // So members name a committed entry to each other: a leader in every heartbeat, a follower in its responses until its log has matched
-// the leader's. The name is the message's only entry, with a checksum as its data. raft and builds up to 0.2.0 ignore it there.
+// the leader's. The name is the message's only entry, with a checksum as its data. raft ignores it there.
 //
 // Only committed entries are compared with each other. In a correct group they all belong to one log, whoever has sent them and however
 // late they arrive. So there is no false alarm.

@@ -183,8 +183,8 @@ func TestUnprovenConflictIsNeitherOverwrittenNorConfirmed(t *testing.T) {
 	}
 }
 
-// A leader of a build up to 0.2.0 names no committed entry in its heartbeats. Its entries and snapshots do.
-func TestConflictWithReleasedLeaderIsNoticed(t *testing.T) {
+// Entries and snapshots show a conflict too, if they arrive before a heartbeat.
+func TestConflictIsNoticedWithoutAHeartbeat(t *testing.T) {
 	for name, m := range map[string]*raftpb.Message{
 		"entries":  {Type: raftpb.MsgApp.Enum(), Index: new(uint64(firstIndex + 6)), LogTerm: new(uint64(3)), Commit: new(uint64(30))},
 		"snapshot": {Type: raftpb.MsgSnap.Enum(), Snapshot: &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(firstIndex + 4)), Term: new(uint64(3))}}},

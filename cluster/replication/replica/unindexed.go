@@ -5,7 +5,7 @@ import "slices"
 // A replica is unindexed while it lacks a field index that has been ready. As a leader it would refuse all queries of that index. So it
 // gets no leadership from an indexed leader, and transfers its own to an indexed voter. It votes and campaigns like any other replica.
 
-// unindexedFlag stands beside the condition in the answers of an unindexed replica. No replica is unindexed below feature level 17.
+// unindexedFlag stands beside the condition in the answers of an unindexed replica.
 const unindexedFlag = 1 << 8
 
 // SetUnindexed sets whether this replica is unindexed. It reports that to its leader.

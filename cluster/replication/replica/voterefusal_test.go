@@ -125,13 +125,13 @@ func firstEntry(from, to *peer, term uint64) *raftpb.Message {
 
 func TestWhatARefusalCommits(t *testing.T) {
 	for name, c := range map[string]struct {
-		replaced, released bool
-		want               uint64
+		replaced, unnamed bool
+		want              uint64
 	}{
 		"the entry that it names": {want: firstIndex + 1},
 		// Figure 8 of the raft paper: the leader of term 4 has committed the entry of term 2, which the leader of term 3 replaces here.
 		"no entry that has replaced it in memory": {replaced: true, want: firstIndex},
-		"nothing if a released build sent it":     {released: true, want: firstIndex}, // a build up to 0.2.0
+		"nothing if it names no entry":            {unnamed: true, want: firstIndex},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ps := members(t, 5)
@@ -142,7 +142,7 @@ func TestWhatARefusalCommits(t *testing.T) {
 				p.step(firstEntry(ps[2], p, 3))
 			}
 			m := refusal(ps[1], p)
-			if c.released {
+			if c.unnamed {
 				m.Index = nil
 			}
 			p.step(m)

@@ -53,7 +53,7 @@ const (
 	statusTooLarge   uint8 = 10
 	statusSuperseded uint8 = 11 // another request has taken the place of an acquisition with an idempotency key
 	statusRestoring  uint8 = 12
-	statusCorrupt    uint8 = 13 // body: the reason; builds up to 0.2.0 take it for statusFailed
+	statusCorrupt    uint8 = 13 // body: the reason
 	statusSuspended  uint8 = 14
 	statusBuilding   uint8 = 15 // only for NumberQuery, like the next one
 	statusBlocked    uint8 = 16 // body: the ID of a transaction

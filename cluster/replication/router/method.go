@@ -7,8 +7,8 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// Number identifies a method on the wire. Numbers and encodings never change: nodes of released builds take part. A new method is
-// called only at nodes whose feature level has it (transport.Transport.Level).
+// Number identifies a method on the wire. Numbers and encodings never change: nodes of the previous release take part. A new
+// method is called only at nodes whose feature level has it (transport.Transport.Level).
 type Number uint8
 
 // The methods. Every request begins with the partition, u16 big-endian; where none is named these two bytes are unused.
@@ -38,45 +38,45 @@ const (
 	NumberRelay Number = 20 // see appendRelay → the receiver's status and answer
 	NumberLeads Number = 21 // see appendLeads → nothing; for nodes that announcements do not reach
 
-	NumberKeyRecord Number = 22 // key and body hash of an idempotency key → what is stored for it; since level 2
+	NumberKeyRecord Number = 22 // key and body hash of an idempotency key → what is stored for it
 
-	NumberReport Number = 23 // unused partition, question of package monitor → answer, both JSON; builds without it answer ErrMalformed
+	NumberReport Number = 23 // unused partition, question of package monitor → answer, both JSON
 
-	NumberBackup  Number = 24 // unused partition, a step of a backup as JSON → its result; builds without it answer ErrMalformed
-	NumberRestore Number = 25 // command that restores a backup, or since level 15 a suspend → result; since level 3
+	NumberBackup  Number = 24 // unused partition, a step of a backup as JSON → its result
+	NumberRestore Number = 25 // command that restores a backup, or a suspend → result
 
-	NumberFollowerRead Number = 26 // unused partition, readindex.Request with Reads → readindex.Response; since level 3
+	NumberFollowerRead Number = 26 // unused partition, readindex.Request with Reads → readindex.Response
 
-	NumberReplicaCheck Number = 27 // question of package selfcheck → answer, both JSON; since level 4
+	NumberReplicaCheck Number = 27 // question of package selfcheck → answer, both JSON
 
-	NumberProbe Number = 28 // unused partition, alarm, time of an fsync → report of package balancer, JSON; since level 6
+	NumberProbe Number = 28 // unused partition, alarm, time of an fsync → report of package balancer, JSON
 
-	NumberAppliedIndexes Number = 29 // unused partition, partitions → an index of each, 0 if the node does not lead it; since level 7
-	NumberSnapshot       Number = 30 // a step of reading a range as of one moment → its result; since level 7
-	NumberSnapshotNotice Number = 31 // unused partition, begin or end of a pause, or end of a view → nothing; since level 7
+	NumberAppliedIndexes Number = 29 // unused partition, partitions → an index of each, 0 if the node does not lead it
+	NumberSnapshot       Number = 30 // a step of reading a range as of one moment → its result
+	NumberSnapshotNotice Number = 31 // unused partition, end of a view → nothing
 
-	NumberBatch     Number = 32 // unused partition, gets and writes → the results that are known, and a ticket for the others; since level 7
+	NumberBatch     Number = 32 // unused partition, gets and writes → the results that are known, and a ticket for the others
 	NumberBatchRest Number = 33 // unused partition, ticket → as NumberBatch
 
-	NumberGroups Number = 34 // unused partition, groups → the members of those that the node leads, both JSON; since level 9
-	NumberStart  Number = 35 // unused partition, what a start changes in the metadata group as JSON → nothing; since level 9
+	NumberGroups Number = 34 // unused partition, groups → the members of those that the node leads, both JSON
+	NumberStart  Number = 35 // unused partition, what a start changes in the metadata group as JSON → nothing
 
-	NumberRangeCut Number = 38 // unused partition, a step of package rangecut → its result, both JSON; since level 11
+	NumberRangeCut Number = 38 // unused partition, a step of package rangecut → its result, both JSON
 
-	NumberReadParts Number = 40 // unused partition, keys of several partitions → a read set of each, or none; since level 7
+	NumberReadParts Number = 40 // unused partition, keys of several partitions → a read set of each, or none
 
-	NumberAskPort Number = 45 // unused partition, question of a Redis port → its answer; since level 9
-	NumberReserve Number = 46 // a reservation and its keys → read set; without keys it is released; since level 11
+	NumberAskPort Number = 45 // unused partition, question of a Redis port → its answer
+	NumberReserve Number = 46 // a reservation and its keys → read set; without keys it is released
 
-	NumberLostKeys Number = 48 // a step of giving up lost keys → its result, both JSON; since level 8
+	NumberLostKeys Number = 48 // a step of giving up lost keys → its result, both JSON
 
-	NumberCopyProgress Number = 49 // progress of a raft snapshot that the caller receives, as JSON → nothing; since level 16
+	NumberCopyProgress Number = 49 // progress of a raft snapshot that the caller receives, as JSON → nothing
 
-	NumberQuery   Number = 50 // unused partition, ID of a field index, page of several partitions → items; since level 17
-	NumberIndexes Number = 51 // unused partition, question of package indexes → report, both JSON; since level 17
+	NumberQuery   Number = 50 // unused partition, ID of a field index, page of several partitions → items
+	NumberIndexes Number = 51 // unused partition, question of package indexes → report, both JSON
 
-	NumberVacuumTask     Number = 52 // unused partition, a task of package vacuum → its state, both JSON; since level 17
-	NumberVacuumProgress Number = 53 // nothing → how far the leader of the metadata group is with a vacuum, as JSON; since level 17
+	NumberVacuumTask     Number = 52 // unused partition, a task of package vacuum → its state, both JSON
+	NumberVacuumProgress Number = 53 // nothing → how far the leader of the metadata group is with a vacuum, as JSON
 
 	maxNumber = NumberVacuumProgress
 )

@@ -22,7 +22,7 @@ const (
 // reach is which nodes have streams to which, by the last answers of the nodes.
 //
 // A node whose streams have changed asks all others, and its question says so. They ask it back within a second. Otherwise a node asks
-// only one other node a second, in turn, which makes up for a lost question. Below feature.QuietPeers it asks all.
+// only one other node a second, in turn, which makes up for a lost question.
 type reach struct {
 	known atomic.Pointer[worker.Reachability]
 	stale chan struct{} // holds a token when all nodes should be asked again
@@ -35,7 +35,7 @@ type reach struct {
 // streamsChanged follows the partition in a question.
 const streamsChanged = 1
 
-// stillCatchingUp follows the numbers of the nodes in an answer, which have four bytes each. Since feature.CatchUpReports.
+// stillCatchingUp follows the numbers of the nodes in an answer, which have four bytes each.
 const stillCatchingUp = 1
 
 func newReach() *reach { return &reach{stale: make(chan struct{}, 1)} }

@@ -15,7 +15,7 @@ import (
 )
 
 // Two nodes may be unable to reach each other while both reach a third. The third one then relays the calls between them. A
-// relay sends a call straight to its receiver, so no call is relayed twice. Nodes of the first release do not relay.
+// relay sends a call straight to its receiver, so no call is relayed twice.
 // Independently of that, a leader that reaches too few members of its group transfers its leadership
 // (cluster/replication/worker/leadership.go).
 

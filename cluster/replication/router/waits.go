@@ -10,14 +10,14 @@ import (
 	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
-// From feature.BusyClients on, two bits in the status of an answer say that the request has waited for a lock or for memory. The node of
+// Two bits in the status of an answer say that the request has waited for a lock or for memory. The node of
 // the client needs them for its log of slow requests. They are part of the wire format, so all statuses must stay below 1<<waitsShift.
 const (
 	waitsShift = 5
 	peerWaits  = traffic.Lock | traffic.Memory
 )
 
-// WithWaits adds to the status of an answer what its request has waited for. It is for an AsyncHandler of this module.
+// WithWaits adds to the status of an answer what its request has waited for. It is for an AsyncHandler.
 func (r *Router) WithWaits(status uint8, w traffic.Waits) uint8 {
 	if w &= peerWaits; w == 0 || r.peers == nil {
 		return status

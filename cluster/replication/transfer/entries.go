@@ -11,7 +11,7 @@ import (
 // A snapshot has no entries of field indexes: the receiver builds them after the installation. So the offer of a snapshot names the size
 // of the sender's entries, and the receiver needs room for those too. A repair does not, because a replica matters more than its indexes.
 
-// entriesHeader has that size in bytes. It is absent if there are no entries, and so always below feature.FieldIndexes.
+// entriesHeader has that size in bytes. It is absent if there are no entries.
 const entriesHeader = "Ringkv-Index-Bytes"
 
 func setEntries(h http.Header, bytes int64) {

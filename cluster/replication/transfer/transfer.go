@@ -7,7 +7,6 @@
 //	PUT  /peer/v1/snapshot/{group}/{id}           leader to member; raft message in a header: 202 in progress, 204 done, 503 too many others
 //	GET  /peer/v1/snapshot/{group}/{id}?from=N    member to leader: a piece; 204 at the end, 410 if the view is closed
 //	POST /peer/v1/snapshot/{group}/copies         member with a damaged replica to leader: the ID of a new view
-//	PUT, GET /peer/v1/snapshot/{group}            nodes of the first release: everything in one request
 //
 // A transfer has no time limit. It continues at the same byte after a broken connection, and starts again if either process ended. A
 // file holds pieces of one view only. A transfer without progress for 5 minutes is abandoned, after 30 s if the disk is nearly full.
@@ -68,8 +67,6 @@ type Config struct {
 	// BytesPerSecond is how fast this node receives snapshots, all together. 0: no limit.
 	BytesPerSecond int64
 	Client         *http.Client // for the peer ports of other nodes; it gives up after a StallTimeout without progress
-	// ClientWithin returns a client that gives up after another time without progress.
-	ClientWithin func(stall time.Duration) *http.Client
 	// Addr returns the address of another node's peer port.
 	Addr func(id ring.NodeID) (string, error)
 

@@ -19,9 +19,6 @@ func TestCheckSeesItsIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.install("first", 20, 3)
-	if err := m.worker.Raise(feature.ReplicaChecks); err != nil {
-		t.Fatal(err)
-	}
 	check := command.Append(nil, &command.Command{Kind: command.KindCheck, Level: feature.ReplicaChecks})
 	app := appendFrom(4, 20, 3, 5, 25)
 	for i, data := range [][]byte{put(0, "k", "a").Data, check, put(0, "k", "b").Data, check, put(0, "k", "c").Data} {

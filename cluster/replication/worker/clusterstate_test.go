@@ -12,20 +12,20 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// level1Put returns a put that only builds of feature level 1 understand.
-func level1Put(key, value string) *worker.Op {
-	c := command.Command{Kind: command.KindPut, Level: 1, Key: []byte(key), Value: []byte(value)}
+// newestPut returns a put that only builds of the newest feature level understand.
+func newestPut(key, value string) *worker.Op {
+	c := command.Command{Kind: command.KindPut, Level: feature.Newest, Key: []byte(key), Value: []byte(value)}
 	return &worker.Op{Kind: worker.Write, Data: command.Append(nil, &c)}
 }
 
 func TestNewCommandsWaitForTheirLevel(t *testing.T) {
 	m := newLeader(t)
 	m.follow(21)
-	m.ask(level1Put("k", "early")).want(t, replica.ErrDropped)
-	if err := m.worker.Raise(1); err != nil {
+	m.ask(newestPut("k", "early")).want(t, replica.ErrDropped)
+	if err := m.worker.Raise(feature.Newest); err != nil {
 		t.Fatal(err)
 	}
-	write := m.ask(level1Put("k", "in time"))
+	write := m.ask(newestPut("k", "in time"))
 	m.settle()
 	m.follow(22)
 	write.want(t, nil)
@@ -35,15 +35,15 @@ func TestNewCommandsWaitForTheirLevel(t *testing.T) {
 }
 
 // If a leader proposes a command before the cluster is at its level, the first replica that would apply it stops. Otherwise
-// replicas would differ, since the first release ignores what it does not know.
+// replicas would differ, since an older build ignores what it does not know.
 func TestEarlyCommandStopsNode(t *testing.T) {
 	m := followerWithData(t)
 	early := appendFrom(4, 20, 3, 1, 21)
-	early.Entries[0].Data = level1Put("k", "early").Data
+	early.Entries[0].Data = newestPut("k", "early").Data
 	m.worker.Deliver(0, early)
 	err := m.turn()
 	var convicted *worker.EarlyCommandError
-	if !errors.As(err, &convicted) || convicted.Index != 21 || convicted.Level != 1 || convicted.Cluster != 0 {
+	if !errors.As(err, &convicted) || convicted.Index != 21 || convicted.Level != feature.Newest || convicted.Cluster != feature.Oldest {
 		t.Fatalf("got %v, want an EarlyCommandError at index 21", err)
 	}
 	if got := m.get(0, "k"); got != "first" {

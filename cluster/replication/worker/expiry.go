@@ -22,7 +22,7 @@ func (l *leader) expire() {
 	r := &l.proposed.expire
 	if r.pending == 0 && ((l.ticks+int(l.g.id))%expireEvery == 0 || r.more) && l.hasDue() {
 		c := expireCommand(l.g.clockNow())
-		if l.g.part.Standby() { // hasDue has checked the level
+		if l.g.part.Standby() {
 			c.Level = feature.Vacuums
 		}
 		l.proposeRound(r, c)
@@ -33,7 +33,7 @@ func expireCommand(now command.Millis) *command.Command {
 	return &command.Command{Kind: command.KindExpire, Clock: now - expireSlack, Limit: storage.MaxExpire}
 }
 
-// hasDue reports whether this node may propose an expire command for g that finds keys, or that takes a key out of the threshold. The
+// hasDue reports whether an expire command for the group would find keys, or would take a key out of the threshold. The
 // threshold names the last key of an entry that has reached its limit. It would keep that name for ever if no other key expired.
 func (l *leader) hasDue() bool {
 	next, ok := l.g.part.NextExpiry()

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -72,7 +71,7 @@ const entriesPerKey = 2
 func TestFieldIndexIsBuiltInStepsWhileTheNodeServes(t *testing.T) {
 	const keys = 1500
 	m := newTestNode(t)
-	m.withKeys(feature.FieldIndexes, keys)
+	m.withKeys(keys)
 	m.worker.SetDiskUsage(worker.Low, nil)
 	m.defineIndex(1)
 	m.runTicks(5)
@@ -96,7 +95,7 @@ func TestFieldIndexIsBuiltInStepsWhileTheNodeServes(t *testing.T) {
 
 func TestDropFreesANearlyFullDisk(t *testing.T) {
 	m := newTestNode(t)
-	m.withKeys(feature.FieldIndexes, 100)
+	m.withKeys(100)
 	m.defineIndex(1)
 	m.runTicks(2)
 	m.worker.SetDiskUsage(worker.Tight, nil)
@@ -109,7 +108,7 @@ func TestDropFreesANearlyFullDisk(t *testing.T) {
 
 func TestNodeWithoutIndexesStoresNothingForThem(t *testing.T) {
 	m := newTestNode(t)
-	m.withKeys(feature.FieldIndexes, 3)
+	m.withKeys(3)
 	m.worker.RebuildFieldIndexes()
 	m.runTicks(3)
 	v := m.engine.View()
@@ -121,7 +120,7 @@ func TestNodeWithoutIndexesStoresNothingForThem(t *testing.T) {
 
 func TestNodeKeepsTheNewestDefinitions(t *testing.T) {
 	m := newTestNode(t)
-	m.withKeys(feature.FieldIndexes, 3)
+	m.withKeys(3)
 	m.worker.AdoptIndexes(fieldindex.Set{Version: 1 << 40}) // as read at a leader that is far ahead
 	m.defineIndex(1)
 	if progress, _ := m.worker.IndexProgress(); len(progress) > 0 {
@@ -132,7 +131,7 @@ func TestNodeKeepsTheNewestDefinitions(t *testing.T) {
 func TestFieldIndexesAreDiscardedDurablyBeforeTheirLossIsForgotten(t *testing.T) {
 	m, losses := newTestNode(t), &recordedLosses{}
 	m.losses = losses
-	m.withKeys(feature.FieldIndexes, 10)
+	m.withKeys(10)
 	m.defineIndex(1)
 	m.runTicks(2)
 	losses.onForget = func(engine.KeyRange) {
@@ -159,7 +158,7 @@ func TestFieldIndexesAreDiscardedDurablyBeforeTheirLossIsForgotten(t *testing.T)
 
 func TestUnreadableItemStopsOnlyTheBuildOfItsPartition(t *testing.T) {
 	m := newTestNode(t)
-	m.withKeys(feature.FieldIndexes, 10)
+	m.withKeys(10)
 	b := m.engine.Batch()
 	key := fmt.Sprintf("%04d%s", 0, strings.Repeat("x", 1000))
 	if err := errors.Join(b.Set(layout.AppendItemKey(nil, 0, []byte(key)), []byte{0xff}), b.Commit()); err != nil {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -21,7 +20,7 @@ func (m *testNode) adoptIndex(version uint64, id fieldindex.ID) {
 	if err == nil && id != 0 {
 		set, _, err = set.Add(x)
 	}
-	if err := errors.Join(err, m.worker.Raise(feature.FieldIndexes)); err != nil {
+	if err != nil {
 		m.t.Fatal(err)
 	}
 	set, _ = set.WithReady(id)
@@ -95,7 +94,7 @@ func TestDropFreesAReplicaWhoseInstallationWasGivenUp(t *testing.T) {
 func TestUnreadableItemDoesNotStarveADrop(t *testing.T) {
 	const keys = 5000 // the reverse records of one partition take more than a tick to read
 	m := newTestNode(t)
-	m.withKeys(feature.FieldIndexes, keys)
+	m.withKeys(keys)
 	set := fieldindex.Set{Version: 1}
 	add := func(id fieldindex.ID) {
 		d := fieldindex.Definition{Name: fmt.Sprint("x", id), Fields: []fieldindex.Field{fieldindex.ParseField("/a")}}

@@ -146,9 +146,9 @@ func TestDeferredExpiryWaitsForAFreeze(t *testing.T) {
 	m.freeze(1, x)
 	v := m.engine.View()
 	defer v.Close()
-	_, written, err := consistentcut.ApplyAndNameWrites(v, 0, 0, []consistentcut.Settled{{ID: reader.id(), Attempt: 1, Decision: command.DecideThen}})
+	_, written, err := consistentcut.Apply(v, 0, 0, []consistentcut.Settled{{ID: reader.id(), Attempt: 1, Decision: command.DecideThen}})
 	if len(written) > 0 || err != nil {
-		t.Errorf("a transaction that only reads has written %q: %v", written, err)
+		t.Errorf("a transaction that only reads has written %+v: %v", written, err)
 	}
 	m.ask(reader.commit())
 	if m.passTicks(200 * time.Millisecond); !m.exists(x) {

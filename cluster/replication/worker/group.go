@@ -12,35 +12,56 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// group is the local replica of a partition or of the metadata group.
+// group is the local replica of a partition or of the metadata group. Only the worker's goroutine uses it.
 type group struct {
 	id    ring.PartitionID
 	rep   *replica.Replica
 	part  *storage.Partition // the state machine
 	clock Clock
 	host  *host
-	lead  *leader // nil unless this replica leads
+	// lead is the state that lasts for one term of leadership. updateLeader replaces it after a Ready that changes the leader or the term.
+	//
+	// Invariant: after updateLeader, lead != nil exactly if rep.Leading().
+	lead *leader
 
 	scheduled bool // it is in host.scheduled
 	inPass    bool // its Ready is in Worker.pass
 
-	// The log must keep entries after durable, since the engine may lose them in a crash.
-	durable  uint64 // applied index that the engine has synced
-	syncedTo uint64 // what durable will be after the running background sync
+	// durable is the applied index that the engine has synced. The engine may lose later entries in a crash, and the log then repeats
+	// them. Restore sets it to 0, because the snapshot may be older than the state that it replaces.
+	//
+	// Invariant: while the replica applies entries, the log is not compacted beyond durable.
+	durable uint64
+	// syncedTo is the applied index at the start of the latest background sync. When that sync ends, durable rises to it.
+	syncedTo uint64
 	age      logAge
 
-	leader     replica.ID // as reported to Config.OnLead
-	term       uint64     // likewise
+	// leader and term are what updateLeader saw last, and has reported to Config.OnLead. leader is 0 while none is known. Both lag behind
+	// rep from a step that changes them until its Ready is handled.
+	//
+	// Invariant: if lead != nil, leader is this replica, and term is the term in which lead was created.
+	leader replica.ID
+	term   uint64
+
 	leaderLost leaderLost
 	oustAt     int          // tick at which this replica campaigns against its sick leader; 0: the leader is well
 	published  ReplicaState // as reported to Config.States
 
-	received SnapshotFile // of a MsgSnap that raft has not accepted yet
-	install  *install     // the replica accepts no messages and requests while a snapshot is installed
-	restore  *install     // replaces the state of a halted replica, see Restore
+	// received is the file of a MsgSnap that raft has not accepted yet. If raft accepts it, the file passes to install. Otherwise it is
+	// removed.
+	received SnapshotFile
+	// install replaces the state with a snapshot that raft has accepted. The replica accepts no messages and requests meanwhile. restore
+	// replaces the state of a halted replica, see Restore.
+	//
+	// Invariant: while one of received, install and restore is set, DeliverSnapshot and Restore refuse another file.
+	install *install
+	restore *install
 
-	pins   int    // calls of PinLog that are in force
-	pinned uint64 // the index after which they need the log
+	// pins counts the calls of PinLog that are in force. pinned is the applied index at the first of them.
+	//
+	// Invariant: while pins > 0, the log is not compacted beyond pinned.
+	pins   int
+	pinned uint64
 
 	skipped    skipped
 	backlogged bool // it counts as damaged only because many entries are not applied yet

@@ -11,7 +11,7 @@ import (
 type GroupMembers struct {
 	Partition ring.PartitionID `json:"p"`
 	Leads     bool             `json:"l,omitempty"` // this node leads the group
-	Replica   replica.ID       `json:"r,omitempty"` // this node's replica, unless it leads; builds up to 0.3.0 leave it out
+	Replica   replica.ID       `json:"r,omitempty"` // this node's replica, unless it leads
 	Voters    []ring.NodeID    `json:"v"`
 	Outgoing  []ring.NodeID    `json:"o,omitempty"` // nodes that vote as well until the change of members under way has ended
 	Behind    []ring.NodeID    `json:"b,omitempty"` // members that do not get entries as they come, as the leader knows
@@ -22,7 +22,7 @@ type GroupMembers struct {
 	Bytes     uint64           `json:"s,omitempty"` // of keys and values
 
 	Incoming  []ring.NodeID `json:"incoming,omitempty"`  // those of Voters that got their votes by the change under way
-	Receiving []ring.NodeID `json:"receiving,omitempty"` // members that receive or install a copy; since feature.ReportedCopies
+	Receiving []ring.NodeID `json:"receiving,omitempty"` // members that receive or install a copy
 	Replaying []ring.NodeID `json:"replaying,omitempty"` // those of Behind that have a copy, and get the entries that were written meanwhile
 	Paced     bool          `json:"paced,omitempty"`     // writes wait for a copy, or have lately
 

@@ -26,14 +26,13 @@ type patient struct {
 	unreadable []byte // batches cannot read this key
 }
 
-func newPatient(t *testing.T, level feature.Level) *patient {
+func newPatient(t *testing.T) *patient {
 	t.Helper()
 	p := &patient{testNode: newTestNode(t), record: &recordedLosses{onForget: func(engine.KeyRange) {}}}
 	p.losses, p.logBytes, p.rng = p.record, 64<<10, rand.New(worstCase{})
 	p.wrapEngine = func(e engine.Engine) engine.Engine { return lossyEngine{e, &p.unreadable} }
 	p.openDisks()
 	p.must(p.tryOpen(2))
-	p.must(p.worker.Raise(level))
 	p.install("first", 20, 3)
 	return p
 }
@@ -94,17 +93,15 @@ func (p *patient) wantCondition(want replica.Condition) {
 // A halted replica has not applied its entries, so it may have their last copy.
 func TestHaltedReplicaDeletesOnlyEntriesThatNobodyNeeds(t *testing.T) {
 	for name, c := range map[string]struct {
-		level            feature.Level
 		prepare          func(*patient)
 		compacted, first uint64
 	}{
-		"as far as the leader":    {feature.HaltedLogs, func(*patient) {}, 40, 41},
-		"the leader keeps all":    {feature.HaltedLogs, func(*patient) {}, 0, 21},
-		"an older build may open": {feature.HaltedLogs - 1, func(*patient) {}, 40, 21},
-		"a copy is fetched":       {feature.HaltedLogs, func(p *patient) { p.worker.PinLog(0) }, 40, 21},
-		"a copy is installed":     {feature.HaltedLogs, func(p *patient) { p.must(p.restore(25)) }, 40, 21},
-		"the mark is not stored":  {feature.HaltedLogs, func(p *patient) { p.record.lost = nil }, 40, 21},
-		"the members have changed": {feature.HaltedLogs, func(p *patient) {
+		"as far as the leader":   {func(*patient) {}, 40, 41},
+		"the leader keeps all":   {func(*patient) {}, 0, 21},
+		"a copy is fetched":      {func(p *patient) { p.worker.PinLog(0) }, 40, 21},
+		"a copy is installed":    {func(p *patient) { p.must(p.restore(25)) }, 40, 21},
+		"the mark is not stored": {func(p *patient) { p.record.lost = nil }, 40, 21},
+		"the members have changed": {func(p *patient) {
 			change, err := proto.Marshal(&raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{
 				{Type: raftpb.ConfChangeAddLearnerNode.Enum(), NodeId: new(uint64(4<<32 | 1))},
 			}})
@@ -116,7 +113,7 @@ func TestHaltedReplicaDeletesOnlyEntriesThatNobodyNeeds(t *testing.T) {
 		}, 40, 21},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPatient(t, c.level)
+			p := newPatient(t)
 			p.halt()
 			c.prepare(p)
 			if p.offerCompaction(c.compacted); p.log.FirstIndex(0) != c.first {
@@ -144,7 +141,7 @@ func TestMarkStaysWhileTheStateCannotBeTrusted(t *testing.T) {
 		}, replica.Halted},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPatient(t, feature.Newest)
+			p := newPatient(t)
 			c.prepare(p)
 			p.worker.UnmarkDamaged(0)
 			if p.wantCondition(c.want); (len(p.record.lost) == 0) != (c.want == replica.Healthy) {
@@ -173,7 +170,7 @@ func TestRestoreThatIsRefusedChangesNothing(t *testing.T) {
 		}, 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPatient(t, feature.Newest)
+			p := newPatient(t)
 			c.prepare(p)
 			before, _ := p.worker.Standing(c.partition)
 			_, file := p.snapshot("refused", 20, 3, leader, follower, other)
@@ -194,7 +191,7 @@ func TestRestoreThatIsRefusedChangesNothing(t *testing.T) {
 func TestRepairForgetsLossesOnlyWhenItCanBeFinished(t *testing.T) {
 	for _, fault := range []memdb.Fault{memdb.FaultLost, memdb.FaultKept} {
 		for calls, broke := 0, true; broke; calls++ {
-			p := newPatient(t, feature.KeyIndex-1) // discarding the index would sync the engine too
+			p := newPatient(t)
 			p.loseKey()
 			_, file := p.snapshot("good", 20, 3, leader, follower, other)
 			p.must(p.worker.Restore(0, file, p.meta(0)))
@@ -226,7 +223,7 @@ func (e unsyncedEngine) Sync() error {
 }
 
 func TestRepairKeepsItsFileUntilTheStateIsDurable(t *testing.T) {
-	p, fails := newPatient(t, feature.Newest), false
+	p, fails := newPatient(t), false
 	p.wrapEngine = func(e engine.Engine) engine.Engine { return unsyncedEngine{e, &fails} }
 	p.restart()
 	_, file := p.snapshot("good", 20, 3, leader, follower, other)
@@ -243,7 +240,7 @@ type stubbornLosses struct{ *recordedLosses }
 func (stubbornLosses) ForgetLost(engine.KeyRange) error { return nil }
 
 func TestRepairEndsIfTheLossesStay(t *testing.T) {
-	p := newPatient(t, feature.Newest)
+	p := newPatient(t)
 	p.losses = stubbornLosses{p.record}
 	p.restart()
 	p.loseKey()
@@ -265,7 +262,7 @@ func TestWhoServesInWhichCondition(t *testing.T) {
 		"halted leader, no better voter": {func(p *patient) { p.halt(); p.elect() }, engine.ErrCorrupt},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPatient(t, feature.Newest)
+			p := newPatient(t)
 			c.prepare(p)
 			if got := p.checker.published[0].Refusal; !errors.Is(got, c.want) {
 				t.Errorf("readers get %v, want %v", got, c.want)
@@ -274,21 +271,19 @@ func TestWhoServesInWhichCondition(t *testing.T) {
 	}
 }
 
-// The entry halts every replica, and a build that does not know it stops.
-func TestOnlyALeaderAtItsLevelProposesToGiveUp(t *testing.T) {
+// The entry halts every replica.
+func TestOnlyALeaderProposesToGiveUp(t *testing.T) {
 	for name, c := range map[string]struct {
-		level     feature.Level
 		leads     bool
 		partition ring.PartitionID
 		want      bool
 	}{
-		"leader":      {feature.LostKeys, true, 0, true},
-		"lower level": {feature.LostKeys - 1, true, 0, false},
-		"follower":    {feature.LostKeys, false, 0, false},
-		"no replica":  {feature.LostKeys, true, 1, false},
+		"leader":     {true, 0, true},
+		"follower":   {false, 0, false},
+		"no replica": {true, 1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPatient(t, c.level)
+			p := newPatient(t)
 			if c.leads {
 				p.elect()
 			}
@@ -303,7 +298,7 @@ func TestOnlyALeaderAtItsLevelProposesToGiveUp(t *testing.T) {
 // The rebuilt state is made from what the halted replicas have applied.
 func TestGiveUpKeepsTheEntriesBeforeItOrStopsTheNode(t *testing.T) {
 	for calls, broke := 0, true; broke; calls++ {
-		p := newPatient(t, feature.LostKeys)
+		p := newPatient(t)
 		m := appendFrom(4, 20, 3, 3, 23)
 		m.Entries[1].Data = command.Append(nil, &command.Command{Kind: command.KindGiveUp, Level: feature.LostKeys})
 		p.worker.Deliver(0, m)
@@ -318,9 +313,9 @@ func TestGiveUpKeepsTheEntriesBeforeItOrStopsTheNode(t *testing.T) {
 
 // A replica that cannot apply the entry must not count it as applied.
 func TestGiveUpBeforeItsLevelStopsTheNode(t *testing.T) {
-	p := newPatient(t, feature.LostKeys-1)
+	p := newPatient(t)
 	m := appendFrom(4, 20, 3, 1, 21)
-	m.Entries[0].Data = command.Append(nil, &command.Command{Kind: command.KindGiveUp, Level: feature.LostKeys})
+	m.Entries[0].Data = command.Append(nil, &command.Command{Kind: command.KindGiveUp, Level: feature.Newest})
 	p.worker.Deliver(0, m)
 	if err := p.turn(); !errors.As(err, new(*worker.EarlyCommandError)) {
 		t.Errorf("turn: %v", err)

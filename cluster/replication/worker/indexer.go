@@ -78,7 +78,7 @@ func (w *Worker) RebuildIndex() {
 	w.err = cmp.Or(w.err, w.replicas.discardIndex())
 }
 
-// discardIndex makes the key index incomplete and syncs the engine. Below feature.KeyIndex there is none.
+// discardIndex makes the key index incomplete and syncs the engine.
 func (s *replicaSet) discardIndex() error {
 	if err := storage.DiscardIndex(s.cfg.Engine); err != nil {
 		return err

@@ -18,12 +18,12 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// withKeys starts the only node of a cluster at a feature level, and puts keys of which a step of the build takes about 30.
-func (m *testNode) withKeys(level feature.Level, keys int) {
+// withKeys starts the only node of a cluster, and puts keys of which a step of the build takes about 30.
+func (m *testNode) withKeys(keys int) {
 	m.t.Helper()
 	m.openDisks()
 	s, err := meta.Bootstrap("c", 2, 3, meta.Node{UUID: "u", Name: "a", Weight: 1})
-	if err := errors.Join(err, worker.Bootstrap(m.log, m.engine, s, 1, level)); err != nil {
+	if err := errors.Join(err, worker.Bootstrap(m.log, m.engine, s, 1, feature.Oldest)); err != nil {
 		m.t.Fatal(err)
 	}
 	m.open()
@@ -62,23 +62,15 @@ func (m *testNode) wantIndexed(ticks, keys int) {
 
 func TestNewClusterHasItsIndexAtOnce(t *testing.T) {
 	m := newTestNode(t)
-	m.withKeys(feature.KeyIndex, 3)
+	m.withKeys(3)
 	m.wantIndexed(0, 3)
 }
 
-func TestIndexIsBuiltFromItsLevelOnWhileTheNodeServes(t *testing.T) {
+func TestIndexIsBuiltWhileTheNodeServes(t *testing.T) {
 	const keys = 700
 	m := newTestNode(t)
-	m.withKeys(feature.KeyIndex-1, keys)
+	m.withKeys(keys)
 	m.worker.RebuildIndex()
-	m.wantIndexed(2, -1)
-	index := layout.PartitionRange(layout.IndexPartition)
-	err := m.engine.View().Scan(index.Start, index.End, true, func(_, _ []byte) (bool, error) {
-		return false, errors.New("the engine has records of the index, which an older build would leave stale")
-	})
-	if err := errors.Join(err, m.worker.Raise(feature.KeyIndex)); err != nil {
-		t.Fatal(err)
-	}
 	m.worker.SetDiskUsage(worker.Low, nil)
 	m.wantIndexed(5, -1)
 	m.worker.SetDiskUsage(worker.Normal, nil)
@@ -113,7 +105,7 @@ func (l *recordedLosses) ForgetLost(r engine.KeyRange) error {
 func TestIndexIsDiscardedDurablyBeforeItsLossIsForgotten(t *testing.T) {
 	m, losses := newTestNode(t), &recordedLosses{}
 	m.losses = losses
-	m.withKeys(feature.KeyIndex, 10)
+	m.withKeys(10)
 	losses.onForget = func(engine.KeyRange) {
 		if m.indexedKeys() >= 0 {
 			t.Error("a loss is forgotten while the index counts as complete")
@@ -136,7 +128,7 @@ func TestIndexIsRebuiltAfterItemsWereLost(t *testing.T) {
 	m, losses := newTestNode(t), &recordedLosses{onForget: func(engine.KeyRange) {}}
 	m.losses = losses
 	m.openDisks()
-	if err := errors.Join(m.tryOpen(2), m.worker.Raise(feature.KeyIndex)); err != nil {
+	if err := m.tryOpen(2); err != nil {
 		t.Fatal(err)
 	}
 	m.install("first", 20, 3)

@@ -5,7 +5,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -74,7 +73,7 @@ func TestCutLogWaitsForAnInstallation(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPatient(t, feature.Vacuums)
+			p := newPatient(t)
 			cut := map[ring.PartitionID]uint64{0: p.meta(0).Applied}
 			begin(p)
 			if r := p.worker.Inventory().Replicas[0]; !r.Installing || p.worker.CutLog(cut) {

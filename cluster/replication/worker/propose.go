@@ -88,7 +88,7 @@ func (l *leader) propose(op *Op) {
 	}
 	op.proposedAt = l.now
 	command.SetClock(op.Data, l.g.clockNow())
-	command.UseLevel(op.Data, l.g.level())
+	command.UseLevel(op.Data)
 	if err := l.g.rep.Propose(op.Data, op); err != nil {
 		l.g.finish(op, err)
 		return

@@ -138,6 +138,9 @@ func (m *testNode) openDisks() {
 	if m.log, err = raftlog.Open(meteredFS{m.fs, &m.logRead}, dir, raftlog.Options{SegmentBytes: cmp.Or(m.segmentBytes, 64<<10), ID: 1}); err != nil {
 		m.t.Fatal(err)
 	}
+	if err := m.log.Raise(feature.Oldest); err != nil {
+		m.t.Fatal(err)
+	}
 	if m.engine, err = m.disk.Open(memdb.Options{OnCommit: func(uint64) memdb.Fault { return fault() }, OnSync: fault}); err != nil {
 		m.t.Fatal(err)
 	}

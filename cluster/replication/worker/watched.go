@@ -7,7 +7,7 @@ import (
 )
 
 // Watchers at a follower must not wait for Config.BatchDelay. So a follower whose changes are watched marks its answers to entries, and
-// its leader sends it each new commit index at once. The mark is a Context, which raft and builds up to 0.2.0 ignore in a MsgAppResp.
+// its leader sends it each new commit index at once. The mark is a Context, which raft ignores in a MsgAppResp.
 
 // markIfWatched marks a message if it answers entries and the replica's changes are watched.
 func (g *group) markIfWatched(m *raftpb.Message) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/filesearch"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -36,7 +37,7 @@ func writeTable(t *testing.T, compressed bool) (string, []byte) {
 	dir := t.TempDir()
 	e, err := badgerdb.Open(badgerdb.Config{Dir: dir, Thresholds: low})
 	must(t, err)
-	must(t, e.Upgrade())
+	must(t, e.Raise(feature.LargeEngines))
 	for range 2 { // the second table makes the compaction rewrite the first
 		var writes []engine.Write
 		for i := range items {
