@@ -116,6 +116,8 @@ type Config struct {
 	Abandon func(io.Closer)
 	// FoundingLevel is the feature level at which nodes with Expect begin their cluster, as those of an earlier build would.
 	FoundingLevel feature.Level
+	// NoArbiter keeps transactions from taking turns, as if a node were far away.
+	NoArbiter bool
 	// Cores is the number of cores by which admission bounds the work. It may be a fraction. Default: admission.Cores estimates it.
 	Cores float64
 	// ChangeLogBytes is the size of the change log. Default: that of package changelog.

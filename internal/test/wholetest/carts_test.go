@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -56,10 +55,18 @@ func (s *shop) count(period time.Duration) int64 {
 	return s.committed.Load() - before
 }
 
-// playNearby plays a script on three nodes that are near enough to take turns, unless their level is too low for that.
-func playNearby(t *testing.T, level feature.Level, play func(*world)) {
+// waiting says where contended transactions wait.
+type waiting string
+
+const (
+	withTurns    waiting = "with turns"
+	withoutTurns waiting = "without turns" // at their own nodes, as in a cluster with a far node
+)
+
+// playNearby plays a script on three nodes that are near enough to take turns.
+func playNearby(t *testing.T, how waiting, play func(*world)) {
 	runScript(t, distantShape(3, 16, 150*time.Microsecond), func(w *world) {
-		w.foundingLevel = level
+		w.noArbiter = how == withoutTurns
 		w.enlarge(distances{equal, 4 * time.Millisecond})
 		if w.form(); w.makeWhole() {
 			w.pass(8 * time.Second)
@@ -76,13 +83,13 @@ func (w *world) arbiter() *node {
 func TestTurnsServeMoreCarts(t *testing.T) {
 	tier.Long(t)
 	var without, with, beside int64
-	playNearby(t, feature.Turns-1, func(w *world) {
+	playNearby(t, withoutTurns, func(w *world) {
 		tea := &shop{w: w, name: "tea"}
 		defer tea.open(w.nodes)()
 		w.pass(time.Second)
 		without = tea.count(4 * time.Second)
 	})
-	playNearby(t, feature.Turns, func(w *world) {
+	playNearby(t, withTurns, func(w *world) {
 		tea, rum := &shop{w: w, name: "tea"}, &shop{w: w, name: "rum"}
 		defer tea.open(w.nodes)()
 		w.pass(time.Second)
@@ -101,7 +108,7 @@ func TestCartsOutlastTheArbiter(t *testing.T) {
 	tier.Long(t)
 	for name, silently := range map[string]bool{"killed": false, "frozen": true} {
 		t.Run(name, func(t *testing.T) {
-			playNearby(t, feature.Turns, func(w *world) {
+			playNearby(t, withTurns, func(w *world) {
 				arbiter, tea := w.arbiter(), &shop{w: w, name: "tea"}
 				defer tea.open(w.filter(func(n *node) bool { return n != arbiter }))()
 				defer (&shop{w: w, name: "rum"}).open([]*node{arbiter})()
@@ -119,19 +126,19 @@ func TestCartsOutlastTheArbiter(t *testing.T) {
 	}
 }
 
-// With a far node no request may go to the arbiter, so both levels follow the same rules. The bound allows for the noise of a few hundred carts.
+// With a far node no request may go to the arbiter, so both runs follow the same rules. The bound allows for the noise of a few hundred carts.
 func TestFarNodeSlowsNoCarts(t *testing.T) {
 	tier.Search(t)
 	for _, farArbiter := range []bool{false, true} {
-		carts := make(map[feature.Level]int64)
-		for _, level := range []feature.Level{feature.Turns - 1, feature.Turns} {
-			playNearby(t, level, func(w *world) {
+		carts := make(map[waiting]int64)
+		for _, how := range []waiting{withoutTurns, withTurns} {
+			playNearby(t, how, func(w *world) {
 				arbiter := w.arbiter()
 				w.moveAway(w.any(func(n *node) bool { return (n == arbiter) == farArbiter }))
 				tea := &shop{w: w, name: "tea"}
 				defer tea.open(w.nodes)()
 				w.pass(10 * time.Second)
-				carts[level] = tea.count(time.Minute)
+				carts[how] = tea.count(time.Minute)
 				for _, n := range w.nodes {
 					if id := n.process.node.Load().Arbiter(); id != 0 {
 						w.fail("%v takes its turns at node %d", n, id)
@@ -139,8 +146,8 @@ func TestFarNodeSlowsNoCarts(t *testing.T) {
 				}
 			})
 		}
-		t.Logf("the arbiter is far: %t; carts in a minute by level: %v", farArbiter, carts)
-		if carts[feature.Turns] < carts[feature.Turns-1]*8/10 {
+		t.Logf("the arbiter is far: %t; carts in a minute: %v", farArbiter, carts)
+		if carts[withTurns] < carts[withoutTurns]*8/10 {
 			t.Error("turns have slowed the carts")
 		}
 	}

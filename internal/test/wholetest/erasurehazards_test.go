@@ -4,6 +4,7 @@ package wholetest
 
 import (
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"sync"
@@ -16,9 +17,9 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
+	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
-	"github.com/ringkv/ringkv/storage/raftlog"
 	"github.com/ringkv/ringkv/storage/writeback"
 	"github.com/ringkv/ringkv/txn"
 	"github.com/ringkv/ringkv/txn/service"
@@ -86,29 +87,63 @@ func (x *erasure) leaveExpiredItems() {
 }
 
 // leaveThresholdKey has the expiry threshold name a key. More keys are due than one entry lets expire, and the others are deleted before
-// the next entry. A delay of expiry keeps the two entries apart: it holds back the first keys for its length, and then the others.
+// the next entry. The leader proposes no expiry meanwhile, so the test proposes the first entry itself.
 func (x *erasure) leaveThresholdKey() {
-	const firstDue, delay = time.Second, erasureHold + 4*time.Second
-	const restDue = firstDue + delay - time.Second
-	delayExpiry := func(wk *worker.Worker) { wk.DelayExpiry(delay) }
+	const ttl = time.Second
 	first, rest := x.keys("{threshold}/", "expiring", storage.MaxExpire), x.keys("{threshold}/", "expiring", 3)
-	x.onWorkers(delayExpiry)
-	x.putExpiring(first, firstDue)
-	x.putExpiring(rest, restDue)
-	x.pass(delay - time.Second)
-	x.onWorkers(delayExpiry)
-	x.pass(firstDue + 2*time.Second)
+	r, err := ring.New(x.shape.partitions)
+	x.must(err)
+	p := r.Partition([]byte(first[0]))
+	x.holdExpiry(p, erasureHold+4*time.Second)
+	x.putExpiring(first, ttl)
+	x.putExpiring(rest, 2*ttl)
+	x.pass(3 * ttl)
+	expire := command.Command{Kind: command.KindExpire, Limit: storage.MaxExpire}
+	x.must(x.await(func() (err error) {
+		for _, n := range x.nodes { // all but the leader refuse it
+			_, err = partOf[executor.Executor](n.process, "executor").Apply(x.within(patience), p, command.Append(nil, &expire))
+			if err == nil {
+				break
+			}
+		}
+		return err
+	}))
 	x.deleteAll(rest)
 	x.onWorkers((*worker.Worker).HurryPurges)
 
-	r, err := ring.New(x.shape.partitions)
-	x.must(err)
 	view := x.engineOf(x.nodes[0]).View()
 	defer view.Close()
-	meta, err := layout.ReadMeta(view, r.Partition([]byte(first[0])))
+	meta, err := layout.ReadMeta(view, p)
 	x.must(err)
 	if named := string(meta.ExpiryThreshold.Key); named != slices.Max(first) {
 		x.fail("the threshold names %q, want the last key that has expired", named)
+	}
+}
+
+// holdExpiry keeps the leaders of a partition from proposing its expiry for some time, or until their nodes stop. They believe that
+// earlier commands are still pending. The hold is renewed within a tick, because a new leader begins without it.
+func (x *erasure) holdExpiry(p ring.PartitionID, length time.Duration) {
+	setPending := func(commands int) func(*worker.Worker) {
+		return func(wk *worker.Worker) {
+			group := reflect.ValueOf(wk).Elem().FieldByName("replicas").FieldByName("groups").MapIndex(reflect.ValueOf(p))
+			if !group.IsValid() {
+				return
+			}
+			if leader := group.Elem().FieldByName("lead"); !leader.IsNil() {
+				pending := leader.Elem().FieldByName("proposed").FieldByName("expire").FieldByName("pending")
+				*(*int)(pending.Addr().UnsafePointer()) = commands
+			}
+		}
+	}
+	end := time.Now().Add(length)
+	for _, n := range x.nodes {
+		loop := partOf[executor.Executor](n.process, "executor")
+		x.processes.Go(func() {
+			for time.Now().Before(end) && loop.Do(setPending(math.MaxInt)) {
+				time.Sleep(20 * time.Millisecond) // on synctest's clock
+			}
+			loop.Do(setPending(0))
+		})
 	}
 }
 
@@ -171,7 +206,7 @@ func (x *erasure) buildKeyIndexToMark(n *node, phase layout.IndexPhase) []byte {
 	}
 }
 
-// holdKeyIndex stops the build of the key index, by showing it a raft log from before that feature. Both functions must run on the
+// holdKeyIndex stops the build of the key index, by giving it an engine on which each step meets damage. Both functions must run on the
 // worker's goroutine.
 func holdKeyIndex(wk *worker.Worker) (release func()) {
 	writable := func(v reflect.Value) reflect.Value { return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem() }
@@ -179,16 +214,21 @@ func holdKeyIndex(wk *worker.Worker) (release func()) {
 	disk := writable(indexer.FieldByName("disk"))
 	actual, fake := disk.Elem().Addr(), reflect.New(disk.Type().Elem())
 	fake.Elem().Set(actual.Elem())
-	old := new(raftlog.Log)
-	format := writable(reflect.ValueOf(old).Elem().FieldByName("format"))
-	for old.Level() != 0 {
-		format.SetUint(format.Uint() + 1)
-	}
-	writable(fake.Elem().FieldByName("log")).Set(reflect.ValueOf(old))
+	tables := writable(fake.Elem().FieldByName("engine"))
+	tables.Set(reflect.ValueOf(refusingEngine{tables.Interface().(engine.Engine)}))
 	writable(indexer.FieldByName("steps")).SetInt(0)
 	disk.Set(fake)
 	return func() { disk.Set(actual) }
 }
+
+// refusingEngine is an engine whose batches write nothing, and report damage.
+type refusingEngine struct{ engine.Engine }
+
+func (e refusingEngine) Batch() engine.Batch { return refusedBatch{e.Engine.Batch()} }
+
+type refusedBatch struct{ engine.Batch }
+
+func (refusedBatch) Commit() error { return engine.ErrCorrupt }
 
 // leaveDroppedIndex deletes the records of a dropped index, while one node still has its entries.
 func (x *erasure) leaveDroppedIndex() {

@@ -10,7 +10,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 )
 
-// No pause holds a writer whose timeout is short. The snapshot must fit between two of its writes, which are 1.5 round trips apart.
+// A cut would fail a writer whose timeout is short. The snapshot must fit between two of its writes, which are 1.5 round trips apart.
 func TestFarSnapshotFitsBetweenImpatientWrites(t *testing.T) {
 	const roundTrip = 100 * time.Millisecond
 	playScript(t, distantShape(3, 16, time.Millisecond), func(w *world) {

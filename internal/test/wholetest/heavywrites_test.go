@@ -125,9 +125,9 @@ func (h *heavyWrites) checkArchive() {
 	}
 }
 
-// The archiver is away for 45 s, in which the change log is overwritten three times. The cluster begins at the level before the names.
+// The archiver is away for 45 s, in which the change log is overwritten three times. The cluster's level rises before that.
 func TestArchiveHasNoGapBesideHeavyWrites(t *testing.T) {
-	playHeavyWrites(t, shape{nodes: 3, replicas: 3, partitions: 8}, feature.ChangedNames-1, func(h *heavyWrites) {
+	playHeavyWrites(t, shape{nodes: 3, replicas: 3, partitions: 8}, feature.Oldest, func(h *heavyWrites) {
 		const valueBytes, rounds = 4 << 10, 4 // in a second
 		each, keys := 10_000_000 / *shrinkWrites / valueBytes / rounds + 1, 50_000 / *shrinkWrites
 		stop, next, began := h.startArchiver(), 0, time.Now()

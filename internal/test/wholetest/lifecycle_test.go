@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/internal/test/workload"
 )
@@ -44,7 +43,7 @@ func TestLifecycle(t *testing.T) {
 	}
 	runScript(t, s, func(w *world) {
 		w.enlarge(d)
-		if w.foundingLevel = olderLevel; !w.formInTime() {
+		if w.foundingLevel = feature.Oldest; !w.formInTime() {
 			return
 		}
 		w.load = w.startWorkload(workload.All &^ workload.Archiver)
@@ -57,10 +56,6 @@ func TestLifecycle(t *testing.T) {
 		w.playFaults() // none are drawn
 	})
 }
-
-// olderLevel is the feature level at which the cluster forms. Its rise must change what the clients and the nodes send: from level 15 on
-// the workload has markets, and sessions with the arbiter have numbers. Level 16 changes nothing for this workload.
-const olderLevel = release.V060Level
 
 // transfers requires that the bank commits a transfer and passes an audit. It reports whether it has.
 func (w *world) transfers() bool {
@@ -96,7 +91,7 @@ func (w *world) upgrade() {
 		return
 	}
 	w.inTime("the feature level rises", actionLimit, func(within time.Duration) error {
-		if err := atLevel(olderLevel); err != nil {
+		if err := atLevel(feature.Oldest); err != nil {
 			return err
 		}
 		if err := w.nodes[0].admin.FinishUpgrade(w.within(within)); err != nil {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/internal/test/workload"
 )
@@ -86,22 +85,5 @@ func TestCheckedWorkloadHasCarts(t *testing.T) {
 		w.load.Stop()
 		w.load.ReadAll(true, c)
 		w.load.Check()
-	})
-}
-
-// Each partition gets fewer than 16 of the appends, so only the coordinator can refuse them.
-func TestManyAppendsWaitForTheUpgrade(t *testing.T) {
-	ownTag := func(seller int) string { return fmt.Sprintf("{%d}", seller) }
-	playNearby(t, feature.ManyAppends-1, func(w *world) {
-		c, ctx := w.nodes[0].admin, w.within(patience)
-		_, err := c.Transact(ctx, cartOf(api.MaxTxnRanges+1, ownTag))
-		refused, _ := errors.AsType[*client.Error](err)
-		if !errors.Is(err, api.ErrUpgradePending) || refused.Txn != "" || !strings.Contains(err.Error(), "more than 16 appends") {
-			w.fail("17 appends must be refused before they get an id: %v", err)
-		}
-		result, err := c.Transact(ctx, cartOf(api.MaxTxnRanges, ownTag))
-		if err != nil || string(result.Results[1].Value) != "1" {
-			w.fail("16 appends: %+v, %v", result, err)
-		}
 	})
 }

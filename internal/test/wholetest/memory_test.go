@@ -99,9 +99,9 @@ func TestWaitingListingHoldsNoMemory(t *testing.T) {
 		}
 		down := w.any(func(n *node) bool { return n != at })
 		w.kill(down, false)
-		var listing sync.WaitGroup
+		var listings sync.WaitGroup
 		ctx := w.within(time.Minute)
-		listing.Go(func() {
+		listings.Go(func() {
 			if n, err := countListed(ctx, c, client.ListOptions{Prefix: "full/"}); err != nil || n != keys {
 				t.Errorf("%d items, %v", n, err)
 			}
@@ -109,7 +109,7 @@ func TestWaitingListingHoldsNoMemory(t *testing.T) {
 		granted := budget.NewContext(ctx, budget.NewPool(64<<20)) // as the later page of a stream, which then finds nothing
 		w.must(granted.Claim.Wait(ctx, 1<<20))
 		granted.Claim.Reuse(0)
-		listing.Go(func() {
+		listings.Go(func() {
 			if _, err := at.process.node.Load().List(granted, listing.List{Start: []byte("x"), End: []byte("y"), Limit: 1, MaxBytes: 1}); err != nil {
 				t.Error(err)
 			}
@@ -123,7 +123,7 @@ func TestWaitingListingHoldsNoMemory(t *testing.T) {
 			w.fail("a listing that waits keeps %d bytes that it has not used", held)
 		}
 		w.makeWhole()
-		listing.Wait()
+		listings.Wait()
 	})
 }
 

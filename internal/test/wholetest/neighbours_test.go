@@ -11,15 +11,14 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // Two programs share a cluster and no key. Computing is free here, so only the waiting rules can slow the first one.
 func TestSlowNeighbourSlowsNoContendedKeys(t *testing.T) {
 	tier.Long(t)
-	for _, level := range []feature.Level{feature.Turns - 1, feature.Turns} {
-		playNearby(t, level, func(w *world) {
+	for _, how := range []waiting{withoutTurns, withTurns} {
+		playNearby(t, how, func(w *world) {
 			draws := newSharedDraws(t)
 			var apps []*client.Client
 			for _, n := range w.nodes {
@@ -47,8 +46,8 @@ func TestSlowNeighbourSlowsNoContendedKeys(t *testing.T) {
 				stop := transfers("s/", 24, 20, p, new(atomic.Int64))
 				beside := count()
 				stop()
-				if t.Logf("level %d: %d commits alone, %d beside %s", level, alone, beside, p); beside < alone*7/10 {
-					t.Errorf("level %d: a neighbour with %s has slowed the transfers", level, p)
+				if t.Logf("%s: %d commits alone, %d beside %s", how, alone, beside, p); beside < alone*7/10 {
+					t.Errorf("%s: a neighbour with %s has slowed the transfers", how, p)
 				}
 			}
 		})
@@ -58,7 +57,7 @@ func TestSlowNeighbourSlowsNoContendedKeys(t *testing.T) {
 // Only the arbiter sees both programs here.
 func TestSlowNeighbourAtAnotherNodeSlowsNoContendedKeys(t *testing.T) {
 	tier.Long(t)
-	playNearby(t, feature.Newest, func(w *world) {
+	playNearby(t, withTurns, func(w *world) {
 		draws := newSharedDraws(t)
 		transfers := func(nodes []*node, name string, callers, accounts int, p api.TxnProtocol, commits *atomic.Int64) (stop func()) {
 			var apps []*client.Client
@@ -94,7 +93,7 @@ func TestSlowNeighbourAtAnotherNodeSlowsNoContendedKeys(t *testing.T) {
 // The shop at the arbiter's node saves a round trip in each wave.
 func TestFastNeighbourSlowsNoCarts(t *testing.T) {
 	tier.Long(t)
-	playNearby(t, feature.Newest, func(w *world) {
+	playNearby(t, withTurns, func(w *world) {
 		arbiter, tea := w.arbiter(), &shop{w: w, name: "tea"}
 		defer tea.open(w.filter(func(n *node) bool { return n != arbiter }))()
 		w.pass(time.Second)

@@ -62,6 +62,7 @@ func (w *world) startProcess(n *node) *process {
 		Network: p.host, LogFS: logFS,
 		FreeBytes:      func(string) (int64, error) { return p.disk.free.Load(), nil },
 		FoundingLevel:  w.foundingLevel,
+		NoArbiter:      w.noArbiter,
 		Abandon:        func(c io.Closer) { abandoned = c },
 		Cores:          w.shape.cores,
 		ChangeLogBytes: w.shape.changeLogBytes,

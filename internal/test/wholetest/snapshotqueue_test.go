@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
@@ -43,24 +42,7 @@ func TestSnapshotBesideAQueueOfTransfers(t *testing.T) {
 	}
 }
 
-// Below the level of cuts, the range has no locks only while the coordinators delay new transactions.
-func TestSnapshotPausesTransfersBelowTheLevelOfCuts(t *testing.T) {
-	playNearby(t, feature.RangeCuts-1, func(w *world) {
-		app := w.oneAttemptAt(w.nodes[0])
-		defer repeatRequests(w, 8, func(ctx context.Context, i int) {
-			_, err := app.Transact(ctx, client.NewTxn().Add(fmt.Sprint("acct/a", i), -1).Add(fmt.Sprint("acct/b", i), 1))
-			if err != nil && ctx.Err() == nil {
-				w.fail("a transfer: %v", err)
-			}
-		})()
-		w.pass(100 * time.Millisecond)
-		if _, err := countListed(w.within(w.timeOf(snapshotLimit)), app, client.ListOptions{Prefix: "acct/", Snapshot: true}); err != nil {
-			w.fail("a snapshot: %v", err)
-		}
-	})
-}
-
-// No two transfers share a key. Each has a second, five times what it needs. So it leaves a pause before the reader has found its moment.
+// No two transfers share a key. Each has a second, five times what it needs. So a snapshot must not delay it for long.
 func TestFarSnapshotBesideWritersWithADeadline(t *testing.T) {
 	const roundTrip = 100 * time.Millisecond
 	playScript(t, distantShape(3, 16, 150*time.Microsecond), func(w *world) {

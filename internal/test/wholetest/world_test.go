@@ -43,6 +43,7 @@ type world struct {
 	large         bool // see enlarge
 	distances     distances
 	foundingLevel feature.Level // 0: the newest
+	noArbiter     bool          // transactions take no turns
 	logInFiles    bool          // raft logs are real files, so they do not count as heap. No fault of a disk reaches them
 
 	nodes     []*node // also those that have left

@@ -14,7 +14,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/check/journal"
 	"github.com/ringkv/ringkv/internal/test/serial"
 )
@@ -49,7 +48,7 @@ func (j *journals) current() *book {
 	if n := len(j.books); n == 0 || j.books[n-1].Full() {
 		newBook := journal.NewBook
 		// A contended cart may lock its partitions one after the other. At a distance that takes longer than a strict run allows.
-		if n%journal.MarketEvery == 1 && j.has(feature.ManyAppends) && !j.Strict {
+		if n%journal.MarketEvery == 1 && !j.Strict {
 			newBook = journal.NewMarket
 		}
 		j.books = append(j.books, &book{Book: newBook(journalPrefix, strconv.Itoa(n))})

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/serial"
 )
 
@@ -62,7 +61,7 @@ func (r *receipts) step(ctx context.Context, c *worker) {
 			many = append(many, client.KeyValue{Key: key, Options: opts})
 			continue
 		}
-		if spread > 0 && c.rng.IntN(3) == 0 && r.has(feature.IdempotentWrites) {
+		if spread > 0 && c.rng.IntN(3) == 0 {
 			opts = append(opts, client.IdempotencyKey(r.idempotencyKey(key)))
 		}
 		puts.Go(func() {

@@ -144,7 +144,7 @@ func (r *redisClients) unlessNull(reply any, err error) error {
 }
 
 func (r *redisClients) audit(conn *redisConn, c *worker) {
-	const maxKeys = 512 // of a command, in release 0.4.0
+	const maxKeys = 512 // of one audit
 	if len(r.bank.keys) > maxKeys || c.rng.IntN(1+r.Accounts/100) > 0 {
 		return
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/check/register"
 	"github.com/ringkv/ringkv/internal/test/serial"
 )
@@ -177,7 +176,7 @@ func (r *registers) put(ctx context.Context, c *worker, op *registerOp, opts ...
 	if c.rng.IntN(8) == 0 {
 		length = r.LargestValue
 	}
-	if c.rng.IntN(4) == 0 && r.has(feature.IdempotentWrites) {
+	if c.rng.IntN(4) == 0 {
 		opts = append(opts, client.IdempotencyKey(r.idempotencyKey(fmt.Sprint("put-", op.value))))
 	}
 	op.began = r.Now()

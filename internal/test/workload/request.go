@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/serial"
 )
 
@@ -42,8 +41,7 @@ func succeeded(kind string) string { return "requests: " + kind + ", ok" }
 type run struct {
 	Config
 	ctx     context.Context // ends with the workload
-	level   atomic.Uint32
-	excused atomic.Int64 // a strict run allows requests that began before this time to lose their connection
+	excused atomic.Int64    // a strict run allows requests that began before this time to lose their connection
 
 	excusedAt atomic.Pointer[[]string] // limits excused to the requests at these addresses, unless it is empty
 }
@@ -56,8 +54,6 @@ func (r *run) excuses(began time.Duration, err error) bool {
 	at := *r.excusedAt.Load()
 	return len(at) == 0 || slices.ContainsFunc(at, func(addr string) bool { return strings.Contains(err.Error(), " at "+addr+":") })
 }
-
-func (r *run) has(level feature.Level) bool { return feature.Level(r.level.Load()) >= level }
 
 // idempotencyKey returns a key that a workload with another seed does not use. The cluster remembers it longer than the keys that it wrote.
 func (r *run) idempotencyKey(name string) string { return fmt.Sprint(r.Seed, "/", name) }

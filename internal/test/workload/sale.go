@@ -33,7 +33,7 @@ type sale struct {
 // cart is the shape of an order.
 type cart struct {
 	articles     int
-	besideWallet bool // the key of the order is in the wallet's partition. Release 0.4.0 has last agents only with two partitions
+	besideWallet bool // the key of the order is in the wallet's partition, so the order has one partition less
 }
 
 // habit is one way to place orders.

@@ -33,20 +33,20 @@ var needs = map[Parts]struct {
 	level    feature.Level
 	progress []string
 }{
-	Registers: {0, []string{succeeded("put"), succeeded("get")}},
-	Lists:     {0, []string{succeeded("append")}},
-	Bank:      {0, []string{succeeded("transfer"), succeeded("interactive transfer"), succeeded("audit")}},
-	OldKeys:   {0, []string{succeeded("list")}},
-	Receipts:  {0, []string{succeeded("put of a new key")}},
-	Locks:     {0, []string{succeeded("fenced write")}},
-	Watches:   {0, []string{countEvents}},
-	Ranges:    {feature.Snapshots, []string{succeeded("range transaction"), succeeded("tx.List"), succeeded("snapshot page")}},
-	Copies:    {feature.WatchStarts, []string{countChanges}},
-	Redis:     {feature.ItemReads, []string{CountRedisWrites}},
-	Sale:      {feature.ItemReads, nil}, // callers of Rush check CountOrders
-	Journals:  {feature.Ledgers, []string{succeeded(journalTransfer), succeeded(entriesSnapshot)}},
-	Archiver:  {feature.Archives, nil}, // ReadAll requires that it catches up
-	Queries:   {feature.FieldIndexes, []string{succeeded(queryPage)}},
+	Registers: {feature.Oldest, []string{succeeded("put"), succeeded("get")}},
+	Lists:     {feature.Oldest, []string{succeeded("append")}},
+	Bank:      {feature.Oldest, []string{succeeded("transfer"), succeeded("interactive transfer"), succeeded("audit")}},
+	OldKeys:   {feature.Oldest, []string{succeeded("list")}},
+	Receipts:  {feature.Oldest, []string{succeeded("put of a new key")}},
+	Locks:     {feature.Oldest, []string{succeeded("fenced write")}},
+	Watches:   {feature.Oldest, []string{countEvents}},
+	Ranges:    {feature.Oldest, []string{succeeded("range transaction"), succeeded("tx.List"), succeeded("snapshot page")}},
+	Copies:    {feature.Oldest, []string{countChanges}},
+	Redis:     {feature.Oldest, []string{CountRedisWrites}},
+	Sale:      {feature.Oldest, nil}, // callers of Rush check CountOrders
+	Journals:  {feature.Oldest, []string{succeeded(journalTransfer), succeeded(entriesSnapshot)}},
+	Archiver:  {feature.Oldest, nil}, // ReadAll requires that it catches up
+	Queries:   {feature.Oldest, []string{succeeded(queryPage)}},
 }
 
 // Workload is the clients of one run. One goroutine calls its methods: Start, then Stop, ReadAll and Check in this order.
@@ -95,7 +95,6 @@ func (l *Workload) connect() {
 // Raise says that all nodes have reached a feature level, and starts the parts that have waited for it. The others do not pause.
 func (l *Workload) Raise(level feature.Level) {
 	r := l.run
-	r.level.Store(uint32(level))
 	var fresh Parts
 	for p, need := range needs {
 		if need.level <= level {
