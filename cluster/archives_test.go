@@ -14,7 +14,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -214,36 +213,4 @@ func TestRestartsDoNotFillTheTableOfArchives(t *testing.T) {
 			}
 		})
 	}
-}
-
-// Nodes of an older build would show the key of a report with a target as its name.
-func TestArchiveTargetWaitsForItsFeatureLevel(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		r := newRoster(t, 1)
-		s := r.firstState(1)
-		s.Nodes[0].Incarnation = 1 // it has run an older build, so the level does not rise at once
-		r.foundAt(s, feature.ArchiveTargets-1)
-		r.start(1)
-		r.awaitReady()
-		if err := r.running[1].ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", Target: "/mnt/a"}); !errors.Is(err, keys.ErrUpgradePending) {
-			t.Errorf("a report with a target: %v", err)
-		}
-	})
-}
-
-// Nodes of an older build would not show a problem, so the archiver must learn that it was not taken.
-func TestArchiveProblemWaitsForItsFeatureLevel(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		r := newRoster(t, 1)
-		s := r.firstState(1)
-		s.Nodes[0].Incarnation = 1 // it has run an older build, so the level does not rise at once
-		r.foundAt(s, feature.ArchiveProblems-1)
-		r.start(1)
-		r.awaitReady()
-		n := r.running[1]
-		if err := n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Minute, Problem: "full backups fail"}); !errors.Is(err, keys.ErrUpgradePending) {
-			t.Errorf("a report with a problem: %v", err)
-		}
-		r.must("a report without one", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Minute}))
-	})
 }

@@ -20,8 +20,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
-	"github.com/ringkv/ringkv/internal/backup/backuplevel"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
@@ -40,9 +38,6 @@ func newDepotCluster(t *testing.T, nodes int, definitions ...fieldindex.Definiti
 
 func (c *testCluster) define(definitions ...fieldindex.Definition) {
 	c.t.Helper()
-	for _, n := range c.nodes {
-		c.wait("the feature level", func() bool { return n.peers.ClusterLevel() == feature.Newest })
-	}
 	for _, d := range definitions {
 		_, err := c.nodes[0].Indexes().Create(c.t.Context(), d)
 		c.must("create "+d.Name, err)
@@ -124,12 +119,6 @@ func backupOfIndexes(definitions []fieldindex.Definition) []byte {
 	return file.Bytes()
 }
 
-// belowIndexes holds a new cluster at the feature level before indexes.
-func belowIndexes(c *Config) {
-	c.FoundingLevel = feature.FieldIndexes - 1
-	c.Expect, c.UpgradeWait = 1, time.Hour
-}
-
 func TestRestoreAndImportOfABackupWithIndexes(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
@@ -200,33 +189,6 @@ func TestRestoreGoesByTheDefinitionsInTheHeader(t *testing.T) {
 		c.define(own)
 		c.must("undo again", c.nodes[0].GiveUpRestore(t.Context()))
 		c.wantDefinitions("after a repeated undo", own)
-	})
-}
-
-func TestClusterBelowTheLevelOfIndexes(t *testing.T) {
-	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
-		c := newTestCluster(t, 1, belowIndexes)
-		_, err := c.restore(backupOfIndexes([]fieldindex.Definition{depotIndex("depots", "parcels/")}))
-		if !errors.Is(err, keys.ErrUpgradePending) || !errors.Is(err, backuplevel.ErrHasIndexes) || c.nodes[0].Restoring() {
-			t.Errorf("a restore with an index: %v", err)
-		}
-		none := backupOfIndexes([]fieldindex.Definition{})
-		c.interruptRestore(none)
-		c.must("undo", c.nodes[0].GiveUpRestore(t.Context()))
-		_, err = c.restore(none)
-		c.must("a restore without indexes", err)
-
-		changes, err := c.changes(0, c.beginArchive(), func() {})
-		c.must("changes", err)
-		files := map[string][]byte{"backup": c.backup(""), "changes": changes}
-		c.close(0, c.nodes[0])
-		files["salvage"], _ = c.salvagedFile(0)
-		for name, file := range files {
-			if bytes.Contains(file, []byte("indexes")) {
-				t.Errorf("%s: %q", name, file)
-			}
-		}
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -79,7 +78,6 @@ func TestBatches(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				nodes := sharingPair(t, replicas)
 				checkBatchResults(t, nodes)
-				checkPausedKeyInBatch(t, nodes[0])
 				for i, n := range nodes { // the key's leader is one of them
 					checkLockedKeyInBatch(t, n, uint64(i+1))
 				}
@@ -113,17 +111,6 @@ func checkBatchResults(t *testing.T, nodes []*Node) {
 		if got := slices.DeleteFunc(runBatch(t, nodes[0], limited, nil), func(op keys.BatchOp) bool { return errors.Is(op.Err, beyond) }); len(got) != 3 {
 			t.Errorf("room for 3 values, but all except %d gets have %v", len(got), beyond)
 		}
-	}
-}
-
-// checkPausedKeyInBatch: a write that a snapshot pauses leaves its batch.
-func checkPausedKeyInBatch(t *testing.T, n *Node) {
-	n.Pauses().Begin(1, rangeread.Range{Start: []byte("p0"), End: []byte("p1")})
-	defer n.Pauses().End(1)
-	b := batchOf("p", "v")
-	b.Prompt = true
-	if ops := runBatch(t, n, b, nil); !errors.Is(ops[0].Err, keys.ErrDeferred) || ops[1].Err != nil {
-		t.Errorf("the paused put: %v; another one: %v", ops[0].Err, ops[1].Err)
 	}
 }
 

@@ -11,9 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/reports"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -23,11 +21,7 @@ const groupPositions = "points/at/"
 // newGroupCluster returns a cluster that takes the reports of consumer groups.
 func newGroupCluster(t *testing.T, nodes, replicas int) *testCluster {
 	t.Helper()
-	c := newTestCluster(t, nodes, func(c *Config) { c.Tick, c.Replicas, c.Partitions = 100*time.Millisecond, replicas, 1 })
-	c.wait("the feature level", func() bool {
-		return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.Level() < feature.GroupReports })
-	})
-	return c
+	return newTestCluster(t, nodes, func(c *Config) { c.Tick, c.Replicas, c.Partitions = 100*time.Millisecond, replicas, 1 })
 }
 
 func (c *testCluster) reportGroup(i int, positions string, f reports.Figures, p reports.Precision) error {
@@ -210,23 +204,5 @@ func TestReportFromTheFutureHidesNoDeadGroup(t *testing.T) {
 		c.wantGroup("lag=10800 max=60 workers=0 failing=0 stopped=0", "No worker of the consumer group points/at/ has reported for 3 hours.")
 		c.must("report", c.reportGroup(0, groupPositions, f, reports.CountsExact))
 		c.wantGroup("lag=1 max=60 workers=1 failing=0 stopped=0")
-	})
-}
-
-func TestConsumerGroupsWaitForTheirFeatureLevel(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		r := newRoster(t, 1)
-		s := r.firstState(1)
-		s.Nodes[0].Incarnation = 1 // it has run an older build, so the level does not rise at once
-		r.foundAt(s, feature.GroupReports-1)
-		r.start(1)
-		r.awaitReady()
-		groups := r.running[1].ConsumerGroups()
-		if err := groups.Report(t.Context(), groupPositions, reports.Figures{MaxLag: time.Minute}, reports.AllExact); !errors.Is(err, keys.ErrUpgradePending) {
-			t.Errorf("report: %v", err)
-		}
-		if err := groups.Forget(t.Context(), groupPositions); !errors.Is(err, keys.ErrUpgradePending) {
-			t.Errorf("forget: %v", err)
-		}
 	})
 }

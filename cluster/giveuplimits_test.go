@@ -17,7 +17,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -40,29 +39,6 @@ func (l *logTrap) Write(line []byte) (int, error) {
 
 func (l *logTrap) set(do func())     { l.do.Store(&do) }
 func (l *logTrap) watch(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(l, nil)) }
-
-func TestGiveUpWaitsForItsFeatureLevel(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		r := newRoster(t, 1)
-		s := r.firstState(1)
-		s.Nodes[0].Incarnation = 1 // it has run an older build, so the level does not rise at once
-		r.foundAt(s, feature.LostKeys-1)
-		r.start(1)
-		r.awaitReady()
-		n := r.running[1]
-		if _, err := n.Losses(t.Context()); !errors.Is(err, keys.ErrUpgradePending) {
-			t.Errorf("the preview: %v", err)
-		}
-		if _, err := n.GiveUp(t.Context(), "0-000000000000"); !errors.Is(err, keys.ErrUpgradePending) {
-			t.Errorf("giving up: %v", err)
-		}
-		r.must("propose", n.executor.Wait(t.Context(), func(w *worker.Worker) {
-			if w.ProposeGiveUp(0) {
-				t.Error("the leader proposes the entry")
-			}
-		}))
-	})
-}
 
 // The operator repeats the command while the first one still installs its result. Only that replica has one of the keys.
 func TestGiveUpWaitsForAReplicaThatInstallsACopy(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -23,9 +22,6 @@ var scores = fieldindex.Definition{Name: "scores", Prefix: []byte("score/"), Fie
 func newScoreCluster(t *testing.T, nodes, replicas, records int) *testCluster {
 	t.Helper()
 	c := newTestCluster(t, nodes, func(c *Config) { c.Tick, c.Replicas = 100*time.Millisecond, replicas })
-	c.wait("the feature level", func() bool {
-		return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.Level() < feature.FieldIndexes })
-	})
 	for i := range records {
 		value := fmt.Appendf(nil, `{"n":%d}`, i)
 		if i%10 == 0 {

@@ -34,7 +34,7 @@ func (c *testCluster) logEnd(dir string) (path string, end int) {
 
 // writeIntoLastSector writes the keys one after the other, until that has happened between two syncs of the engine of node i, and
 // has filled at least so many bytes of a new sector of its log. It returns their value.
-func (c *testCluster) writeIntoLastSector(i int, keys []string, atLeast int) string {
+func (c *testCluster) writeIntoLastSector(i int, names []string, atLeast int) string {
 	c.t.Helper()
 	mark := func() uint64 {
 		v := c.nodes[i].engine.View()
@@ -47,7 +47,7 @@ func (c *testCluster) writeIntoLastSector(i int, keys []string, atLeast int) str
 		c.flush(i)
 		value, before := fmt.Sprint("attempt ", attempt), mark()
 		_, from := c.logEnd(c.nodes[i].cfg.DataDir)
-		for _, key := range keys {
+		for _, key := range names {
 			_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(key), Value: []byte(value)})
 			c.must("put", err)
 		}

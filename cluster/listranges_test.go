@@ -17,7 +17,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -185,19 +184,11 @@ func TestListingsReadTheIndexOnlyIfItIsComplete(t *testing.T) {
 	})
 }
 
-// belowRangeCuts keeps a cluster at the last level at which snapshots pause.
-func belowRangeCuts(cfg *Config) {
-	cfg.FoundingLevel = feature.RangeCuts - 1
-	if cfg.UpgradeWait = time.Hour; cfg.Name == "n1" {
-		cfg.Expect = 1
-	}
-}
-
 func TestSnapshotAndLocks(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
-		c := newListedCluster(t, 2, 2, belowRangeCuts)
+		c := newListedCluster(t, 2, 2)
 		c.store("a", "1")
 		c.store("b", "2")
 		c.store("{t}1", "3")
@@ -227,9 +218,7 @@ func TestSnapshotAndLocks(t *testing.T) {
 				_, err := n.List(ctx, l)
 				failed <- err
 			}()
-			for _, other := range c.nodes {
-				c.wait("a pause", other.Pauses().Any)
-			}
+			time.Sleep(time.Second) // the listing goes on to a cut, which waits for the decision
 			if cancel(); !errors.Is(<-failed, rangeread.ErrNoMoment) {
 				t.Error("a locked range has a moment")
 			}

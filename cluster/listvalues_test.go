@@ -18,20 +18,20 @@ import (
 const omittedValue = 384 << 10 // more than a node sends before it is asked for
 
 // putLarge puts one large value into every partition and returns the keys in order.
-func putLarge(t testing.TB, n *Node) (keys []string) {
+func putLarge(t testing.TB, n *Node) (names []string) {
 	t.Helper()
 	seen := make(map[ring.PartitionID]bool)
 	for i := 0; len(seen) < n.Ring().Partitions(); i++ {
 		key := fmt.Sprintf("large/%04d", i)
 		if p := n.Ring().Partition([]byte(key)); !seen[p] {
 			seen[p] = true
-			keys = append(keys, key)
+			names = append(names, key)
 			if _, _, err := n.Write(t.Context(), keys.Write{Key: []byte(key), Value: valueOf(key)}); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	return keys
+	return names
 }
 
 func valueOf(key string) []byte { return bytes.Repeat([]byte(key[len(key)-4:]), omittedValue/4) }

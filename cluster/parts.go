@@ -52,7 +52,7 @@ func (n *Node) buildParts() (err error) {
 	n.formation.Handle(n.peers.Handle)
 	n.buildUpkeep()
 	data := keys.Config{
-		Router: n.router, Executor: n.executor, Engine: n.cfg.readEngine(n.engine), Level: n.peers.ClusterLevel,
+		Router: n.router, Executor: n.executor, Engine: n.cfg.readEngine(n.engine),
 		Admit: n.disk.Admit, AdmitWrite: n.disk.AdmitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
 	}
 	n.store = keys.NewStore(data)
@@ -70,7 +70,7 @@ func (n *Node) buildParts() (err error) {
 	n.locks = keys.NewLocks(data, n.incarnation.Wait)
 	n.watches = keys.NewWatchSource(data, n.changes, n.ClusterID, n.ctx.Done())
 	n.hub = watch.New(watch.Config{
-		Cluster: n.watches, MaxWatchers: n.cfg.MaxWatchers, Memory: n.memory.Watches, Logger: n.logger, Features: n,
+		Cluster: n.watches, MaxWatchers: n.cfg.MaxWatchers, Memory: n.memory.Watches, Logger: n.logger,
 	})
 	n.backupViews = backups.NewViews(n.backupConfig())
 	n.backups = backups.NewTaker(n.backupConfig(), n.backupViews, n.backupViews.Ask)
@@ -88,7 +88,7 @@ func (n *Node) buildParts() (err error) {
 
 func (n *Node) buildUpkeep() {
 	n.disk = upkeep.NewDiskGuard(n.proc, n.space, n.router, n.executor, n.gossip)
-	n.compactor = upkeep.NewCompactor(n.proc, n.space, n.executor, n.tables, n.changes, n.peers.ClusterLevel)
+	n.compactor = upkeep.NewCompactor(n.proc, n.space, n.executor, n.tables, n.changes)
 	n.scrubber = scrub.New(scrub.Config{
 		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
 		Replicas: upkeep.DamageMarks{Executor: n.executor}, Logger: n.logger, Unverified: n.tables.DiskBytes() > checkedAtStart,
@@ -97,11 +97,10 @@ func (n *Node) buildUpkeep() {
 	})
 	n.snapshots = n.newSnapshots()
 	n.snapshots.Handle(n.peers.Handle)
-	n.copyReports = upkeep.NewCopyReports(n.proc, n.router, n.executor, n.snapshots, n.peers.ClusterLevel)
+	n.copyReports = upkeep.NewCopyReports(n.proc, n.router, n.executor, n.snapshots)
 	n.repairer = upkeep.NewRepairer(n.proc, n.router, n.executor, n.snapshots, n.engine, n.space, n.cfg.stallTimeout)
 	n.lost = lostkeys.New(lostkeys.Config{
 		Process: n.proc, Router: n.router, Executor: n.executor, Engine: n.engine, Tables: n.tables, Files: n.files, Disk: n.space,
-		Level: n.peers.ClusterLevel,
 	})
 	n.checker = selfcheck.New(selfcheck.Config{
 		Interval: n.cfg.ScrubInterval, Self: n.proc.ID, Build: n.cfg.Version, Router: n.router, Executor: n.executor, Engine: n.engine,
@@ -112,7 +111,7 @@ func (n *Node) buildUpkeep() {
 
 func (n *Node) buildIndexes() {
 	n.indexes = indexes.New(indexes.Config{
-		Router: n.router, Executor: n.executor, Store: n.store, View: n.engine.View, Level: n.peers.ClusterLevel, Alive: n.liveness.Alive,
+		Router: n.router, Executor: n.executor, Store: n.store, View: n.engine.View, Alive: n.liveness.Alive,
 		Behind: n.tokens.Behind,
 	})
 	n.queries = indexes.NewReader(indexes.ReaderConfig{
@@ -148,7 +147,6 @@ func (n *Node) buildMonitor() {
 		CPUThrottled:   n.cfg.CPUThrottled,
 		Jobs:           n.proc.Jobs,
 		Traffic:        n.traffic,
-		Level:          n.peers.ClusterLevel,
 	})
 }
 
@@ -158,7 +156,7 @@ func (n *Node) buildMembership() {
 	n.incarnation = membership.NewIncarnation(n.proc, n.router, n.executor, n.clusterState, n.liveness, n.duplicates, n.joinRequest)
 	n.upgrades = membership.NewUpgrades(n.proc, n.router, n.executor, n.clusterState, n.peers, n.duplicates)
 	n.groups = membership.NewGroups(n.router, n.executor, n.monitor)
-	n.members = membership.NewMembers(n.proc, n.router, n.clusterState, n.liveness, n.monitor, n.groups, n.upgrades)
+	n.members = membership.NewMembers(n.proc, n.router, n.clusterState, n.liveness, n.monitor, n.groups)
 	n.joiner = membership.NewJoiner(membership.JoinerConfig{
 		Process: n.proc, Peers: n.peers, Gossip: n.gossip, Formation: n.formation, Invitations: n.invitations, Request: n.joinRequest,
 		Join: n.cfg.Join, Expect: n.cfg.Expect, ForceReplace: n.cfg.ForceReplace,

@@ -1,14 +1,15 @@
 package cluster
 
 import (
-	"errors"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/feature"
 )
 
+// rosterAt returns two ready nodes of a cluster that stays at a feature level.
 func rosterAt(t *testing.T, level feature.Level) *roster {
 	t.Helper()
 	r := newRoster(t, 2)
@@ -20,42 +21,33 @@ func rosterAt(t *testing.T, level feature.Level) *roster {
 	return r
 }
 
-func TestReservationsWaitForTheirFeatureLevel(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		r := rosterAt(t, feature.Reservations-1)
-		if _, _, err := r.running[1].ReserveKeys(t.Context(), 0, [][]byte{[]byte("k")}); !errors.Is(err, errors.ErrUnsupported) {
-			t.Errorf("got %v", err)
-		}
-	})
-}
-
 // TestReservationDelaysWrites: a write waits until the release, or until the limit. The next reservation finds it. Reads and other keys
 // do not wait.
 func TestReservationDelaysWrites(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		r, keys := rosterAt(t, feature.Reservations), [][]byte{[]byte("k")}
+		r, reserved := rosterAt(t, feature.Oldest), [][]byte{[]byte("k")}
 		time.Sleep(5 * time.Second) // leaders move to their places
 		for _, n := range r.running {
 			for _, held := range []time.Duration{300 * time.Millisecond, time.Hour} {
-				p, err := n.Partition(keys[0])
+				p, err := n.Partition(reserved[0])
 				r.must("partition", err)
-				_, release, err := n.ReserveKeys(t.Context(), p, keys)
+				_, release, err := n.ReserveKeys(t.Context(), p, reserved)
 				r.must("reserve", err)
 				began, timer := time.Now(), time.AfterFunc(held, release)
 				var writing sync.WaitGroup
 				writing.Go(func() {
-					_, _, err := n.Write(t.Context(), keys.Write{Key: keys[0], Value: []byte(held.String())})
+					_, _, err := n.Write(t.Context(), keys.Write{Key: reserved[0], Value: []byte(held.String())})
 					if took := time.Since(began); err != nil || (took-min(held, time.Second)).Abs() > 200*time.Millisecond {
 						t.Errorf("held for %v: the write took %v, with error %v", held, took, err)
 					}
 				})
 				_, _, err = n.Write(t.Context(), keys.Write{Key: []byte("{k}2")})
 				r.must("write", err)
-				if _, err = n.ReadKeys(t.Context(), p, keys, nil); err != nil || time.Since(began) > 100*time.Millisecond {
+				if _, err = n.ReadKeys(t.Context(), p, reserved, nil); err != nil || time.Since(began) > 100*time.Millisecond {
 					t.Errorf("others took %v, with error %v", time.Since(began), err)
 				}
 				time.Sleep(50 * time.Millisecond)
-				set, release, err := n.ReserveKeys(t.Context(), p, keys)
+				set, release, err := n.ReserveKeys(t.Context(), p, reserved)
 				r.must("reserve again", err)
 				if string(set.Items[0].Value) != held.String() {
 					t.Errorf("the next reservation has found %q", set.Items[0].Value)

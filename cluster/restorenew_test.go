@@ -9,7 +9,7 @@ import (
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
-// Nodes that form a cluster together are ready before its feature level has risen to that of restores.
+// Nodes that form a cluster together have its feature level as soon as they are ready.
 func TestRestoreAsSoonAsANewClusterIsReady(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()

@@ -85,11 +85,11 @@ func TestScrubRestores(t *testing.T) {
 	})
 }
 
-func (c *testCluster) keepWriting(ctx context.Context, keys []string) int {
+func (c *testCluster) keepWriting(ctx context.Context, names []string) int {
 	n := 0
 	for ctx.Err() == nil {
 		one, cancel := context.WithTimeout(ctx, 10*time.Second)
-		_, _, err := c.nodes[n%len(c.nodes)].Write(one, keys.Write{Key: []byte(keys[n%len(keys)]), Value: []byte("v")})
+		_, _, err := c.nodes[n%len(c.nodes)].Write(one, keys.Write{Key: []byte(names[n%len(names)]), Value: []byte("v")})
 		cancel()
 		if err == nil {
 			n++

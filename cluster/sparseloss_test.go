@@ -24,13 +24,13 @@ import (
 // of that table turns to zeros. Its index and Bloom filter are intact, and so is the table with all other keys.
 func TestGiveUpLosesOnlyTheKeysOfTheDamagedBlocks(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		const keys, every = 3000, 100
+		const count, every = 3000, 100
 		c := newTestCluster(t, 1, func(cfg *Config) { cfg.Partitions = 1 })
 		key := func(i int) []byte { return fmt.Appendf(nil, "user/%04d", i) }
 		write := func(step int, value []byte) {
 			var puts errgroup.Group
 			puts.SetLimit(64)
-			for i := 0; i < keys; i += step {
+			for i := 0; i < count; i += step {
 				puts.Go(func() error {
 					_, _, err := c.nodes[0].Write(t.Context(), keys.Write{Key: key(i), Value: value})
 					return err
@@ -46,7 +46,7 @@ func TestGiveUpLosesOnlyTheKeysOfTheDamagedBlocks(t *testing.T) {
 		c.restartAfter(0, func() {
 			tables, _ := filepath.Glob(filepath.Join(datadir.Engine(c.nodes[0].cfg.DataDir), "*.sst"))
 			for _, path := range tables {
-				if b, _ := os.ReadFile(path); bytes.Count(b, second) == keys/every {
+				if b, _ := os.ReadFile(path); bytes.Count(b, second) == count/every {
 					clear(b[2*4096 : 3*4096])
 					c.must("damage", os.WriteFile(path, b, 0o600))
 					return
@@ -57,13 +57,13 @@ func TestGiveUpLosesOnlyTheKeysOfTheDamagedBlocks(t *testing.T) {
 		loss := c.giveUp(0, 0)
 		c.wantEqual(0)
 		gone := 0
-		for i := range keys {
+		for i := range count {
 			if i%every != 0 && c.get(0, string(key(i)), false) != nil {
 				gone++
 			}
 		}
-		if gone > keys/50 { // the filter errs for some keys
-			t.Errorf("%d keys are given up. The damaged table had %d keys; %d keys are gone that it never had", loss.Keys, keys/every, gone)
+		if gone > count/50 { // the filter errs for some keys
+			t.Errorf("%d keys are given up. The damaged table had %d keys; %d keys are gone that it never had", loss.Keys, count/every, gone)
 		}
 	})
 }

@@ -32,7 +32,7 @@ type standbyPair struct {
 func newStandbyPair(t *testing.T, nodes int, change func(*Config)) *standbyPair {
 	slow := func(c *Config) { c.Tick = 100 * time.Millisecond }
 	p := &standbyPair{source: newTestCluster(t, 1, slow), standby: newTestCluster(t, nodes, slow, change)}
-	p.source.beginArchive() // it waits for the feature level
+	p.source.beginArchive()
 	return p
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
@@ -25,15 +26,15 @@ func slowCopies(c *Config) {
 // missesAndReturns stops the last node, calls end, and writes so much into one partition that the node needs a snapshot of it. While that
 // is copied, the first node must list the keys. It was never down, and each partition has a current majority.
 func (c *testCluster) missesAndReturns(end func()) {
-	keys, large := c.keys(), ""
-	for p, key := range keys {
+	names, large := c.keys(), ""
+	for p, key := range names {
 		if c.nodes[0].router.State().Placement[p][0].Node() != c.nodes[2].ID() {
 			large = key
 		}
 	}
 	c.restartAfter(2, func() {
 		end()
-		for _, key := range keys {
+		for _, key := range names {
 			eventually(c.t, func() error { return c.put(0, key) })
 		}
 		value := make([]byte, 1<<20)

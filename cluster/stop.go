@@ -26,7 +26,7 @@ func (n *Node) Err() error {
 
 // Close stops the node and returns after the last goroutine has ended. Acknowledged writes are on disk. The requests of other nodes are
 // answered, or are refused so that those nodes retry them elsewhere. A write can get an unknown outcome if it is not committed within
-// about 4 s, if this node only relays it, or if its sender is below feature level 17. New requests get ErrClosed.
+// about 4 s, or if this node only relays it. New requests get ErrClosed.
 func (n *Node) Close() error {
 	n.closing.Do(func() {
 		n.finishRequests()

@@ -10,13 +10,11 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// suspend waits for the feature level too.
 func (c *testCluster) suspend(i int) (id string) {
 	c.t.Helper()
 	eventually(c.t, func() (err error) {
@@ -144,20 +142,6 @@ func TestSuspensionAndRestoreExcludeEachOther(t *testing.T) {
 		c.interruptRestore(file)
 		if _, err := n.Suspend(t.Context()); !errors.Is(err, worker.ErrRestoring) || n.Suspended() {
 			t.Errorf("got %v, want ErrRestoring; suspended: %t", err, n.Suspended())
-		}
-	})
-}
-
-func TestSuspensionWaitsForItsFeatureLevel(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		r := newRoster(t, 1)
-		s := r.firstState(1)
-		s.Nodes[0].Incarnation = 1 // it has run an older build, so the level does not rise at once
-		r.foundAt(s, feature.Suspension-1)
-		r.start(1)
-		r.awaitReady()
-		if _, err := r.running[1].Suspend(t.Context()); !errors.Is(err, keys.ErrUpgradePending) {
-			t.Errorf("got %v, want ErrUpgradePending", err)
 		}
 	})
 }

@@ -1,27 +1,19 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/ringkv/ringkv/cluster/replication/executor"
-	"github.com/ringkv/ringkv/cluster/replication/replica"
-	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/tier"
-	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
 // slowLink is a network on which each connection carries rate bytes a second. A connection breaks after cutAfter bytes, until cuts
@@ -157,66 +149,6 @@ func TestCopyContinuesAfterACut(t *testing.T) {
 		link.mu.Unlock()
 		if moved := link.moved.Load(); moved > largeBytes*3/2 {
 			t.Errorf("%d bytes were sent for a partition of %d", moved, largeBytes)
-		}
-	})
-}
-
-// oldPeer is the peer port of a node of the first release, which copies in one request.
-type oldPeer struct {
-	state []byte // that it serves
-	got   chan int
-}
-
-func (o *oldPeer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch {
-	case r.URL.Path != "/peer/v1/snapshot/0":
-		http.NotFound(w, r)
-	case r.Method == http.MethodGet:
-		_, _ = w.Write(o.state)
-	case r.Method == http.MethodPut:
-		b, _ := io.ReadAll(r.Body)
-		o.got <- len(b)
-		w.WriteHeader(http.StatusNoContent)
-	}
-}
-
-// Nodes of the first release copy in one request.
-func TestCopiesWithTheFirstRelease(t *testing.T) {
-	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
-		old := &oldPeer{got: make(chan int, 1)}
-		const oldAddr = "127.0.0.1:7000"
-		c := newTestCluster(t, 1, func(cfg *Config) {
-			dial := cfg.dial
-			cfg.dial = func(ctx context.Context, network, _ string) (net.Conn, error) { return dial(ctx, network, oldAddr) }
-		})
-		ln, err := network.Listen(c.network, oldAddr)
-		c.must("listen", err)
-		server := &http.Server{Handler: old}
-		defer server.Close()
-		go server.Serve(ln)
-		n := c.nodes[0]
-		c.must("put", c.put(0, c.keys()[0]))
-		var state bytes.Buffer
-		v := n.engine.View()
-		c.must("snapshot", snapshot.Write(v, 0, &state))
-		v.Close()
-		old.state = state.Bytes()
-		f, m, err := n.snapshots.Fetch(t.Context(), 0, 1)
-		c.must("fetch", err)
-		f.Remove()
-		if m.Applied == 0 {
-			t.Error("fetched an empty state")
-		}
-		to := replica.MakeID(1, 1)
-		msg := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), To: new(uint64(to))}
-		sent := make(chan bool, 1)
-		n.snapshots.Send(worker.OutgoingSnapshot{Group: 0, Message: msg, View: n.engine.View()}, func(_ replica.ID, ok bool) { sent <- ok })
-		if !<-sent {
-			t.Fatal("not sent")
-		}
-		if got := <-old.got; got != state.Len() {
-			t.Errorf("sent %d bytes of %d", got, state.Len())
 		}
 	})
 }

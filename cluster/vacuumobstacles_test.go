@@ -12,9 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -159,19 +157,5 @@ func TestVacuumFailsIfThePlacementChanges(t *testing.T) {
 		c.awaitPlacement()
 		c.completes(c.resume(v))
 		c.wantErased(deletedMark)
-	})
-}
-
-// The cluster stays below the level while a member may still return to an older build.
-func TestVacuumNeedsItsFeatureLevel(t *testing.T) {
-	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
-		c := vacuumScript{newTestCluster(t, 1, func(c *Config) {
-			c.FoundingLevel = feature.Vacuums - 1
-			c.Expect = 1
-		})}
-		if _, _, err := c.tryStart(withNow); !errors.Is(err, keys.ErrUpgradePending) {
-			t.Errorf("start: %v", err)
-		}
 	})
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
@@ -36,16 +35,13 @@ const (
 // vacuumScript is a cluster with the steps of the tests of vacuums. Its requests go to the first node.
 type vacuumScript struct{ *testCluster }
 
-// runVacuumScript runs a script in virtual time, on a cluster that has reached the feature level of vacuums.
+// runVacuumScript runs a script in virtual time.
 func runVacuumScript(t *testing.T, nodes int, script func(c vacuumScript), changes ...func(*Config)) {
 	t.Helper()
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		slow := func(c *Config) { c.Tick = 100 * time.Millisecond }
 		c := vacuumScript{newTestCluster(t, nodes, append([]func(*Config){slow}, changes...)...)}
-		for _, n := range c.nodes {
-			c.wait("the feature level", func() bool { return n.Level() >= feature.Vacuums })
-		}
 		c.awaitPlacement()
 		script(c)
 	})

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -9,13 +10,13 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/replica"
-	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -296,27 +297,24 @@ func TestVacuumErasesTheKeyInTheExpiryThreshold(t *testing.T) {
 				c.leaveKeyInThreshold(deletedMark)
 				if isStandby {
 					c.becomeStandby(responseMark, time.Second)
-					c.delayExpiry(time.Hour)
 				}
 				v := c.start(withNow)
 				c.waitsFor(v, "purges the expired keys of partition 0")
-				for i := range c.nodes { // that ends the delay, and the leader finds out that no key is due
-					c.restartAfter(i, func() {})
-				}
-				c.completes(v)
+				c.completes(v) // the next expire entry finds that no key is due
 				c.wantErased(deletedMark)
 				if r := c.compare(0); len(r.Unequal) > 0 {
 					c.t.Errorf("the replicas differ: %+v", r)
 				}
-			}, func(c *Config) { c.Partitions = 1 })
+			}, func(c *Config) { c.Partitions, c.Tick = 1, 10*time.Second }) // a leader proposes to expire keys at every third tick
 		})
 	}
 }
 
-// leaveKeyInThreshold lets the first of two due keys expire, and deletes the second one. Expiry stays delayed.
+// leaveKeyInThreshold lets the first of two due keys expire, and deletes the second one. The leader proposes its next expire entry
+// three ticks after those keys were written.
 func (c vacuumScript) leaveKeyInThreshold(key string) {
 	c.t.Helper()
-	c.delayExpiry(time.Hour)
+	c.awaitExpireEntry()
 	for _, key := range []string{key, "second"} {
 		_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(key), TTL: time.Second})
 		c.must("put", err)
@@ -339,8 +337,14 @@ func (c vacuumScript) leaveKeyInThreshold(key string) {
 	}
 }
 
-func (c vacuumScript) delayExpiry(d time.Duration) {
-	for _, n := range c.nodes {
-		c.must("delay", n.executor.Wait(c.t.Context(), func(w *worker.Worker) { w.DelayExpiry(d) }))
-	}
+// awaitExpireEntry returns right after a tick at which the leader of partition 0 has let a key expire.
+func (c vacuumScript) awaitExpireEntry() {
+	c.t.Helper()
+	key := []byte("early")
+	_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: key, TTL: time.Second})
+	c.must("put", err)
+	c.wait("its expiry", func() bool {
+		_, err := c.nodes[0].Get(c.t.Context(), key, false)
+		return errors.Is(err, engine.ErrNotFound)
+	})
 }

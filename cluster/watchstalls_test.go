@@ -10,7 +10,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -128,7 +127,6 @@ func TestWatchNeedsOnlyItsPartition(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newListedCluster(t, 3, 1)
 		at := c.nodes[0]
-		c.wait("tags have cursors of one partition", func() bool { return at.Level() >= feature.NarrowWatches })
 		var key string
 		for i := 0; key == ""; i++ {
 			tag := fmt.Sprintf("{%d}/", i)

@@ -76,7 +76,7 @@ type Header struct {
 	Keys    uint64    `json:"keys"`                 // about
 	Bytes   uint64    `json:"bytes"`                // about, of keys and values
 
-	// Level is the feature level of the cluster. It is absent below level 12.
+	// Level is the feature level that a cluster needs for the content: see HeaderLevel. It is absent below level 12.
 	Level uint32 `json:"level,omitempty"`
 
 	// Position and Number are absent with a Prefix, in salvaged backups, and below feature level 9.

@@ -27,7 +27,7 @@ const (
 	maxArchives = 64
 	// maxPerName bounds the reports with a target that share a name. An archiver whose directory does not persist adds one at each start.
 	maxPerName = 4
-	// noTarget ends the key of a report without a target. That report is stored under its plain name, where older builds expect it.
+	// noTarget ends the key of a report without a target. That report is stored under its plain name.
 	noTarget = "@00000000"
 )
 
@@ -39,7 +39,7 @@ type ArchiveReport struct {
 	Name        string
 	Lag, MaxLag time.Duration
 	Problem     string
-	Target      string // "" from an archiver of release 0.8.0 or earlier
+	Target      string // "" if the archiver does not name it
 	StartedMs   int64
 	Continues   bool
 }
@@ -71,12 +71,12 @@ type Archive struct {
 type storedArchive struct {
 	reports.Stamp
 
-	Problem    string `json:"problem,omitempty"` // since feature.ArchiveProblems
+	Problem    string `json:"problem,omitempty"`
 	ProblemFor int64  `json:"problem_for_ms,omitempty"`
 
-	Missing bool `json:"missing,omitempty"` // since feature.Standbys
+	Missing bool `json:"missing,omitempty"`
 
-	Target    string `json:"target,omitempty"` // since feature.ArchiveTargets
+	Target    string `json:"target,omitempty"`
 	StartedMs int64  `json:"started_ms,omitempty"`
 }
 
@@ -89,7 +89,7 @@ type knownArchive struct {
 }
 
 // seniority orders the archives with one name. The first has that name as its label in metrics. An archiver that reports no target comes
-// first, so it keeps the label that older builds gave it. One without a restore point comes last.
+// first, so its label is its plain name. One without a restore point comes last.
 func (k *knownArchive) seniority() int64 {
 	if k.Target == "" {
 		return 0
@@ -113,7 +113,7 @@ func NewArchives(cfg Config) *Archives {
 	return &Archives{cfg, reports.Table[storedArchive]{Prefix: archivePrefix, Store: cfg.Store, Member: cfg.Member, View: cfg.View}}
 }
 
-// Report stores a report. It may be repeated. Errors: ErrNotMember, ErrUpgradePending, ErrOverloaded, and those of a write.
+// Report stores a report. It may be repeated. Errors: ErrNotMember, ErrOverloaded, and those of a write.
 //
 // A report with a problem and at least its MaxLag does not lower the lag. An archiver that cannot read its target counts from its own
 // start, so each restart would hide how much a disaster costs.

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -70,19 +72,26 @@ func TestBackupFailsIfAKeyIsMissing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	views := &Views{cfg: Config{Corrupt: func(ring.PartitionID, error) {}}}
 	for lost, want := range map[string]error{"none": nil, "k0": engine.ErrCorrupt, "k4": engine.ErrCorrupt} {
 		v := &backupView{
 			view:  losing{view, string(layout.AppendItemKey(nil, 0, []byte(lost)))},
 			parts: make([]viewPart, 1), zstd: zstd,
 		}
-		var r Request
-		for more := true; more; more = err == nil && r.From.Key != nil {
+		if _, err := views.plan(v, &readPlan{}); err != nil {
+			t.Fatal(err)
+		}
+		var err error
+		var from backupPosition
+		for more := true; more; {
 			var answer []byte
-			_, _ = new(Views).read(t.Context(), v, &r)         // its answer is lost
-			_, _ = new(Views).read(t.Context(), v, &Request{}) // a late copy of the first request
-			answer, err = new(Views).read(t.Context(), v, &r)
+			_, _ = views.readBlock(t.Context(), v, from, 0)             // its answer is lost
+			_, _ = views.readBlock(t.Context(), v, backupPosition{}, 0) // a late copy of the first request
+			answer, err = views.readBlock(t.Context(), v, from, 0)
 			block, _ := decodeBackupBlock(answer)
-			r.From.Key = block.next
+			if more = err == nil && block.next != nil; more {
+				from, err = router.DecodeJSON[backupPosition](block.next)
+			}
 		}
 		if !errors.Is(err, want) {
 			t.Errorf("without %s: %v, want %v", lost, err, want)

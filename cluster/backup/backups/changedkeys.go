@@ -83,7 +83,7 @@ func (p *viewPart) readChanged(log ChangeLog, from *backupPosition, out *openBlo
 		}
 	}
 	// A request that is repeated reads its piece again. If the log has only names left by then, the piece may end later, and have new keys
-	// before from.Key. Older builds, which keep no names, do not pass Through on.
+	// before from.Key.
 	if from.Through != 0 && from.Through != p.piece.through {
 		from.Key = nil
 	}

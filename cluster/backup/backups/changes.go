@@ -25,8 +25,7 @@ const (
 // and those of package position.
 func (b *Taker) WriteChanges(ctx context.Context, encoded []byte, start func() io.Writer) error {
 	s := b.cfg.Router.State()
-	switch {
-	case s == nil:
+	if s == nil {
 		return router.ErrNotMember
 	}
 	since, err := backupfile.ParsePosition(encoded)

@@ -47,7 +47,7 @@ func (t *taken) copy(ctx context.Context, prefix []byte, w *backupfile.Writer) e
 	g, ctx := errgroup.WithContext(ctx)
 	var readers sync.WaitGroup
 	lanes := max(reads/len(t.shares), 1) // of each node
-	// a partition is read in order, so with few of them each request needs more blocks
+	// A partition is read in order, so with few of them each request needs more blocks.
 	c.run = reads / t.state.Partitions
 	for node, led := range t.shares {
 		for lane := range slices.Chunk(led, (len(led)+lanes-1)/lanes) {

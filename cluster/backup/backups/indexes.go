@@ -8,7 +8,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/requests/indexes"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -25,9 +24,6 @@ const definitionsTime = 20 * time.Second
 
 // addIndexes adds the present definitions to the header of a backup of all keys, or of changes.
 func (b *Taker) addIndexes(ctx context.Context, h *backupfile.Header) error {
-	if h.Level < uint32(feature.FieldIndexes) {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, definitionsTime)
 	defer cancel()
 	set, err := b.cfg.Indexes.Current(ctx)
@@ -38,8 +34,8 @@ func (b *Taker) addIndexes(ctx context.Context, h *backupfile.Header) error {
 	return nil
 }
 
-// checkIndexes returns an error unless the cluster can have the indexes of a header.
-func (r *Restorer) checkIndexes(h *backupfile.Header) error {
+// checkIndexes returns an error unless this build can create the indexes of a header.
+func checkIndexes(h *backupfile.Header) error {
 	if err := indexes.Check(h.Indexes); err != nil {
 		const detail = `%w: this build cannot create its indexes (%v); use a newer one, or restore only the keys with --all-keys`
 		return fmt.Errorf(detail, ErrBadBackup, err)

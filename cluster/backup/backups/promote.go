@@ -11,7 +11,7 @@ import (
 )
 
 // Promote lets clients use the standby. It reads no key: its cost is two log entries in each partition. It may be repeated after any
-// error, and after a success. Errors: standby.ErrConflict, standby.ErrCountsDiffer, ErrBadBackup, ErrUpgradePending, and those of a write.
+// error, and after a success. Errors: standby.ErrConflict, standby.ErrCountsDiffer, ErrBadBackup, and those of a write.
 func (s *Standby) Promote(ctx context.Context, p *standby.Promotion) (standby.Status, error) {
 	states, state, err := s.states(ctx)
 	if err != nil {

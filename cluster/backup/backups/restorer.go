@@ -74,8 +74,8 @@ type Restored struct {
 	Journals *ImportedJournals
 }
 
-// partitionsAt returns the number of partitions, if the cluster has a feature level.
-func (r *Restorer) partitionsAt(ctx context.Context, level feature.Level) (int, error) {
+// partitions returns the number of partitions. Error: router.ErrNotMember.
+func (r *Restorer) partitions() (int, error) {
 	partitions := r.cluster.partitions()
 	if partitions == 0 {
 		return 0, router.ErrNotMember
@@ -90,9 +90,9 @@ func (r *Restorer) enter() error {
 
 // Restore restores a backup. It may be repeated with the same backup after any error.
 func (r *Restorer) Restore(ctx context.Context, body io.Reader, opts RestoreOptions) (Restored, error) {
-	partitions := r.cluster.partitions()
-	if partitions == 0 {
-		return Restored{}, router.ErrNotMember
+	partitions, err := r.partitions()
+	if err != nil {
+		return Restored{}, err
 	}
 	defer r.running.Add(-1)
 	if err := r.enter(); err != nil {
@@ -103,6 +103,9 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader, opts RestoreOpti
 		return Restored{}, badBackup(err)
 	}
 	defer file.Close()
+	if err := checkIndexes(&file.Header); err != nil {
+		return Restored{}, err
+	}
 	states, err := r.states(ctx, partitions)
 	if err != nil {
 		return Restored{}, err
@@ -246,7 +249,7 @@ func (r *Restorer) each(ctx context.Context, partitions int, fn func(ctx context
 func (r *Restorer) step(ctx context.Context, p ring.PartitionID, step command.Restore) (command.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
 	defer cancel()
-	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: r.levelOf(step.Step), Restore: &step})
+	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: levelOf(step.Step), Restore: &step})
 	res, err := r.cluster.apply(ctx, p, cmd)
 	switch {
 	case err != nil:
@@ -264,11 +267,11 @@ func (r *Restorer) step(ctx context.Context, p ring.PartitionID, step command.Re
 }
 
 // levelOf returns the feature level that the log entry of a step has.
-func (r *Restorer) levelOf(step command.RestoreStep) feature.Level {
-	switch undo := step == command.RestoreUndo; {
+func levelOf(step command.RestoreStep) feature.Level {
+	switch {
 	case step.OfStandby():
 		return feature.Standbys
-	case step == command.RestoreSeal, undo:
+	case step == command.RestoreSeal, step == command.RestoreUndo:
 		return feature.ExclusiveRestores
 	}
 	return feature.Restores

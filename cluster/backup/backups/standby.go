@@ -11,7 +11,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -39,8 +38,7 @@ type Standby struct{ r *Restorer }
 // NewStandby returns the Standby of a node.
 func NewStandby(r *Restorer) *Standby { return &Standby{r} }
 
-// Status describes the standby, and counts its keys. It costs a log entry in each partition. Errors: ErrUpgradePending, and those of
-// a write.
+// Status describes the standby, and counts its keys. It costs a log entry in each partition. Errors: those of a write.
 func (s *Standby) Status(ctx context.Context) (standby.Status, error) {
 	states, last, err := s.states(ctx)
 	if err != nil {
@@ -51,7 +49,7 @@ func (s *Standby) Status(ctx context.Context) (standby.Status, error) {
 
 // Progress is Status without the counts, for one log entry. It asks only the decider, which is the first to be promoted or undone.
 func (s *Standby) Progress(ctx context.Context) (standby.Status, error) {
-	if _, err := s.r.partitionsAt(ctx, feature.Standbys); err != nil {
+	if _, err := s.r.partitions(); err != nil {
 		return standby.Status{}, err
 	}
 	state, err := s.state(ctx, decider)
@@ -98,7 +96,7 @@ func (s *Standby) state(ctx context.Context, p ring.PartitionID) (command.Result
 // states asks each partition, the decider first. It then asks the decider again, because a step or another standby may have begun
 // while the others answered.
 func (s *Standby) states(ctx context.Context) (states []command.Result, last command.Result, err error) {
-	partitions, err := s.r.partitionsAt(ctx, feature.Standbys)
+	partitions, err := s.r.partitions()
 	if err != nil {
 		return nil, last, err
 	}
@@ -169,9 +167,9 @@ func conflict(status standby.Status) error {
 // cluster must be empty. Otherwise body is a file of changes. Each record must say how its key is at to, because loads have no order.
 //
 // After an error the step may be announced. Then it must be repeated, with any such body. Errors: standby.ErrConflict,
-// standby.ErrNewerSource, ErrNotEmpty, ErrBadBackup, ErrUpgradePending, and those of a write.
+// standby.ErrNewerSource, ErrNotEmpty, ErrBadBackup, and those of a write.
 func (s *Standby) Load(ctx context.Context, from string, to standby.Point, body io.Reader) (standby.Status, error) {
-	partitions, err := s.r.partitionsAt(ctx, feature.Standbys)
+	partitions, err := s.r.partitions()
 	if err != nil {
 		return standby.Status{}, err
 	}
@@ -215,7 +213,7 @@ func (s *Standby) checkHeader(h *backupfile.Header, first bool) error {
 	case !first && (!hasChanges(h) || len(h.Whole) > 0):
 		return fmt.Errorf("%w: it does not name the deleted keys; a later step must be a file of changes without whole partitions", ErrBadBackup)
 	}
-	return s.r.checkIndexes(h)
+	return checkIndexes(h)
 }
 
 // id returns the ID of the standby.
@@ -292,8 +290,7 @@ func (s *Standby) runStep(ctx context.Context, l *loader, from string, to standb
 		return standby.Status{}, err
 	}
 	status := statusOf(completed)
-	notes := StandbyNotes{Time: status.Applied.Time}
-	notes.Ahead = max(time.Until(notes.Time), 0)
+	notes := StandbyNotes{Time: status.Applied.Time, Ahead: max(time.Until(status.Applied.Time), 0)}
 	s.noteOrLog(ctx, dataNote, notes)
 	return status, nil
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
@@ -50,22 +49,11 @@ func TestCostOfPromotionDoesNotGrowWithKeys(t *testing.T) {
 	}
 }
 
-func TestStandbyNeedsItsLevel(t *testing.T) {
-	c, p := newMemoryCluster(t, 1), pointWith(1)
-	c.level = feature.Standbys - 1
-	s := c.node(c)
-	_, statusErr := s.Status(t.Context())
-	_, progressErr := s.Progress(t.Context())
-	_, loadErr := s.Load(t.Context(), "", p.Point, p.step(newSourcePoint(), false))
-	_, promoteErr := s.Promote(t.Context(), p.promotion())
-	for i, err := range []error{statusErr, progressErr, loadErr, promoteErr, s.Report(t.Context(), 1, "")} {
-		if !errors.Is(err, keys.ErrUpgradePending) {
-			t.Errorf("call %d: %v", i, err)
-		}
-	}
-	begin := &command.Command{Kind: command.KindRestore, Level: c.level, Restore: &command.Restore{Step: command.StandbyBegin, ID: 1}}
-	if res := c.run(0, begin); c.entries != 1 || res.Status != command.StatusInvalid {
-		t.Errorf("%d entries; one of the older level is %v", c.entries, res.Status)
+func TestLogEntryOfAStandbyNeedsItsLevel(t *testing.T) {
+	c := newMemoryCluster(t, 1)
+	begin := &command.Command{Kind: command.KindRestore, Level: feature.Standbys - 1, Restore: &command.Restore{Step: command.StandbyBegin, ID: 1}}
+	if res := c.run(0, begin); res.Status != command.StatusInvalid {
+		t.Errorf("an entry of a lower level is %v", res.Status)
 	}
 }
 

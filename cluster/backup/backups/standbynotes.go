@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 )
@@ -37,9 +36,9 @@ type StandbyNotes struct {
 // Age returns the age of a restore point. Its time is by the archiver's clock, so one from the future counts from its load.
 func (n StandbyNotes) Age(at time.Time) time.Duration { return max(time.Since(at)+n.Ahead, 0) }
 
-// Report stores what a follower says of its work, until the next report. Errors: ErrUpgradePending, and those of a write.
+// Report stores what a follower says of its work, until the next report. Errors: those of a write.
 func (s *Standby) Report(ctx context.Context, maxLag time.Duration, problem string) error {
-	if _, err := s.r.partitionsAt(ctx, feature.Standbys); err != nil {
+	if _, err := s.r.partitions(); err != nil {
 		return err
 	}
 	return s.note(ctx, reportNote, StandbyNotes{MaxLagMs: maxLag.Milliseconds(), Problem: problem})

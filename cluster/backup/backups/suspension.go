@@ -17,7 +17,7 @@ import (
 )
 
 // Suspend makes all partitions refuse clients, and returns the ID of the suspension. A cluster that is suspended keeps its ID.
-// Errors: ErrUpgradePending, ErrRestoring, ErrUnavailable: nothing was done; ErrUnknownOutcome: some partitions may be suspended, and the
+// Errors: ErrRestoring, ErrUnavailable: nothing was done; ErrUnknownOutcome: some partitions may be suspended, and the
 // call may be repeated.
 func (r *Restorer) Suspend(ctx context.Context) (id string, err error) {
 	epoch, err := r.setSuspended(ctx, true)
@@ -33,7 +33,7 @@ func (r *Restorer) Resume(ctx context.Context) error {
 // setSuspended brings all partitions to the first epoch that is at least the highest of them, and says what the caller wants. Partitions
 // without a leader do not hold up the others: an old site that returns in part must stop serving too.
 func (r *Restorer) setSuspended(ctx context.Context, suspended bool) (uint64, error) {
-	partitions, err := r.partitionsAt(ctx, feature.Suspension)
+	partitions, err := r.partitions()
 	if err != nil {
 		return 0, err
 	}

@@ -112,7 +112,7 @@ func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer
 
 func (t *taken) header() backupfile.Header {
 	h := backupfile.Header{ID: t.id, Cluster: t.state.ClusterID, Created: time.Now().UTC().Truncate(time.Second)}
-	h.Level = uint32(t.cfg.Level())
+	h.Level = backupfile.HeaderLevel(t.cfg.Level())
 	h.Suspension = t.suspension()
 	p := t.position()
 	h.Position, h.Number = p.Append(nil), p.Number()
@@ -149,16 +149,16 @@ func (t *taken) stream(ctx context.Context, prefix []byte, out io.Writer, w *bac
 // askView has a node execute a step that reads its view. The view outlasts a connection, so the step is repeated after a broken one.
 func (t *taken) askView(ctx context.Context, to ring.NodeID, r Request) ([]byte, error) {
 	answer, err := t.ask(ctx, to, r)
-	for until := time.Now().Add(reconnectTime); t.mayRepeat(err) && time.Now().Before(until) && routine.Sleep(ctx, router.MaxPause); {
+	for until := time.Now().Add(reconnectTime); mayRepeat(err) && time.Now().Before(until) && routine.Sleep(ctx, router.MaxPause); {
 		answer, err = t.ask(ctx, to, r)
 	}
 	return answer, err
 }
 
-// mayRepeat reports whether another attempt may succeed. An older build would answer a repeated read without checking its keys.
-func (t *taken) mayRepeat(err error) bool {
-	lost := errors.Is(err, transport.ErrConnLost)
-	return lost || errors.Is(err, transport.ErrUnreachable) || errors.Is(err, transport.ErrOverloaded) || errors.Is(err, router.ErrOverloaded)
+// mayRepeat reports whether another attempt may succeed.
+func mayRepeat(err error) bool {
+	return errors.Is(err, transport.ErrConnLost) || errors.Is(err, transport.ErrUnreachable) ||
+		errors.Is(err, transport.ErrOverloaded) || errors.Is(err, router.ErrOverloaded)
 }
 
 func askBackup[T any](ctx context.Context, ask func(context.Context, ring.NodeID, Request) ([]byte, error), to ring.NodeID, r Request) (v T, err error) {

@@ -34,29 +34,24 @@ const (
 	stepView    backupStep = "view"   // second round, for Led
 	stepInDoubt backupStep = "doubt"  // → []viewedPartition
 	stepStatus  backupStep = "status" // of Txns → []command.TxnStatus
+	stepPlan    backupStep = "plan"   // → planned
+	stepBlock   backupStep = "block"  // a block from From on, up to the end of partition Last → backupBlock
+	stepRun     backupStep = "run"    // stepBlock up to Blocks times → the answers, each with a length prefix
 	stepClose   backupStep = "close"
-
-	// Since feature.Archives, in place of stepRead:
-	stepPlan  backupStep = "plan"  // → planned
-	stepBlock backupStep = "block" // a block from From on, up to the end of partition Last → backupBlock
-
-	// Since feature.BlockRuns:
-	stepRun backupStep = "run" // stepBlock up to Blocks times → the answers, each with a length prefix
 )
 
 // Request is a coordinator's request to a node, as JSON.
 type Request struct {
-	ID      uint64
-	Step    backupStep
-	Led     []worker.Led     `json:",omitempty"`
-	Txns    []participantTxn `json:",omitempty"`
-	From    backupPosition
-	Settled []consistentcut.Settled `json:",omitempty"` // in the partition to read
-	Plan    *readPlan               `json:",omitempty"`
-	Last    ring.PartitionID        `json:",omitempty"`
-	Blocks  int                     `json:",omitempty"`
-	Paced   bool                    `json:",omitempty"` // the hold is for changes
-	Held    time.Duration           `json:",omitempty"` // close: how long that may have held another node
+	ID     uint64
+	Step   backupStep
+	Led    []worker.Led     `json:",omitempty"`
+	Txns   []participantTxn `json:",omitempty"`
+	From   backupPosition
+	Plan   *readPlan        `json:",omitempty"`
+	Last   ring.PartitionID `json:",omitempty"`
+	Blocks int              `json:",omitempty"`
+	Paced  bool             `json:",omitempty"` // the hold is for changes
+	Held   time.Duration    `json:",omitempty"` // close: how long that may have held another node
 }
 
 type participantTxn struct {
@@ -70,9 +65,9 @@ type viewedPartition struct {
 	Keys, Bytes uint64
 	Revision    command.Version
 	InDoubt     []*command.InDoubtTxn
-	Position    backupfile.PartitionPosition // older builds send neither this nor Restore
-	Restore     uint64                       `json:",omitempty"`
-	Suspension  uint64                       `json:",omitempty"` // the epoch
+	Position    backupfile.PartitionPosition
+	Restore     uint64 `json:",omitempty"`
+	Suspension  uint64 `json:",omitempty"` // the epoch
 
 	node ring.NodeID // that has the view
 }

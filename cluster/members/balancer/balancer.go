@@ -9,8 +9,6 @@
 //
 // The leader of the metadata group makes the plans, which move leaders for their load. Nothing is stored: a node that starts learns
 // everything from its first answer.
-//
-// It rests until the cluster is at feature.LeaderBalance. Older builds would hand every leadership back to the placement's choice.
 package balancer
 
 import (
@@ -41,7 +39,7 @@ const (
 	quietProbes = 8               // links that a node probes in a second without an alarm
 	alarmTime   = 2 * time.Second // for which an alarm lasts
 
-	// A probe has an unused partition, a byte that may be alarm, and the microseconds of an fsync as u32. Older levels end sooner.
+	// A probe has an unused partition, a byte that may be alarm, and the microseconds of an fsync as u32.
 	alarmAt, fsyncAt = 2, 3
 	alarm            = 1
 
@@ -152,11 +150,6 @@ func (b *Balancer) Sick() []leaders.Verdict {
 	return b.sick
 }
 
-// state returns nil while the Balancer rests.
-func (b *Balancer) state() *meta.State {
-	return b.cfg.Router.State()
-}
-
 // Run probes and judges until ctx ends.
 func (b *Balancer) Run(ctx context.Context) {
 	ticks := time.Tick(probeInterval)
@@ -175,7 +168,7 @@ func (b *Balancer) Run(ctx context.Context) {
 
 // onTick does the work of one of the ticks of a second.
 func (b *Balancer) onTick(tick int) {
-	s := b.state()
+	s := b.cfg.Router.State()
 	if s == nil {
 		return
 	}

@@ -42,7 +42,7 @@ type heardFsync struct{ took, at time.Duration }
 // announceFsync sends all other nodes a probe only for its fsync. An idle node does not know that its disk has become slow, so the others must
 // learn that within the first commits of a load.
 func (b *Balancer) announceFsync() {
-	s := b.state()
+	s := b.cfg.Router.State()
 	if s == nil {
 		return
 	}

@@ -39,7 +39,7 @@ type Load func(ctx context.Context, s *meta.State) (load []float64, silent []rin
 func (b *Balancer) RunPlanner(ctx context.Context, measure Load) {
 	var planner leaders.Planner
 	for range routine.Ticks(ctx, planInterval) {
-		if s := b.state(); s != nil && b.cfg.Router.Leader(ring.MetaPartition) == b.cfg.Self() {
+		if s := b.cfg.Router.State(); s != nil && b.cfg.Router.Leader(ring.MetaPartition) == b.cfg.Self() {
 			b.replan(ctx, s, &planner, measure)
 		} else {
 			planner = leaders.Planner{}

@@ -89,3 +89,6 @@ func (d *Admitter) admit(ctx context.Context, a meta.JoinRequest, force string) 
 	}
 	return &Admission{ClusterID: s.ClusterID, Node: node.ID, State: s}, nil
 }
+
+// forceParameter has JoinerConfig.ForceReplace in the query of a request to join.
+const forceParameter = "force_replace"

@@ -123,8 +123,7 @@ func (c *ClusterState) changeUpgrade(ctx context.Context, fn func(*meta.Upgrade)
 }
 
 func (c *ClusterState) write(ctx context.Context, s *meta.State, version command.Version) (done bool, err error) {
-	stored := *s
-	return c.replace(ctx, "cluster state", meta.Key, stored.Encode, version)
+	return c.replace(ctx, "cluster state", meta.Key, s.Encode, version)
 }
 
 func (c *ClusterState) writeUpgrade(ctx context.Context, u *meta.Upgrade, version command.Version) (done bool, err error) {

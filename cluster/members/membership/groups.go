@@ -4,10 +4,8 @@ import (
 	"context"
 	"encoding/binary"
 	"math"
-	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replication/executor"
-	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
@@ -21,28 +19,16 @@ type Groups struct {
 	router   *router.Router
 	executor *executor.Executor
 	monitor  *monitor.Monitor
-	method   router.Method[struct{}, worker.Members] // for one group
 	query    router.Method[groupsQuery, groupsAnswer]
 }
 
 // NewGroups returns Groups, and has the router answer other nodes.
 func NewGroups(r *router.Router, e *executor.Executor, m *monitor.Monitor) *Groups {
 	g := &Groups{router: r, executor: e, monitor: m}
-	g.method = router.Register(r, router.NumberMembers, router.EncodeNothing, router.DecodeNothing, encodeMembers, decodeMembers, g.membersLocal)
+	// This build does not send NumberMembers. Release 0.9.0 sends it to a node to which its first stream has not opened yet.
+	router.Register(r, router.NumberMembers, router.EncodeNothing, router.DecodeNothing, encodeMembers, decodeMembers, g.membersLocal)
 	g.query = router.RegisterJSON(r, router.NumberGroups, g.answer)
 	return g
-}
-
-// movesTo returns the partitions whose groups do not match the placement of s.
-func (g *Groups) movesTo(ctx context.Context, s *meta.State) ([]monitor.Move, error) {
-	moves, unknown := g.monitor.Moves(ctx, s)
-	more, err := g.unreportedMoves(ctx, s, unknown)
-	if err != nil {
-		return nil, err
-	}
-	moves = append(moves, more...)
-	slices.SortFunc(moves, func(a, b monitor.Move) int { return int(a.Partition) - int(b.Partition) })
-	return moves, nil
 }
 
 func (g *Groups) membersLocal(ctx context.Context, p ring.PartitionID, _ struct{}) (worker.Members, error) {

@@ -45,12 +45,11 @@ type Members struct {
 	liveness *Liveness
 	monitor  *monitor.Monitor
 	groups   *Groups
-	upgrades *Upgrades
 }
 
 // NewMembers returns Members.
-func NewMembers(p *local.Process, r *router.Router, s *ClusterState, l *Liveness, m *monitor.Monitor, g *Groups, u *Upgrades) *Members {
-	return &Members{p, r, s, l, m, g, u}
+func NewMembers(p *local.Process, r *router.Router, s *ClusterState, l *Liveness, m *monitor.Monitor, g *Groups) *Members {
+	return &Members{p, r, s, l, m, g}
 }
 
 // Describe returns what this node knows of the cluster.

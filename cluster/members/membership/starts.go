@@ -23,7 +23,7 @@ type startChange struct {
 
 var errEntryChanged = errors.New("the node's entry in the cluster state has changed meanwhile")
 
-// sendStart has the leader of the metadata group apply a change. If that is not known or has an older build, this node does.
+// sendStart has the leader of the metadata group apply a change. If that is not known or out of reach, this node does.
 func (c *ClusterState) sendStart(ctx context.Context, change startChange) error {
 	to := c.router.Leader(ring.MetaPartition)
 	if to == 0 || !c.router.Reaches(to) {

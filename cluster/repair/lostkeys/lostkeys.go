@@ -36,7 +36,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/transfer"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/writeback"
@@ -54,7 +53,6 @@ type Config struct {
 	Tables   *badgerdb.Engine // of Engine
 	Files    *transfer.Dir
 	Disk     *diskspace.Monitor
-	Level    func() feature.Level
 }
 
 // Service is safe for concurrent use.
@@ -107,18 +105,17 @@ func (l *Loss) setID() {
 	l.ID = fmt.Sprintf("%d-%x", l.Partition, sum[:6])
 }
 
-func (s *Service) check() error {
-	switch {
-	case s.cfg.Router.State() == nil:
+func (s *Service) checkMember() error {
+	if s.cfg.Router.State() == nil {
 		return router.ErrNotMember
 	}
 	return nil
 }
 
 // Preview returns what GiveUp would give up in each partition with a damaged replica on a node that answers. It reads all of those
-// partitions, and changes nothing. Errors: ErrNotMember, ErrUpgradePending, and that of ctx.
+// partitions, and changes nothing. Errors: ErrNotMember, and that of ctx.
 func (s *Service) Preview(ctx context.Context) ([]Loss, error) {
-	if err := s.check(); err != nil {
+	if err := s.checkMember(); err != nil {
 		return nil, err
 	}
 	var damaged []ring.PartitionID
@@ -169,7 +166,7 @@ func (s *Service) rebuildAt(ctx context.Context, p ring.PartitionID, v *survey, 
 // GiveUp gives up the loss with an ID of Preview, and returns what it has given up. It returns once one replica is whole. The partition
 // serves nothing while that replica is rebuilt, which ctx does not interrupt. Errors: ErrRefused, ErrUnknownOutcome, and those of Preview.
 func (s *Service) GiveUp(ctx context.Context, id string) (Loss, error) {
-	if err := s.check(); err != nil {
+	if err := s.checkMember(); err != nil {
 		return Loss{}, err
 	}
 	number, _, _ := strings.Cut(id, "-")

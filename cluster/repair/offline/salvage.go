@@ -14,7 +14,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
-	"github.com/ringkv/ringkv/internal/backup/backuplevel"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -315,7 +314,7 @@ func (s *salvage) export(ctx context.Context, w io.Writer, nodes []*Node) error 
 	h := backupfile.Header{ID: rand.Uint64() | 1, Cluster: s.cluster}
 	for _, n := range nodes {
 		if n.Log != nil {
-			h.Level = max(h.Level, backuplevel.ForHeader(n.Log.Level()))
+			h.Level = max(h.Level, backupfile.HeaderLevel(n.Log.Level()))
 		}
 	}
 	s.addIndexes(&h)

@@ -10,7 +10,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/changelog"
 	"github.com/ringkv/ringkv/storage/jobs"
@@ -34,16 +33,15 @@ type Compactor struct {
 	executor *executor.Executor
 	tables   *badgerdb.Engine
 	changes  *changelog.Log
-	level    func() feature.Level // of the cluster
 
 	logExcess int64 // at the last check; only the worker's goroutine uses it
 }
 
 // NewCompactor returns a Compactor. Run must run.
 func NewCompactor(
-	p *local.Process, d *diskspace.Monitor, e *executor.Executor, tables *badgerdb.Engine, changes *changelog.Log, level func() feature.Level,
+	p *local.Process, d *diskspace.Monitor, e *executor.Executor, tables *badgerdb.Engine, changes *changelog.Log,
 ) *Compactor {
-	return &Compactor{proc: p, disk: d, executor: e, tables: tables, changes: changes, level: level}
+	return &Compactor{proc: p, disk: d, executor: e, tables: tables, changes: changes}
 }
 
 // Run works until the node stops.
@@ -102,10 +100,9 @@ func (c *Compactor) shrinkChanges() {
 // keepNames keeps the names of the changes beyond maxBytes for archives, unless the disk is nearly full.
 func (c *Compactor) keepNames(maxBytes int64) {
 	var err error
-	switch {
-	case c.disk.Usage() != worker.Normal:
+	if c.disk.Usage() != worker.Normal {
 		c.changes.DropNames()
-	default:
+	} else {
 		err = c.changes.KeepNames(time.Now(), maxBytes)
 	}
 	c.proc.Jobs.Report(jobs.ChangedNames, err)

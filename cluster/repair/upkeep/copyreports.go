@@ -10,7 +10,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/transfer"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -27,7 +26,6 @@ type CopyReports struct {
 	router    *router.Router
 	executor  *executor.Executor
 	snapshots *transfer.Service
-	level     func() feature.Level
 	method    router.Method[copyReport, struct{}]
 }
 
@@ -39,8 +37,8 @@ type copyReport struct {
 }
 
 // NewCopyReports returns a CopyReports, and has the router take those of other nodes. Run must run.
-func NewCopyReports(p *local.Process, r *router.Router, e *executor.Executor, s *transfer.Service, level func() feature.Level) *CopyReports {
-	c := &CopyReports{proc: p, router: r, executor: e, snapshots: s, level: level}
+func NewCopyReports(p *local.Process, r *router.Router, e *executor.Executor, s *transfer.Service) *CopyReports {
+	c := &CopyReports{proc: p, router: r, executor: e, snapshots: s}
 	c.method = router.RegisterJSON(r, router.NumberCopyProgress, c.take)
 	return c
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -46,7 +45,6 @@ type Config struct {
 	Executor *executor.Executor
 	Store    *keys.Store
 	Member   func() bool
-	Level    func() feature.Level      // of the cluster
 	Alive    func(id ring.NodeID) bool // whether some node reaches another one
 	Archives func() []health.Archive
 	Standby  func(context.Context) (standby.Status, error)
@@ -82,10 +80,10 @@ func New(cfg Config) *Vacuums {
 // Start starts a vacuum, and returns once that is stored. With now it skips the wait for stored responses and transaction records, and
 // replaces an unfinished vacuum of that form. Without now it resumes an unfinished one instead, which keeps its start.
 //
-// Errors: ErrRefused, router.ErrNotMember, keys.ErrUpgradePending, and those of a write.
+// Errors: ErrRefused, router.ErrNotMember, and those of a write.
 func (v *Vacuums) Start(ctx context.Context, now bool) (_ vacuumstatus.Vacuum, resumed bool, err error) {
 	started := time.Now().UTC()
-	if err := v.checkLevel(); err != nil {
+	if err := v.checkMember(); err != nil {
 		return vacuumstatus.Vacuum{}, false, err
 	}
 	if !now && v.localRecord().running(false) != nil { // a node may be down while a vacuum waits, so ask only the metadata group
@@ -117,8 +115,8 @@ func (v *Vacuums) Start(ctx context.Context, now bool) (_ vacuumstatus.Vacuum, r
 	return result, resumed, err
 }
 
-// checkLevel returns an error unless all members understand vacuums.
-func (v *Vacuums) checkLevel() error {
+// checkMember returns router.ErrNotMember until this node is a member.
+func (v *Vacuums) checkMember() error {
 	if v.cfg.Router.State() == nil {
 		return router.ErrNotMember
 	}
@@ -150,10 +148,9 @@ func (v *Vacuums) loadedPoint(ctx context.Context) (*standby.Point, error) {
 }
 
 // Cancel gives up the unfinished vacuums. The members stop within seconds, and what they have erased stays erased. Errors:
-// router.ErrNotMember, keys.ErrUpgradePending, and those of a write.
+// router.ErrNotMember, and those of a write.
 func (v *Vacuums) Cancel(ctx context.Context) error {
-	switch {
-	case v.cfg.Router.State() == nil:
+	if v.cfg.Router.State() == nil {
 		return router.ErrNotMember
 	}
 	return v.change(ctx, func(r *record) bool { return r.cancel(time.Now().UTC()) })

@@ -21,7 +21,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
@@ -44,7 +43,6 @@ type Config struct {
 	Executor *executor.Executor
 	Store    *keys.Store
 	View     func() engine.View
-	Level    func() feature.Level      // of the cluster
 	Alive    func(id ring.NodeID) bool // whether some node reaches another one
 	// Behind returns for how long this node's replica of the metadata group has lacked a change that the leader has.
 	Behind func() time.Duration
@@ -96,18 +94,17 @@ func (r *Registry) Run(ctx context.Context) {
 	}
 }
 
-// checkLevel returns an error unless the cluster can have indexes.
-func (r *Registry) checkLevel() error {
-	switch {
-	case r.cfg.Router.State() == nil:
+// checkMember returns router.ErrNotMember until this node is a member.
+func (r *Registry) checkMember() error {
+	if r.cfg.Router.State() == nil {
 		return router.ErrNotMember
 	}
 	return nil
 }
 
-// Current returns the set as it is now, and has this node adopt it. Errors: ErrNotMember, ErrUpgradePending, and those of a read.
+// Current returns the set as it is now, and has this node adopt it. Errors: ErrNotMember, and those of a read.
 func (r *Registry) Current(ctx context.Context) (fieldindex.Set, error) {
-	if err := r.checkLevel(); err != nil {
+	if err := r.checkMember(); err != nil {
 		return fieldindex.Set{}, err
 	}
 	var set fieldindex.Set
@@ -144,7 +141,7 @@ func (r *Registry) refresh(ctx context.Context) fieldindex.Set {
 // Find returns the index with a name. It asks the leader unless this node knows one with that name, and with the expected ID if that is
 // not 0. Errors: fieldindex.ErrNotFound, and those of Current.
 func (r *Registry) Find(ctx context.Context, name string, expected fieldindex.ID) (*fieldindex.Index, error) {
-	if err := r.checkLevel(); err != nil {
+	if err := r.checkMember(); err != nil {
 		return nil, err
 	}
 	set := r.Known()

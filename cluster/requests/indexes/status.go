@@ -135,9 +135,9 @@ func (r *Registry) askAll(ctx context.Context, q question) []nodeAnswer {
 }
 
 // List returns all indexes with their state, ordered by name. It knows every create that was acknowledged before the call, unless the
-// metadata group has no leader. Errors: ErrNotMember, ErrUpgradePending.
+// metadata group has no leader. Errors: ErrNotMember.
 func (r *Registry) List(ctx context.Context) ([]fieldindex.Status, error) {
-	if err := r.checkLevel(); err != nil {
+	if err := r.checkMember(); err != nil {
 		return nil, err
 	}
 	return r.statuses(ctx, r.refresh(ctx), true), nil

@@ -24,9 +24,9 @@ import (
 //	gets of partitions that it leads or follows   one confirmation, then one view of the engine (batchlocal.go)
 //	all others, and gets that a follower fails    one message to each leader (batchpeer.go)
 //
-// An operation leaves the batch if that attempt certainly had no effect and another may succeed: its leader is unknown, has changed
-// or runs an older build, its get meets a lock, or a snapshot pauses its write. It goes on as a single request on a goroutine of its
-// own. A write whose attempt may have had an effect never leaves.
+// An operation leaves the batch if that attempt certainly had no effect and another may succeed: its leader is unknown or has
+// changed, or its get meets a lock. It goes on as a single request on a goroutine of its own. A write whose attempt may have had an
+// effect never leaves.
 
 // Batch is a number of independent requests for single keys.
 type Batch struct {

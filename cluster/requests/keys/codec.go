@@ -187,8 +187,8 @@ func decodeLease(b []byte) (lease.Lease, error) {
 	return Decoded(&d, l)
 }
 
-// encodeHistoryQuery encodes the wait in ms, the bytes, the number of wants, and of each the partition and the index. Since level 5 a
-// prefix may follow.
+// encodeHistoryQuery encodes the wait in ms, the bytes, the number of wants, and of each the partition and the index. A prefix may
+// follow.
 func encodeHistoryQuery(p ring.PartitionID, q watch.Query) []byte {
 	dst := codec.AppendUvarints(router.AppendPartition(nil, p), uint64(q.Wait/time.Millisecond), uint64(q.MaxBytes), uint64(len(q.Wants)))
 	for _, w := range q.Wants {

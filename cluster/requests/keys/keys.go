@@ -15,7 +15,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -27,7 +26,6 @@ type Config struct {
 	Router   *router.Router
 	Executor Executor
 	Engine   executor.Engine
-	Level    func() feature.Level // of the cluster
 
 	Admit      func(p ring.PartitionID, cmd []byte) error // refuses commands that there is no disk space for
 	AdmitWrite func(p ring.PartitionID, cmd []byte) error // Admit for writes outside of transactions and locks

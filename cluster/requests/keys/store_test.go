@@ -9,7 +9,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fakenode"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -21,7 +20,7 @@ const testPartition = fakenode.LargePartition
 
 func configOf(n *fakenode.Node) Config {
 	return Config{
-		Router: n.Router, Executor: n, Engine: n.Engine(), Level: func() feature.Level { return feature.Snapshots },
+		Router: n.Router, Executor: n, Engine: n.Engine(),
 		DiskUsage: func() (usage worker.DiskUsage) { return usage }, Corrupt: func(ring.PartitionID, error) {},
 	}
 }
@@ -101,7 +100,6 @@ func TestEveryReadReportsDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	reported := false
-	cfg.Level = func() feature.Level { return feature.Newest }
 	cfg.Corrupt = func(_ ring.PartitionID, err error) { reported = reported || errors.Is(err, engine.ErrCorrupt) }
 	s, x, ctx := &Store{cfg: cfg}, &Txns{cfg: cfg}, t.Context()
 	for name, read := range map[string]func(){

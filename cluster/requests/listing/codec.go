@@ -18,13 +18,13 @@ import (
 const (
 	scanKeysOnly = 1 << iota
 	scanHasEnd
-	scanOmit    // since level 1
-	scanReverse // since level 2
+	scanOmit
+	scanReverse
 	scanSizes
-	scanFolders   // since level 6
-	scanEntries   // since level 7
-	scanWitnessed // since level 9
-	allScanFlags  = 1<<iota - 1
+	scanFolders
+	scanEntries
+	scanWitnessed
+	allScanFlags = 1<<iota - 1
 )
 
 // append encodes, behind two unused bytes: a byte of flags, Limit, MaxBytes, Start, End, with scanFolders Delimiter and PrefixBytes, with

@@ -152,3 +152,10 @@ func checkPrefix(t *rapid.T, all []string, page Page, l List) {
 		t.Fatalf("goes on at %q, which is behind %d items, after %d", page.Next, before, len(page.Items))
 	}
 }
+
+func TestScanRequestCarriesTheDelimiter(t *testing.T) {
+	want := scanRequest{List: List{Start: []byte("a"), Limit: 1, Delimiter: "::", PrefixBytes: 1}, partitions: []ring.PartitionID{3}}
+	if got, err := decodeScanRequest(want.append(nil)[2:]); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

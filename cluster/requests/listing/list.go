@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 
@@ -33,7 +32,7 @@ type List struct {
 	Prefix []byte
 	// Continued marks the later pages of a listing that reads many keys. They cost less for each key, and more for each partition.
 	Continued bool
-	// Snapshot reads the page as of one moment. It needs feature.Snapshots, and excludes a Delimiter.
+	// Snapshot reads the page as of one moment. It excludes a Delimiter.
 	Snapshot bool
 	// Stream, beside Snapshot, gives all pages the moment of the first one. Their ranges must lie within the first one's.
 	Stream *SnapshotStream
@@ -184,15 +183,11 @@ func (r *Lister) scanLeaders(
 	rest, err = router.AskShares(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
 		to, ps := shares[i].Node, shares[i].Partitions
 		var t testimony
-		scan := func(l List) (Page, []ring.PartitionID, error) {
-			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1}
-			if l.order != nil || len(ps) > 1 {
-				req.entries = entries
-			}
-			req.witnessed = witnessed
-			return r.scanNode(ctx, to, req, &t)
+		req := scanRequest{List: l.share(len(ps), total), partitions: ps, omit: len(shares) > 1, witnessed: witnessed}
+		if l.order != nil || len(ps) > 1 {
+			req.entries = entries
 		}
-		got, left, err := scan(l.share(len(ps), total))
+		got, left, err := r.scanNode(ctx, to, req, &t)
 		mu.Lock()
 		defer mu.Unlock()
 		testimonies[to] = t
@@ -221,9 +216,6 @@ func (l *List) share(some, all int) List {
 func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest, t *testimony) (Page, []ring.PartitionID, error) {
 	ps := req.partitions
 	resp, err := r.scanAt(ctx, to, req)
-	if (req.omit || req.Delimiter != "" || req.entries > 0) && errors.Is(err, router.ErrMalformed) {
-		return Page{}, ps, nil // its build was just replaced by an older one, which the next attempt knows
-	}
 	again := router.Reroute(r.cfg.Router, router.Share{Node: to, Partitions: ps}, resp.notLed, resp.leaders, err)
 	switch {
 	case err == nil:
@@ -297,3 +289,12 @@ func merge(parts []Page, l List) Page {
 
 // OpenViews returns how many views this node keeps for snapshots of ranges.
 func (r *Lister) OpenViews() int { return r.views.Len() }
+
+// sendScan sends a scan to another node.
+func (r *Lister) sendScan(ctx context.Context, to ring.NodeID, req *scanRequest) ([]byte, error) {
+	if req.order != nil {
+		return r.sendOrdered(ctx, to, req)
+	}
+	req.sizes = req.KeysOnly
+	return r.cfg.Router.Send(ctx, to, router.NumberScan, req.append(nil))
+}

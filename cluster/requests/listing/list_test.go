@@ -18,7 +18,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/test/fakenode"
 	"github.com/ringkv/ringkv/ring"
@@ -37,7 +36,7 @@ func newListedNode(t *testing.T, before, after map[string]string) *listedNode {
 	var tasks sync.WaitGroup
 	t.Cleanup(tasks.Wait)
 	cfg := keys.Config{
-		Router: n.Router, Executor: n, Engine: n.Engine(), Level: func() feature.Level { return feature.Snapshots },
+		Router: n.Router, Executor: n, Engine: n.Engine(),
 		DiskUsage: func() (usage worker.DiskUsage) { return usage }, Corrupt: func(ring.PartitionID, error) {},
 	}
 	return &listedNode{n, t, New(Config{Config: cfg, Changes: n, Context: t.Context(), Go: tasks.Go}, keys.NewStore(cfg))}

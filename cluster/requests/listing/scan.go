@@ -21,14 +21,13 @@ import (
 type scanRequest struct {
 	List
 	partitions []ring.PartitionID
-	// omit allows the answer to omit large values: the requesting node gets those that it needs one by one. Release 0.1.0
-	// (feature level 0) refuses such a request.
+	// omit allows the answer to omit large values: the requesting node gets those that it needs one by one.
 	omit bool
-	// sizes asks for the lengths of the values that KeysOnly leaves out. Builds that do not know it refuse the request.
+	// sizes asks for the lengths of the values that KeysOnly leaves out.
 	sizes bool
-	// entries is how many entries of its index the node may read; 0 if it must scan each partition. Builds below level 7 refuse it.
+	// entries is how many entries of its index the node may read; 0 if it must scan each partition.
 	entries int
-	// witnessed says that the listing asks all leading nodes, and checks their testimonies. Builds below level 9 refuse it.
+	// witnessed says that the listing asks all leading nodes, and checks their testimonies.
 	witnessed bool
 	// local is set if the request has not left its node. Its claim is then that of the whole listing, and its answer is not encoded.
 	local bool

@@ -38,8 +38,7 @@ func (s *SnapshotStream) Close() {
 
 // snapshot is List for a page with Snapshot.
 func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l List) (page Page, err error) {
-	switch {
-	case l.Delimiter != "":
+	if l.Delimiter != "" {
 		return Page{}, errors.New("a snapshot has no folders")
 	}
 	s := &snapshotRead{lister: r, partitions: partitions, list: l, claim: budget.Of(ctx)}
@@ -269,21 +268,18 @@ func (s *snapshotRead) Open(ctx context.Context, id uint64, share rangeread.Shar
 	return resp.marks, err
 }
 
-func (s *snapshotRead) Close(id uint64, node ring.NodeID) {
-	s.lister.notify(node, notice{kind: noticeClose, id: id})
-}
-
-// noticeTimeout bounds the delivery of a notice. Pauses and views end by themselves if one is lost.
+// noticeTimeout bounds the delivery of a message whose answer nobody waits for. A view ends by itself if its notice is lost.
 const noticeTimeout = 5 * time.Second
 
-// notify sends a notice without waiting. Those to one node arrive in their order.
-func (r *Lister) notify(to ring.NodeID, n notice) {
-	switch to {
+// Close has a node close a view, and does not wait for that.
+func (s *snapshotRead) Close(id uint64, node ring.NodeID) {
+	r := s.lister.cfg.Router
+	switch node {
 	case 0:
-	case r.cfg.Router.Self():
-		r.noticeLocal(n)
+	case r.Self():
+		s.lister.views.Close(id)
 	default:
 		until := time.Now().Add(noticeTimeout)
-		r.cfg.Router.SendAsync(to, router.NumberSnapshotNotice, until, encodeNotice(n), func([]byte, traffic.Waits, error) {})
+		r.SendAsync(node, router.NumberSnapshotNotice, until, encodeCloseNotice(id), func([]byte, traffic.Waits, error) {})
 	}
 }

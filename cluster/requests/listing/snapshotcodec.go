@@ -68,20 +68,20 @@ func decodeSnapshotResponse(b []byte) (resp snapshotResponse, err error) {
 	return resp, err
 }
 
-// encodeNotice encodes a byte for the kind, the ID, Start, and End if there is one.
-func encodeNotice(n notice) []byte {
-	dst := binary.AppendUvarint(append(router.AppendPartition(nil, 0), byte(n.kind)), n.id)
-	if dst = codec.AppendBytes(dst, n.keys.Start); n.keys.End != nil {
-		dst = codec.AppendBytes(dst, n.keys.End)
-	}
-	return dst
+// noticeClose is the only kind of a notice. The numbers below it are not used.
+const noticeClose = 2
+
+// encodeCloseNotice encodes the kind, the ID of the view, and an empty byte string, which receivers require.
+func encodeCloseNotice(id uint64) []byte {
+	dst := binary.AppendUvarint(append(router.AppendPartition(nil, 0), noticeClose), id)
+	return codec.AppendBytes(dst, nil)
 }
 
-func decodeNotice(b []byte) (n notice, err error) {
+func decodeCloseNotice(b []byte) (uint64, error) {
 	d := codec.NewDecoder(b)
-	n.kind, n.id, n.keys.Start = noticeKind(d.Enum(byte(noticeClose))), d.Uvarint(), d.Bytes()
-	if len(d.Rest) > 0 {
-		n.keys.End = d.Bytes()
+	kind, id, unused := d.Enum(noticeClose), d.Uvarint(), d.Bytes()
+	if kind != noticeClose || len(unused) > 0 {
+		return 0, router.ErrMalformed
 	}
-	return keys.Decoded(&d, n)
+	return keys.Decoded(&d, id)
 }

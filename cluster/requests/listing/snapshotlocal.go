@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/network/transport"
@@ -140,37 +139,13 @@ func (v *verifier) failure(err error) error {
 	return err
 }
 
-// noticeKind is what a notice asks for. The numbers travel between nodes.
-type noticeKind uint8
-
-const (
-	noticePause noticeKind = iota
-	noticeResume
-	noticeClose // a view
-)
-
-// notice is a request of a snapshot's reader whose answer it does not wait for.
-type notice struct {
-	kind noticeKind
-	id   uint64
-	keys rangeread.Range // to pause
-}
-
-// handleNotice runs on the reader of the stream, so a resume cannot overtake its pause.
+// handleNotice closes a view. It runs on the reader of the stream, and does not block.
 func (r *Lister) handleNotice(_ ring.PartitionID, body []byte, _ time.Duration, respond transport.Respond) {
-	n, err := decodeNotice(slices.Clone(body))
+	id, err := decodeCloseNotice(body)
 	if err != nil {
 		respond(router.EncodeError(err))
 		return
 	}
-	r.noticeLocal(n)
+	r.views.Close(id)
 	respond(transport.StatusOK, nil)
-}
-
-// noticeLocal does not block.
-func (r *Lister) noticeLocal(n notice) {
-	switch n.kind {
-	case noticeClose:
-		r.views.Close(n.id)
-	}
 }

@@ -2,9 +2,11 @@ package listing
 
 import (
 	"encoding/hex"
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -32,12 +34,21 @@ func TestEncodingsStayTheSame(t *testing.T) {
 		"scan by index":   {(&scanRequest{List: List{Limit: 1}, entries: 17}).append(nil), "000040010000001100"},
 		"snapshot step":   {encodeSnapshotRequest(1, step), "000101090102ac020000000100000000"},
 		"snapshot answer": {encodeSnapshotResponse(snapshotResponse{page, step.marks, true}), "010102ac0201016e010304ac02e80707016b017401760506"},
-		"pause":           {encodeNotice(notice{noticePause, 9, rangeread.Range{Start: []byte("a"), End: []byte("b")}}), "0000000901610162"},
+		"close":           {encodeCloseNotice(9), "0000020900"},
 		"page":            {page.append(nil, scan), "01016e010304ac02e80707016b017401760506"},
 		"last page":       {new(scanResponse).append(nil, scan), "0000"},
 	} {
 		if got := hex.EncodeToString(c.got); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
+	}
+}
+
+func TestCloseNoticeIsDecoded(t *testing.T) {
+	if id, err := decodeCloseNotice(encodeCloseNotice(300)[2:]); id != 300 || err != nil {
+		t.Errorf("view %d, %v", id, err)
+	}
+	if _, err := decodeCloseNotice([]byte{1, 9, 0}); !errors.Is(err, router.ErrMalformed) {
+		t.Errorf("a notice of another kind: %v", err)
 	}
 }

@@ -55,22 +55,21 @@ func hashOf(positions string) string {
 	return hex.EncodeToString(hash[:])
 }
 
-// checkLevel returns an error unless the cluster can store reports.
-func (g *Groups) checkLevel() error {
-	switch {
-	case g.cfg.Router.State() == nil:
+// checkMember returns router.ErrNotMember until this node is a member.
+func (g *Groups) checkMember() error {
+	if g.cfg.Router.State() == nil {
 		return router.ErrNotMember
 	}
 	return nil
 }
 
-// Report stores a report. It may be repeated. Errors: ErrNotMember, ErrUpgradePending, ErrTooManyGroups, diskspace.ErrFull, and those
+// Report stores a report. It may be repeated. Errors: ErrNotMember, ErrTooManyGroups, diskspace.ErrFull, and those
 // of a write.
 //
 // It reads the last report linearizably, and writes on the condition of its version. Otherwise a lagging replica, or a report that races
 // at another node, could replace a warning by a lower bound.
 func (g *Groups) Report(ctx context.Context, positions string, f Figures, p Precision) error {
-	if err := g.checkLevel(); err != nil {
+	if err := g.checkMember(); err != nil {
 		return err
 	}
 	if g.full(ring.MetaPartition) { // such nodes do not compact their raft logs, so reports would use up the space that keeps them running
@@ -140,9 +139,9 @@ func (g *Groups) checkCount(ctx context.Context, limit int) error {
 	return err
 }
 
-// Forget deletes the report of a group. Errors: ErrNotMember, ErrUpgradePending, engine.ErrNotFound, and those of a write.
+// Forget deletes the report of a group. Errors: ErrNotMember, engine.ErrNotFound, and those of a write.
 func (g *Groups) Forget(ctx context.Context, positions string) error {
-	if err := g.checkLevel(); err != nil {
+	if err := g.checkMember(); err != nil {
 		return err
 	}
 	return g.table.Forget(ctx, hashOf(positions))

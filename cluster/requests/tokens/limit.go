@@ -1,7 +1,6 @@
 package tokens
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,15 +12,9 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// checkLimit refuses a limit that older nodes would ignore.
-func (t *Tokens) checkLimit(maxWork int64) error {
-	return nil
-}
-
-// Limit sets the limit of the token with this ID, and keeps its permissions and its end. Errors: ErrNotFound, ErrUpgradePending,
-// worker.ErrSuspended.
+// Limit sets the limit of the token with this ID, and keeps its permissions and its end. Errors: ErrNotFound, worker.ErrSuspended.
 func (t *Tokens) Limit(ctx context.Context, id string, maxWork int64) (Token, error) {
-	if err := cmp.Or(t.checkSuspension(), t.checkLimit(maxWork)); err != nil {
+	if err := t.checkSuspension(); err != nil {
 		return Token{}, err
 	}
 	for {

@@ -9,6 +9,7 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // A node can serve requests while its replica of the metadata group stands still: calls are relayed and wait for no local disk, but raft
@@ -149,4 +150,11 @@ func (t *Tokens) leaderRevision(ctx context.Context) (command.Version, error) {
 	ctx, cancel := context.WithTimeout(ctx, revisionTimeout)
 	defer cancel()
 	return t.txns.Revision(ctx, ring.MetaPartition)
+}
+
+// replicaMeta describes this node's replica of the metadata group.
+func (t *Tokens) replicaMeta() (layout.Meta, error) {
+	v := t.cfg.Engine.View()
+	defer v.Close()
+	return layout.ReadMeta(v, ring.MetaPartition)
 }

@@ -58,7 +58,7 @@ func New(cfg keys.Config, store *keys.Store, lister *listing.Lister, txns *keys.
 // has the end of the token by the wall clock, which every node can check alone. The earlier end counts.
 type storedToken struct {
 	meta.Token
-	ExpiresAt int64 `json:"expires_at_ms,omitempty"` // since 1970; older builds neither write nor read it
+	ExpiresAt int64 `json:"expires_at_ms,omitempty"` // since 1970; builds up to 0.2.0 did not store it: see KeepDated
 
 	item keys.Item
 }
@@ -91,10 +91,9 @@ func (t *storedToken) at(now time.Time) (Token, bool) {
 	return token, left > 0
 }
 
-// Create stores a token. ttl 0 means that it does not expire. Errors: ErrUpgradePending for what older nodes would ignore;
-// worker.ErrSuspended.
+// Create stores a token. ttl 0 means that it does not expire. Errors: worker.ErrSuspended.
 func (t *Tokens) Create(ctx context.Context, hash [32]byte, token meta.Token, ttl time.Duration) (Token, error) {
-	if err := cmp.Or(t.checkSuspension(), t.checkLimit(token.MaxWork)); err != nil {
+	if err := t.checkSuspension(); err != nil {
 		return Token{}, err
 	}
 	value, err := encodeToken(token, ttl)

@@ -11,7 +11,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fakenode"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -28,7 +27,7 @@ func nodeWithToken(t *testing.T, record string) (*fakenode.Node, *Tokens) {
 	items := map[string]string{tokenKey(): record}
 	n := fakenode.New(t, items, items)
 	cfg := keys.Config{
-		Router: n.Router, Executor: n, Engine: n.Engine(), Level: func() feature.Level { return feature.Snapshots },
+		Router: n.Router, Executor: n, Engine: n.Engine(),
 		AdmitWrite: func(ring.PartitionID, []byte) error { return diskspace.ErrFull }, Corrupt: func(ring.PartitionID, error) {},
 	}
 	store := keys.NewStore(cfg)

@@ -16,7 +16,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
@@ -25,9 +24,6 @@ import (
 // Config configures a Hub. Zero fields get their defaults.
 type Config struct {
 	Cluster Cluster // required
-	// Features is for nodes of this module: it reports the cluster's feature level. Below feature.NarrowWatches the watcher of a prefix
-	// with a complete tag reads all partitions, because other nodes may refuse a cursor of one. Default: the newest level.
-	Features interface{ Level() feature.Level }
 
 	MaxWatchers int           // default 10,000
 	MaxCatchUps int           // watchers that read change logs from their cursor at the same time; default 64

@@ -42,7 +42,6 @@ func (h *Hub) newWatcher(r Request) (*Watcher, error) {
 			return nil, err
 		}
 	}
-	// A watch of a tag that has a cursor of one partition cannot return to cursors of all.
 	if single {
 		w.narrow, w.first, w.count = true, partitions.Partition(r.Prefix), 1
 		w.pos.narrow(w.first)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/requests/watch"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -120,30 +119,22 @@ func TestWatchOfOnePartition(t *testing.T) {
 	})
 }
 
-// While older builds may run, a tag has their cursors. Both kinds are accepted at any level.
-func TestCursorsOfTagDuringUpgrade(t *testing.T) {
+// A client may have stored the cursor of a tag from a build that wrote an index for each partition.
+func TestTagResumesFromACursorOfAllPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(4, 1)
-		below, above := f.hub(t, 1, watch.Config{Features: atLevel(feature.NarrowWatches - 1)}), f.hub(t, 1, watch.Config{})
-		defer below.Close()
-		defer above.Close()
+		h := f.hub(t, 1, watch.Config{})
+		defer h.Close()
 		f.commit(0, "other")
-		w := open(t, below, false, "")
 		f.commit(taggedIn, tagged+"a", tagged+"b", tagged+"c")
-		for i, h := range []*watch.Hub{above, below} {
-			if _, err := w.Next(t.Context(), time.Second); err != nil {
-				t.Fatal(err)
-			}
-			const released = "ASliMb6VaxD7BAEAAAABATXIEjk" // from build 7b4ae13
-			if wide := w.Cursor() == released; wide != (i == 0) {
-				t.Errorf("cursor %d is %s", i, w.Cursor())
-			}
-			w = open(t, h, false, w.Cursor())
+		const wide = "ASliMb6VaxD7BAEAAAABATXIEjk" // from build 7b4ae13, after the first event
+		w := open(t, h, false, wide)
+		if _, err := w.Next(t.Context(), time.Second); err != nil {
+			t.Fatal(err)
 		}
-		wantEvents(t, drain(t, w), "1.1.2")
+		if len(w.Cursor()) >= len(wide) {
+			t.Errorf("the next cursor is %s", w.Cursor())
+		}
+		wantEvents(t, drain(t, open(t, h, false, w.Cursor())), "1.1.2")
 	})
 }
-
-type atLevel feature.Level
-
-func (l atLevel) Level() feature.Level { return feature.Level(l) }

@@ -72,7 +72,7 @@ type Figures struct {
 	DiskFullIn  time.Duration // until the reserve is reached, at the pace of the last DiskTrend; 0: not foreseeable
 	DiskSince   time.Time     // since when DiskLevel is above 0, if that is known
 
-	DiskTrend  time.Duration // time that DiskFullIn is measured over, up to an hour; 0 if the node's build does not tell
+	DiskTrend  time.Duration // time that DiskFullIn is measured over, up to an hour
 	DiskUsed   int64         // bytes by which the free space fell in that time
 	DataGrowth int64         // bytes by which the node's storage grew in that time
 

@@ -13,8 +13,6 @@ func TestForecastReachesAsFarAsItsMeasurement(t *testing.T) {
 	}{
 		"ten minutes, full in 8 hours": {figures: Figures{DiskTrend: 10 * time.Minute, DiskFullIn: 8 * time.Hour}},
 		"an hour, full in 4 days":      {figures: Figures{DiskTrend: time.Hour, DiskFullIn: 96 * time.Hour}},
-		"older build, full in 8 hours": {figures: Figures{DiskFullIn: 8 * time.Hour}},
-		"older build, full in an hour": {Figures{DiskFullIn: time.Hour}, "the recent pace", free},
 		"ten minutes, full in an hour": {
 			Figures{DiskTrend: 10 * time.Minute, DiskFullIn: time.Hour, DiskUsed: 13e9, DataGrowth: 12e9}, "the pace of the last 10 minutes", free,
 		},

@@ -341,7 +341,7 @@ func TestChecks(t *testing.T) {
 	}
 }
 
-// TestUnknownIsNotWrong shows that nodes of older builds, and nodes that hold nothing, are no problem.
+// TestUnknownIsNotWrong shows that nodes without a report, and nodes that hold nothing, are no problem.
 func TestUnknownIsNotWrong(t *testing.T) {
 	f := cluster(4)
 	for i := range f.Nodes {

@@ -77,9 +77,8 @@ func diskFillsUp(f *Facts, n *Node) Problem {
 	p := Problem{
 		Code: "disk_space", State: Warning, Subject: n.Name,
 		Summary: fmt.Sprintf("The disk of %s will be full in about %s.", n.Name, about(g.DiskFullIn)),
-		Effect: fmt.Sprintf("That is at %s: %s are free. Clients are not affected yet.",
-			either(g.DiskTrend > 0, pace, "the recent pace"), size(g.DiskFree)),
-		Steps: f.moreSpace(n),
+		Effect:  fmt.Sprintf("That is at %s: %s are free. Clients are not affected yet.", pace, size(g.DiskFree)),
+		Steps:   f.moreSpace(n),
 	}
 	if grown := max(0, g.DataGrowth); grown < g.DiskUsed/4 {
 		p.Steps = slices.Insert(p.Steps, 0, Step{Text: fmt.Sprintf(

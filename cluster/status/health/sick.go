@@ -21,7 +21,7 @@ func checkLossy(f *Facts) (Check, []Problem) {
 	return Check{}, f.sickNodes(func(s *Sickness) bool { return s.Late > 0 })
 }
 
-// checkSick finds the other sick nodes. Its check names all. There is none without them, since older builds do not look for any.
+// checkSick finds the other sick nodes. Its check names all. There is none without them.
 func checkSick(f *Facts) (Check, []Problem) {
 	names := f.names(f.nodesWhere(func(_ int, n *Node) bool { return f.isSick(n) }))
 	return Check{Code: "sick_nodes", State: Warning, Summary: list(names, "and")}, f.sickNodes(func(s *Sickness) bool { return s.Late == 0 })

@@ -38,8 +38,6 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	}
 	if m.cfg.Traffic != nil {
 		f.HangUps = m.cfg.Traffic.HangUps()
-	}
-	if m.cfg.Traffic != nil {
 		f.Shortage = m.cfg.Traffic.Shortage()
 	}
 	if m.cfg.Traffic != nil && m.cfg.Traffic.Gate != nil {

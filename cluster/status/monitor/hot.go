@@ -52,7 +52,7 @@ type Hot struct {
 	Keys         []KeyLoad       // the most contended first, then the most requested
 	Locks        []HeldLock      // client locks with a holder, the longest queue first
 	Transactions []OpenTxn       // the oldest first
-	Clients      []ClientLoad    // the most work first; nil below feature.BusyClients
+	Clients      []ClientLoad    // the most work first
 	Silent       []string        // members that did not answer, so their figures are missing
 }
 
@@ -93,7 +93,7 @@ type KeyLoad struct {
 type hotSpots struct {
 	Requested []hotkeys.Key `json:"requested,omitempty"`
 	Contended []hotkeys.Key `json:"contended,omitempty"`
-	Clients   traffic.Tally `json:"clients,omitempty"` // since feature.BusyClients
+	Clients   traffic.Tally `json:"clients,omitempty"`
 }
 
 // addHotSpots completes a report with the groups of this node.
@@ -106,15 +106,11 @@ func (m *Monitor) addHotSpots(ctx context.Context, r *report) error {
 		return err
 	}
 	r.Hot = &hotSpots{Requested: m.cfg.Executor.HotKeys(maxKeys), Contended: contended}
-	if m.namesClients() {
+	if m.cfg.Traffic != nil {
 		r.Hot.Clients = m.cfg.Traffic.Clients(reportedClients)
 		r.Hot.Contended = append(r.Hot.Contended, m.cfg.Traffic.QueuedKeys(maxKeys)...)
 	}
 	return m.addHeldLocks(r.Groups)
-}
-
-func (m *Monitor) namesClients() bool {
-	return m.cfg.Traffic != nil
 }
 
 // addHeldLocks adds client locks for which nobody waits.
@@ -167,7 +163,7 @@ func (m *Monitor) Hot(ctx context.Context) (Hot, error) {
 			}
 		}
 	}
-	if m.namesClients() {
+	if m.cfg.Traffic != nil {
 		h.Clients = busiestClients(clients, mostWork)
 	}
 	h.Keys = slices.AppendSeq([]KeyLoad{}, maps.Values(keys))

@@ -295,7 +295,7 @@ func countLeft(s *meta.State, ids []ring.NodeID) int {
 	return left
 }
 
-// guessLeader completes a partition that no report says who leads. Its leader may be an older build, or too busy to answer.
+// guessLeader completes a partition that no report says who leads. Its leader may be too busy to answer.
 func (m *Monitor) guessLeader(id ring.PartitionID, p *health.Partition, answers []answer, index map[ring.NodeID]int) {
 	if i, ok := index[m.cfg.Router.Leader(id)]; ok && answers[i].alive && answers[i].report == nil {
 		p.Leader = i

@@ -27,7 +27,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -85,8 +84,7 @@ type Config struct {
 
 	Traffic *traffic.Board // nil: reports have no clients
 
-	Jobs  *jobs.Board
-	Level func() feature.Level // of the cluster; nil: reports have no clients, jobs and throttling
+	Jobs *jobs.Board
 }
 
 // Monitor is safe for concurrent use.
@@ -143,7 +141,7 @@ func (m *Monitor) Run() {
 type query struct {
 	Health bool      `json:"health,omitempty"` // asks for the groups, copies and figures
 	Load   bool      `json:"load,omitempty"`
-	Sizes  bool      `json:"sizes,omitempty"` // with Health: see countStored; since feature.FullerReports
+	Sizes  bool      `json:"sizes,omitempty"` // with Health: see countStored
 	End    time.Time `json:"end,omitzero"`    // of the last of Steps
 	Steps  int       `json:"steps,omitempty"`
 }
@@ -158,7 +156,7 @@ type report struct {
 	Load    []float64             `json:"load,omitempty"`   // requests a second of each partition, at this node
 	Hot     *hotSpots             `json:"hot,omitempty"`
 	Missing map[ring.NodeID]int64 `json:"missing,omitempty"` // nodes without a stream to this one, and for how many milliseconds
-	Uptime  time.Duration         `json:"uptime,omitempty"`  // since feature.FullerReports
+	Uptime  time.Duration         `json:"uptime,omitempty"`
 
 	Lacks map[ring.PartitionID]int64 `json:"lacks,omitempty"` // see Config.Lacks
 
@@ -174,8 +172,7 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 	if q.Steps < 0 || q.Steps > HistorySteps {
 		return report{}, router.ErrMalformed
 	}
-	r := report{Version: m.cfg.Version}
-	r.Uptime = time.Since(m.started)
+	r := report{Version: m.cfg.Version, Uptime: time.Since(m.started)}
 	if q.Steps > 0 {
 		r.Samples = m.cfg.Recorder.Until(q.End, q.Steps)
 		r.DiskFree, r.DataBytes = m.cfg.Disk.FreeBytes(), m.cfg.DataBytes()

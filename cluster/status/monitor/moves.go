@@ -40,7 +40,7 @@ func (m *Monitor) Moves(ctx context.Context, s *meta.State) (moves []Move, unkno
 }
 
 // Groups returns the members of each group as its leader reports them, or else as its other replicas do. A group is missing if none of
-// its replicas answers, or if its leader's build has no reports. Damaged has what any replica says, and all voters that may be damaged.
+// its replicas answers. Damaged has what any replica says, and all voters that may be damaged.
 func (m *Monitor) Groups(ctx context.Context, s *meta.State) map[ring.PartitionID][]worker.GroupMembers {
 	led, all := make(map[ring.PartitionID][]worker.GroupMembers), make(map[ring.PartitionID][]worker.GroupMembers)
 	answers := m.ask(ctx, s, query{Health: true})
@@ -73,7 +73,7 @@ func damagedReplicas(answers []answer) map[ring.PartitionID][]ring.NodeID {
 	return out
 }
 
-// unnamedDamage returns the nodes that count damaged replicas but name none, as builds up to 0.3.0 do.
+// unnamedDamage returns the nodes that count damaged replicas but name none. Any of their replicas may be damaged.
 func unnamedDamage(answers []answer) (nodes []ring.NodeID) {
 	for i := range answers {
 		a := &answers[i]
@@ -212,7 +212,7 @@ func (mv *Move) describeProgress(c *transfer.Copy) {
 	switch {
 	case c.Total > 0:
 		mv.SecondsLeft = secondsLeftOf(c)
-	case mv.BytesPerSecond > 0: // an older build receives it
+	case mv.BytesPerSecond > 0: // its receiver does not know the total
 		mv.SecondsLeft = float64(mv.Bytes-mv.BytesDone) / float64(mv.BytesPerSecond)
 	}
 }

@@ -22,7 +22,7 @@ const (
 )
 
 // Sizes returns what a copy of each partition carries, and what its receiver builds. A copy has more than the keys and values that Hot
-// counts, from feature.FullerReports on. Only Partitions and Silent are set. Error: router.ErrNotMember.
+// counts. Only Partitions and Silent are set. Error: router.ErrNotMember.
 func (m *Monitor) Sizes(ctx context.Context) (Hot, error) {
 	s := m.cfg.Router.State()
 	if !m.cfg.Member() || s == nil {

@@ -22,7 +22,7 @@ var layers = []string{
 	"cluster/network/wire", "cluster/network/gossip", "cluster/deadline", "cluster/network/transport", "cluster/replication/replica", "cluster/replication/meta",
 	"cluster/members/bootstrap", "cluster/replication/readindex", "cluster/requests/watch", "cluster/replication/lockqueue",
 	"cluster/replication/leaders", "cluster/internal/inventory",
-	"cluster/replication/worker", "cluster/backup/backupfile", "internal/backup/backuplevel", "internal/backup/standby",
+	"cluster/replication/worker", "cluster/backup/backupfile", "internal/backup/standby",
 	"cluster/status/vacuumstatus", "cluster/requests/consistentcut", "txn",
 	"txn/line", "txn/arbiter", "cluster/backup/liverestore",
 

@@ -9,15 +9,7 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
-	"github.com/ringkv/ringkv/storage/layout"
 )
-
-// replicaMeta describes this node's replica of the metadata group.
-func (t *Tokens) replicaMeta() (layout.Meta, error) {
-	v := t.cfg.Engine.View()
-	defer v.Close()
-	return layout.ReadMeta(v, ring.MetaPartition)
-}
 
 const (
 	dateInterval = time.Second // how often the leader of the metadata group looks for tokens of older builds

@@ -14,14 +14,20 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// forceParameter has JoinerConfig.ForceReplace in the query of a request to join, at every level: builds up to 0.2.0 refuse a body with
-// unknown fields.
-const forceParameter = "force_replace"
-
-const ()
+// movesTo returns the partitions whose groups do not match the placement of s.
+func (g *Groups) movesTo(ctx context.Context, s *meta.State) ([]monitor.Move, error) {
+	moves, unknown := g.monitor.Moves(ctx, s)
+	more, err := g.unreportedMoves(ctx, s, unknown)
+	if err != nil {
+		return nil, err
+	}
+	moves = append(moves, more...)
+	slices.SortFunc(moves, func(a, b monitor.Move) int { return int(a.Partition) - int(b.Partition) })
+	return moves, nil
+}
 
 // unreportedMoves asks the leaders of partitions of which the monitor has no report whether they match the placement of s. These leaders
-// run a build without router.NumberReport, which no level announces, or were not elected yet.
+// have not answered the monitor in time, or were not elected yet.
 func (g *Groups) unreportedMoves(ctx context.Context, s *meta.State, partitions []ring.PartitionID) (moves []monitor.Move, err error) {
 	all, missing := g.awaitMembers(ctx, partitions)
 	if len(missing) > 0 {
