@@ -13,8 +13,8 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 )
 
-// Level is the feature level in the first data of a cluster. It is fixed, so that all founders write identical data. Every build with this
-// protocol understands it. The founders adopt meta.State.FirstLevel before they serve.
+// Level is the feature level in the first data of a cluster. It is fixed, so that all founders write identical data, whatever their
+// builds. The founders adopt meta.State.FirstLevel before they serve.
 const Level feature.Level = 1
 
 // Settings must be equal on all nodes that create a cluster together.
@@ -108,7 +108,7 @@ type Reply struct {
 	Addr        string           `json:"addr"` // the voter's address in Settings.Join
 	JoinRequest meta.JoinRequest `json:"node"`
 	Promised    Ballot           `json:"promised"` // highest promised ballot
-	// Newest is the highest feature level that the voter's build understands. Builds up to 0.3.0 leave it out.
+	// Newest is the highest feature level that the voter's build understands. Only votes from feature.Oldest on count.
 	Newest feature.Level `json:"newest,omitempty"`
 	// Accepted is the ballot in which the voter voted for State.
 	Accepted Ballot      `json:"accepted"`
@@ -142,7 +142,7 @@ func (n Node) Handle(r Record, q Request, cluster string) (next Record, reply Re
 	case q.Step == Prepare:
 		changed = r.Promised != q.Ballot
 		r.Promised, reply.Granted = q.Ballot, true
-	case q.Step == Accept && q.State != nil:
+	case q.Step == Accept && q.State != nil && CheckLevel(q.State) == nil:
 		changed = r.Accepted != q.Ballot
 		r.Promised, r.Accepted, r.State, reply.Granted = q.Ballot, q.Ballot, q.State, true
 	}
@@ -175,7 +175,7 @@ func (p *Proposer) Start(n Node, r Record) (next Record, q Request) {
 }
 
 // Next returns the request to send after the replies to q: Accept after Prepare, Formed after Accept. clusterID is used if no State
-// has been proposed yet. Errors: ErrTooFew, ErrClusterExists, and those of meta.Bootstrap.
+// has been proposed yet. Errors: ErrTooFew, ErrClusterExists, and those of CheckLevel and meta.Bootstrap.
 func (p *Proposer) Next(q Request, replies []Reply, clusterID string) (Request, error) {
 	for _, r := range replies {
 		p.round = max(p.round, r.Promised.Round)
@@ -191,18 +191,44 @@ func (p *Proposer) Next(q Request, replies []Reply, clusterID string) (Request, 
 	}
 	votes := granted(q.Settings, replies)
 	if len(votes) < q.Settings.Expect {
-		return q, fmt.Errorf("%w: %d of %d", ErrTooFew, len(votes), q.Settings.Expect)
+		return q, fmt.Errorf("%w: %d of %d%s", ErrTooFew, len(votes), q.Settings.Expect, oldVoters(replies))
 	}
 	if q.Step == Accept {
 		q.Step = Formed
 		return q, nil
 	}
-	var err error
-	q.Step = Accept
-	if q.State = accepted(votes); q.State == nil {
-		q.State, err = newState(q.Settings, votes, clusterID)
+	q.Step, q.State = Accept, accepted(votes)
+	if q.State != nil {
+		return q, CheckLevel(q.State)
 	}
+	var err error
+	q.State, err = newState(q.Settings, votes, clusterID)
 	return q, err
+}
+
+// CheckLevel returns an error if a new cluster would begin below feature.Oldest.
+func CheckLevel(s *meta.State) error {
+	if s.FirstLevel >= feature.Oldest {
+		return nil
+	}
+	return fmt.Errorf("nodes with an older build have voted for a cluster at feature level %d, and this build needs level %d: "+
+		"start this node with their build; or, if that cluster has never served, start all nodes with this build and empty data directories",
+		s.FirstLevel, feature.Oldest)
+}
+
+// oldVoters names the voters whose builds are too old, as the end of a sentence. It returns "" if there is none.
+func oldVoters(replies []Reply) string {
+	var names []string
+	for _, r := range replies {
+		if r.Newest < feature.Oldest {
+			names = append(names, r.JoinRequest.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	slices.Sort(names)
+	return fmt.Sprintf("; builds older than %s do not count, so upgrade %s", feature.OldestRelease, strings.Join(names, ", "))
 }
 
 // granted returns the replies that grant the request, one for each address.
@@ -210,7 +236,7 @@ func granted(s Settings, replies []Reply) []Reply {
 	var votes []Reply
 	for _, r := range replies {
 		counted := slices.ContainsFunc(votes, func(v Reply) bool { return v.Addr == r.Addr })
-		if r.Granted && !counted && slices.Contains(s.Join, r.Addr) {
+		if r.Granted && r.Newest >= feature.Oldest && !counted && slices.Contains(s.Join, r.Addr) {
 			votes = append(votes, r)
 		}
 	}

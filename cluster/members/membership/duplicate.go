@@ -52,12 +52,11 @@ var ErrDuplicateNode = errors.New("another process runs with this node's identit
 // NewDuplicates returns Duplicates, which answer other processes on the peer port. peerAddr is that port as they reach it.
 func NewDuplicates(p *local.Process, e *executor.Executor, t *transport.Transport, peerAddr string) *Duplicates {
 	d := &Duplicates{proc: p, executor: e, client: t.Client(), peerAddr: peerAddr, refusedSince: make(map[ring.NodeID]time.Time)}
-	t.Handle("GET "+selfPath, d)
+	t.Handle("GET "+transport.SelfPath, d)
 	return d
 }
 
 const (
-	selfPath     = "/peer/v1/self"
 	selfTimeout  = time.Second
 	maxSelfBytes = 4 << 10
 	// refusedLimit is for how long peers may refuse our streams because of our former process. They notice its end within 3 s.
@@ -182,7 +181,7 @@ func (d *Duplicates) askOver(ctx context.Context, peer string, closeAfter bool) 
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	me := url.Values{"uuid": {d.proc.Identity().UUID}, "run": {d.proc.InstanceID}, "peer": {d.peerAddr}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+peer+selfPath+"?"+me.Encode(), nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+peer+transport.SelfPath+"?"+me.Encode(), nil)
 	if err != nil {
 		return process{}, err
 	}

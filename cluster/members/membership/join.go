@@ -201,7 +201,7 @@ func (j *Joiner) NotMember() error {
 	return fmt.Errorf("%w: waiting to be admitted (--join %v)", router.ErrNotMember, j.cfg.Join)
 }
 
-// denial is a member's decision not to admit this node: for good, or while the cluster may need its former disk.
+// denial is the decision that this node is not admitted: for good, or while the cluster may need its former disk.
 type denial struct {
 	reason    string
 	postponed bool
@@ -209,6 +209,13 @@ type denial struct {
 }
 
 func (e *denial) Error() string { return e.reason }
+
+// oldCluster is this node's own decision not to join a cluster below feature.Oldest.
+func oldCluster(peer string, level feature.Level) *denial {
+	return &denial{reason: fmt.Sprintf("the cluster of %s is at feature level %d, and this build needs level %d: start this node with the build of "+
+		`the members, or first raise the level: with "ringkv upgrade finish" if they run %s, and otherwise with "ringkv serve --migrate" on all of them`,
+		peer, level, feature.Oldest, feature.OldestRelease)}
+}
 
 // members returns the live members of the cluster that this node was sent to. Join may lead to two clusters, if the machine of a removed
 // node serves another one now. Then only an invitation tells which is meant. Errors: errNoMember, errTwoClusters.
@@ -254,6 +261,13 @@ func (j *Joiner) askAll(ctx context.Context) (*Admission, error) {
 func (j *Joiner) ask(ctx context.Context, peer, clusterID string) (*Admission, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout+joinRoundTrips*router.MaxRoundTrip)
 	defer cancel()
+	level, err := j.cfg.Peers.AskClusterLevel(ctx, peer, clusterID) // first, so that an old cluster does not gain a member that cannot run
+	if err != nil {
+		return nil, err
+	}
+	if level < feature.Oldest {
+		return nil, oldCluster(peer, level)
+	}
 	request := j.cfg.Request()
 	request.ClusterID = clusterID
 	body, err := json.Marshal(request)
@@ -283,9 +297,7 @@ func (j *Joiner) ask(ctx context.Context, peer, clusterID string) (*Admission, e
 		if err := json.Unmarshal(b, &admitted); err != nil || admitted.Node == 0 || admitted.State == nil {
 			return nil, fmt.Errorf("%s: unreadable answer (%v)", peer, err)
 		}
-		if admitted.Level, err = j.cfg.Peers.AskClusterLevel(ctx, peer, admitted.ClusterID); err != nil {
-			return nil, err
-		}
+		admitted.Level = level
 		return &admitted, nil
 	case http.StatusConflict:
 		return nil, &denial{reason: "refused: " + string(bytes.TrimSpace(b))}

@@ -96,8 +96,16 @@ func (t *Transport) newClient(stall time.Duration) *http.Client {
 // dial opens a connection, with TLS if it is configured.
 func (t *Transport) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := t.cfg.Dial(ctx, network, addr)
-	if err != nil || t.cfg.TLS == nil || t.cfg.SendPlain {
-		return conn, err
+	if err != nil {
+		return nil, err
+	}
+	return t.secure(ctx, conn)
+}
+
+// secure begins TLS on a dialed connection, if it is configured. After an error the connection is closed.
+func (t *Transport) secure(ctx context.Context, conn net.Conn) (net.Conn, error) {
+	if t.cfg.TLS == nil || t.cfg.SendPlain {
+		return conn, nil
 	}
 	cfg, err := t.tlsConfig()
 	if err != nil {

@@ -8,6 +8,7 @@
 //	snap/         received snapshots (cluster/replication/transfer); verified and synced before raft hears of them
 //	replaced/     former state of replicas that differed from the others (cluster/repair/selfcheck); for people, no node reads it
 //	damaged/      damaged tables (storage/badgerdb), until no replica lacks their keys; read by cluster/repair/offline
+//	scratch/      a stand-in for data/, while a migration reads the cluster state (cluster/members/migration)
 //	conflict.txt  why the node must not start: its log conflicts with a leader's (cluster/members/local); fsync before it stops
 package datadir
 
@@ -36,6 +37,9 @@ func Replaced(dir string) string { return filepath.Join(dir, "replaced") }
 
 // Damaged is the directory of the damaged tables that the engine has set aside.
 func Damaged(dir string) string { return filepath.Join(dir, "damaged") }
+
+// Scratch is the directory in which a migration opens a stand-in for the engine.
+func Scratch(dir string) string { return filepath.Join(dir, "scratch") }
 
 // Conflict is the file that keeps a node from starting after it has found that its log conflicts with a leader's.
 func Conflict(dir string) string { return filepath.Join(dir, "conflict.txt") }

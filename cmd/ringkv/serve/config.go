@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/feature"
 )
 
 // The default addresses of a node.
@@ -32,6 +33,7 @@ type Config struct {
 	Join          []string // gossip addresses of members, host:port
 	Expect        int      // number of nodes that form a new cluster together; 0: the node does not wait for others
 	ForceReplace  string   // UUID of a dead member that this node replaces even if partitions need it
+	Migrate       bool     // convert a data directory below feature.Oldest
 	Partitions    int
 	Replicas      int
 	Zone          string
@@ -73,6 +75,7 @@ func (c *Config) Flags(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&c.Join, "join", nil, "gossip host:port of a cluster member to join; repeatable")
 	fs.IntVar(&c.Expect, "expect", 0, "number of nodes that form a new cluster together, if there is none to join; --join must name all of them, in the same way on each node")
 	fs.StringVar(&c.ForceReplace, "force-replace", "", "UUID of the dead member with this name, from the log: with an empty data directory, replace it even if partitions lose their majority permanently")
+	fs.BoolVar(&c.Migrate, "migrate", false, "convert the data directory of a release before "+feature.OldestRelease+", which cannot be undone; the node waits until no member with an older build runs")
 	fs.IntVar(&c.Partitions, "partitions", 64, "number of partitions, a power of two up to 4096; only a switchover changes it")
 	fs.IntVar(&c.Replicas, "replicas", 3, "number of replicas of each partition of a new cluster; ringkv replicas changes it later")
 	fs.StringVar(&c.Zone, "zone", "", "failure zone; the replicas of a partition are placed in different zones")

@@ -114,6 +114,8 @@ func withExitCode(err error) error {
 		return &cli.CodedError{Code: cli.ExitLeft, Err: err}
 	case hasDiverged(err):
 		return &cli.CodedError{Code: cli.ExitDiverged, Err: err}
+	case needsMigration(err):
+		return &cli.CodedError{Code: cli.ExitUsage, Err: err}
 	}
 	return err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/members/membership"
+	"github.com/ringkv/ringkv/cluster/members/migration"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
@@ -41,6 +42,9 @@ func hasLeft(err error) bool { return errors.Is(err, meta.ErrLeft) }
 // hasDiverged reports whether err means that the node's data conflicts with that of the other nodes.
 func hasDiverged(err error) bool { return errors.Is(err, local.ErrConflictingLog) }
 
+// needsMigration reports whether err means that the data directory is too old for a start without --migrate.
+func needsMigration(err error) bool { return errors.As(err, new(*migration.NeededError)) }
+
 // storedName returns the name of the member that a data directory belongs to, or "".
 func storedName(dir string) string { return datadir.StoredName(dir) }
 
@@ -64,6 +68,11 @@ func StartNode(ctx context.Context, cfg Config, log *slog.Logger) (_ Node, err e
 	if err := awaitOwnNames(ctx, &cfg, log); err != nil {
 		return nil, err
 	}
+	if cfg.Migrate {
+		if err := migrate(ctx, cfg, log); err != nil {
+			return nil, err
+		}
+	}
 	ln, err := net.Listen("tcp", cfg.HTTP)
 	if err != nil {
 		return nil, fmt.Errorf("listen for clients (--http): %w", err)
@@ -81,20 +90,8 @@ func StartNode(ctx context.Context, cfg Config, log *slog.Logger) (_ Node, err e
 			err = errors.Join(err, redis.Close())
 		}
 	}()
-	clusterConfig := cluster.Config{
-		Name: cfg.Name, DataDir: cfg.DataDir,
-		HTTP: ln.Addr().String(), Peer: cfg.Peer, Gossip: cfg.Gossip, Advertise: cfg.Advertise, Join: cfg.Join, Expect: cfg.Expect,
-		Partitions: cfg.Partitions, Replicas: cfg.Replicas, Zone: cfg.Zone, Weight: uint32(cfg.Weight), ForceReplace: cfg.ForceReplace,
-		DeadAfter: cfg.DeadAfter, MinFreeBytes: cfg.MinFreeBytes, RaftLogBytes: cfg.RaftLogBytes, CopyBytesPerSecond: cfg.CopyBytesPerSecond, ScrubInterval: cmp.Or(cfg.ScrubInterval, -1),
-		MemoryBytes: cfg.MemoryBytes, Version: cfg.Build.Version,
-		Logger: log,
-	}
-	if cfg.DefaultPartitions { // the node has the same defaults, and warns of given values that its cluster does not have
-		clusterConfig.Partitions = 0
-	}
-	if cfg.DefaultReplicas {
-		clusterConfig.Replicas = 0
-	}
+	clusterConfig := nodeConfig(cfg, log)
+	clusterConfig.HTTP = ln.Addr().String()
 	serverConfig := server.Config{
 		MaxValueBytes: int64(cfg.MaxValueBytes), IdleTimeout: cfg.IdleTimeout,
 		AllowedOrigins: cfg.AllowOrigin,
@@ -129,6 +126,34 @@ func StartNode(ctx context.Context, cfg Config, log *slog.Logger) (_ Node, err e
 		log.Info("the Redis port is open", "redis", cfg.Redis)
 	}
 	return c, nil
+}
+
+// nodeConfig returns the settings of the cluster node, without those of secureNode.
+func nodeConfig(cfg Config, log *slog.Logger) cluster.Config {
+	c := cluster.Config{
+		Name: cfg.Name, DataDir: cfg.DataDir,
+		HTTP: cfg.HTTP, Peer: cfg.Peer, Gossip: cfg.Gossip, Advertise: cfg.Advertise, Join: cfg.Join, Expect: cfg.Expect,
+		Partitions: cfg.Partitions, Replicas: cfg.Replicas, Zone: cfg.Zone, Weight: uint32(cfg.Weight), ForceReplace: cfg.ForceReplace,
+		DeadAfter: cfg.DeadAfter, MinFreeBytes: cfg.MinFreeBytes, RaftLogBytes: cfg.RaftLogBytes, CopyBytesPerSecond: cfg.CopyBytesPerSecond, ScrubInterval: cmp.Or(cfg.ScrubInterval, -1),
+		MemoryBytes: cfg.MemoryBytes, Version: cfg.Build.Version,
+		Logger: log,
+	}
+	if cfg.DefaultPartitions { // the node has the same defaults, and warns of given values that its cluster does not have
+		c.Partitions = 0
+	}
+	if cfg.DefaultReplicas {
+		c.Replicas = 0
+	}
+	return c
+}
+
+// migrate converts an old data directory. It may wait long, so it comes before the ports open: clients then turn to other nodes at once.
+func migrate(ctx context.Context, cfg Config, log *slog.Logger) error {
+	c := nodeConfig(cfg, log)
+	if _, err := secureNode(cfg, &c, &server.Config{}); err != nil {
+		return err
+	}
+	return cluster.Migrate(ctx, c)
 }
 
 // listenForRedis returns the listener of the Redis port and the options of the server for it, or neither if the port is closed.

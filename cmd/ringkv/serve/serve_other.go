@@ -27,3 +27,5 @@ func hasLeft(error) bool { return false }
 
 // hasDiverged reports whether err means that the node's data conflicts with that of the other nodes.
 func hasDiverged(error) bool { return false }
+
+func needsMigration(error) bool { return false }

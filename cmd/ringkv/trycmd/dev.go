@@ -106,8 +106,9 @@ func (a *app) localCluster(nodes []localcluster.Node, tlsConfig *tls.Config, out
 		names[i] = n.Name
 	}
 	console := output.NewConsole(out, a.UseColour(out), names...)
+	env := append(cli.WithoutSettings(a.Env), "RINGKV_MIGRATE=true") // all nodes start together, as a migration requires
 	return localcluster.New(localcluster.Config{
-		Nodes: nodes, Console: console, Env: cli.WithoutSettings(a.Env), TLS: tlsConfig, Restart: restart,
+		Nodes: nodes, Console: console, Env: env, TLS: tlsConfig, Restart: restart,
 		StopTimeout: serve.StopGrace + 5*time.Second, LeftCode: cli.ExitLeft,
 	})
 }

@@ -1,0 +1,104 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ringkv/ringkv/cluster/network/gossip"
+	"github.com/ringkv/ringkv/cluster/network/transport"
+	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
+)
+
+const (
+	// probeTimeout is how long a member may take to accept a connection and to answer. A machine that is gone delays a start by that.
+	probeTimeout = 5 * time.Second
+	probePause   = 500 * time.Millisecond
+	warnInterval = 15 * time.Second
+)
+
+// otherMembers returns the members beside this node. state is nil if the node was stopped before it had stored one, or has lost it.
+// Gossip then finds them.
+func (c *Config) otherMembers(ctx context.Context, state *meta.State) (members []meta.Node, err error) {
+	if state != nil {
+		members = slices.Clone(state.Present())
+	} else if members, err = c.gossipedMembers(ctx); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(members, func(m meta.Node) bool { return m.UUID == c.Identity.UUID }), nil
+}
+
+func (c *Config) gossipedMembers(ctx context.Context) (members []meta.Node, err error) {
+	g, err := gossip.Start(c.Gossip)
+	if err != nil {
+		return nil, fmt.Errorf("listen for gossip (--gossip): %w", err)
+	}
+	select {
+	case <-g.Searched():
+	case <-ctx.Done():
+	}
+	for _, m := range g.Members() {
+		if m.Node != 0 {
+			members = append(members, meta.Node{Name: m.Name, UUID: uuid.UUID(m.UUID).String(), Peer: m.Peer})
+		}
+	}
+	return members, g.Close()
+}
+
+// awaitOldMembers returns when none of the members answers below feature.Oldest. Members that wait here too do not listen yet, so
+// they do not wait for each other.
+func (c *Config) awaitOldMembers(ctx context.Context, members []meta.Node) error {
+	var named []string // in the last warning
+	var warned time.Time
+	for {
+		old := c.findOldMembers(ctx, members)
+		if ctx.Err() != nil { // the probes have failed for that reason, and prove nothing
+			return context.Cause(ctx)
+		}
+		if len(old) == 0 {
+			return nil
+		}
+		if !slices.Equal(old, named) || time.Since(warned) > warnInterval {
+			named, warned = old, time.Now()
+			c.Logger.Warn("waiting to migrate, because members with an older build still run: stop them, and start them with this build and "+
+				"--migrate; the data directory is unchanged, so you can also stop this node and start its old build", "members", old)
+		}
+		routine.Sleep(ctx, probePause)
+	}
+}
+
+// findOldMembers describes the members that may run below feature.Oldest.
+func (c *Config) findOldMembers(ctx context.Context, members []meta.Node) []string {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	old := make([]string, len(members))
+	router.FanOut(len(members), func(i int) {
+		m := members[i]
+		found, err := transport.Probe(ctx, c.Peers, m.Peer)
+		switch {
+		case errors.Is(err, transport.ErrNoNode):
+		case errors.Is(err, context.DeadlineExceeded):
+			old[i] = fmt.Sprintf("%s at %s accepts connections, but does not answer", m.Name, m.Peer)
+		case err != nil:
+			old[i] = fmt.Sprintf("%s at %s does not tell its feature level: %v", m.Name, m.Peer, err)
+		case found.Level < feature.Oldest && c.isMember(found, members):
+			old[i] = fmt.Sprintf("%s at %s runs at feature level %d", m.Name, m.Peer, found.Level)
+		}
+	})
+	return slices.DeleteFunc(old, func(text string) bool { return text == "" })
+}
+
+// isMember reports whether a node may be one of the members. Their former addresses may belong to other clusters or to empty nodes now.
+func (c *Config) isMember(found transport.Probed, members []meta.Node) bool {
+	if found.Level == 0 {
+		return slices.ContainsFunc(members, func(m meta.Node) bool { return m.UUID == found.UUID })
+	}
+	return found.Cluster == "" || found.Cluster == c.Identity.ClusterID
+}
