@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster/repair/offline"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/ring"
@@ -106,10 +105,7 @@ func writeAbsence(t *testing.T, name string) {
 // storedClusterState returns the cluster state in the data directory of a stopped node.
 func storedClusterState(t *testing.T, dir string) string {
 	t.Helper()
-	n, err := offline.Open(t.Context(), dir, offline.Options{Temp: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := openStopped(t, dir)
 	defer n.Close()
 	view := n.Engine.View()
 	defer view.Close()

@@ -2,7 +2,6 @@ package systemtest
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -56,7 +55,7 @@ func TestReleasedArchives(t *testing.T) {
 				wantRestored(a, s.At.Format(time.RFC3339Nano), s.Keys, replies)
 			}
 
-			unpack(t, filepath.Join(release, "stopped.tar.gz"), f.Nodes[0].Dir) // it has transfers that the archive lacks
+			unpackNode(f, 0, filepath.Join(release, "stopped.tar.gz")) // it has transfers that the archive lacks
 			f.StartReady(0)
 			a.Start()
 			latest := awaitState(a)
@@ -102,9 +101,23 @@ func wantRestored(a *fleet.Archiver, at string, want, replies map[string]string)
 	checkRedisValues(t, f, redis, &record{Redis: replies})
 }
 
-// describeKeys returns the content type, the TTL in hours and a hash of the value of each key, by the key's path. It adds the
-// definition of each index, by the index's path.
+// describeKeys is describeValues with the definition of each index, by the index's path.
 func describeKeys(f *fleet.Fleet) map[string]string {
+	c := f.Client()
+	defer c.Close()
+	keys := describeValues(f)
+	indexes, err := c.Indexes(f.T.Context())
+	if err != nil {
+		f.T.Fatal(err)
+	}
+	for _, x := range indexes {
+		keys[api.PathIndexes+"/"+x.Name] = fmt.Sprintf("%q %q", x.Prefix, x.Fields)
+	}
+	return keys
+}
+
+// describeValues returns the content type, the TTL in hours and a hash of the value of each key, by the key's path.
+func describeValues(f *fleet.Fleet) map[string]string {
 	c := f.Client()
 	defer c.Close()
 	keys := make(map[string]string)
@@ -115,13 +128,6 @@ func describeKeys(f *fleet.Fleet) map[string]string {
 		x := exchange{Method: http.MethodGet, Path: keyPath(item.Key)}
 		a := x.send(f.T, f)
 		keys[x.Path] = fmt.Sprintf("%.4x, %s, %s", sha256.Sum256([]byte(a.Body)), a.Header["Content-Type"], hours(a.Header[ttlHeader]))
-	}
-	indexes, err := c.Indexes(f.T.Context())
-	if err != nil && !errors.Is(err, client.ErrUpgradePending) {
-		f.T.Fatal(err)
-	}
-	for _, x := range indexes {
-		keys[api.PathIndexes+"/"+x.Name] = fmt.Sprintf("%q %q", x.Prefix, x.Fields)
 	}
 	return keys
 }

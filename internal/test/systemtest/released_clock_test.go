@@ -28,7 +28,7 @@ func TestReleasedStandbyClock(t *testing.T) {
 			var s standbyAhead
 			readJSON(t, strings.TrimSuffix(file, ".tar.gz")+".json", &s)
 			f := fleet.New(t, 1)
-			unpack(t, file, f.Nodes[0].Dir)
+			unpackNode(f, 0, file)
 			c := f.StartAll()
 			leastAge := time.Since(s.LoadedBy).Milliseconds()
 			if got, err := c.StandbyProgress(t.Context()); err != nil || got.AgeMs < leastAge {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ import (
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
-var writeReleased = flag.Bool("write-released-data", false, "have TestWriteReleasedData write test data with the build of -released")
+var writeReleased = flag.Bool("write-released-data", false, "have the tests TestWriteReleased… record data with the build of -released")
 
 // releasedDir has a directory for each released commit. Its build wrote the data directories there: each is a tar file beside a
 // record.
@@ -63,7 +64,7 @@ func testReleasedData(t *testing.T) {
 		t.Run(strings.TrimPrefix(filepath.ToSlash(name), releasedDir+"/"), func(t *testing.T) {
 			t.Parallel()
 			f := fleet.New(t, 1)
-			unpack(t, archive, f.Nodes[0].Dir)
+			unpackNode(f, 0, archive)
 			openToAll(t, f.Nodes[0].Dir)
 			redis := openRedisPort(f)
 			f.Start(0)
@@ -73,6 +74,15 @@ func testReleasedData(t *testing.T) {
 			checkRecord(t, f, r)
 			checkPrivate(t, f.Nodes[0].Dir)
 		})
+	}
+}
+
+// unpackNode gives a node a data directory of a release. The nodes start with --migrate, which does no harm if the data does not need it.
+func unpackNode(f *fleet.Fleet, node int, archive string) {
+	f.T.Helper()
+	unpack(f.T, archive, f.Nodes[node].Dir)
+	if !slices.Contains(f.Extra, "--migrate") {
+		f.Extra = append(f.Extra, "--migrate")
 	}
 }
 

@@ -135,7 +135,7 @@ func withReleasedSites(t *testing.T, test func(*testing.T, *sites)) {
 func (s *sites) open(t *testing.T, site string) (*fleet.Fleet, *client.Client) {
 	t.Helper()
 	f := newSecuredFleet(t, 1)
-	unpack(t, filepath.Join(s.dir, site+"-"+s.ending+".tar.gz"), f.Nodes[0].Dir)
+	unpackNode(f, 0, filepath.Join(s.dir, site+"-"+s.ending+".tar.gz"))
 	return f, f.StartAll()
 }
 

@@ -28,16 +28,10 @@ const (
 
 func transferCount(worker int) string { return fmt.Sprintf("transfers/%d", worker) }
 
-// TestWriteReleasedData writes the data directories and archives in releasedDir with a release from 0.8.0 on. It needs python3.
+// TestWriteReleasedData writes the data directories and archives in releasedDir with the latest release. It needs python3.
 // It is not a test; scripts/snapshot-release.sh runs it.
 func TestWriteReleasedData(t *testing.T) {
-	if !*writeReleased || fleet.ReleasedFlag() == "" {
-		t.Skip("only with -write-released-data and -released")
-	}
-	dir := filepath.Join(releasedDir, fleet.ReleasedFlag())
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	dir := dirToRecord(t, ".")
 	for _, killed := range []bool{false, true} {
 		name := filepath.Join(dir, "stopped")
 		if killed {
@@ -73,6 +67,19 @@ func TestWriteReleasedData(t *testing.T) {
 	writeSites(t, filepath.Join(dir, "sites"))
 	writeStandbyAhead(t, filepath.Join(dir, "sites", "ahead"))
 	writeAbsence(t, filepath.Join(dir, "absence.json"))
+}
+
+// dirToRecord creates a directory among the data of the commit that -released names. Without -write-released-data it skips the test.
+func dirToRecord(t *testing.T, name string) string {
+	t.Helper()
+	if !*writeReleased || fleet.ReleasedFlag() == "" {
+		t.Skip("only with -write-released-data and -released")
+	}
+	dir := filepath.Join(releasedDir, fleet.ReleasedFlag(), name)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return dir
 }
 
 // writer fills a data directory and records what is in it.
