@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Usage: scripts/upgrade-test.sh [COMMIT]
 #
-# Builds COMMIT (default: each released commit) from the history and starts three nodes of it. Beside the checked workload, it
+# Builds COMMIT (default: the latest release) from the history and starts three nodes of it. Beside the checked workload, it
 # replaces the nodes by this checkout's build one at a time, replaces them back, upgrades them again, and raises the feature level.
-# It fails if an answer is wrong, a request is refused or has no answer, or replicas differ. Only a stopping node of a released
-# build may leave a client without an answer.
+# It fails if an answer is wrong, a request is refused or has no answer, or replicas differ. COMMIT must not be older than the
+# latest release.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

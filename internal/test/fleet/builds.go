@@ -20,9 +20,8 @@ import (
 
 //nolint:gochecknoglobals // flags of go test
 var (
-	releasedCommit = flag.String("released", "", "commit of this repository whose build serves beside today's; default: "+
-		"the latest release, in TestUpgrade every release")
-	raceNodes = flag.Bool("race-nodes", false, "run all nodes of today's build with the race detector")
+	releasedCommit = flag.String("released", "", "commit of this repository whose build serves beside today's; default: the latest release")
+	raceNodes      = flag.Bool("race-nodes", false, "run all nodes of today's build with the race detector")
 )
 
 // builds has a function for the path of each program, which builds it on first use.

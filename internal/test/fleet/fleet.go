@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
-	"github.com/ringkv/ringkv/internal/test/release"
 )
 
 // Fleet is the nodes of one test cluster. Its methods name a node by its index in Nodes, and fail T on an error.
@@ -42,11 +41,8 @@ func New(t *testing.T, n int) *Fleet {
 			p.Binary = racedBuild(t)
 		}
 	}
-	switch runs { // n1 forms the cluster, so the feature level stays that of its build
-	case Mixed:
-		f.Use(Released(t), 0)
-	case Oldest:
-		f.Use(BuildOf(t, release.First), 0)
+	if runs == Mixed {
+		f.Use(Released(t), 0) // n1 forms the cluster, so the feature level stays that of its build
 	}
 	t.Cleanup(f.end)
 	return f

@@ -37,7 +37,7 @@ func (p *Node) Serve(extra ...string) *exec.Cmd {
 	if p.Join != "" {
 		args = append(args, "--join", p.Join)
 	}
-	if p.Redis != "" && hasRedisPort(p.Binary) {
+	if p.Redis != "" {
 		args = append(args, "--redis", p.Redis)
 	}
 	if p.Secured {

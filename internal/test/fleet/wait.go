@@ -3,14 +3,10 @@ package fleet
 import (
 	"context"
 	"fmt"
-	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -74,39 +70,16 @@ func (f *Fleet) Pause(d time.Duration) {
 func (f *Fleet) Settled(c *client.Client, n int) {
 	f.T.Helper()
 	deadline := time.Now().Add(Patience)
-	for round := 1; ; round++ {
+	for {
 		state, ok := Describe(f.T.Context(), c, n)
-		if ok || round%100 == 0 {
-			if err := f.endJointConfigurations(c); err != nil {
-				state = err.Error()
-			} else if ok {
-				return
-			}
+		if ok {
+			return
 		}
 		if time.Now().After(deadline) {
 			f.T.Fatalf("cluster does not settle on %d nodes: %s", n, state)
 		}
 		f.Pause(100 * time.Millisecond)
 	}
-}
-
-// endJointConfigurations works around a bug of the first release, in a cluster with such a node. After a failed leadership transfer its
-// leaders stay in a joint configuration until they apply another entry. Such a group needs its old voters too, and does not reconfigure.
-// The first round of deletions, of keys that do not exist, ends that. The second is committed behind the entry that ends it.
-func (f *Fleet) endJointConfigurations(c *client.Client) error {
-	if !strings.HasPrefix(filepath.Base(f.Nodes[0].Binary), "ringkv-"+release.First) {
-		return nil
-	}
-	cl, err := c.Cluster(f.T.Context())
-	if err != nil {
-		return err
-	}
-	for _, key := range slices.Repeat(KeysWithPrefix(f.T, "absent/", cl.Partitions), 2) {
-		if err := c.Delete(f.T.Context(), key); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // KeysWithPrefix returns one key of each partition.

@@ -16,14 +16,13 @@ type Way string
 const (
 	Today   Way = "today"   // today's build, without TLS
 	Mixed   Way = "mixed"   // n1 runs the latest release, the others today's build
-	Oldest  Way = "oldest"  // n1 runs the first release
 	Secured Way = "secured" // today's build with --secret-file
 )
 
 //nolint:gochecknoglobals // flags of go test
 var (
 	buildsFlag = flag.String("builds", "usual", `builds in the clusters of most tests: "today"; "mixed", where n1 runs the latest release; `+
-		`"oldest", where it runs the first; "usual": each test runs in its usual way, which may be secured`)
+		`"usual": each test runs in its usual way, which may be secured`)
 	securedFlag = flag.Bool("secured", false, "run the nodes of all tests with --secret-file")
 )
 
@@ -55,13 +54,13 @@ func choose(t *testing.T, ways []Way) Way {
 		return Secured
 	case *buildsFlag == "today":
 		return Today
-	case *buildsFlag == "mixed" || *buildsFlag == "oldest":
+	case *buildsFlag == "mixed":
 		if slices.Contains(ways, Mixed) {
-			return Way(*buildsFlag)
+			return Mixed
 		}
 		return Today
 	case *buildsFlag != "usual":
-		t.Fatalf("-builds=%s: want today, mixed, oldest or usual", *buildsFlag)
+		t.Fatalf("-builds=%s: want today, mixed or usual", *buildsFlag)
 	}
 	return ways[0]
 }
@@ -69,7 +68,7 @@ func choose(t *testing.T, ways []Way) Way {
 // WayOf returns the way in which InWay runs a test; today's for other tests.
 func WayOf(t *testing.T) Way {
 	for _, name := range strings.Split(t.Name(), "/")[1:] {
-		if w := Way(name); w == Mixed || w == Oldest || w == Secured {
+		if w := Way(name); w == Mixed || w == Secured {
 			return w
 		}
 	}

@@ -22,7 +22,6 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
-	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
@@ -138,7 +137,7 @@ func TestIndexCosts(t *testing.T) {
 		t.Skip("needs -index-records")
 	}
 	indexed, released := &shop{Fleet: fleet.New(t, 3)}, &shop{Fleet: fleet.New(t, 3)}
-	released.Use(fleet.BuildOf(t, release.V080), 0, 1, 2)
+	released.Use(fleet.Released(t), 0, 1, 2)
 	indexed.c, released.c = indexed.StartAll(), released.StartAll()
 	for _, x := range sizetest.OrderIndexes("orders/") {
 		indexed.must(indexed.c.CreateIndex(t.Context(), x))

@@ -48,10 +48,11 @@ func TestGroupOfGoAndPythonWorkers(t *testing.T) {
 	g.check()
 }
 
-// TestWorkersOfTheReleaseShareAGroup is a deploy from 0.7.0, whose workers are built from its source. They begin, and a new one joins.
+// TestWorkersOfTheReleaseShareAGroup is a deploy from the latest release, whose workers are built from its source. They begin,
+// and a new one joins.
 func TestWorkersOfTheReleaseShareAGroup(t *testing.T) {
 	tier.Search(t)
-	old, current := workerCommands(t, fleet.SourceOf(t, release.V070)), workerCommands(t, "../../..")
+	old, current := workerCommands(t, fleet.SourceOf(t, release.Latest)), workerCommands(t, "../../..")
 	for _, languages := range [][2]string{{"go", "python"}, {"python", "go"}} {
 		t.Run(languages[0]+" of the release", func(t *testing.T) {
 			g := newMixedGroup(t, 1)
@@ -73,13 +74,17 @@ func TestWorkersOfTheReleaseShareAGroup(t *testing.T) {
 	}
 }
 
-// workerCommands returns the commands of the workers in a source tree, by their language. Today's take a MaxLag in seconds as a further
+// workerCommands returns the commands of the workers in a source tree, by their language. They take a MaxLag in seconds as a further
 // argument.
 func workerCommands(t *testing.T, root string) map[string][]string {
 	if _, err := exec.LookPath("python3"); err != nil && os.Getenv("CI") == "" {
 		t.Skipf("%v: the Python client is not tested", err)
 	}
-	dir, program := filepath.Join(root, "internal/test/systemtest/testdata/groupworker"), filepath.Join(t.TempDir(), "groupworker")
+	dirs, err := filepath.Glob(filepath.Join(root, "*/*/systemtest/testdata/groupworker")) // a release may have this package elsewhere
+	if err != nil || len(dirs) != 1 {
+		t.Fatalf("the source of the workers is in %q: %v", dirs, err)
+	}
+	dir, program := dirs[0], filepath.Join(t.TempDir(), "groupworker")
 	if out, err := exec.Command("go", "build", "-C", dir, "-buildvcs=false", tier.TrimPathFlag(), "-o", program).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

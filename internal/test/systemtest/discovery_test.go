@@ -14,7 +14,7 @@ import (
 func TestDiscovery(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
-	fleet.InBothShapes(t, func(t *testing.T) { fleet.InWay(t, testDiscovery, fleet.Oldest, fleet.Mixed, fleet.Today) })
+	fleet.InBothShapes(t, func(t *testing.T) { fleet.InWay(t, testDiscovery, fleet.Mixed, fleet.Today) })
 }
 
 func testDiscovery(t *testing.T) {

@@ -41,7 +41,7 @@ func testPausedNodes(t *testing.T) {
 func TestDeadNodeIsReplaced(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
-	fleet.InWay(t, testDeadNodeIsReplaced, fleet.Oldest, fleet.Mixed, fleet.Today, fleet.Secured)
+	fleet.InWay(t, testDeadNodeIsReplaced, fleet.Mixed, fleet.Today, fleet.Secured)
 }
 
 func testDeadNodeIsReplaced(t *testing.T) {

@@ -36,7 +36,7 @@ func aliasOf(t *testing.T, target string) string {
 	return ln.Addr().String()
 }
 
-// A node up to 0.8.0 does not say who it is, so two empty nodes behind an alias must not take each other for it.
+// Two empty nodes reach a released node only through an alias. They must not take each other for it.
 func TestNodesJoinAReleasedClusterThroughAnAlias(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()

@@ -135,10 +135,11 @@ func clientsOfEach(f *fleet.Fleet, nodes []*fleet.Node) (clients []*client.Clien
 func levelOf(f *fleet.Fleet, c *client.Client) (level feature.Level) {
 	f.Eventually("a node tells the feature level", func() bool {
 		cluster, err := c.Cluster(f.T.Context())
-		if err == nil && cluster.Upgrade != nil { // the first release names no level
-			level = feature.Level(cluster.Upgrade.Level)
+		if err != nil || cluster.Upgrade == nil {
+			return false
 		}
-		return err == nil
+		level = feature.Level(cluster.Upgrade.Level)
+		return true
 	})
 	return level
 }

@@ -20,7 +20,7 @@ import (
 func TestMirror(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
-	fleet.InWay(t, testMirror, fleet.Oldest, fleet.Mixed, fleet.Today, fleet.Secured)
+	fleet.InWay(t, testMirror, fleet.Mixed, fleet.Today, fleet.Secured)
 }
 
 func testMirror(t *testing.T) {

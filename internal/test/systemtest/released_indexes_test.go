@@ -7,18 +7,14 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
-// indexes creates an index with a field of each type, and records queries with a cursor and a misfit. Older releases have no indexes.
+// indexes creates an index with a field of each type, and records queries with a cursor and a misfit.
 func (w *writer) indexes() {
 	w.t.Helper()
 	c := w.f.Client()
 	defer c.Close()
-	if levelOf(w.f, c) < feature.FieldIndexes {
-		return
-	}
 	x := api.Index{Name: "orders", Prefix: "indexed/", Fields: []api.IndexField{
 		{Field: "/paid", Type: "boolean"}, {Field: "/seller"}, {Field: "/total", Type: "number"}, {Field: "/due", Type: "time"},
 	}}

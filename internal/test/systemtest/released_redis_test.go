@@ -11,9 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
-	"github.com/ringkv/ringkv/internal/test/release"
 )
 
 // openRedisPort gives the only node of f a Redis port from its next start on, and returns the address.
@@ -119,22 +117,6 @@ func checkRedisValues(t *testing.T, f *fleet.Fleet, addr string, r *record) {
 	}
 }
 
-const addScore = "ZADD redis:sorted 1 a"
-
-// checkMixedRedisPorts checks the Redis ports of a cluster with mixed builds, which is at a feature level.
-func checkMixedRedisPorts(f *fleet.Fleet, level feature.Level) {
-	f.T.Helper()
-	if level < release.V040Level {
-		return // older releases have no Redis port
-	}
-	wantRedisTTLs(f)
-	if level < feature.SortedSets {
-		wantNoSortedSet(f)
-	} else {
-		wantSharedSortedSet(f)
-	}
-}
-
 // wantSharedSortedSet adds a member through each node to a new sorted set in database 1, and reads the set through each node.
 func wantSharedSortedSet(f *fleet.Fleet) {
 	f.T.Helper()
@@ -150,20 +132,7 @@ func wantSharedSortedSet(f *fleet.Fleet) {
 	}
 }
 
-// wantNoSortedSet expects that no node stores a sorted set, since a node of 0.4.0 would serve it as a string.
-func wantNoSortedSet(f *fleet.Fleet) {
-	f.T.Helper()
-	for _, p := range f.Nodes {
-		if got := redisReply(f, p.Redis, addScore); !strings.HasPrefix(got, "-ERR") {
-			f.T.Errorf("%s answers ZADD with %q during the upgrade", p.Name, got)
-		}
-	}
-	for _, p := range f.Nodes {
-		checkRedisValues(f.T, f, p.Redis, &record{Redis: map[string]string{"GET redis:sorted": "$-1\r\n"}})
-	}
-}
-
-// wantRedisTTLs sets a TTL through each node of a mixed cluster. A replica of 0.4.0 could not apply a punctual one.
+// wantRedisTTLs sets a TTL through each node of a mixed cluster.
 func wantRedisTTLs(f *fleet.Fleet) {
 	f.T.Helper()
 	for _, p := range f.Nodes {

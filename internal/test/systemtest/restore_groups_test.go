@@ -4,9 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
-	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -56,21 +54,5 @@ func TestRestoreRefusesToRepeatEffects(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	f, c := fleet.StartCluster(t, 1, "--partitions", "4")
-	awaitJournalRestores(f, c)
-	newStatements(t, f, c).refuseRetiredJournal()
-}
-
-// The import of such a node checks no consumer group, and does not know allow_repeats.
-func TestRestoreRefusesToRepeatEffectsOnOlderNodes(t *testing.T) {
-	tier.Search(t)
-	t.Parallel()
-	f := fleet.New(t, 1)
-	f.Extra = []string{"--partitions", "4"}
-	f.Use(fleet.BuildOf(t, release.V080), 0)
-	c := f.StartAll()
-	f.Eventually("the level of 0.8.0", func() bool {
-		cluster, err := c.Cluster(t.Context())
-		return err == nil && cluster.Upgrade != nil && cluster.Upgrade.Level >= uint32(feature.JournalsLast)
-	})
 	newStatements(t, f, c).refuseRetiredJournal()
 }

@@ -15,9 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
-	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -126,19 +124,10 @@ func (s *statements) restoreDeletedStatements() {
 	s.run("restore FILE --prefix shop/ --overwrite", 0, "restored 0 keys", "except 14 counters and equal entries")
 }
 
-// awaitJournalRestores waits until the command leaves the restore of a prefix to a node.
-func awaitJournalRestores(f *fleet.Fleet, c *client.Client) {
-	f.Eventually("the newest level", func() bool {
-		cluster, err := c.Cluster(f.T.Context())
-		return err == nil && cluster.Upgrade != nil && cluster.Upgrade.Level >= uint32(feature.CheckedImports)
-	})
-}
-
 func TestRestoreNamesJournalsThatStartedAgain(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	f, c := fleet.StartCluster(t, 1, "--partitions", "4")
-	awaitJournalRestores(f, c)
 	s := newStatements(t, f, c)
 	s.restoreDeletedStatements()
 
@@ -165,24 +154,6 @@ func TestRestoreNamesJournalsThatStartedAgain(t *testing.T) {
 	keys[0] = `many/{\xff}`
 	s.run("restore FILE --prefix many/", 4, keys...)
 	s.run("restore FILE --prefix many/ --overwrite", 4, keys...)
-}
-
-// The import of such a node would restore a journal key by key.
-func TestRestoreKeepsJournalsOnOlderNodes(t *testing.T) {
-	tier.Search(t)
-	t.Parallel()
-	f := fleet.New(t, 1)
-	f.Extra = []string{"--partitions", "1"}
-	f.Use(fleet.BuildOf(t, release.V060), 0)
-	c := f.StartAll()
-	f.Eventually("journals", func() bool {
-		_, err := c.Transact(t.Context(), client.NewTxn().IfNumber("{j}", client.AtMost(0)).Get("{j}"))
-		return err == nil
-	})
-	s := newStatements(t, f, c)
-	s.restoreJournalsLast()
-	s.must(c.DeletePrefix(t.Context(), "shop/"))
-	s.restoreDeletedStatements()
 }
 
 // restoreJournalsLast checks the order of the writes in each way. The cluster must have one partition, so that versions show that order.
@@ -228,7 +199,6 @@ func TestRestoreWritesJournalsLast(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	f, c := fleet.StartCluster(t, 1, "--partitions", "1")
-	awaitJournalRestores(f, c)
 	newStatements(t, f, c).restoreJournalsLast()
 }
 

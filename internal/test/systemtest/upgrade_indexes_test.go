@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
-	"net/http"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -18,7 +17,6 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/test/fleet"
-	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -53,22 +51,6 @@ func moveParcels(f *fleet.Fleet, c *client.Client) (stop func()) {
 	}))
 	f.T.Cleanup(stop)
 	return stop
-}
-
-// wantIndexesRefused requires that each call of indexes asks for the end of the upgrade.
-func wantIndexesRefused(f *fleet.Fleet) {
-	f.T.Helper()
-	const path = api.PathIndexes + "/depots"
-	for _, x := range []exchange{
-		{Method: http.MethodPut, Path: path, Body: `{"prefix":"","fields":[{"field":"/depot"}]}`},
-		{Method: http.MethodPost, Path: path + "/query", Body: `{}`},
-		{Method: http.MethodDelete, Path: path},
-		{Method: http.MethodGet, Path: api.PathIndexes},
-	} {
-		if a := x.send(f.T, f); a.Status != http.StatusConflict || !strings.Contains(a.Body, `"upgrade_pending"`) {
-			f.T.Errorf("%s %s before the level has risen: %d %s", x.Method, x.Path, a.Status, a.Body)
-		}
-	}
 }
 
 // keysByDepot returns the version and the depot of each item, in their order or sorted as the index must have them.
@@ -111,11 +93,11 @@ func wantAllByDepot(f *fleet.Fleet, c *client.Client) int {
 	return len(want)
 }
 
-// Release 0.8.0 reads a backup with indexes, and restores its keys. Today's commands say what happens to the indexes.
+// The latest release and today's build restore today's backup with its indexes. The commands say what happens to the indexes.
 func TestBackupWithIndexesInReleasedBuild(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	released, file := fleet.BuildOf(t, release.V080), filepath.Join(t.TempDir(), "parcels.backup")
+	released, file := fleet.Released(t), filepath.Join(t.TempDir(), "parcels.backup")
 	old, restored := fleet.New(t, 1), fleet.New(t, 1)
 	old.Use(released, 0)
 	old.Start(0)
@@ -140,8 +122,9 @@ func TestBackupWithIndexesInReleasedBuild(t *testing.T) {
 		t.Errorf("the released build does not verify the backup: %v\n%s", err, out)
 	}
 	old.Ready(0)
-	wantOutput(old, "has not created the indexes of the backup: depots", "restore", file)
+	wantOutput(old, ", 1 index\n", "restore", file)
 	wantOutput(old, fmt.Sprintln(storedParcels), "count")
+	wantAllByDepot(old, connect(old, client.Config{Nodes: old.Addrs()}))
 
 	restored.Ready(0)
 	restored.Ringkv("index", "create", "own", "--prefix", "parcels/", "--field", "/state")
