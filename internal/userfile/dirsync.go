@@ -9,7 +9,7 @@ import (
 )
 
 // This file syncs directories that users name, which may be on any file system. A node's data directory must support the sync, and
-// uses package datasync.
+// uses package disk.
 
 // SyncDir makes the creations and renames of files in a directory durable, if that is possible. It is not if the directory cannot be read,
 // like a drop box, or if IgnoreUnsupported drops the error.

@@ -7,6 +7,8 @@ import (
 	"unicode"
 )
 
+const byteOrderMark = "\ufeff"
+
 // Lines returns the lines of a file in which white space around a line has no meaning, without that space. It takes any line end, and the
 // byte-order marks that are left where files were joined.
 func Lines(text []byte) ([]string, error) {

@@ -1,17 +1,15 @@
-// Package userfile reads small files as people save them: settings, transactions, secrets, tokens and certificates.
+// Package userfile handles the files that users name, which people and other programs write, on any file system.
 //
-// It refuses a file that is too long, and never cuts one off. It does not interpret the text.
+// It turns their bytes into text (NewTextReader, Decode), and splits that into lines or PEM blocks. It reads small files whole: settings,
+// transactions, secrets, tokens and certificates. It refuses one that is too long, and never cuts one off. Fault decides when to report a
+// file that has become unusable, and SyncDir makes a new file durable. What the text means is the caller's business.
 package userfile
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"unicode/utf16"
-	"unicode/utf8"
 )
 
 // TooLongError is returned when an input has more bytes than its limit.
@@ -72,41 +70,4 @@ func Read(path string, limit int64) ([]byte, error) {
 		err = &os.PathError{Op: "read", Path: path, Err: err}
 	}
 	return text, err
-}
-
-const byteOrderMark = "\ufeff"
-
-// Decode converts UTF-16, which Windows programs often write, to UTF-8, and removes a byte-order mark. UTF-16 without a mark is recognised
-// if it begins with two characters of Latin-1. Other text is returned unchanged.
-func Decode(text []byte) ([]byte, error) {
-	zeroAt := func(i int) bool { return i < len(text) && text[i] == 0 }
-	switch {
-	case bytes.HasPrefix(text, []byte("\xff\xfe")), zeroAt(1) && zeroAt(3) && !zeroAt(0):
-		return decodeUTF16(text, binary.LittleEndian)
-	case bytes.HasPrefix(text, []byte("\xfe\xff")), zeroAt(0) && zeroAt(2) && !zeroAt(1):
-		return decodeUTF16(text, binary.BigEndian)
-	}
-	return bytes.TrimPrefix(text, []byte(byteOrderMark)), nil
-}
-
-func decodeUTF16(text []byte, order binary.ByteOrder) ([]byte, error) {
-	if len(text)%2 != 0 {
-		return nil, errors.New("the text is incomplete UTF-16: save it as UTF-8")
-	}
-	decoded := make([]byte, 0, len(text)/2)
-	for ; len(text) > 0; text = text[2:] {
-		r := rune(order.Uint16(text))
-		if utf16.IsSurrogate(r) {
-			var low rune
-			if len(text) > 2 {
-				text = text[2:]
-				low = rune(order.Uint16(text))
-			}
-			if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
-				return nil, errors.New("the text is invalid UTF-16: save it as UTF-8")
-			}
-		}
-		decoded = utf8.AppendRune(decoded, r)
-	}
-	return bytes.TrimPrefix(decoded, []byte(byteOrderMark)), nil
 }

@@ -13,12 +13,16 @@ import (
 
 func TestDecode(t *testing.T) {
 	for name, test := range map[string]struct{ text, want string }{
-		"UTF-8":                 {`{"ä":1}`, `{"ä":1}`},
-		"empty":                 {"", ""},
-		"UTF-8 with a mark":     {"\ufeff{}", "{}"},
-		"little-endian UTF-16":  {"\xff\xfe{\x00\xe4\x00\x3d\xd8\x00\xde", "{ä😀"},
-		"big-endian UTF-16":     {"\xfe\xff\x00{\x00\xe4\xd8\x3d\xde\x00", "{ä😀"},
-		"UTF-16 without a mark": {"{\x00}\x00", "{}"},
+		"UTF-8":                     {`{"ä":1}`, `{"ä":1}`},
+		"empty":                     {"", ""},
+		"UTF-8 with a mark":         {"\ufeff{}", "{}"},
+		"little-endian UTF-16":      {"\xff\xfe{\x00\xe4\x00\x3d\xd8\x00\xde", "{ä😀"},
+		"big-endian UTF-16":         {"\xfe\xff\x00{\x00\xe4\xd8\x3d\xde\x00", "{ä😀"},
+		"only a mark":               {"\xff\xfe", ""},
+		"invalid UTF-8":             {"a\xfc\ufffd", "a\xfc\ufffd"},
+		"invalid UTF-8 with a mark": {"\ufeffa\xfc\ufffd", "a\xfc\ufffd"},
+		"long UTF-8":                {strings.Repeat("\ufffd", 5000), strings.Repeat("\ufffd", 5000)},
+		"long UTF-16":               {"\xff\xfe" + strings.Repeat("\x3d\xd8\x00\xde", 5000), strings.Repeat("😀", 5000)},
 	} {
 		if got, err := userfile.Decode([]byte(test.text)); string(got) != test.want || err != nil {
 			t.Errorf("%s: got %q, %v, want %q", name, got, err, test.want)
@@ -27,8 +31,15 @@ func TestDecode(t *testing.T) {
 	for name, text := range map[string]string{
 		"odd length": "\xff\xfe{\x00}", "lone high surrogate": "\xff\xfe\x3d\xd8", "lone low surrogate": "\xff\xfe\x00\xde{\x00",
 	} {
-		if got, err := userfile.Decode([]byte(text)); err == nil {
-			t.Errorf("%s: got %q", name, got)
+		if got, err := userfile.Decode([]byte(text)); !errors.Is(err, userfile.ErrEncoding) {
+			t.Errorf("%s: got %q, %v", name, got, err)
+		}
+	}
+	for name, text := range map[string]string{
+		"little-endian without a mark": "{\x00}\x00", "big-endian without a mark": "\x00{\x00}", "UTF-32": "\xff\xfe\x00\x00{\x00\x00\x00",
+	} {
+		if got, err := userfile.Decode([]byte(text)); !errors.Is(err, userfile.ErrZeroByte) {
+			t.Errorf("%s: got %q, %v", name, got, err)
 		}
 	}
 }

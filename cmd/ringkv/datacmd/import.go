@@ -89,7 +89,7 @@ key occurs more than once, its last row wins, or with --if-absent its first.`,
 		},
 		ValidArgsFunction: cli.CompleteFiles,
 	})
-	cmd.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8 or UTF-16, such as windows-1252")
+	cmd.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8 and has no byte-order mark, such as windows-1252")
 	cmd.Flags().StringVar(&f.format, "format", "", "consul: the values are base64, as Consul writes them (default: detected)")
 	cmd.Flags().StringVar(&f.keyColumn, "key-column", "key", "name of the column, or of the JSON member, with the keys")
 	cmd.Flags().StringVar(&f.valueColumn, "value-column", "value", "name of the column, or of the JSON member, with the values")

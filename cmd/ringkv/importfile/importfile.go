@@ -65,8 +65,8 @@ type Reader struct {
 	seen     seenKeys
 }
 
-// New returns a Reader of in. encoding is the name of the text's encoding, such as windows-1252; "" stands for UTF-8, and for UTF-16, which
-// is recognised.
+// New returns a Reader of in. encoding is the name of the text's encoding, such as windows-1252; "" stands for UTF-8. A byte-order mark
+// of UTF-8 or UTF-16 overrides it.
 func New(in io.Reader, encoding string) *Reader { return &Reader{in: in, encoding: encoding} }
 
 // Format describes the format of the file, once Rows has begun.

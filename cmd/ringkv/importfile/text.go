@@ -14,8 +14,8 @@ import (
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
-	utf "golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/ringkv/ringkv/internal/userfile"
 )
 
 // bufferBytes is how much of a file is looked at to recognise its format.
@@ -30,21 +30,28 @@ func (r *Reader) decoded() (*bufio.Reader, error) {
 	if err := checkText(begin); err != nil {
 		return nil, err
 	}
-	enc, err := encodingOf(begin, r.encoding)
+	enc, err := encodingOf(r.encoding)
 	if err != nil {
 		return nil, err
 	}
-	if enc == nil {
-		if bytes.HasPrefix(begin, []byte(byteOrderMark)) {
-			_, _ = raw.Discard(3) // they were read
+	if enc != encoding.Nop && !bytes.HasPrefix(begin, []byte(byteOrderMark)) {
+		if begin, _ = raw.Peek(bufferBytes); isWideUTF8(begin) {
+			r.note("the file looks like UTF-8: if it is, leave out --encoding, which garbles its letters")
 		}
-		return bufio.NewReaderSize(&validReader{in: raw, line: 1}, bufferBytes), nil
 	}
-	if begin, _ = raw.Peek(bufferBytes); isWideUTF8(begin) {
-		r.note("the file looks like UTF-8: if it is, leave out --encoding, which garbles its letters")
+	text := bufio.NewReaderSize(userfile.NewTextReader(raw, enc), bufferBytes)
+	if begin, _ = text.Peek(bufferBytes); hasZeroInFirstLine(begin) {
+		return nil, fmt.Errorf("%w, or add --encoding utf-16le or utf-16be", userfile.ErrZeroByte)
 	}
-	text := transform.NewReader(raw, utf.BOMOverride(enc.NewDecoder()))
-	return bufio.NewReaderSize(&validReader{in: bufio.NewReaderSize(text, bufferBytes), line: 1, decoded: true}, bufferBytes), nil
+	return bufio.NewReaderSize(&validReader{in: text, line: 1}, bufferBytes), nil
+}
+
+// hasZeroInFirstLine reports whether the first line that is not blank has a zero byte. That line is a title, a header or JSON. Later
+// lines may have cells with zero bytes, which are imported unchanged.
+func hasZeroInFirstLine(begin []byte) bool {
+	begin = bytes.TrimLeft(begin, jsonSpace)
+	at := bytes.IndexAny(begin, "\x00\r\n")
+	return at >= 0 && begin[at] == 0
 }
 
 // isWideUTF8 reports whether the beginning of a text is UTF-8 with letters beyond ASCII, which other encodings hardly ever are.
@@ -70,18 +77,10 @@ func checkText(begin []byte) error {
 	return nil
 }
 
-// encodingOf returns the encoding of a text that begins so, nil for UTF-8.
-func encodingOf(begin []byte, name string) (encoding.Encoding, error) {
-	zeroAt := func(i int) bool { return i < len(begin) && begin[i] == 0 }
-	switch {
-	case bytes.HasPrefix(begin, []byte(byteOrderMark)):
-		return nil, nil //nolint:nilnil // UTF-8 needs none
-	case bytes.HasPrefix(begin, []byte("\xff\xfe")), zeroAt(1) && zeroAt(3) && !zeroAt(0):
-		return utf.UTF16(utf.LittleEndian, utf.IgnoreBOM), nil
-	case bytes.HasPrefix(begin, []byte("\xfe\xff")), zeroAt(0) && zeroAt(2) && !zeroAt(1):
-		return utf.UTF16(utf.BigEndian, utf.IgnoreBOM), nil
-	case name == "" || strings.EqualFold(name, "utf-8") || strings.EqualFold(name, "utf8"):
-		return nil, nil //nolint:nilnil // UTF-8 needs none
+// encodingOf returns the encoding of a text without a byte-order mark. UTF-8 needs no decoder, so validReader sees its invalid bytes.
+func encodingOf(name string) (encoding.Encoding, error) {
+	if name == "" || strings.EqualFold(name, "utf-8") || strings.EqualFold(name, "utf8") {
+		return encoding.Nop, nil
 	}
 	return Encoding(name)
 }
@@ -97,10 +96,9 @@ func Encoding(name string) (encoding.Encoding, error) {
 
 // validReader passes on valid UTF-8, and fails at the first byte that is none.
 type validReader struct {
-	in      *bufio.Reader
-	decoded bool // from another encoding: invalid text is then a replacement character
-	line    int  // that in has reached
-	last    []byte
+	in   *bufio.Reader
+	line int // that in has reached
+	last []byte
 }
 
 // Read implements io.Reader.
@@ -108,15 +106,12 @@ func (v *validReader) Read(p []byte) (int, error) {
 	_, err := v.in.Peek(utf8.UTFMax) // fewer only at the end
 	b, _ := v.in.Peek(min(v.in.Buffered(), len(p)))
 	if len(b) == 0 {
+		if errors.Is(err, userfile.ErrEncoding) {
+			err = &LineError{v.line, fmt.Errorf("%w: name another one with --encoding", err)}
+		}
 		return 0, err
 	}
 	n := validBytes(b)
-	if v.decoded {
-		if at := bytes.IndexRune(b[:n], utf8.RuneError); at >= 0 {
-			err := errors.New("the text is not valid in this encoding: name another one with --encoding")
-			return 0, &LineError{v.line + bytes.Count(b[:at], []byte{'\n'}), err}
-		}
-	}
 	if n == 0 {
 		if len(p) < utf8.UTFMax {
 			return 0, io.ErrShortBuffer

@@ -152,7 +152,7 @@ var vendors = []vendor{
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/members/membership", "cluster/replication/datadir", "cluster/members/formation", "cluster/network/gossip"}},
 	{"golang.org/x/sys", []string{"internal/test/measure/sizetest", "storage/badgerdb", "api/server/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv/serve", "cmd/ringkv/internal/syslimit", "cmd/ringkv/watchdog"}},
-	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
+	{"golang.org/x/text", []string{"internal/userfile", "cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/watchdog"}},
 }
 
