@@ -52,3 +52,24 @@ func TestSpanHoldersWhileLocksComeAndGo(t *testing.T) {
 		t.Errorf("the table has begun or ended to sort only %d times", changes)
 	}
 }
+
+// BenchmarkSortedKeys locks a key, looks up a range of ten keys and releases the key, beside 10,000 other locked keys.
+func BenchmarkSortedKeys(b *testing.B) {
+	const locked = 10_000
+	var table Table
+	txn := &command.InDoubtTxn{ID: command.TxnID{Node: 1, Seq: 1}}
+	locks, spans := make([]Lock, locked), make([]command.Span, locked)
+	for i := range locked {
+		n := i * 7919 % locked
+		spans[i] = command.Span{Start: fmt.Appendf(nil, "%05d", n), End: fmt.Appendf(nil, "%05d", n+10)}
+		locks[i] = Lock{Space: command.ItemSpace, Exclusive: true, Name: fmt.Appendf(nil, "%05d+", n)}
+		table.Acquire(txn, []Lock{{Space: command.ItemSpace, Exclusive: true, Name: spans[i].Start}}, nil)
+	}
+	table.SpanHolders(spans[0], true) // sorts the keys
+	var held []Held
+	for i := 0; b.Loop(); i = (i + 1) % locked {
+		held = table.Acquire(txn, locks[i:i+1], held[:0])
+		table.SpanHolders(spans[i], true)
+		table.Release(txn, held)
+	}
+}
