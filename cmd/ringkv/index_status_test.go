@@ -31,9 +31,7 @@ func TestStatusAndDuWithAndWithoutIndexes(t *testing.T) {
 		{"status", indexed, nil, 1, " bytes; misfits: 1\n", "confidential"},
 		{"status --json", indexed, nil, 1, `"building":{},"misfits":1}]`, "confidential"},
 		{"status", indexed, api.ErrForbidden, 1, "\nindexes: 1 of 1 ready\n", "misfits"},
-		{"status", healthy, api.ErrNoRoute, 0, "All is well.", "index"},
-		{"du", healthy, api.ErrNoRoute, 1, "(total)", "index"},
-		{"du", healthy, api.ErrUpgradePending, 1, "(total)", "index"},
+		{"status", healthy, nil, 0, "All is well.", "index"},
 		{"du", healthy, api.ErrForbidden, 1, "the entries of indexes are not counted", "INDEX"},
 	} {
 		var lists atomic.Int32

@@ -71,7 +71,7 @@ No key that you may read is busy.
 
 No key that you may read is contended.
 `},
-		{hotNode(t, api.Hot{}), "", `Clients are not counted until the upgrade is finished: see "ringkv upgrade".
+		{hotNode(t, api.Hot{}), "", `SHARE  REQUESTS/S  KEYS/S  DATA/S  CLIENT
 
 No key that you may read is busy.
 

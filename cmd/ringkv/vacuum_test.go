@@ -90,13 +90,3 @@ func TestVacuumCommand(t *testing.T) {
 		})
 	}
 }
-
-func TestVacuumAtAnOldNode(t *testing.T) {
-	cluster := clienttest.New(1) // like a node of 0.8.0, it lacks the route
-	defer cluster.Close()
-	for _, line := range []string{"vacuum", "vacuum --cancel"} {
-		if code, out := runAt(cluster.Nodes[0], line); code != 1 || !strings.Contains(out, "upgrade all nodes first") {
-			t.Errorf("%s: exit code %d:\n%s", line, code, out)
-		}
-	}
-}

@@ -359,16 +359,6 @@ func TestFullBackupsWaitForTheCluster(t *testing.T) {
 			w.hasFulls(2)
 		})
 	})
-	t.Run("not upgraded", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
-			w.cluster.refusal = api.ErrUpgradePending
-			w.start()
-			w.pass(5 * time.Minute)
-			if n := fulls(w); n > 15 {
-				t.Errorf("%d requests for a full backup in five minutes", n)
-			}
-		})
-	})
 }
 
 func TestIdleClusterStoresLittle(t *testing.T) {

@@ -66,13 +66,11 @@ type cluster struct {
 
 	fullRequests int
 
-	tooOld     bool                // a trimmed log gives 410, not a whole partition
-	refusal    error               // of every request
-	noProblems error               // of a report with a problem, from older nodes
-	noTargets  error               // of a report with a target, from older nodes
-	sent       []api.ArchiveReport // all reports, even refused ones
-	breaks     map[bool]int        // streams that end early: of full backups, of changes
-	fullTime   time.Duration       // between the header of a full backup and its end
+	tooOld   bool                // a trimmed log gives 410, not a whole partition
+	refusal  error               // of every request
+	sent     []api.ArchiveReport // all reports
+	breaks   map[bool]int        // streams that end early: of full backups, of changes
+	fullTime time.Duration       // between the header of a full backup and its end
 }
 
 type report struct {
@@ -313,12 +311,6 @@ func (c *cluster) SendArchiveReport(_ context.Context, _ string, sent api.Archiv
 		return c.refusal
 	}
 	c.sent = append(c.sent, sent)
-	if sent.Target != "" && c.noTargets != nil {
-		return c.noTargets
-	}
-	if problem != "" && c.noProblems != nil {
-		return c.noProblems
-	}
 	if n := len(c.reports); n > 0 && problem != "" && lag >= maxLag { // as Archives.Report of the nodes
 		lag = max(lag, c.reports[n-1].lag+time.Since(c.reports[n-1].at))
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -122,66 +121,6 @@ func TestEndIsReportedBeforeTheExit(t *testing.T) {
 	}
 }
 
-// Release 0.4.0 refuses a report with a problem as invalid, and newer nodes do until the upgrade is finished.
-func TestOlderClustersWarnOfProblemsToo(t *testing.T) {
-	for _, refusal := range []error{api.ErrInvalid, api.ErrUpgradePending} {
-		inWorld(t, func(t *testing.T, w *world) {
-			w.Interval, w.FullEvery, w.cluster.noProblems = 10*time.Second, time.Minute, refusal
-			w.cluster.noTargets = refusal
-			w.start()
-			for _, breaks := range []int{1 << 30, 0} {
-				w.cluster.change(func() { w.cluster.breaks[true] = breaks })
-				w.work(30)
-				lag := w.cluster.lag()
-				w.cluster.change(func() {
-					if warns := lag > w.cluster.reports[len(w.cluster.reports)-1].maxLag; warns != (breaks > 0) || lag > w.Interval {
-						t.Errorf("%v, %d streams break: lag %v, warning %v", refusal, breaks, lag, warns)
-					}
-				})
-			}
-		})
-	}
-}
-
-// The cluster is upgraded while the archiver runs. Its first report with a target replaces the one without.
-func TestArchiverReportsItsTargetOnceTheClusterTakesIt(t *testing.T) {
-	for _, refusal := range []error{api.ErrInvalid, api.ErrUpgradePending} {
-		inWorld(t, func(t *testing.T, w *world) {
-			w.Interval, w.cluster.noTargets = 10*time.Second, refusal
-			w.start()
-			w.work(30)
-			w.isCurrent()
-			sent := w.takeReports()
-			if refused := count(sent, hasTarget); refused > 6 || len(sent)-refused < 30 {
-				t.Errorf("%v: in five minutes, %d of %d reports have a target", refusal, refused, len(sent))
-			}
-			w.cluster.change(func() { w.cluster.noTargets = nil })
-			w.work(10)
-			sent = w.takeReports()
-			first := slices.IndexFunc(sent, hasTarget)
-			if first < 0 || !sent[first].Continues || count(sent, continues) != 1 || count(sent, hasTarget) != len(sent)-first {
-				t.Errorf("%v: after the upgrade the reports are %+v", refusal, sent)
-			}
-		})
-	}
-}
-
-// One node has not applied the feature level yet. A report without the target would stay in the cluster as a second archive.
-func TestArchiverKeepsItsTargetAfterALateRefusal(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		w.start()
-		w.work(3)
-		w.cluster.change(func() { w.cluster.noTargets = api.ErrUpgradePending })
-		w.work(2)
-		w.cluster.change(func() { w.cluster.noTargets = nil })
-		w.work(2)
-		w.isCurrent()
-		if sent := w.takeReports(); count(sent, hasTarget) < len(sent) {
-			t.Errorf("the reports are %+v", sent)
-		}
-	})
-}
-
 // A new archive must not replace the report of another one. A continued one may have been reported by an older build.
 func TestOnlyAContinuedArchiveReplacesAReport(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
@@ -200,7 +139,6 @@ func TestOnlyAContinuedArchiveReplacesAReport(t *testing.T) {
 	})
 }
 
-func hasTarget(r api.ArchiveReport) bool { return r.Target != "" }
 func continues(r api.ArchiveReport) bool { return r.Continues }
 
 func count(reports []api.ArchiveReport, has func(api.ArchiveReport) bool) (n int) {

@@ -24,16 +24,13 @@ type reporter struct {
 	cfg  *Config
 	wake chan struct{}
 
-	// Only the sender uses these fields.
-	offerTargetAt time.Time // until then, reports have no target
-	takesTargets  bool      // a node has accepted a report with a target
-	identified    bool      // the cluster has taken a report with started
+	identified bool // the cluster has taken a report with started; only the sender uses it
 
 	mu       sync.Mutex    // guards the fields below
 	moment   time.Time     // the last that can be restored; without one, since when there should be one
 	problems [tasks]string // "" for a task that works
 	started  time.Time     // of the archive; zero until a stored restore point has shown that it is this cluster's
-	// reportedBefore is set if the cluster may have a report of this archive without a target, from this run or an earlier one.
+	// reportedBefore is set if the cluster may have a report of this archive without a target, from an earlier run.
 	reportedBefore bool
 }
 
@@ -111,17 +108,10 @@ func (r *reporter) reportEnd(ctx context.Context, cause error) {
 	_ = r.send(ctx, max(lag, r.cfg.MaxLag), problemTexts[running]+because(cause)) // the exit's own message matters more
 }
 
-// send reports to the cluster. One below feature.ArchiveTargets refuses a target. One below feature.ArchiveProblems also refuses a
-// problem, so it gets a limit that makes it warn of the lag. Once a node has accepted a target, a refusal comes from a node that lags
-// behind the feature level. A report without the target would then stay in the cluster as a second archive.
+// send reports to the cluster, with the archive's identity. Only the first report may replace a stored one without a target, because that
+// may be of another archiver.
 func (r *reporter) send(ctx context.Context, lag time.Duration, problem string) error {
 	report := api.ArchiveReport{LagMs: lag.Milliseconds(), MaxLagMs: r.cfg.MaxLag.Milliseconds(), Problem: problem}
-	return r.sendWithTarget(ctx, report)
-}
-
-// sendWithTarget adds the archive's identity to a report. Only the first one may replace the report without a target, because that may
-// be of another archiver.
-func (r *reporter) sendWithTarget(ctx context.Context, report api.ArchiveReport) error {
 	report.Target = reportedTarget(r.cfg.Target.Location())
 	r.mu.Lock()
 	if !r.started.IsZero() {

@@ -133,7 +133,7 @@ func (w *writer) turn(ctx context.Context) error {
 		if err := w.beginFull(ctx); w.isFinal(err) {
 			return err
 		} else if err != nil {
-			w.fullFailed(ctx, err, time.Since(began), isTargetError(err) || errors.Is(err, api.ErrUpgradePending))
+			w.fullFailed(ctx, err, time.Since(began), isTargetError(err))
 		}
 	}
 	return failed

@@ -116,7 +116,7 @@ func (c cluster) listPage(ctx context.Context, prefix, start, end string) (page 
 	return page, "", nil
 }
 
-// Names implements liverestore.Cluster. A node that cannot list folders is older than consumer groups.
+// Names implements liverestore.Cluster.
 func (c cluster) Names(ctx context.Context, folder string, limit int) ([]string, error) {
 	names, err := retry(ctx, func() (names []string, _ error) {
 		for it, err := range c.c.List(ctx, client.ListOptions{Prefix: folder, Delimiter: "/", KeysOnly: true, Limit: limit}) {
@@ -127,7 +127,7 @@ func (c cluster) Names(ctx context.Context, folder string, limit int) ([]string,
 		}
 		return names, nil
 	})
-	if errors.Is(err, client.ErrForbidden) || errors.Is(err, api.ErrUpgradePending) || errors.Is(err, client.ErrInvalid) {
+	if errors.Is(err, client.ErrForbidden) {
 		return nil, nil
 	}
 	return names, err
@@ -182,8 +182,7 @@ func (c cluster) Swap(ctx context.Context, it liverestore.Item, version uint64, 
 
 // Raise implements liverestore.Overwriter.
 func (c cluster) Raise(ctx context.Context, it liverestore.Item, limit int64) (bool, error) {
-	written, err := c.commit(ctx, addPut(client.NewTxn().IfNumber(it.Key, client.AtMost(limit-1)), it))
-	return written, err
+	return c.commit(ctx, addPut(client.NewTxn().IfNumber(it.Key, client.AtMost(limit-1)), it))
 }
 
 // commit reports whether the conditions of a transaction have held.
@@ -214,7 +213,7 @@ func retry[T any](ctx context.Context, request func() (T, error)) (T, error) {
 }
 
 func isTemporary(err error) bool {
-	if errors.Is(err, client.ErrConflict) || errors.Is(err, api.ErrUpgradePending) { // commit and Raise handle these
+	if errors.Is(err, client.ErrConflict) { // commit handles it
 		return false
 	}
 	answer, answered := errors.AsType[*api.Problem](err)

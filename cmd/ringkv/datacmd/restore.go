@@ -216,10 +216,8 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 		return err
 	}
 	defer func() { _ = in.Close() }()
-	file, isFile := in.(*os.File)
-	isFile = isFile && cli.IsRegular(file)
-	if isFile {
-		err = a.verifyFirst(name, file, file, &m)
+	if file, ok := in.(*os.File); ok && cli.IsRegular(file) {
+		err = a.verifyFirst(name, file, &m)
 	} else if m.writesItems() {
 		err = &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
 	}
@@ -229,14 +227,14 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 	return a.restoreVerified(ctx, c, in, length, m)
 }
 
-// verifyFirst reads a backup to its end, and rewinds the file from which it is read again.
-func (a *app) verifyFirst(name string, backup io.Reader, again io.Seeker, m *move) error {
+// verifyFirst reads a backup to its end, and rewinds it.
+func (a *app) verifyFirst(name string, backup io.ReadSeeker, m *move) error {
 	header, _, err := a.checkBackup(backup, "verified")
 	if err != nil {
 		return fmt.Errorf("%s: %w\nNothing was restored", name, err)
 	}
 	m.backupPrefix = string(header.Prefix)
-	_, err = again.Seek(0, io.SeekStart)
+	_, err = backup.Seek(0, io.SeekStart)
 	return err
 }
 
@@ -321,6 +319,19 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	return m.adviseMoment(err, f.at, moment)
 }
 
+// checkMerged calls check with a backup of the keys of a moment that have a prefix.
+func checkMerged(ctx context.Context, moment *archive.Moment, prefix string, check func(backup io.Reader) error) error {
+	backup, w := io.Pipe()
+	checked := make(chan error, 1)
+	go func() {
+		checked <- check(backup)
+		_ = backup.Close() // ends the merge
+	}()
+	_, err := moment.Write(ctx, w, prefix, nil)
+	w.CloseWithError(err)
+	return <-checked
+}
+
 // askFirst finds a wrong --node, and a cluster that has keys, before a merge that may take hours. The node decides again when the backup
 // arrives. So a listing may fail, as it does after an interrupted restore.
 func (m move) askFirst(ctx context.Context, c *client.Client) error {
@@ -368,9 +379,6 @@ func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, repo
 		if indexes != nil && !slices.ContainsFunc(indexes, func(d fieldindex.Definition) bool { return d.Name == x.Name }) {
 			report.addf(indexDroppedNote, x.Name)
 		}
-	}
-	if done.Indexes < len(indexes) {
-		report.addf(indexesIgnoredNote, indexNames(indexes))
 	}
 	return err
 }

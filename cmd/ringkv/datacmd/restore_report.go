@@ -28,8 +28,6 @@ const (
 
 	indexesLeftOutNote = "a restore into a live cluster changes no index, so those of the backup were not created: %s"
 	indexDroppedNote   = "the cluster's own index %s was dropped, because the backup has none of that name"
-	indexesIgnoredNote = "the node runs an older release, and has not created the indexes of the backup: %s. " +
-		"Upgrade the cluster, and create them with \"ringkv index create\""
 
 	leftOutAdvice = "Nothing of them was restored, because that would mix two histories. " +
 		"Restore them under another prefix with --into, and decide which entries to append again. " +

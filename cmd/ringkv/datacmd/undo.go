@@ -17,7 +17,7 @@ func (a *app) undoRestore(ctx context.Context, c *client.Client, yes bool) error
 	if yes {
 		return c.GiveUpRestore(ctx)
 	}
-	s, err := standbyOf(ctx, c)
+	s, err := c.StandbyProgress(ctx)
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (a *app) undoRestore(ctx context.Context, c *client.Client, yes bool) error
 
 // undoSuspension resumes the cluster. It has no connection to its standbys, so only the operator knows whether one has taken over.
 func (a *app) undoSuspension(ctx context.Context, c *client.Client, yes bool) error {
-	s, err := standbyOf(ctx, c)
+	s, err := c.StandbyProgress(ctx)
 	if err != nil {
 		return err
 	}
@@ -48,10 +48,4 @@ func (a *app) undoSuspension(ctx context.Context, c *client.Client, yes bool) er
 		}
 	}
 	return c.EndSuspension(ctx)
-}
-
-// standbyOf is Client.StandbyProgress, but also works with a cluster that is too old to be a standby.
-func standbyOf(ctx context.Context, c *client.Client) (api.Standby, error) {
-	s, err := c.StandbyProgress(ctx)
-	return s, err
 }

@@ -16,8 +16,6 @@ type delivery struct {
 	prefix  string
 	parcels int
 	hubs    []string
-
-	withoutHistory bool // the cluster has no journals yet
 }
 
 func newDelivery(prefix string, parcels int) *delivery {
@@ -127,14 +125,12 @@ func (d *delivery) check(data snapshot, workers []*worker) []Check {
 		}
 		counts = append(counts, fmt.Sprintf("%s %d", hub, n))
 	}
-	checks := []Check{
+	return []Check{
 		newCheck("parcels", fmt.Sprintf("each of %d is on exactly one shelf, the one that its record names", d.parcels), lost),
 		newCheck("counts", strings.Join(counts, ", "), miscounted),
+		d.checkHistories(data),
+		checkCommits("moves", moved, workers),
 	}
-	if !d.withoutHistory {
-		checks = append(checks, d.checkHistories(data))
-	}
-	return append(checks, checkCommits("moves", moved, workers))
 }
 
 // shelves returns the hubs that have the i-th parcel on their shelves.

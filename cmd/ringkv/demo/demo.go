@@ -70,12 +70,6 @@ type business interface {
 	check(s snapshot, workers []*worker) []Check
 }
 
-// adapter is a business that does without a feature while the cluster's upgrade is pending.
-type adapter interface {
-	// adapt runs before the first step. The note says what the business leaves out; "" for nothing.
-	adapt(ctx context.Context, c *client.Client) (note string, err error)
-}
-
 func newBusiness(cfg *Config, prefix string) (business, error) {
 	switch cfg.Business {
 	case "bank":
@@ -147,7 +141,6 @@ type Report struct {
 	Keys      int     `json:"keys"`       // number of keys in the snapshot
 	ReadIn    string  `json:"checked_by"` // how the snapshot was read
 	Checks    []Check `json:"checks"`
-	Note      string  `json:"note,omitempty"` // what the run has left out, and why
 }
 
 // err returns ErrBroken with the names of the failed checks, or nil.

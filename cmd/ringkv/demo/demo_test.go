@@ -1,10 +1,8 @@
 package demo_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -87,27 +85,6 @@ func TestBusinesses(t *testing.T) {
 				t.Errorf("left behind: %q", left)
 			}
 		})
-	}
-}
-
-func TestDeliveryDuringAnUpgrade(t *testing.T) {
-	for _, refusal := range []error{api.ErrUpgradePending, &api.InvalidError{Where: "/if/0/max", Detail: "is unknown"}} {
-		cluster, c := newClient(t)
-		for _, node := range cluster.Nodes {
-			node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-				body, _ := io.ReadAll(r.Body)
-				r.Body = io.NopCloser(bytes.NewReader(body))
-				isNew := bytes.Contains(body, []byte("/history/"))
-				if isNew {
-					clienttest.WriteProblem(w, r, refusal)
-				}
-				return isNew
-			})
-		}
-		report, err := demo.Run(t.Context(), c, demo.Config{Business: "delivery", Clients: 1, Count: 10})
-		if err != nil || report.Committed != 10 || len(report.Checks) != 3 || !strings.Contains(report.Note, "upgrade") {
-			t.Errorf("after %v: %+v, %v", refusal, report, err)
-		}
 	}
 }
 

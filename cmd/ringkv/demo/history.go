@@ -1,9 +1,7 @@
 package demo
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/ringkv/ringkv/api/client"
@@ -20,22 +18,8 @@ type arrival struct {
 // history returns the key of the journal that has an entry for each move of the i-th parcel.
 func (d *delivery) history(i int) string { return fmt.Sprintf("%shistory/{%03d}", d.prefix, i) }
 
-// adapt turns the histories off if the cluster has no journals yet.
-func (d *delivery) adapt(ctx context.Context, c *client.Client) (note string, err error) {
-	// This condition has the feature level of journals, and writes nothing. A node of an older build rejects it as invalid.
-	_, err = c.Transact(ctx, client.NewTxn().IfNumber(d.history(0), client.AtMost(0)))
-	if errors.Is(err, client.ErrUpgradePending) || errors.Is(err, client.ErrInvalid) {
-		d.withoutHistory = true
-		return `the parcels have no history: journals wait until all nodes are upgraded; see "ringkv upgrade"`, nil
-	}
-	return "", err
-}
-
 // record adds the n-th move of the i-th parcel to its history.
 func (d *delivery) record(tx *client.Tx, i int, n int64, hub string) {
-	if d.withoutHistory {
-		return
-	}
 	tx.AppendJSON(d.history(i), arrival{Hub: hub}, client.Stamp("at"))
 	if n > keptMoves {
 		tx.Delete(client.EntryKey(d.history(i), n-keptMoves))

@@ -34,7 +34,6 @@ type run struct {
 	client   *client.Client
 	prefix   string
 	business business
-	note     string // for the report
 
 	started   atomic.Int64          // number of transactions started
 	stop      atomic.Bool           // no more transactions may start
@@ -70,16 +69,10 @@ func (r *run) execute(ctx context.Context) (*Report, error) {
 // pageSize is the maximum number of operations in a transaction that writes the initial values or reads the snapshot.
 const pageSize = 500
 
-// writeInitial adapts the business to the cluster, and writes the initial values.
+// writeInitial writes the initial values.
 func (r *run) writeInitial(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, txnTimeout)
 	defer cancel()
-	if b, ok := r.business.(adapter); ok {
-		var err error
-		if r.note, err = b.adapt(ctx, r.client); err != nil {
-			return err
-		}
-	}
 	values := r.business.initial()
 	for part := range slices.Chunk(slices.Sorted(maps.Keys(values)), pageSize) {
 		t := client.NewTxn(client.ExactlyOnce())
@@ -142,7 +135,7 @@ func (r *run) fail(c Check) {
 func (r *run) report(worked time.Duration) *Report {
 	report := &Report{
 		Business: r.cfg.Business, Prefix: r.prefix, Clients: r.cfg.Clients, Size: r.cfg.Size,
-		Seconds: worked.Seconds(), Tally: r.tally.now(), Note: r.note,
+		Seconds: worked.Seconds(), Tally: r.tally.now(),
 	}
 	report.PerSecond = float64(report.Committed) / report.Seconds
 	h := newLatencies()

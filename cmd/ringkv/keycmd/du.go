@@ -3,7 +3,6 @@ package keycmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -73,7 +72,7 @@ type indexUsage struct {
 // not end the command, because counting the keys may have taken long.
 func (a *app) indexesBelow(ctx context.Context, c *client.Client, prefix string) (below []indexUsage) {
 	all, err := c.Indexes(ctx)
-	if err != nil && !errors.Is(err, api.ErrUpgradePending) { // a cluster with older nodes has no index
+	if err != nil {
 		a.Note("the entries of indexes are not counted: %v", err)
 	}
 	for i := range all {
@@ -99,9 +98,6 @@ func (a *app) countParts(ctx context.Context, c *client.Client, counter *partCou
 	for item, err := range c.List(ctx, client.ListOptions{Prefix: counter.prefix, KeysOnly: true, Sizes: true, PageSize: api.MaxListLimit}) {
 		if err != nil {
 			return err
-		}
-		if item.Size < 0 {
-			return fmt.Errorf("a node of an older release does not tell the size of key %q: upgrade all nodes (ringkv upgrade)", item.Key)
 		}
 		counter.add(item.Key, item.Size)
 		p.Set(counter.total.Keys, 0)

@@ -28,9 +28,6 @@ unless a named group has handled an entry there.
 Without --older-than, it also removes the positions of journals that were
 deleted in another way. If you want to restore those journals, do that first.
 
-Upgrade all workers first: a slow one of release 0.7.0 could repeat the first
-entry of a deleted journal.
-
 Exit code 4 if it has kept the journal KEY, or has skipped one that no longer
 has a group's position. If it skips journals only for another reason, such as an
 entry without the stamp, it exits with 2.`

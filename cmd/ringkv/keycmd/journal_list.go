@@ -108,7 +108,7 @@ func (a *app) warnOfMissingKeys(ctx context.Context, c *client.Client, g client.
 			return err
 		}
 		if !stored {
-			a.Warn(keyformat.JournalsGone(g.Positions) + ". Workers of release 0.7.0 never store that key")
+			a.Warn(keyformat.JournalsGone(g.Positions))
 			return nil
 		}
 	}

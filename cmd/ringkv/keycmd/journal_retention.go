@@ -174,7 +174,7 @@ func (t *retention) visitDeleted(ctx context.Context, visit func(name string)) e
 	}
 	if unsure != "" && len(deleted) > 0 {
 		t.warn(fmt.Sprintf("kept the positions of %s, because the group %q has not stored its folder: check PREFIX and --positions for a typo. "+
-			"A worker of release 0.8.0 or later stores it", cli.Counted(len(deleted), "missing journal"), unsure))
+			"A worker of the group stores it", cli.Counted(len(deleted), "missing journal"), unsure))
 		return nil
 	}
 	for name := range deleted {

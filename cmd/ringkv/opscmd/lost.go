@@ -41,8 +41,7 @@ answer. If the command fails midway, run it again.`,
 				return cli.UsageError(cmd, errors.New("an ID names a loss to accept: add --yes"))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				err := a.lost(ctx, c, ids, yes)
-				return err
+				return a.lost(ctx, c, ids, yes)
 			})
 		},
 	})

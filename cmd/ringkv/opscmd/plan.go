@@ -52,8 +52,6 @@ A new node is given as NAME or NAME=ZONE.`,
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				p, err := c.Plan(ctx, r)
 				switch {
-				case r.Regroup && errors.Is(err, api.ErrInvalid): // it does not know the field
-					return fmt.Errorf("the node's build cannot regroup; upgrade all nodes first: %w", err)
 				case err != nil:
 					return err
 				case r.Regroup:

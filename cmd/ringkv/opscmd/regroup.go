@@ -44,8 +44,7 @@ func (a *app) regroup(ctx context.Context, c *client.Client, noWait bool) error 
 		return err
 	}
 	plan, err := c.Regroup(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
 	}
 	state, message := "regrouping", "is regrouped"

@@ -91,8 +91,7 @@ func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, noWait b
 	if before.Replication != n {
 		a.showPlan(ctx, c, api.PlanRequest{Replicas: n})
 	}
-	switch err := c.SetReplicas(ctx, n); {
-	case err != nil:
+	if err := c.SetReplicas(ctx, n); err != nil {
 		return err
 	}
 	number := cli.Counted(n, "replica")

@@ -36,7 +36,7 @@ func (n *nodeSecurity) line() string {
 	case !n.Alive:
 		mode = "does not answer"
 	case mode == "":
-		mode = "unknown: older build"
+		mode = "unknown"
 	case mode == serve.TransitionAccept || mode == serve.TransitionSend:
 		mode = "--transition " + mode
 	}
@@ -52,7 +52,7 @@ func (n *nodeSecurity) line() string {
 // turned on or off: then it says both.
 func nextStep(nodes []nodeSecurity) []string {
 	if silent := names(nodes, func(n nodeSecurity) bool { return n.Mode == "" }); silent != "" {
-		return []string{"Not known of " + silent + ": each is down, runs an older build, or has another secret or none. Their logs say which. Fix that first."}
+		return []string{"Not known of " + silent + ": each is down, or has another secret or none. Their logs say which. Fix that first."}
 	}
 	if steps := transitionSteps(nodes); steps != nil {
 		return steps

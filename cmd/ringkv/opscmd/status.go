@@ -110,7 +110,7 @@ func vacuumText(h *api.Health) string { return checkText(h, "vacuum", "vacuum: "
 // groupsText counts the monitored consumer groups, if there are any.
 func groupsText(h *api.Health) string { return checkText(h, "consumer_groups", "consumer groups: ") }
 
-// statusOfIndexes asks for the indexes only if health knows of some, so it never asks an older node. An error must not hide the health.
+// statusOfIndexes asks for the indexes only if health knows of some. An error must not hide the health.
 func (a *app) statusOfIndexes(ctx context.Context, c *client.Client, h *api.Health) []api.IndexStatus {
 	if !slices.ContainsFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == "indexes" }) {
 		return nil

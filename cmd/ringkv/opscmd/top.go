@@ -128,9 +128,6 @@ func highestKeys(all []api.ContendedKey, limit int, figure func(api.ContendedKey
 
 // clientsText returns the table of clients. It leaves out the columns of admission if the node that has answered has none.
 func clientsText(clients []api.ClientLoad) string {
-	if clients == nil {
-		return `Clients are not counted until the upgrade is finished: see "ringkv upgrade".` + "\n"
-	}
 	header := "SHARE\tREQUESTS/S\tKEYS/S\tDATA/S\t"
 	hasWork := slices.ContainsFunc(clients, func(c api.ClientLoad) bool { return c.WorkPerSecond > 0 })
 	if hasWork {

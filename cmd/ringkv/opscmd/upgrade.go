@@ -2,6 +2,7 @@ package opscmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -68,8 +69,11 @@ func (a *app) printUpgrade(ctx context.Context, c *client.Client, _ []string) er
 	if err != nil {
 		return err
 	}
+	if cluster.Upgrade == nil {
+		return errors.New("the node's answer lacks the feature level")
+	}
 	builds := cli.Table("NAME\tBUILD\n", members(&cluster), func(n *api.Node) string { return n.Name + "\t" + orDash(n.Build) })
-	return a.Printf("%s\n%s\n", builds, upgradeText(cli.UpgradeOf(&cluster)))
+	return a.Printf("%s\n%s\n", builds, upgradeText(cluster.Upgrade))
 }
 
 // upgradeText describes the feature level of the cluster and when it rises.

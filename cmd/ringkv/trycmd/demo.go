@@ -179,9 +179,6 @@ func (a *app) printDemo(r *demo.Report, f *demoFlags) error {
 	if r.LastError != "" {
 		_, _ = fmt.Fprintln(a.Stdout, output.Fold("  last error: "+r.LastError))
 	}
-	if r.Note != "" {
-		_, _ = fmt.Fprintln(a.Stdout, output.Fold("  note: "+r.Note))
-	}
 	if len(r.Checks) > 0 {
 		_, _ = fmt.Fprintln(a.Stdout, output.Fold(fmt.Sprintf("checked %d keys in %s", r.Keys, r.ReadIn)))
 	}
