@@ -71,7 +71,7 @@ No key that you may read is busy.
 
 No key that you may read is contended.
 `},
-		{hotNode(t, api.Hot{}), "", `SHARE  REQUESTS/S  KEYS/S  DATA/S  CLIENT
+		{hotNode(t, api.Hot{}), "", `No client has sent requests in the last 10 s.
 
 No key that you may read is busy.
 

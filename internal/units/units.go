@@ -1,5 +1,7 @@
-// Package units parses durations and sizes as people type them. Flags, variables, the configuration file and imported files all use it,
-// so they accept the same forms. What is ambiguous is an error that names the forms to choose from.
+// Package units converts between text and durations, sizes and points in time.
+//
+// It parses them as people type them. Flags, variables, the configuration file and imported files all use it, so they accept the same
+// forms. What is ambiguous is an error that names the forms to choose from. FormatBytes prints sizes for health and the commands.
 package units
 
 import (

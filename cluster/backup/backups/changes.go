@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 const (
@@ -84,7 +85,8 @@ func (t *taken) writeChanges(ctx context.Context, since *backupfile.Position, st
 		return err
 	}
 	if plan.WholeBytes > maxWholeBytes {
-		return fmt.Errorf("%w in %d partitions with %d MiB; take a full backup", backupfile.ErrTooOld, len(plan.Whole), plan.WholeBytes>>20)
+		return fmt.Errorf("%w in %d partitions with %s; take a full backup", backupfile.ErrTooOld, len(plan.Whole),
+			units.FormatBytes(int64(plan.WholeBytes)))
 	}
 	tokens, err := t.tokens(ctx)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/units"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/changelog"
 	"github.com/ringkv/ringkv/storage/jobs"
@@ -80,7 +81,7 @@ func (c *Compactor) checkLog(w *worker.Worker) {
 	var err error
 	excess := w.LogExcess()
 	if excess > 0 && excess >= c.logExcess {
-		err = fmt.Errorf("the raft log has %d MiB more than twice --raft-log-bytes, and no member needs them", excess>>20)
+		err = fmt.Errorf("the raft log has %s more than twice --raft-log-bytes, and no member needs them", units.FormatBytes(excess))
 	}
 	c.logExcess = excess
 	c.proc.Jobs.Report(jobs.LogCompaction, err)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 // A copy of longCopyBytes takes longCopySeconds at the default rate. Health omits a copy that it knows to be shorter.
@@ -59,12 +61,12 @@ func progressOf(f *Facts, c *Copy) string {
 	}
 	percent := 100 * c.Done / max(c.Total, 1)
 	if c.Phase == Receiving && percent >= 99 { // the estimate omits idempotency keys, so much more may follow
-		return fmt.Sprintf("%s has received %s of partition %d.", name, size(c.Done), c.Partition)
+		return fmt.Sprintf("%s has received %s of partition %d.", name, units.FormatBytes(c.Done), c.Partition)
 	}
 	left := ""
 	if c.SecondsLeft > 0 && f.SecondsLeft <= 0 { // otherwise the sentence before tells the time
 		left = ", about " + about(time.Duration(c.SecondsLeft*float64(time.Second))) + " left"
 	}
 	verb := either(c.Phase == Receiving, "received", "installed")
-	return fmt.Sprintf("%s has %s %d %% of partition %d (%s)%s.", name, verb, percent, c.Partition, size(c.Total), left)
+	return fmt.Sprintf("%s has %s %d %% of partition %d (%s)%s.", name, verb, percent, c.Partition, units.FormatBytes(c.Total), left)
 }

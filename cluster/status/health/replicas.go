@@ -3,6 +3,8 @@ package health
 import (
 	"fmt"
 	"slices"
+
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 // checkReplicas finds partitions with fewer replicas than they should have. If nodes are down or silent, checkNodes says so. If
@@ -81,7 +83,7 @@ func checkCopySpace(f *Facts) (Check, []Problem) {
 		n := &f.Nodes[i]
 		lacking.add(Problem{
 			Code: "disk_space", State: Warning, Subject: n.Name,
-			Summary: fmt.Sprintf("The disk of %s lacks %s to receive a replica.", n.Name, size(n.LacksForCopies)),
+			Summary: fmt.Sprintf("The disk of %s lacks %s to receive a replica.", n.Name, units.FormatBytes(n.LacksForCopies)),
 			Effect:  "The transfer waits. " + twice,
 			Steps:   f.moreSpace(n),
 		})

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 const (
@@ -43,7 +45,7 @@ func checkDisks(f *Facts) (Check, []Problem) {
 	case len(problems) > 0:
 		c.Summary = "low on " + list(subjects(problems), "and")
 	case fullest != nil:
-		c.Summary = fmt.Sprintf("least free: %s, %s", fullest.Name, size(fullest.Figures.DiskFree))
+		c.Summary = fmt.Sprintf("least free: %s, %s", fullest.Name, units.FormatBytes(fullest.Figures.DiskFree))
 	}
 	return c, slices.Concat(low.grouped(), filling.grouped())
 }
@@ -77,13 +79,13 @@ func diskFillsUp(f *Facts, n *Node) Problem {
 	p := Problem{
 		Code: "disk_space", State: Warning, Subject: n.Name,
 		Summary: fmt.Sprintf("The disk of %s will be full in about %s.", n.Name, about(g.DiskFullIn)),
-		Effect:  fmt.Sprintf("That is at %s: %s are free. Clients are not affected yet.", pace, size(g.DiskFree)),
+		Effect:  fmt.Sprintf("That is at %s: %s are free. Clients are not affected yet.", pace, units.FormatBytes(g.DiskFree)),
 		Steps:   f.moreSpace(n),
 	}
 	if grown := max(0, g.DataGrowth); grown < g.DiskUsed/4 {
 		p.Steps = slices.Insert(p.Steps, 0, Step{Text: fmt.Sprintf(
 			"Look for other files that grow on that disk. It lost %s in that time, but the data of %s grew by only %s.",
-			size(g.DiskUsed), n.Name, size(grown))})
+			units.FormatBytes(g.DiskUsed), n.Name, units.FormatBytes(grown))})
 	}
 	return p
 }
@@ -94,7 +96,7 @@ func diskLow(f *Facts, node, refusing int) Problem {
 	g := n.Figures
 	p := Problem{
 		Code: "disk_space", State: Warning, Subject: n.Name, Since: g.DiskSince,
-		Summary: fmt.Sprintf("The disk of %s is nearly full: %s are free.", n.Name, size(g.DiskFree)),
+		Summary: fmt.Sprintf("The disk of %s is nearly full: %s are free.", n.Name, units.FormatBytes(g.DiskFree)),
 		Effect:  "Other nodes lead its partitions now, and clients are not affected.",
 		Steps:   f.moreSpace(n),
 	}

@@ -62,19 +62,6 @@ func about(d time.Duration) string {
 	return count(int(d/(24*time.Hour)), "day")
 }
 
-// size returns bytes in words, as "1.5 GB".
-func size(bytes int64) string {
-	for _, unit := range []struct {
-		bytes float64
-		name  string
-	}{{1e12, "TB"}, {1e9, "GB"}, {1e6, "MB"}} {
-		if n := float64(bytes) / unit.bytes; n >= 1 {
-			return fmt.Sprintf("%.*f %s", map[bool]int{true: 1}[n < 10], n, unit.name)
-		}
-	}
-	return fmt.Sprintf("%d kB", bytes/1000)
-}
-
 // millis returns a duration of some milliseconds, as "2.3 ms".
 func millis(d time.Duration) string {
 	ms := float64(d) / float64(time.Millisecond)

@@ -10,6 +10,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 const (
@@ -106,7 +108,7 @@ func (b *backlog) store(p []byte) bool {
 
 func (b *backlog) appendPiece(p []byte) error {
 	if b.end > maxBacklog {
-		return fmt.Errorf("%s are waiting", Size(b.end))
+		return fmt.Errorf("%s are waiting", units.FormatBytes(b.end))
 	}
 	if b.file == nil {
 		file, err := os.CreateTemp("", "ringkv-output-")

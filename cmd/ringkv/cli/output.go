@@ -111,19 +111,6 @@ func (w FlushingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Size returns a number of bytes as text, rounded down to a unit that leaves at least two digits.
-func Size(bytes int64) string {
-	switch {
-	case bytes >= 10<<30:
-		return fmt.Sprintf("%d GiB", bytes>>30)
-	case bytes >= 10<<20:
-		return fmt.Sprintf("%d MiB", bytes>>20)
-	case bytes >= 10<<10:
-		return fmt.Sprintf("%d KiB", bytes>>10)
-	}
-	return fmt.Sprintf("%d bytes", bytes)
-}
-
 // Counted returns n and the noun what, in the plural unless n is 1.
 func Counted(n int, what string) string {
 	if n == 1 {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 // Progress shows on a terminal how far a long transfer is. Elsewhere it prints nothing.
@@ -20,7 +21,7 @@ type Progress struct {
 
 // NewProgress returns a progress that counts bytes.
 func (a *App) NewProgress(what string) *Progress {
-	p := &Progress{what: what, text: Size, started: time.Now()}
+	p := &Progress{what: what, text: units.FormatBytes, started: time.Now()}
 	if output.IsTerminal(a.Stderr) {
 		p.Show = output.Progress(a.Stderr)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 // archiveStatus is the JSON of "archive status".
@@ -86,7 +87,7 @@ func describeArchive(c *archive.Catalog) string {
 		})
 	}
 	t := c.Totals()
-	text += fmt.Sprintf("full backups: %d, files of changes: %d, size: %s\n", t.Full, t.Changes, cli.Size(t.Bytes))
+	text += fmt.Sprintf("full backups: %d, files of changes: %d, size: %s\n", t.Full, t.Changes, units.FormatBytes(t.Bytes))
 	if t.Unrestorable > 0 {
 		text += fmt.Sprintf("files that cannot be restored, because one before them is missing or not complete: %d\n", t.Unrestorable)
 	}

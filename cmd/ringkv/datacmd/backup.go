@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 func (a *app) backupCommand() *cobra.Command {
@@ -106,7 +107,7 @@ func (a *app) checkBackup(r io.Reader, done string) (backupfile.Header, backupfi
 }
 
 func contents(keys, bytes uint64) string {
-	return fmt.Sprintf("%d keys, %s", keys, cli.Size(int64(bytes)))
+	return fmt.Sprintf("%d keys, %s", keys, units.FormatBytes(int64(bytes)))
 }
 
 // contentsWithIndexes is contents, with the number of indexes unless that is 0.

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 func (a *app) duCommand() *cobra.Command {
@@ -88,7 +89,7 @@ func duIndexTable(indexes []indexUsage) string {
 	if len(indexes) == 0 {
 		return ""
 	}
-	return "\n" + cli.Table("SIZE\tINDEX\n", indexes, func(x *indexUsage) string { return cli.Size(x.Bytes) + "\t" + x.Name })
+	return "\n" + cli.Table("SIZE\tINDEX\n", indexes, func(x *indexUsage) string { return units.FormatBytes(x.Bytes) + "\t" + x.Name })
 }
 
 // countParts passes all keys of the prefix to counter.
@@ -117,7 +118,8 @@ func duTable(parts []keyPart, others otherParts, total keyUsage) string {
 	}
 	rows = append(rows, keyPart{"(total)", total})
 	return cli.Table("SIZE\tSHARE\tKEYS\tPREFIX\n", rows, func(p *keyPart) string {
-		return fmt.Sprintf("%s\t%.0f%%\t%d\t%s", cli.Size(p.Bytes), 100*float64(p.Bytes)/float64(max(total.Bytes, 1)), p.Keys, p.name)
+		share := float64(p.Bytes) / float64(max(total.Bytes, 1))
+		return fmt.Sprintf("%s\t%.0f%%\t%d\t%s", units.FormatBytes(p.Bytes), 100*share, p.Keys, p.name)
 	})
 }
 

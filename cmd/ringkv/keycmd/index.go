@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 func (a *app) indexCommand() *cobra.Command {
@@ -61,7 +62,8 @@ func indexLine(s *api.IndexStatus) string {
 	for i, f := range s.Fields {
 		fields[i] = plain(f.Field + ":" + f.Type)
 	}
-	return strings.Join([]string{s.Name, prefix, strings.Join(fields, " "), cli.Size(s.Bytes), cli.MisfitCount(s), cli.IndexState(s)}, "\t")
+	size := units.FormatBytes(s.Bytes)
+	return strings.Join([]string{s.Name, prefix, strings.Join(fields, " "), size, cli.MisfitCount(s), cli.IndexState(s)}, "\t")
 }
 
 // describeIndex returns what an index orders. It names each type, because a mistyped one becomes a part of the name of a text field.

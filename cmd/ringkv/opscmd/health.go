@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 func healthText(h *api.Health) string {
@@ -121,23 +122,11 @@ func moveText(m *api.Move) string {
 		to = strings.Join(m.To, " ")
 	}
 	if m.BytesPerSecond > 0 {
-		progress = fmt.Sprintf("%s of %s, %s/s", byteText(m.BytesDone), byteText(m.Bytes), byteText(m.BytesPerSecond))
+		progress = fmt.Sprintf("%s of %s, %s/s",
+			units.FormatBytes(m.BytesDone), units.FormatBytes(m.Bytes), units.FormatBytes(m.BytesPerSecond))
 	}
 	if m.WaitsFor != "" {
 		progress = "for " + m.WaitsFor
 	}
 	return fmt.Sprintf("%d\tto %s\t%s\t%s", m.Partition, output.Escape(to), output.Escape(m.Step), output.Escape(progress))
-}
-
-// byteText returns a number of bytes as "1.5 GB".
-func byteText(n int64) string {
-	for _, unit := range []struct {
-		bytes float64
-		name  string
-	}{{1e9, "GB"}, {1e6, "MB"}} {
-		if float64(n) >= unit.bytes {
-			return fmt.Sprintf("%.1f %s", float64(n)/unit.bytes, unit.name)
-		}
-	}
-	return fmt.Sprintf("%d kB", n/1000)
 }

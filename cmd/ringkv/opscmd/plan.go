@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 func (a *app) planCommand() *cobra.Command {
@@ -94,9 +95,9 @@ func planRemarks(p *api.Plan) (lines []string) {
 
 // planText is a plan in a sentence.
 func planText(r *api.PlanRequest, p *api.Plan) string {
-	text := fmt.Sprintf("%s, %s, to copy", cli.Counted(p.ReplicasMoved, "replica"), byteText(p.Bytes))
+	text := fmt.Sprintf("%s, %s, to copy", cli.Counted(p.ReplicasMoved, "replica"), units.FormatBytes(p.Bytes))
 	if p.IndexBytes > 0 {
-		text += fmt.Sprintf("; %s of index entries to build", byteText(p.IndexBytes))
+		text += fmt.Sprintf("; %s of index entries to build", units.FormatBytes(p.IndexBytes))
 	}
 	if deleted := len(p.Moves) - p.ReplicasMoved; r.Replicas != 0 && deleted > 0 {
 		text += fmt.Sprintf("; %d to delete", deleted)

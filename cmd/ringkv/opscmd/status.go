@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 func (a *app) statusCommand() *cobra.Command {
@@ -130,7 +131,8 @@ func indexesText(h *api.Health, all []api.IndexStatus) string {
 	var b bytes.Buffer
 	for i := range all {
 		s := &all[i]
-		writeFolded(&b, "index "+s.Name+": ", fmt.Sprintf("%s; %s; misfits: %s", cli.IndexState(s), cli.Size(s.Bytes), cli.MisfitCount(s)))
+		summary := fmt.Sprintf("%s; %s; misfits: %s", cli.IndexState(s), units.FormatBytes(s.Bytes), cli.MisfitCount(s))
+		writeFolded(&b, "index "+s.Name+": ", summary)
 	}
 	return b.String()
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/units"
 )
 
 func (a *app) topCommand() *cobra.Command {
@@ -135,7 +136,7 @@ func clientsText(clients []api.ClientLoad) string {
 	}
 	return tableOr("No client has sent requests in the last 10 s.", header+"CLIENT\n", clients, func(c *api.ClientLoad) string {
 		line := fmt.Sprintf("%.0f%%\t%s\t%s\t%s\t",
-			100*c.Share, rateText(c.RequestsPerSecond), rateText(c.KeysPerSecond), cli.Size(int64(c.BytesPerSecond)))
+			100*c.Share, rateText(c.RequestsPerSecond), rateText(c.KeysPerSecond), units.FormatBytes(int64(c.BytesPerSecond)))
 		if hasWork {
 			line += fmt.Sprintf("%s\t%s\t%.0f ms\t", rateText(c.WorkPerSecond), limitText(c.MaxWork), c.WaitMs)
 		}
