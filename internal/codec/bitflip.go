@@ -8,8 +8,8 @@ import (
 //
 // A result is a guess. With CRC-32C two flipped bits never pass for one, but other damage to n bits of data does in n of 2³² cases.
 
-// LocateBit returns the bit by which b differs from data with this CRC-32C, or nothing. A CRC is linear: the difference of the two checksums
-// depends only on how far from the end the bit is.
+// LocateBit returns the bit by which b differs from data with this CRC-32C, or nothing. A CRC is linear: the difference of the two
+// checksums depends only on how far from the end the bit is.
 func LocateBit(b []byte, sum uint32) []int {
 	difference, effect := Checksum(b)^sum, uint32(1)
 	for bit := 8*len(b) - 1; bit >= 0; bit-- {

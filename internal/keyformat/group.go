@@ -11,7 +11,7 @@ const GroupJournals = "group/journals"
 // FollowDisasterSteps is the remedy for deleted positions. A restore alone would move them back, but not the effects.
 const FollowDisasterSteps = `follow "I deleted the wrong keys" in docs/disaster.md`
 
-// JournalsGone returns the warning for a group whose workers run although its key Journals does not exist.
+// JournalsGone returns the warning for a group whose workers run although its key GroupJournals does not exist.
 func JournalsGone(positions string) string {
 	return fmt.Sprintf("the key %q is gone, and positions may have been deleted with it, so journals without a position wait. "+
 		"If that was a mistake, stop the workers, and %s. The group repeats effects if a worker starts before then, "+

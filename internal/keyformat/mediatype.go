@@ -1,16 +1,13 @@
-// Package keyformat stores the media type of a value and its Content-Encoding as one text.
-//
-// The Content-Encoding becomes the last parameter of the media type:
-//
-//	text/html; charset=utf-8; ringkv-content-encoding="gzip"
-//
-// This keeps the stored format of the first release, so that nodes of both builds can store and serve the value. Nodes of
-// the first release ignore the Content-Encoding of a PUT, and send the stored text as Content-Type. Their clients ignore the
-// unknown parameter (RFC 2045, 5). If a value is copied from such a node with its Content-Type, or from an export, it gets its
-// Content-Encoding back.
 package keyformat
 
 import "strings"
+
+// This file stores the media type of a value and its Content-Encoding as one text. The Content-Encoding becomes the last parameter of the
+// media type:
+//
+//	text/html; charset=utf-8; ringkv-content-encoding="gzip"
+//
+// So a stored value has one field for both, and a value that is copied with that text, as from an export, keeps its Content-Encoding.
 
 // HolderParameter and a random text end the media type of an ephemeral key. That tells the key from a successor's with the same
 // value. The version cannot do that: it is unknown after a renewal whose response was lost. Nodes know a renewal by it.
@@ -30,7 +27,8 @@ func JoinMediaType(mediaType, coding string) string {
 	return mediaType + codingParam + coding + codingEnd
 }
 
-// SplitMediaType is the inverse of Join. It accepts any text. Replicas call it while they apply log entries, so no release may change a result.
+// SplitMediaType is the inverse of JoinMediaType. It accepts any text. Replicas call it while they apply log entries, so no release may
+// change a result.
 func SplitMediaType(stored string) (mediaType, coding string) {
 	rest, closed := strings.CutSuffix(stored, codingEnd)
 	if !closed {
@@ -47,7 +45,7 @@ func SplitMediaType(stored string) (mediaType, coding string) {
 	return stored[:at], coding
 }
 
-// MaxJoinedMediaType returns the length of the longest result of Join for a media type and a coding of at most limit bytes each.
+// MaxJoinedMediaType returns the length of the longest result of JoinMediaType for a media type and a coding of at most limit bytes each.
 func MaxJoinedMediaType(limit int) int { return 2*limit + len(codingParam) + len(codingEnd) }
 
 // IsMediaType reports whether s is what a PUT can store: the value of a header field (RFC 9110, 5.5). It need not be ASCII or UTF-8.

@@ -36,7 +36,7 @@ func AppendScore(dst []byte, score float64) []byte {
 	return strconv.AppendFloat(dst, score, 'g', 17, 64)
 }
 
-// RedisDatabase is the number of a database, below Databases.
+// RedisDatabase is the number of a database, below RedisDatabases.
 type RedisDatabase int
 
 // RedisDatabases is the number of databases.

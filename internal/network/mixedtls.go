@@ -14,8 +14,8 @@ import (
 // recordHandshake is the first byte of every TLS connection. No HTTP request begins with it.
 const recordHandshake = 0x16
 
-// MixedTLSConn is the server's side of a connection. The first byte from the client decides whether it uses TLS. Only one goroutine at a time may
-// read.
+// MixedTLSConn is the server's side of a connection. The first byte from the client decides whether it uses TLS. Only one goroutine at a
+// time may read.
 type MixedTLSConn struct {
 	net.Conn // the socket
 	config   *tls.Config
@@ -29,7 +29,7 @@ func MixedTLSServer(socket net.Conn, config *tls.Config) *MixedTLSConn {
 	return &MixedTLSConn{Conn: socket, config: config}
 }
 
-// ListenMixedTLS returns a listener whose connections are those of Server.
+// ListenMixedTLS returns a listener whose connections are those of MixedTLSServer.
 func ListenMixedTLS(l net.Listener, config *tls.Config) net.Listener { return listener{l, config} }
 
 type listener struct {
@@ -89,7 +89,8 @@ func (c *MixedTLSConn) inner() net.Conn {
 	return c.Conn
 }
 
-// UnwrapMixedTLS returns what a Conn has become, a *tls.Conn or the socket, and any other connection unchanged. Call it after the first Read.
+// UnwrapMixedTLS returns what a MixedTLSConn has become, a *tls.Conn or the socket, and any other connection unchanged. Call it after the
+// first Read.
 func UnwrapMixedTLS(conn net.Conn) net.Conn {
 	if c, ok := conn.(*MixedTLSConn); ok {
 		return c.inner()

@@ -12,7 +12,7 @@ import (
 // uses package disk.
 
 // SyncDir makes the creations and renames of files in a directory durable, if that is possible. It is not if the directory cannot be read,
-// like a drop box, or if IgnoreUnsupported drops the error.
+// like a drop box, or if IgnoreUnsupportedSync drops the error.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if errors.Is(err, fs.ErrPermission) {

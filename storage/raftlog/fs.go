@@ -16,7 +16,7 @@ type FS interface {
 	Remove(path string) error
 	// SyncDir makes creations and removals in dir durable.
 	SyncDir(dir string) error
-	// Lock locks the file at path until the Closer is closed or the process ends. It returns filelock.ErrLocked if the file is locked.
+	// Lock locks the file at path until the Closer is closed or the process ends. It returns disk.ErrLocked if the file is locked.
 	Lock(path string) (io.Closer, error)
 }
 

@@ -35,7 +35,7 @@ type Log struct {
 	err      error // returned by all methods from now on
 }
 
-// Open recovers the log in dir, or creates it. Errors: *CorruptError, filelock.ErrLocked, ErrNoLog, ErrVersion, and errors of
+// Open recovers the log in dir, or creates it. Errors: *CorruptError, disk.ErrLocked, ErrNoLog, ErrVersion, and errors of
 // the file system.
 func Open(fs FS, dir string, opt Options) (*Log, error) {
 	opt.SegmentBytes = cmp.Or(opt.SegmentBytes, defaultSegmentBytes)

@@ -34,7 +34,7 @@ func typeName(contentType string) string {
 	return stringName
 }
 
-// collection is a hash, a set or a sorted set, in the netstrings of package redisformat.
+// collection is a hash, a set or a sorted set, in the netstrings of package keyformat.
 // A parsed form would take many times the memory, so commands search these bytes and keep their changes aside.
 // It is a keyspace.Draft.
 type collection struct {

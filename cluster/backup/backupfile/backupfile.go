@@ -80,7 +80,7 @@ type Header struct {
 	Level uint32 `json:"level,omitempty"`
 
 	// Position and Number are absent with a Prefix, in salvaged backups, and below feature level 9.
-	Position []byte `json:"position_b64,omitempty"` // package position decodes it
+	Position []byte `json:"position_b64,omitempty"` // ParsePosition decodes it
 	Number   uint64 `json:"number,omitempty"`       // of Position
 
 	// Suspension is the ID of the cluster's suspension, if all partitions had logged it. Then the file lacks no acknowledged write.

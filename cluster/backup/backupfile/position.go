@@ -62,7 +62,7 @@ func (p *Position) Append(dst []byte) []byte {
 	return dst
 }
 
-// ParsePosition decodes what Append wrote. Errors: ErrMalformed.
+// ParsePosition decodes what Append wrote. Errors: ErrMalformedPosition.
 func ParsePosition(b []byte) (*Position, error) {
 	d := codec.NewDecoder(b)
 	if d.Byte() != version {

@@ -23,7 +23,7 @@ const (
 )
 
 // WriteChanges writes the keys that have changed since a position, as Write does a backup. Errors before the first byte: those of Write,
-// and those of package position.
+// and those of backupfile.ParsePosition.
 func (b *Taker) WriteChanges(ctx context.Context, encoded []byte, start func() io.Writer) error {
 	s := b.cfg.Router.State()
 	if s == nil {

@@ -10,7 +10,7 @@
 // A partition is compared about once in an interval, one after the other on each node, and soon again after a difference. Every voter
 // knows the last result, so a new leader reports it too. Only a restart of all voters forgets it, until the next comparison.
 //
-// Package replicacheck decides which replicas differ and whether they may be replaced, and storage.Hash what is compared. What this
+// The rules in verdict.go decide which replicas differ and whether they may be replaced, and storage.Hash what is compared. What this
 // package does cannot lose data: a replica is replaced by the state of a leader that agrees with the majority, and its former state
 // is kept.
 package selfcheck

@@ -11,8 +11,8 @@ import (
 	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
-// This file makes concurrent calls to many nodes: one to each member (All, Each), or one to each node that leads some of
-// many partitions (Round, Loop). For a single partition, use router.Route.
+// This file and rounds.go make concurrent calls to many nodes: one to each member (FanOut, FanOutOrFail), or one to each node that leads
+// some of many partitions (AskShares, Rounds). For a single partition, use Router.Route.
 //
 // Every function returns only after all its calls have returned. Messages, time limits and memory accounting are the caller's.
 

@@ -13,8 +13,8 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// AskShares calls ask with the index of each share, as Each does. ask returns the partitions that its node's answer lacks. Round returns
-// those, and the ones without a known node, in ascending order.
+// AskShares calls ask with the index of each share, as FanOutOrFail does. ask returns the partitions that its node's answer lacks.
+// AskShares returns those, and the ones without a known node, in ascending order.
 func AskShares(
 	ctx context.Context, shares []Share, ask func(ctx context.Context, i int) ([]ring.PartitionID, error),
 ) (left []ring.PartitionID, err error) {
@@ -67,12 +67,12 @@ type Rounds struct {
 	begin  time.Time
 }
 
-// NewRounds returns the Loop of a request that begins now, with its first pause.
+// NewRounds returns the Rounds of a request that begins now, with its first pause.
 func NewRounds(r *Router, pause time.Duration) *Rounds {
 	return &Rounds{Pause: pause, router: r, begin: time.Now()}
 }
 
-// Next waits for the next round. It returns a ErrNoLeader if ctx ends, or if one of the partitions that are left has lost its
+// Next waits for the next round. It returns ErrNoLeader if ctx ends, or if one of the partitions that are left has lost its
 // majority: see Router.CheckMajority.
 func (l *Rounds) Next(ctx context.Context, left []ring.PartitionID) error {
 	traffic.Of(ctx).BeginLeaderWait()

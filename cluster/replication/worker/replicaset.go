@@ -24,7 +24,7 @@ type replicaSet struct {
 	groups    map[ring.PartitionID]*group
 	sorted    []*group // the same groups, by number
 	deletions []*deletion
-	rewinds   uint64 // see inventory.Node.Rewinds
+	rewinds   uint64 // see Inventory.Rewinds
 }
 
 func (s *replicaSet) syncEngine() error { return s.disk.syncEngine(s.sorted) }

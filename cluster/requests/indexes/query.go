@@ -28,7 +28,7 @@ import (
 //     a prepared write may move any record into the range.
 //  3. It opens one view, and checks in that view that its partitions are complete in the index.
 //
-// The package writes nothing. A Reader is safe for concurrent use.
+// A Reader writes nothing, and is safe for concurrent use.
 
 // ReaderConfig is what a Reader needs of its node. All fields are required.
 type ReaderConfig struct {

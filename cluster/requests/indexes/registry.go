@@ -1,5 +1,5 @@
 // Package indexes stores the definitions of a cluster's field indexes, keeps each node's knowledge of them current, and collects how far
-// the nodes are with them. The worker builds the entries, and package query reads them.
+// the nodes are with them. The worker builds the entries, and a Reader reads them.
 //
 // All definitions are one key of the metadata group, so one conditional write checks the limits of the whole set. A node adopts that key
 // when its replica applies it. It reads the key at the leader if it is asked for an index that it does not know, and while its replica is

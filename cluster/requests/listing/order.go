@@ -16,7 +16,7 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Order is another order of items than that of their keys. Package query has one for each field index. A listing in an Order finds its
+// Order is another order of items than that of their keys. Package indexes has one for each field index. A listing in an Order finds its
 // leaders, merges their pages and counts its memory like any other. But positions take the place of keys: in Start, End and Next, and in
 // the Key of each item until the page is complete.
 type Order interface {

@@ -1,11 +1,11 @@
 package health
 
-// This file has the progress of a replica's copy, as package monitor reports it to package health. It has no logic.
+// This file has the progress of a replica's copy, as package monitor reports it. It has no logic.
 
 // Copy is a replica that a node gets from another one.
 type Copy struct {
 	Partition   int
-	Node        int // that gets it; an index in health.Facts.Nodes
+	Node        int // that gets it; an index in Facts.Nodes
 	Phase       CopyPhase
 	Done, Total int64   // bytes of this phase, and of the whole replica; Total is an estimate while it is received
 	SecondsLeft float64 // until it is installed; 0 if that is not known

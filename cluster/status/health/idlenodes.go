@@ -6,8 +6,9 @@ import "fmt"
 
 const advice = " To use more nodes, switch over to more partitions: docs/standby.md#change-the-number-of-partitions"
 
-// IdleNodesNote returns a note if the nodes that run and take data outnumber all replicas, and otherwise "". Some node then gets no replica,
-// whatever the weights and zones are. A node that only its weight or its zone keeps empty is the operator's choice, and gets no note.
+// IdleNodesNote returns a note if the nodes that run and take data outnumber all replicas, and otherwise "". Some node then gets no
+// replica, whatever the weights and zones are. A node that only its weight or its zone keeps empty is the operator's choice, and gets no
+// note.
 func IdleNodesNote(partitions, replicasOfEach, nodes int) string {
 	usable := partitions * replicasOfEach
 	if usable == 0 || nodes <= usable {

@@ -13,7 +13,7 @@ type ZoneLayout struct {
 	Missing []string // names of the members without a zone; none if no member has one
 }
 
-// ZoneLayoutOf returns the Layout of members. describe returns the name and the zone of one.
+// ZoneLayoutOf returns the ZoneLayout of members. describe returns the name and the zone of one.
 func ZoneLayoutOf[M any](members []M, describe func(*M) (name, zone string)) ZoneLayout {
 	var l ZoneLayout
 	for i := range members {

@@ -1,6 +1,6 @@
 // Package monitor tells operators how the cluster is: any node asks all others, and judges the answers by the rules of package health.
 //
-// A node counts its requests and fsyncs, and keeps the figures of the last hour (package history). It sends nothing by itself. A
+// A node counts its requests and fsyncs, and keeps the figures of the last hour (Recorder). It sends nothing by itself. A
 // question to the cluster costs a call to each node, and questions that come within a second share one.
 package monitor
 

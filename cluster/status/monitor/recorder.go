@@ -7,7 +7,7 @@ import (
 )
 
 // This file keeps the figures of one node for the last hour in memory: one Sample for each step of 10 s. It has no goroutine;
-// package monitor takes the samples.
+// the Monitor takes the samples.
 //
 // Steps end at whole multiples of 10 s of the wall clock, so that the figures of several nodes can be added up. A node whose clock is
 // wrong lacks figures, and nothing else depends on it.

@@ -38,7 +38,7 @@ func FreeAddrs(ctx context.Context, n int) ([]string, error) {
 	return nil, fmt.Errorf("found only %d of %d free ports on 127.0.0.1 between %d and %d", len(addrs), n, first, first+ports-1)
 }
 
-// FreeRow returns the first of n consecutive free ports. Like Addrs, it never returns one of them again.
+// FreeRow returns the first of n consecutive free ports. Like FreeAddrs, it never returns one of them again.
 func FreeRow(ctx context.Context, n int) (int, error) {
 	for range tries {
 		start := first + rand.IntN(ports-n)
@@ -65,7 +65,7 @@ func take(ctx context.Context, port int) bool {
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// FreeAddrsForTest returns what Addrs returns, and ends the test t if there is an error.
+// FreeAddrsForTest returns what FreeAddrs returns, and ends the test t if there is an error.
 func FreeAddrsForTest(t interface {
 	Helper()
 	Context() context.Context

@@ -1,4 +1,4 @@
-// Package redissource reads the keys of a running Redis or Valkey, in the forms of package redisformat. It sends no write. Its memory
+// Package redissource reads the keys of a running Redis or Valkey, in the forms of package keyformat. It sends no write. Its memory
 // does not grow with the number of keys.
 //
 // It takes no snapshot. It returns every key that exists throughout, and may repeat one if the server shrinks its tables meanwhile.

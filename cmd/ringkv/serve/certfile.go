@@ -34,7 +34,8 @@ type certFiles struct {
 	warned  time.Time // time of the last warning about the expiry
 }
 
-// loadCertFiles reads a certificate, followed by its chain if it has one, and its key, both in PEM. The error names the cause and the remedy.
+// loadCertFiles reads a certificate, followed by its chain if it has one, and its key, both in PEM. The error names the cause and the
+// remedy.
 func loadCertFiles(certPath, keyPath string, log *slog.Logger) (*certFiles, error) {
 	p := &certFiles{certPath: certPath, keyPath: keyPath, log: log}
 	c, err := p.read()

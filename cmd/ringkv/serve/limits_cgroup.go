@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// This file finds out how much memory this process may use, and whether a CPU quota throttles it. It reads /proc and /sys from a
-// file system that tests can replace.
+// This file finds the cgroups of this process, which may limit its memory (limits_memory.go) and its CPU time (limits_cpu.go). It reads
+// /proc and /sys from a file system that tests can replace.
 
 // cgroups returns the directories of this process's cgroup and of its ancestors, the nearest first: in version 2, and in the hierarchy of
 // version 1 that has the controller.
