@@ -97,7 +97,7 @@ func (m *Mirror) All() iter.Seq[Item] { return m.Range("", "") }
 // the items as they are when it begins.
 func (m *Mirror) Range(start, end string) iter.Seq[Item] {
 	return func(yield func(Item) bool) {
-		m.tree().AscendGreaterOrEqual(&mirrorEntry{key: start}, func(e *mirrorEntry) bool {
+		m.tree().Ascend(&mirrorEntry{key: start}, func(e *mirrorEntry) bool {
 			return (end == "" || e.key < end) && yield(e.item())
 		})
 	}

@@ -3,7 +3,7 @@ package locktable
 import (
 	"bytes"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -20,11 +20,15 @@ const (
 func (l *Table) keysIn(span command.Span, visit func(*entry)) {
 	if l.sorted == nil && l.exclusive+l.shared >= sortedFrom {
 		const degree = 16
-		l.sorted = btree.NewG(degree, func(a, b *entry) bool { return bytes.Compare(a.name, b.name) < 0 })
+		less := func(a, b *entry) bool { return bytes.Compare(a.name, b.name) < 0 }
+		l.sorted = btree.NewBTreeGOptions(less, btree.Options{Degree: degree, NoLocks: true})
 		l.eachEntry(l.index)
 	}
 	if l.sorted != nil {
-		l.sorted.AscendRange(&entry{name: span.Start}, &entry{name: span.End}, func(h *entry) bool {
+		l.sorted.Ascend(&entry{name: span.Start}, func(h *entry) bool {
+			if bytes.Compare(h.name, span.End) >= 0 {
+				return false
+			}
 			visit(h)
 			return true
 		})
@@ -48,7 +52,7 @@ func (l *Table) eachEntry(visit func(*entry)) {
 // index adds a new entry to the sorted keys, if the table has them.
 func (l *Table) index(h *entry) {
 	if l.sorted != nil && h.space == command.ItemSpace {
-		l.sorted.ReplaceOrInsert(h)
+		l.sorted.Set(h)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"hash/maphash"
 	"slices"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 
 	"github.com/ringkv/ringkv/storage/command"
 )

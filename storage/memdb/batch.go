@@ -51,9 +51,9 @@ func (v *view) ScanReverse(start, end []byte, fn func(key, value []byte) (bool, 
 		return more && err == nil
 	}
 	if end == nil {
-		v.tree.Descend(visit)
+		v.tree.Reverse(visit)
 	} else {
-		v.tree.DescendLessOrEqual(kv{key: end}, visit)
+		v.tree.Descend(kv{key: end}, visit)
 	}
 	return failed
 }
@@ -101,7 +101,7 @@ func (b *batch) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte
 	if err := b.usable(); err != nil {
 		return err
 	}
-	return scan(b.tree.Clone(), start, end, keysOnly, fn)
+	return scan(b.tree.Copy(), start, end, keysOnly, fn)
 }
 
 // Set implements engine.Batch.
@@ -109,7 +109,7 @@ func (b *batch) Set(key, value []byte) error {
 	if err := b.addSize(key, value); err != nil {
 		return err
 	}
-	b.tree.ReplaceOrInsert(kv{slices.Clone(key), append([]byte{}, value...)})
+	b.tree.Set(kv{slices.Clone(key), append([]byte{}, value...)})
 	return nil
 }
 
@@ -180,7 +180,10 @@ func get(t *tree, key []byte) ([]byte, error) {
 
 func scan(t *tree, start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
 	var err error
-	visit := func(p kv) bool {
+	t.Ascend(kv{key: start}, func(p kv) bool {
+		if end != nil && bytes.Compare(p.key, end) >= 0 {
+			return false
+		}
 		value := p.value
 		if keysOnly {
 			value = nil
@@ -188,11 +191,6 @@ func scan(t *tree, start, end []byte, keysOnly bool, fn func(key, value []byte) 
 		var more bool
 		more, err = fn(p.key, value)
 		return more && err == nil
-	}
-	if end == nil {
-		t.AscendGreaterOrEqual(kv{key: start}, visit)
-	} else {
-		t.AscendRange(kv{key: start}, kv{key: end}, visit)
-	}
+	})
 	return err
 }

@@ -9,7 +9,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -43,6 +43,8 @@ var ErrOpen = errors.New("memdb: disk is in use")
 
 type kv struct{ key, value []byte }
 
+// tree has no lock of its own. Copy writes to the tree that it copies, so the tree of a Disk is copied only under its mutex. Views and
+// batches each have their own copy, and a write copies the nodes that it changes.
 type tree = btree.BTreeG[kv]
 
 func less(a, b kv) bool { return bytes.Compare(a.key, b.key) < 0 }
@@ -62,7 +64,7 @@ const maxUnsynced = 256
 
 // NewDisk returns an empty disk.
 func NewDisk() *Disk {
-	return &Disk{tree: btree.NewG(32, less)}
+	return &Disk{tree: btree.NewBTreeGOptions(less, btree.Options{Degree: 32, NoLocks: true})}
 }
 
 // Open returns an engine on the disk. All commits so far are durable afterwards.
@@ -144,7 +146,7 @@ func (e *Engine) DiskBytes() int64 { return 0 }
 func (e *Engine) View() engine.View {
 	e.disk.mu.Lock()
 	defer e.disk.mu.Unlock()
-	return &view{engine: e, tree: e.disk.tree.Clone(), failed: e.err}
+	return &view{engine: e, tree: e.disk.tree.Copy(), failed: e.err}
 }
 
 // Batch implements engine.Engine. It panics if another batch is open.
@@ -154,7 +156,7 @@ func (e *Engine) Batch() engine.Batch {
 	if e.open != nil {
 		panic("memdb: another batch is open")
 	}
-	e.open = &batch{engine: e, tree: e.disk.tree.Clone()}
+	e.open = &batch{engine: e, tree: e.disk.tree.Copy()}
 	return e.open
 }
 

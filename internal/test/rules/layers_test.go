@@ -135,7 +135,7 @@ var replicators = []string{
 var vendors = []vendor{
 	{"github.com/dgraph-io/badger/v4", []string{"storage/badgerdb"}},
 	{"github.com/dgraph-io/ristretto/v2", []string{"storage/badgerdb"}}, // Badger's memory
-	{"github.com/google/btree", []string{"storage/memdb", "storage/locktable", "api/client"}},
+	{"github.com/tidwall/btree", []string{"storage/memdb", "storage/locktable", "api/client"}},
 	{"go.etcd.io/raft/v3", replicators},
 	{"google.golang.org/protobuf", append([]string{"storage/badgerdb"}, replicators...)}, // Badger's manifest, raft's messages
 	{"github.com/hashicorp/memberlist", []string{"cluster/network/gossip"}},

@@ -15,7 +15,7 @@ func TestSDKCompilesFewModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
-	want := []string{"github.com/cespare/xxhash/v2", "github.com/google/btree", module, "golang.org/x/sync", "golang.org/x/text"}
+	want := []string{"github.com/cespare/xxhash/v2", module, "github.com/tidwall/btree", "golang.org/x/sync", "golang.org/x/text"}
 	if !slices.Equal(got, want) {
 		t.Errorf("the SDK compiles %v, want %v", got, want)
 	}
