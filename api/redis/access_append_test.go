@@ -11,7 +11,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/redis/command"
-	"github.com/ringkv/ringkv/internal/feature"
 )
 
 // The counter of a journal, and its entries: a number and a document.
@@ -108,17 +107,6 @@ func TestTokenThatMayOnlyAppendCannotChangeAJournal(t *testing.T) {
 		}
 		if tokens := c.http("GET", api.PathTokens, "").Body.String(); strings.Count(tokens, `"append":["ledger/"]`) != 2 {
 			t.Errorf("the tokens are %s", tokens)
-		}
-	})
-}
-
-func TestPermissionToAppendWaitsForTheUpgrade(t *testing.T) {
-	s, _ := secured(t)
-	s.nodes, s.level = 3, feature.AppendTokens-1
-	inCluster(t, s, func(c *testCluster) {
-		w := c.send(0, operator, "POST", api.PathTokens, `{"name":"till","append":["ledger/"]}`)
-		if w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "the permission to append is possible once") {
-			t.Errorf("%d %s", w.Code, w.Body)
 		}
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/feature"
 )
 
 // TestEveryRouteNeedsItsRight in api/server checks the status of each HTTP route for such a token.
@@ -41,17 +40,6 @@ func TestRefusedBackupNamesTheRemedy(t *testing.T) {
 		w := c.send(0, c.newToken(`{"name":"reader","read":[""]}`).Token, "POST", api.PathBackup, "")
 		const want = `lacks the permission \"backup\": use a token from ringkv token create NAME --backup`
 		if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), want) {
-			t.Errorf("%d %s", w.Code, w.Body)
-		}
-	})
-}
-
-func TestPermissionToBackUpWaitsForTheUpgrade(t *testing.T) {
-	s, _ := secured(t)
-	s.nodes, s.level = 3, feature.BackupTokens-1
-	inCluster(t, s, func(c *testCluster) {
-		w := c.send(0, operator, "POST", api.PathTokens, `{"name":"archiver","backup":true,"append":["ledger/"]}`)
-		if w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "the permission to back up is possible once") {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 	})

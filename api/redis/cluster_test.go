@@ -20,7 +20,6 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 )
@@ -45,7 +44,6 @@ type settings struct {
 	nodes int
 	cfg   server.Config
 	flush bool
-	level feature.Level // at which several nodes found the cluster; 0 means the newest
 	free  *atomic.Int64 // bytes on each disk; nil means plenty
 
 	replicas   int // 0 means the default
@@ -110,7 +108,7 @@ func (c *testCluster) start(s settings, ip netip.Addr, join []string) *testNode 
 	cfg := cluster.Config{
 		Name: ip.String(), DataDir: c.t.TempDir(), HTTP: ip.String() + ":8080", Peer: ip.String() + ":7947", Gossip: ip.String() + ":7946",
 		Partitions: cmp.Or(s.partitions, 4), Replicas: s.replicas, MemoryBytes: budget.MinBytes,
-		Network: host, FreeBytes: s.freeBytes, FoundingLevel: s.level,
+		Network: host, FreeBytes: s.freeBytes,
 	}
 	if len(join) > 1 {
 		cfg.Join, cfg.Expect = join, len(join)

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 )
 
@@ -63,24 +61,6 @@ func TestRightsInDatabases(t *testing.T) {
 	})
 }
 
-func TestDatabasesAndSortedSetsWaitForTheLevel(t *testing.T) {
-	inCluster(t, settings{nodes: 3, level: release.V040Level}, func(c *testCluster) {
-		r := c.dial(0)
-		r.run("SADD s a → :1")
-		for _, refused := range []string{"ZADD z 1 a", "ZINCRBY z 1 a", "ZUNIONSTORE z 1 s", "ZINTERSTORE z 1 s", "SELECT 1"} {
-			r.run("MULTI → +OK", "SET mark 1 → +QUEUED", refused+" → -ERR…", "EXEC → -EXECABORT…")
-			r.run("EVAL 0 " + refused + " | redis.call('SET', 'mark', 1) pcall(redis.pcall, unpack(ARGV)) → -ERR…")
-			if got := r.do(refused).text; !strings.Contains(got, "ringkv upgrade finish") {
-				c.t.Errorf("%s: %s", refused, got)
-			}
-		}
-		r.run("SET mark 1 → -ERR the last SELECT has failed…", "SELECT 0 → +OK", `KEYS * → *["s"]`, "RENAME s t → +OK")
-		c.must(c.nodes[0].FinishUpgrade(c.t.Context()))
-		c.eventually("the level rises", func() bool { return c.nodes[0].Level() == feature.Newest })
-		r.run("SELECT 1 → +OK", "ZADD z 1 a → :1")
-	})
-}
-
 func TestUnsupportedCommandsAreLoggedOnce(t *testing.T) {
 	var log testlog.Log
 	s, clientTLS := secured(t)
@@ -104,21 +84,19 @@ func TestUnsupportedCommandsAreLoggedOnce(t *testing.T) {
 
 // An application may start together with the cluster, and sends SELECT only once.
 func TestSelectBeforeTheClusterHasFormed(t *testing.T) {
-	for level, want := range map[feature.Level]string{feature.Newest: `*["a"]`, release.V040Level: "-ERR SELECT of a database other than 0…"} {
-		s := settings{level: level}
-		inCluster(t, s, func(c *testCluster) {
-			join := []string{"10.0.0.1:7946", "10.0.0.2:7946", "10.0.0.3:7946"}
-			start := func(i int) { c.nodes = append(c.nodes, c.start(s, netip.MustParseAddrPort(join[i]).Addr(), join)) }
-			start(0)
-			r := c.dial(0)
-			r.run("ZADD z 1 a → -ABORTED…", "SELECT 1 → +OK", "SET early 1 → -ABORTED…")
-			start(1)
-			start(2)
-			c.eventually("the node is ready", func() bool { return c.nodes[0].Ready(c.t.Context()) == nil && c.nodes[0].Incarnation() != 0 })
-			r.do("SET a 1")
-			r.run("KEYS * → "+want, "SELECT 0 → +OK", "KEYS * → *[]")
-		})
-	}
+	var s settings
+	inCluster(t, s, func(c *testCluster) {
+		join := []string{"10.0.0.1:7946", "10.0.0.2:7946", "10.0.0.3:7946"}
+		start := func(i int) { c.nodes = append(c.nodes, c.start(s, netip.MustParseAddrPort(join[i]).Addr(), join)) }
+		start(0)
+		r := c.dial(0)
+		r.run("ZADD z 1 a → -ABORTED…", "SELECT 1 → +OK", "SET early 1 → -ABORTED…")
+		start(1)
+		start(2)
+		c.eventually("the node is ready", func() bool { return c.nodes[0].Ready(c.t.Context()) == nil && c.nodes[0].Incarnation() != 0 })
+		r.do("SET a 1")
+		r.run(`KEYS * → *["a"]`, "SELECT 0 → +OK", "KEYS * → *[]")
+	})
 }
 
 func TestSelectInTransactionWithUnknownOutcome(t *testing.T) {

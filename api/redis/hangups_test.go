@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 )
 
@@ -131,18 +130,6 @@ func TestHangUpsAreLoggedAndNamedByHealth(t *testing.T) {
 		hangUp(1)
 		if got := log.Take(); !strings.Contains(got, " left_out=10\n") {
 			c.t.Errorf("the next line is %q", got)
-		}
-	})
-}
-
-func TestHangUpReportsWaitForTheirFeatureLevel(t *testing.T) {
-	inCluster(t, settings{nodes: 3, level: feature.HangUpReports - 1}, func(c *testCluster) {
-		r := c.dial(1)
-		r.send("INCR n")
-		c.must(r.Close())
-		time.Sleep(2 * time.Second)
-		if got := c.hangUpProblem(); got != "" || c.hangUps() != 1 {
-			c.t.Errorf("the metric is %d, and health says %q", c.hangUps(), got)
 		}
 	})
 }

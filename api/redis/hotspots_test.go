@@ -15,7 +15,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -194,15 +193,6 @@ func TestLoginCountsForItsToken(t *testing.T) {
 		c.dial(0).run("AUTH wrong → -WRONGPASS…")
 		if !byAddress() {
 			t.Errorf("after a failed login: %+v", c.hot(operator).Clients)
-		}
-	})
-}
-
-func TestClientsWaitForTheirFeatureLevel(t *testing.T) {
-	inCluster(t, settings{nodes: 3, level: feature.BusyClients - 1}, func(c *testCluster) {
-		c.dial(1).run("SET k 1 → +OK")
-		if got := c.http("GET", api.PathHot, "").Body.String(); strings.Contains(got, "clients") {
-			t.Errorf("below the level: %s", got)
 		}
 	})
 }

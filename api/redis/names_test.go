@@ -43,7 +43,7 @@ func TestClientsNameThemselves(t *testing.T) {
 
 func TestSlowLineHasOnlyAValidTraceParent(t *testing.T) {
 	const ids = "5c1e0a7d93b24f68a1d7c0e4b8f2936a-7d3f19c2e5a8b604"
-	inSlowScene(t, 0, func(s *slowScene) {
+	inSlowScene(t, func(s *slowScene) {
 		pool := s.nodes[0].Memory().Clients
 		for sent, logged := range map[string]string{
 			"00-" + ids + "-01":                                "00-" + ids + "-01",

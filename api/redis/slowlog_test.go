@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -33,9 +32,9 @@ type slowScene struct {
 
 const slowKey = "private-key"
 
-func inSlowScene(t *testing.T, level feature.Level, test func(s *slowScene)) {
+func inSlowScene(t *testing.T, test func(s *slowScene)) {
 	log, s := new(testlog.Log), withTokens()
-	s.cfg.Logger, s.level = slog.New(slog.NewTextHandler(log, nil)), level
+	s.cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
 	inCluster(t, s, func(c *testCluster) { test(&slowScene{testCluster: c, log: log, app: c.newProgram("app")}) })
 }
 
@@ -104,7 +103,7 @@ func (s *slowScene) leader() int {
 // The node of the client learns of the wait also if another one leads the key.
 func TestSlowLineNamesALock(t *testing.T) {
 	tier.Long(t)
-	inSlowScene(t, 0, func(s *slowScene) {
+	inSlowScene(t, func(s *slowScene) {
 		s.delay(100 * time.Millisecond)
 		for _, r := range s.requests("private-value") {
 			for _, away := range []int{0, 1} {
@@ -117,19 +116,8 @@ func TestSlowLineNamesALock(t *testing.T) {
 	})
 }
 
-// Older builds would take the status of such an answer for a failure.
-func TestWaitsAtOtherNodesNeedTheirFeatureLevel(t *testing.T) {
-	inSlowScene(t, feature.BusyClients-1, func(s *slowScene) {
-		s.delay(100 * time.Millisecond)
-		node := (s.leader() + 1) % len(s.nodes)
-		s.lock()
-		s.app.conns[node].run("SET " + slowKey + " x → +OK")
-		s.wantLine("REDIS SET", "none")
-	})
-}
-
 func TestSlowLineNamesMemory(t *testing.T) {
-	inSlowScene(t, 0, func(s *slowScene) {
+	inSlowScene(t, func(s *slowScene) {
 		pool := s.nodes[0].Memory().Clients
 		for _, r := range s.requests(strings.Repeat("private", 10_000)) {
 			pool.Add(pool.Size())
@@ -142,7 +130,7 @@ func TestSlowLineNamesMemory(t *testing.T) {
 
 func TestSlowLineNamesALeader(t *testing.T) {
 	tier.Long(t)
-	inSlowScene(t, 0, func(s *slowScene) {
+	inSlowScene(t, func(s *slowScene) {
 		for _, r := range s.requests("private-value") {
 			gone := s.nodes[s.leader()]
 			asked := (s.leader() + 1) % len(s.nodes)
@@ -159,7 +147,7 @@ func TestSlowLineNamesALeader(t *testing.T) {
 }
 
 func TestSlowLinesAreBounded(t *testing.T) {
-	inSlowScene(t, 0, func(s *slowScene) {
+	inSlowScene(t, func(s *slowScene) {
 		pool, large := s.nodes[0].Memory().Clients, strings.Repeat("private", 10_000)
 		for range 2 { // the second period has its own lines
 			pool.Add(pool.Size())
@@ -190,7 +178,7 @@ func (w stalledWriter) Write(b []byte) (int, error) {
 }
 
 func TestWaitsByDesignAreNotSlow(t *testing.T) {
-	inSlowScene(t, 0, func(s *slowScene) {
+	inSlowScene(t, func(s *slowScene) {
 		s.http("POST", "/v1/locks/private", `{"owner":"a","ttl":"3s"}`)
 		began := time.Now()
 		if s.http("POST", "/v1/locks/private", `{"owner":"b","wait":"10s"}`); time.Since(began) < 2*time.Second {

@@ -96,6 +96,10 @@ func (m *memoryTokens) Tokens(context.Context) ([]api.Token, error) {
 	return slices.Collect(maps.Values(m.byKey)), nil
 }
 
+func (*memoryTokens) LimitToken(context.Context, string, int64) (api.Token, error) {
+	return api.Token{}, api.ErrNotFound
+}
+
 func (m *memoryTokens) RevokeToken(_ context.Context, id string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/traffic"
@@ -34,7 +35,7 @@ func admitted(ctx context.Context, kind admission.Kind, known traffic.Keys, run 
 
 // kindOfPut tells the renewal of an ephemeral key from other puts. It has a TTL, its media type names a holder, and it does not demand a
 // new key.
-func kindOfPut(p *Put) admission.Kind {
+func kindOfPut(p *keys.Write) admission.Kind {
 	if p.TTL > 0 && !p.Cond.IfNoneMatchAny && keyformat.IsSmallEphemeral(p.ContentType, len(p.Value)) {
 		return admission.Renewal
 	}

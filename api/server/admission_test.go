@@ -35,8 +35,7 @@ func startSecuredNodeWith(t *testing.T, cfg server.Config, memory int64) secured
 	n := startNode(t, cluster.Config{MemoryBytes: memory})
 	txns := wholenode.StartTxns(n, slog.New(slog.DiscardHandler))
 	t.Cleanup(txns.Close)
-	return securedNode{t, newServer(t, cfg, server.ForNode(n), server.WithTransactor(txns), server.WithWatches(server.WatchesOf(n)),
-		server.WithTokens(server.TokensOf(n)), server.WithBackups(server.BackupsOf(n)), server.WithMonitor(server.MonitorOf(n)))}
+	return securedNode{t, nodeServer(t, cfg, n, txns)}
 }
 
 func withOperator() server.Config {

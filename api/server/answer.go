@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/strictjson"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
@@ -38,7 +39,7 @@ func (d *detached) detach(value *[]byte) {
 }
 
 // detachItems returns a copy of items without their values, unless those are small or not sent.
-func detachItems(items []Item, keysOnly bool) (_ []Item, d detached) {
+func detachItems(items []keys.Item, keysOnly bool) (_ []keys.Item, d detached) {
 	size := 0
 	for i := range items {
 		size += len(items[i].Value)

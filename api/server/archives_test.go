@@ -1,10 +1,8 @@
 package server_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,7 +20,7 @@ import (
 func TestArchiveRoutes(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startNode(t, cluster.Config{Partitions: 1})
-		s := newServer(t, server.Config{}, server.ForNode(n), server.WithBackups(server.BackupsOf(n)))
+		s := nodeServer(t, server.Config{}, n, nil)
 		var since []byte
 		eventually(t, "a backup with a position", func() bool {
 			h, _, _ := backupfile.Verify(do(t, s, call{method: "POST", target: api.PathBackup}).Body, func(*backupfile.Header, int) {})
@@ -81,7 +79,7 @@ func TestRepeatedForgetLeavesTheOtherArchive(t *testing.T) {
 	} {
 		testnet.Virtual(t, func(t *testing.T) {
 			n := startNode(t, cluster.Config{Partitions: 1})
-			s := newServer(t, server.Config{}, server.ForNode(n), server.WithBackups(server.BackupsOf(n)), server.WithMonitor(server.MonitorOf(n)))
+			s := nodeServer(t, server.Config{}, n, nil)
 			for _, body := range []string{retired, `{"max_lag_ms":600000,"target":"/kept","started_ms":2}`} {
 				eventually(t, "a report", func() bool {
 					return do(t, s, call{method: "PUT", target: api.PathArchives + "/default", body: body}).Code == 204
@@ -103,17 +101,10 @@ func TestRepeatedForgetLeavesTheOtherArchive(t *testing.T) {
 	}
 }
 
-// reports is a store of archives that only takes reports.
-type reports struct{ server.Backups }
-
-func (reports) BackupChanges(context.Context, []byte, func() io.Writer) error             { return nil }
-func (reports) ForgetArchive(context.Context, string) error                               { return nil }
-func (reports) ReportArchive(context.Context, string, time.Duration, time.Duration) error { return nil }
-
 func TestAuditLogSumsUpAnArchiver(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		var log testlog.Log
-		s := newServer(t, server.Config{AuditLog: &log}, newFakeStore(), server.WithBackups(reports{}))
+		s := nodeServer(t, server.Config{AuditLog: &log}, startNode(t, cluster.Config{Partitions: 1}), nil)
 		for range 20 {
 			do(t, s, call{method: "POST", target: api.PathChanges, body: "{}"})
 			do(t, s, call{method: "PUT", target: api.PathArchives + "/a", body: `{"max_lag_ms":9}`})

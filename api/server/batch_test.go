@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/test/testlog"
@@ -58,26 +59,23 @@ func has(t *testing.T, result object, members string) {
 	}
 }
 
-// wrapped hides that its Store is a node, so batches take the way of any other Store.
-type wrapped struct{ server.Store }
-
-// onEachStore runs a test with batches that a node executes, and with those that become calls of a Store, in both forms of JSON.
-func onEachStore(t *testing.T, test func(t *testing.T, s *server.Server, prefix, accept string)) {
-	for _, name := range []string{"node", "store"} {
+// onEachStore runs a test with batches that a node executes, and with those of package clienttest, in both forms of JSON.
+func onEachStore(t *testing.T, test func(t *testing.T, s http.Handler, prefix, accept string)) {
+	for _, name := range []string{"node", "clienttest"} {
 		for _, accept := range []string{api.TypeJSON, api.TypeNDJSON} {
 			testnet.Run(t, name+" "+accept, func(t *testing.T) {
-				store := server.ForNode(startNode(t, cluster.Config{Partitions: 4}))
-				if name == "store" {
-					store = wrapped{store}
+				s := clienttest.NewHandler("n1.test:8080")
+				if name == "node" {
+					s = nodeServer(t, server.Config{}, startNode(t, cluster.Config{Partitions: 4}), nil)
 				}
-				test(t, newServer(t, server.Config{}, store), name+accept, "Accept: "+accept)
+				test(t, s, name+accept, "Accept: "+accept)
 			})
 		}
 	}
 }
 
 func TestBatchResults(t *testing.T) {
-	onEachStore(t, func(t *testing.T, s *server.Server, prefix, accept string) {
+	onEachStore(t, func(t *testing.T, s http.Handler, prefix, accept string) {
 		version := func(key string, header ...string) string {
 			return strings.Trim(put(t, s, "/v1/kv/"+prefix+key, "old", header...), `"`)
 		}
@@ -118,7 +116,7 @@ func TestBatchResults(t *testing.T) {
 
 func TestBatchReadsUpToItsLimit(t *testing.T) {
 	value := strings.Repeat("v", 1<<20)
-	onEachStore(t, func(t *testing.T, s *server.Server, _, accept string) {
+	onEachStore(t, func(t *testing.T, s http.Handler, _, accept string) {
 		put(t, s, "/v1/kv/large", value)
 		counts := map[string]int{}
 		for _, r := range resultsOf(t, s, strings.Fields(strings.Repeat(`{"op":"get","key":"large"} `, 10)), accept) {
@@ -168,8 +166,8 @@ func TestBadBatchHasNoEffect(t *testing.T) {
 func TestBatchRightsAuditAndMetrics(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		var log testlog.Log
-		s := newServer(t, server.Config{AuditLog: &log, Authenticate: func(c string) bool { return c == "right" }},
-			server.ForNode(startNode(t, cluster.Config{Partitions: 4})), server.WithTokens(&memoryTokens{byKey: make(map[[32]byte]api.Token)}))
+		s := nodeServer(t, server.Config{AuditLog: &log, Authenticate: func(c string) bool { return c == "right" }},
+			startNode(t, cluster.Config{Partitions: 4}), nil, server.WithTokens(&memoryTokens{byKey: make(map[[32]byte]api.Token)}))
 		t.Cleanup(func() { _ = s.Shutdown(context.Background()) }) // t.Context has ended by then
 		operator := []string{"Authorization: Bearer right"}
 		var shop api.Token
@@ -204,24 +202,20 @@ func TestBatchRightsAuditAndMetrics(t *testing.T) {
 	})
 }
 
-// slowPuts is a Store whose puts end only with their context, or when release is closed.
-type slowPuts struct {
-	server.Store
-	release chan struct{}
-}
-
-func (s slowPuts) Put(ctx context.Context, p server.Put) (server.WriteResult, error) {
-	select {
-	case <-s.release:
-		return s.Store.Put(ctx, p)
-	case <-ctx.Done():
-		return server.WriteResult{}, ctx.Err()
-	}
-}
-
 func TestBatchStreamsResultsAndTimesOut(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
-		store := slowPuts{newFakeStore(), make(chan struct{})}
+		store, release := newFakeStore(), make(chan struct{})
+		store.before = func(ctx context.Context, op string) error { // a put ends only with its context, or after the release
+			if op != "put" {
+				return nil
+			}
+			select {
+			case <-release:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
 		s := newServer(t, server.Config{}, store)
 		const ops = `{"ops":[{"op":"put","key":"slow","value":""},{"op":"get","key":"absent"}]`
 		w := do(t, s, call{method: "POST", target: api.PathBatch, body: ops + `,"timeout":"1ms"}`})
@@ -243,7 +237,7 @@ func TestBatchStreamsResultsAndTimesOut(t *testing.T) {
 				t.Fatalf("line %q, want %s", lines.Text(), want)
 			}
 			if i == 0 {
-				close(store.release)
+				close(release)
 			}
 		}
 	})
@@ -253,7 +247,7 @@ func TestBatchWithoutMemory(t *testing.T) {
 	t.Parallel()
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startNode(t, cluster.Config{Partitions: 4})
-		s, pool := newServer(t, server.Config{}, server.ForNode(n)), n.Memory().Clients
+		s, pool := nodeServer(t, server.Config{}, n, nil), n.Memory().Clients
 		put(t, s, "/v1/kv/large", strings.Repeat("v", 1<<20))
 		put(t, s, "/v1/kv/small", "v")
 		pool.Add(pool.Size())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -19,14 +20,14 @@ import (
 // stubStore responds immediately, so that benchmarks measure only the server.
 type stubStore struct {
 	*fakeStore
-	item server.Item
+	item keys.Item
 }
 
-func (s *stubStore) Get(context.Context, []byte, api.Consistency) (server.Item, error) {
+func (s *stubStore) Get(context.Context, []byte, api.Consistency) (keys.Item, error) {
 	return s.item, nil
 }
 
-func (s *stubStore) Put(context.Context, server.Put) (server.WriteResult, error) {
+func (s *stubStore) Write(context.Context, keys.Write) (server.WriteResult, error) {
 	return server.WriteResult{Version: 123456789, Partition: 42}, nil
 }
 
@@ -46,7 +47,8 @@ type body struct{ bytes.Reader }
 func (*body) Close() error { return nil }
 
 func benchServer(b *testing.B) *server.Server {
-	item := server.Item{Value: make([]byte, 256), ContentType: api.TypeOctetStream, Version: 123456789, Partition: 42}
+	item := itemOf("", make([]byte, 256), 123456789)
+	item.Partition = 42
 	out := &txn.Outcome{
 		ID: "04g2o0r1c6tq3v5h8k9m", Decision: command.DecideThen, Protocol: command.Auto, Participants: []ring.PartitionID{12, 88}, Attempts: 1,
 		Results: []command.OpResult{

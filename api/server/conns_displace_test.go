@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
 )
 
 // slowStore returns a store whose linearizable gets and whose puts take 8 s, or until their contexts end.
@@ -50,7 +51,7 @@ func (p *program) keepBusy(all *sync.WaitGroup, n int, request string) (conns []
 // stuckWatches are watches that do not begin, as for a partition without a leader.
 type stuckWatches struct{ server.Watches }
 
-func (stuckWatches) Watch(ctx context.Context, _ []byte, _ string) (server.Watch, error) {
+func (stuckWatches) OpenWatch(ctx context.Context, _ watch.Request) (server.Watch, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }

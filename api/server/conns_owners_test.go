@@ -19,14 +19,15 @@ import (
 // idleWatches are watches without events.
 type idleWatches struct{ server.Watches }
 
-func (idleWatches) Watch(context.Context, []byte, string) (server.Watch, error) {
+func (idleWatches) OpenWatch(context.Context, watch.Request) (server.Watch, error) {
 	return idleWatch{}, nil
 }
 
 type idleWatch struct{}
 
-func (idleWatch) Cursor() string { return "c" }
-func (idleWatch) Close()         {}
+func (idleWatch) Fill(context.Context, watch.Copy) error { return nil }
+func (idleWatch) Cursor() string                         { return "c" }
+func (idleWatch) Close()                                 {}
 
 func (idleWatch) Next(ctx context.Context, wait time.Duration) (*watch.Event, error) {
 	select {

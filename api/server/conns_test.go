@@ -50,7 +50,7 @@ func TestStrangersLeaveRoom(t *testing.T) {
 	for name, tlsConfig := range map[string]*tls.Config{"plain": nil, "TLS": serverTLS()} {
 		testnet.Run(t, name, func(t *testing.T) {
 			store := newFakeStore()
-			store.items["a"] = server.Item{Key: []byte("a"), Value: []byte{}, Version: 1}
+			store.items["a"] = itemOf("a", []byte{}, 1)
 			s := newServer(t, server.Config{MaxConns: 16, TLS: tlsConfig, Authenticate: func(c string) bool { return c == "right" }}, store)
 			addr := listen(t, s)
 			connect := func() net.Conn {
@@ -91,7 +91,7 @@ func TestStrangersLeaveRoom(t *testing.T) {
 // TestManyClientsConnectAtOnce shows that thousands of new connections stay open until their first requests arrive.
 func TestManyClientsConnectAtOnce(t *testing.T) {
 	store := newFakeStore()
-	store.items["a"] = server.Item{Key: []byte("a"), Value: []byte{}, Version: 1}
+	store.items["a"] = itemOf("a", []byte{}, 1)
 	bubble(t, server.Config{MaxConns: 10_000}, store, func(t *testing.T, _ *server.Server, l *pipeListener) {
 		conns := make([]net.Conn, 2000)
 		for i := range conns {

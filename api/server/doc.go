@@ -4,7 +4,10 @@
 //
 // Package http1 answers small requests to most routes; net/http answers the others. Both call the same handlers. Each
 // resource has a handler type with the parts that it needs. routes.go has the table of all routes, which a test compares with
-// openapi.yaml. dispatch.go has what all requests pass through. The type node adapts a cluster node to the interfaces of this package.
+// openapi.yaml. dispatch.go has what all requests pass through.
+//
+// A Server needs a Store, which a cluster node and package clienttest both implement. NewForNode also gives it the concrete node, which
+// the routes that only a real cluster has call directly. The type node converts the node's results and errors to those of package api.
 //
 // # Guarantees
 //

@@ -8,7 +8,14 @@ import (
 
 	"github.com/ringkv/ringkv/api/server/conns"
 	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 )
+
+// WithBackups, WithClusterID and WithTraffic give a server without a node one part of a node.
+
+func WithBackups(b Backups) Option          { return func(s *Server) { s.backups = b } }
+func WithClusterID(id func() string) Option { return func(s *Server) { s.ownCluster = id } }
+func WithTraffic(b *traffic.Board) Option   { return func(s *Server) { s.traffic = b } }
 
 // Memory returns the server's budget.
 func (s *Server) Memory() *budget.Budget { return s.bodies.memory }

@@ -3,7 +3,7 @@ package server_test
 import (
 	"context"
 
-	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
@@ -23,6 +23,6 @@ func (f *fakeStore) FindIndex(_ context.Context, name string, _ fieldindex.ID) (
 	return fieldindex.New(1, fieldindex.Definition{Name: name, Prefix: []byte("a/"), Fields: []fieldindex.Field{fieldindex.ParseField("/n")}})
 }
 
-func (f *fakeStore) QueryIndex(ctx context.Context, _ *fieldindex.Index, _ server.ListQuery) (server.ListResult, error) {
-	return server.ListResult{}, f.enter(ctx, "query")
+func (f *fakeStore) QueryIndex(ctx context.Context, _ *fieldindex.Index, _ listing.List) (listing.Page, error) {
+	return listing.Page{}, f.enter(ctx, "query")
 }

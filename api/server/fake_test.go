@@ -10,28 +10,40 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/repair/scrub"
+	"github.com/ringkv/ringkv/cluster/repair/selfcheck"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/load/budget"
+	sample "github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
 // fakePartition is the partition of all keys of a fakeStore.
 const fakePartition ring.PartitionID = 12
 
-// fakeStore is a Store in memory. Its keys do not expire.
+// fakeStore is a Store in memory. Its keys do not expire, and it knows no consumer groups.
 type fakeStore struct {
 	fakeLocks
 	fakeOperator
 	before func(ctx context.Context, op string) error // if set, runs first; its error is the answer
 
 	mu       sync.Mutex // guards what follows
-	items    map[string]server.Item
+	items    map[string]keys.Item
 	revision command.Version
-	lists    []server.ListQuery
+	lists    []listing.List
 	pageSize int // if set, pages have at most as many items
 }
 
-func newFakeStore() *fakeStore { return &fakeStore{items: make(map[string]server.Item)} }
+func newFakeStore() *fakeStore { return &fakeStore{items: make(map[string]keys.Item)} }
+
+func itemOf(key string, value []byte, version command.Version) keys.Item {
+	return keys.Item{Item: storage.Item{Key: []byte(key), Value: value, Version: version}}
+}
 
 func (f *fakeStore) enter(ctx context.Context, op string) error {
 	if f.before == nil {
@@ -40,20 +52,48 @@ func (f *fakeStore) enter(ctx context.Context, op string) error {
 	return f.before(ctx, op)
 }
 
-func (f *fakeStore) Get(ctx context.Context, key []byte, consistency api.Consistency) (server.Item, error) {
+func (f *fakeStore) Get(ctx context.Context, key []byte, consistency api.Consistency) (keys.Item, error) {
 	if err := f.enter(ctx, "get "+string(consistency)); err != nil {
-		return server.Item{}, err
+		return keys.Item{}, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	item, ok := f.items[string(key)]
 	if !ok {
-		return server.Item{}, api.ErrNotFound
+		return keys.Item{}, api.ErrNotFound
 	}
 	return item, nil
 }
 
-func (f *fakeStore) Put(ctx context.Context, p server.Put) (server.WriteResult, error) {
+func (f *fakeStore) Write(ctx context.Context, w keys.Write) (server.WriteResult, error) {
+	if w.Delete {
+		return f.delete(ctx, w)
+	}
+	return f.put(ctx, w)
+}
+
+// Batch runs all operations at once, and reports each when it ends. It reports every write as one that has created its key.
+func (f *fakeStore) Batch(ctx context.Context, b keys.Batch, ended func(indexes []int, last bool)) {
+	done := make(chan int)
+	for i := range b.Ops {
+		go func() {
+			switch op := &b.Ops[i]; {
+			case op.Err != nil:
+			case op.Get:
+				op.Item, op.Err = f.Get(ctx, op.Key, api.Linearizable)
+			default:
+				_, op.Err = f.Write(ctx, op.Write)
+				op.Status = command.StatusCreated
+			}
+			done <- i
+		}()
+	}
+	for left := len(b.Ops); left > 0; left-- {
+		ended([]int{<-done}, left == 1)
+	}
+}
+
+func (f *fakeStore) put(ctx context.Context, p keys.Write) (server.WriteResult, error) {
 	if err := f.enter(ctx, "put"); err != nil {
 		return server.WriteResult{}, err
 	}
@@ -67,13 +107,13 @@ func (f *fakeStore) Put(ctx context.Context, p server.Put) (server.WriteResult, 
 		p.TTL = old.TTL
 	}
 	f.revision++
-	f.items[string(p.Key)] = server.Item{
-		Key: p.Key, Value: p.Value, ContentType: p.ContentType, Version: f.revision, TTL: p.TTL, Partition: fakePartition,
+	f.items[string(p.Key)] = keys.Item{
+		Item: storage.Item{Key: p.Key, Value: p.Value, ContentType: p.ContentType, Version: f.revision}, TTL: p.TTL, Partition: fakePartition,
 	}
 	return server.WriteResult{Version: f.revision, Created: !exists, Partition: fakePartition}, nil
 }
 
-func (f *fakeStore) Delete(ctx context.Context, d server.Delete) (server.WriteResult, error) {
+func (f *fakeStore) delete(ctx context.Context, d keys.Write) (server.WriteResult, error) {
 	if err := f.enter(ctx, "delete"); err != nil {
 		return server.WriteResult{}, err
 	}
@@ -102,9 +142,9 @@ func judge(c command.Condition, version command.Version) error {
 	return &api.ConditionError{Version: api.Version(version)}
 }
 
-func (f *fakeStore) List(ctx context.Context, q server.ListQuery) (server.ListResult, error) {
+func (f *fakeStore) List(ctx context.Context, q listing.List) (listing.Page, error) {
 	if err := f.enter(ctx, "list"); err != nil {
-		return server.ListResult{}, err
+		return listing.Page{}, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -112,7 +152,7 @@ func (f *fakeStore) List(ctx context.Context, q server.ListQuery) (server.ListRe
 	if f.pageSize > 0 {
 		q.Limit = min(q.Limit, f.pageSize)
 	}
-	var res server.ListResult
+	var res listing.Page
 	size := 0
 	for _, key := range slices.Sorted(maps.Keys(f.items)) {
 		if key < string(q.Start) || (q.End != nil && key >= string(q.End)) {
@@ -128,7 +168,7 @@ func (f *fakeStore) List(ctx context.Context, q server.ListQuery) (server.ListRe
 			item.Value = nil // an empty value may well come as nil over a wire
 		}
 		if err := budget.Of(ctx).Take(int64(len(item.Value))); err != nil {
-			return server.ListResult{}, err
+			return listing.Page{}, err
 		}
 		size += len(key) + len(item.Value)
 		res.Items = append(res.Items, item)
@@ -160,18 +200,23 @@ func (f *fakeStore) Locate(key []byte) (api.Location, error) {
 
 func (f *fakeStore) Ready(ctx context.Context) error { return f.enter(ctx, "ready") }
 
-func (f *fakeStore) Stats() server.Stats {
-	return server.Stats{
-		Partitions:  []server.PartitionStats{{ID: 3, Role: server.RoleLeader, Term: 4, Commit: 90, Applied: 89, Lag: 1, Keys: 5, Bytes: 600, Unpurged: 7}},
-		GossipAlive: 3, GossipDead: 1, Epoch: 7,
-		Fsync: server.Latency{
-			Bounds: []time.Duration{time.Millisecond, 10 * time.Millisecond}, Counts: []uint64{5, 2, 1}, Sum: 50 * time.Millisecond,
-		},
-		EngineDiskBytes: 1000, LogDiskBytes: 2000, DiskFreeBytes: 3000, DiskFullness: 2,
-		ScrubPasses: 6, ScrubLastEnd: time.Unix(1700000000, 0), ScrubRefilled: 4, ScrubDamaged: 3,
-		UnequalReplicas: map[ring.PartitionID]int{7: 1, ring.MetaPartition: 0}, ReplacedReplicas: 2,
-		ExpiredKeys: 11, ExpiryOverdue: 1500 * time.Millisecond, LocksHeld: 12, LockWaiters: 13,
+func (*fakeStore) ReportGroup(context.Context, string, api.GroupReport) error { return nil }
+func (*fakeStore) ForgetGroup(context.Context, string) error                  { return api.ErrNotFound }
+func (*fakeStore) GroupPositions() []string                                   { return nil }
+
+func (*fakeStore) Metrics(context.Context) []sample.Sample {
+	stats := cluster.Stats{
+		Groups: []worker.GroupStatus{{Partition: 3, Role: "leader", Term: 4, Commit: 90, Applied: 89, Lag: 1, Keys: 5, Bytes: 600, Expired: 7}},
+		Alive:  3, Dead: 1, Epoch: 7,
+		EngineDisk: 1000, LogDisk: 2000, DiskFree: 3000, DiskSpace: 2,
+		Scrub:    scrub.Stats{Passes: 6, LastEnd: time.Unix(1700000000, 0), Restored: 4, Damaged: 3},
+		Replicas: selfcheck.Stats{Unequal: map[ring.PartitionID]int{7: 1, ring.MetaPartition: 0}, Replaced: 2},
+		Expired:  11, ExpiryOverdue: 1500 * time.Millisecond, LocksHeld: 12, LockWaiters: 13,
 	}
+	stats.Fsync.Bounds = []time.Duration{time.Millisecond, 10 * time.Millisecond}
+	stats.Fsync.Counts = []uint64{5, 2, 1}
+	stats.Fsync.Sum = 50 * time.Millisecond
+	return stats.Metrics()
 }
 
 // keys returns the stored keys in order.

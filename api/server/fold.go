@@ -3,11 +3,12 @@ package server
 import (
 	"bytes"
 
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/storage"
 )
 
 // fold replaces the items in folders by the prefixes of those. It advances l.position behind the folder of the last item.
-func (l *listRequest) fold(all []Item) (items []Item, prefixes [][]byte) {
+func (l *listRequest) fold(all []keys.Item) (items []keys.Item, prefixes [][]byte) {
 	if l.delimiter == "" {
 		return all, nil
 	}

@@ -47,7 +47,7 @@ func FuzzRequest(f *testing.F) {
 			return
 		}
 		store := newFakeStore()
-		store.items["a"] = server.Item{Key: []byte("a"), Value: []byte("value"), Version: 1}
+		store.items["a"] = itemOf("a", []byte("value"), 1)
 		txns := &fakeTxns{}
 		s := newServer(t, server.Config{MaxValueBytes: 1 << 10}, store, server.WithTransactor(txns))
 		w := httptest.NewRecorder()

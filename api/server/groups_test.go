@@ -13,7 +13,6 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
@@ -36,7 +35,7 @@ func newGroupServer(t *testing.T, c cluster.Config) groupServer {
 	c.Partitions = 1
 	n, cfg, audit := startNode(t, c), knowsOperator(), new(testlog.Log)
 	cfg.AuditLog = audit
-	s := newServer(t, cfg, server.ForNode(n), server.WithBackups(server.BackupsOf(n)), server.WithMonitor(server.MonitorOf(n)), withTokensOfAllKinds())
+	s := nodeServer(t, cfg, n, nil, withTokensOfAllKinds())
 	return groupServer{s, t, audit}
 }
 
@@ -180,22 +179,5 @@ func TestSuspendedClusterAndStandbyOnlyForgetGroups(t *testing.T) {
 		s.want("write", "PUT", b, groupReport, 503, "this cluster is a standby")
 		s.want("write", "DELETE", b, "", 204, "")
 		s.wantGroups()
-	})
-}
-
-func TestGroupReportsBelowTheirLevel(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		c := alone(t, cluster.Config{Partitions: 1, Expect: 1, UpgradeWait: time.Hour})
-		c.FoundingLevel = feature.GroupReports - 1
-		n, err := cluster.Start(c)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer n.Close()
-		eventually(t, "ready", func() bool { return n.Ready(t.Context()) == nil })
-		s := groupServer{Server: newServer(t, server.Config{}, server.ForNode(n)), t: t}
-		for _, method := range []string{"PUT", "DELETE"} {
-			s.want("", method, groupTarget("a/"), groupReport, 409, `"upgrade_pending"`)
-		}
 	})
 }

@@ -11,13 +11,25 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/test/testnet"
+	"github.com/ringkv/ringkv/txn/service"
 )
 
 // newServer returns a Server for store, with defaults for the zero fields of cfg.
 func newServer(t testing.TB, cfg server.Config, store server.Store, options ...server.Option) *server.Server {
 	t.Helper()
 	s, err := server.New(cfg, store, options...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// nodeServer is newServer for a cluster node. txns may be nil.
+func nodeServer(t testing.TB, cfg server.Config, n *cluster.Node, txns *service.Service, options ...server.Option) *server.Server {
+	t.Helper()
+	s, err := server.NewForNode(cfg, n, txns, options...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 func TestHotSpotsOfNode(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startNode(t, cluster.Config{Partitions: 4})
-		s := newServer(t, server.Config{}, server.ForNode(n), server.WithMonitor(server.MonitorOf(n)))
+		s := nodeServer(t, server.Config{}, n, nil)
 		for _, key := range []string{"hot", "%FF"} {
 			put(t, s, "/v1/kv/"+key, "v")
 			for range 1000 {
@@ -50,7 +50,7 @@ func TestHotSpotsOfNode(t *testing.T) {
 			t.Errorf("transactions: %s", w.Body)
 		}
 
-		secured := newServer(t, knowsOperator(), server.ForNode(n), server.WithMonitor(server.MonitorOf(n)), withTokensOfAllKinds())
+		secured := nodeServer(t, knowsOperator(), n, nil, withTokensOfAllKinds())
 		w = do(t, secured, call{method: "GET", target: api.PathHot, header: []string{"Authorization: Bearer monitor"}})
 		if err := json.Unmarshal(w.Body.Bytes(), &h); err != nil || w.Code != http.StatusOK || len(h.Keys)+len(h.Locks) > 0 {
 			t.Errorf("for a token without keys: %d %s: %v", w.Code, w.Body, err)

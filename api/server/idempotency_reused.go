@@ -12,7 +12,7 @@ import (
 
 // withEarlierStatus returns err, unless that says that key was used with another request. Then the error names the status of that
 // request, so that the client does not take work that is done for work that has failed. The status stays unknown if the leader of the
-// key's partition runs release 0.5.0 or older, or does not answer. req is the refused request, nil if that is for a lock.
+// key's partition does not answer. req is the refused request, nil if that is for a lock.
 func withEarlierStatus(ctx context.Context, txns Transactor, key *command.IdempotencyKey, req *txn.Request, err error) error {
 	if !errors.Is(err, api.ErrKeyReused) {
 		return err

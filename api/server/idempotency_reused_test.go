@@ -67,10 +67,10 @@ func TestReusedKeyNamesTheEarlierStatus(t *testing.T) {
 	})
 }
 
-// A leader of release 0.5.0 answers the question for the earlier outcome as it has answered the request.
-func TestReusedKeyAtAnOlderLeader(t *testing.T) {
+// The question for the earlier outcome fails, so the answer has no earlier status.
+func TestReusedKeyWhoseOutcomeCannotBeRecalled(t *testing.T) {
 	txns := answering(nil, txn.ErrIdempotencyKeyReused)
-	txns.recall = txn.ErrIdempotencyKeyReused
+	txns.recall = txn.ErrUnavailable
 	s := newServer(t, server.Config{}, newFakeStore(), server.WithTransactor(txns))
 	wantEarlierStatus(t, s, call{method: "POST", target: "/v1/txn", body: oneGet}, "k", 0)
 }

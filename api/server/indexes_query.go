@@ -14,6 +14,8 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/strictjson"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/load/budget"
@@ -103,15 +105,15 @@ func (h *indexHandler) resolve(ctx context.Context, sender *api.Token, name stri
 }
 
 // readPage reads up to limit items, and advances the cursor behind them. Its position is nil after the last page.
-func (h *indexHandler) readPage(memory *budget.Context, x *fieldindex.Index, cursor *queryCursor, limit int) (ListResult, error) {
+func (h *indexHandler) readPage(memory *budget.Context, x *fieldindex.Index, cursor *queryCursor, limit int) (listing.Page, error) {
 	low, high := cursor.rest()
 	cursor.position = nil
 	if bytes.Compare(low, high) >= 0 {
-		return ListResult{}, nil
+		return listing.Page{}, nil
 	}
 	memory.Claim.Release()
-	read := func(ctx context.Context, q ListQuery) (ListResult, error) { return h.store.QueryIndex(ctx, x, q) }
-	q := ListQuery{Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: cursor.keysOnly, Reverse: cursor.reverse}
+	read := func(ctx context.Context, q listing.List) (listing.Page, error) { return h.store.QueryIndex(ctx, x, q) }
+	q := listing.List{Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: cursor.keysOnly, Reverse: cursor.reverse}
 	res, err := listPage(memory, read, q, new(int64))
 	if err == nil {
 		cursor.position, err = nextPosition(res.Next, low, high, cursor.reverse)
@@ -131,7 +133,7 @@ func queryError(name string, err error) error {
 }
 
 // appendQueryPage appends a page in the JSON format of api.QueryPage.
-func appendQueryPage(dst []byte, items []Item, x *fieldindex.Index, cursor *queryCursor) []byte {
+func appendQueryPage(dst []byte, items []keys.Item, x *fieldindex.Index, cursor *queryCursor) []byte {
 	dst = appendPageItems(dst, items, cursor.keysOnly)
 	if cursor.position != nil {
 		dst = append(append(append(dst, `,"next_cursor":"`...), cursor.encode()...), '"')

@@ -166,7 +166,7 @@ func TestCursorContinuesAtAnotherNode(t *testing.T) {
 			c := alone(t, cluster.Config{Partitions: 4, Join: join})
 			c.Name, c.Peer, c.Gossip = name, addr+":7000", addr+":7946"
 			c.Network = hosts.Host(netip.MustParseAddr(addr))
-			return indexServer{groupServer{Server: newServer(t, server.Config{}, server.ForNode(startConfiguredNode(t, c))), t: t}}
+			return indexServer{groupServer{Server: nodeServer(t, server.Config{}, startConfiguredNode(t, c), nil), t: t}}
 		}
 		first, second := start("n1", "127.0.0.1"), start("n2", "127.0.0.2", "127.0.0.1:7946")
 		page := first.withOrders().page("", "x", `{"limit":2}`)

@@ -9,14 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -214,7 +211,7 @@ func TestEveryTokenAgainstEveryIndex(t *testing.T) {
 	tokens.byKey[sha256.Sum256([]byte("monitor"))] = api.Token{ID: "monitor", Name: "monitor", Monitor: true}
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startNode(t, cluster.Config{Partitions: 2})
-		s := indexServer{groupServer{Server: newServer(t, knowsOperator(), server.ForNode(n), server.WithTokens(tokens)), t: t}}
+		s := indexServer{groupServer{Server: nodeServer(t, knowsOperator(), n, nil, server.WithTokens(tokens)), t: t}}
 		for _, key := range []string{"aa", "a%FF", "%FFa", "%FF%FF"} {
 			s.want("operator", "PUT", "/v1/kv/"+key+"1", "{}", 201, "")
 			s.want("operator", "PUT", "/v1/kv/"+key+"2", "{}", 201, "")
@@ -251,36 +248,6 @@ var callsOfIndexes = []call{
 	{method: "DELETE", target: indexTarget("x")},
 	{method: "POST", target: queryTarget("x")},
 	{method: "GET", target: api.PathIndexes},
-}
-
-func TestIndexesBelowTheirLevel(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		c := alone(t, cluster.Config{Partitions: 1, Expect: 1, UpgradeWait: time.Hour})
-		c.FoundingLevel = feature.FieldIndexes - 1
-		n := startConfiguredNode(t, c)
-		s := indexServer{groupServer{Server: newServer(t, server.Config{}, server.ForNode(n), server.WithBackups(server.BackupsOf(n))), t: t}}
-		for _, c := range callsOfIndexes {
-			if p := s.refusal(c.method, c.target, c.body, 409); p.Code != api.CodeUpgradePending || !strings.Contains(p.Detail, "an index") {
-				t.Errorf("%s %s: %+v", c.method, c.target, p)
-			}
-		}
-		var backup strings.Builder
-		if _, err := backupfile.NewWriter(&backup, backupfile.Header{ID: 1, Indexes: []fieldindex.Definition{{Name: "x"}}}); err != nil {
-			t.Fatal(err)
-		}
-		if p := s.refusal("POST", api.PathRestore, backup.String(), 409); !strings.Contains(p.Detail, "a backup with indexes") {
-			t.Errorf("restore: %+v", p)
-		}
-	})
-}
-
-func TestStoreWithoutIndexes(t *testing.T) {
-	s := indexServer{groupServer{Server: newServer(t, server.Config{}, struct{ server.Store }{newFakeStore()}), t: t}}
-	for _, c := range callsOfIndexes {
-		if p := s.refusal(c.method, c.target, c.body, 404); p.Code != api.CodeNoRoute {
-			t.Errorf("%s %s: %+v", c.method, c.target, p)
-		}
-	}
 }
 
 func TestSuspendedClusterAndStandbyOnlyListIndexes(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/budget"
@@ -44,7 +45,7 @@ func (h *keyHandler) get(c echo.Context) error {
 	defer cancel()
 	ctx := budget.NewContext(limited, h.bodies.memory.Clients)
 	defer ctx.Claim.Release()
-	var item Item
+	var item keys.Item
 	err := admitted(ctx, admission.Get, traffic.Keys{Read: 1}, func() error {
 		return readWithMemory(ctx, func() (err error) {
 			item, err = h.store.Get(ctx, key, consistency)
@@ -61,7 +62,7 @@ func (h *keyHandler) get(c echo.Context) error {
 
 // answerItem sends item, unless the conditions lead to 304 or 412. For an absent key the status is 404 whatever the
 // conditions are (RFC 9110, 13.2.1).
-func answerItem(c echo.Context, item *Item, cond *readCondition) error {
+func answerItem(c echo.Context, item *keys.Item, cond *readCondition) error {
 	status := http.StatusOK
 	if cond.match.present || cond.noneMatch.present {
 		status = cond.status(strconv.FormatUint(uint64(item.Version), 10))
@@ -81,7 +82,7 @@ func answerItem(c echo.Context, item *Item, cond *readCondition) error {
 // setItemHeader sets the headers of a response with item. It builds all texts in one string, and all values in one
 // slice: two allocations instead of ten. Cache-Control stays no-store: versions count only within one cluster, so a cache
 // could revalidate the value of an earlier one.
-func setItemHeader(h http.Header, item *Item, status int) {
+func setItemHeader(h http.Header, item *keys.Item, status int) {
 	var space [96]byte
 	text := api.Version(item.Version).AppendETag(space[:0])
 	tag := len(text)

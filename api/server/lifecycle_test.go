@@ -119,7 +119,7 @@ func TestSlowClientsAreCutOff(t *testing.T) {
 
 func TestReaderThatStallsIsCutOff(t *testing.T) {
 	store := newFakeStore()
-	store.items["a"] = server.Item{Key: []byte("a"), Value: make([]byte, 1<<20), Version: 1}
+	store.items["a"] = itemOf("a", make([]byte, 1<<20), 1)
 	bubble(t, server.Config{}, store, func(t *testing.T, _ *server.Server, l *pipeListener) {
 		conn := l.dial()
 		defer conn.Close()
@@ -137,7 +137,7 @@ func TestStreamOutlivesTheWriteTimeout(t *testing.T) {
 	store := newFakeStore()
 	store.pageSize = 1
 	for _, key := range []string{"a", "b", "c", "d"} {
-		store.items[key] = server.Item{Key: []byte(key), Value: []byte{}, Version: 1}
+		store.items[key] = itemOf(key, []byte{}, 1)
 	}
 	store.before = func(ctx context.Context, _ string) error {
 		select {
@@ -162,7 +162,7 @@ func TestStreamErrorCutsTheConnection(t *testing.T) {
 		store := newFakeStore()
 		store.pageSize = 1
 		for _, key := range []string{"a", "b", "c"} {
-			store.items[key] = server.Item{Key: []byte(key), Value: []byte{}, Version: 1}
+			store.items[key] = itemOf(key, []byte{}, 1)
 		}
 		calls := 0
 		store.before = func(context.Context, string) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/budget"
@@ -120,28 +121,28 @@ func (l *listRequest) resume(q *query) error {
 }
 
 // page reads up to limit items from the Store and advances l.position behind them; it is nil after the last page.
-func (h *listHandler) page(r *http.Request, l *listRequest, limit int) (ListResult, error) {
+func (h *listHandler) page(r *http.Request, l *listRequest, limit int) (listing.Page, error) {
 	low, high := l.bounds()
 	if high != nil && bytes.Compare(low, high) >= 0 { // nothing is read
 		l.position = nil
-		return ListResult{}, nil
+		return listing.Page{}, nil
 	}
 	if err := mayReadRange(r, low, high); err != nil {
-		return ListResult{}, err
+		return listing.Page{}, err
 	}
 	ctx, cancel := context.WithDeadline(r.Context(), cmp.Or(l.until, time.Now().Add(h.cfg.RequestTimeout)))
 	defer cancel()
 	l.memory.Context = ctx //nolint:fatcontext // it replaces that of the last page, and derives from the request's
 	l.memory.Claim.Release()
-	res, err := listPage(&l.memory, h.store.List, ListQuery{
+	res, err := listPage(&l.memory, h.store.List, listing.List{
 		Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
 		Delimiter: l.delimiter, PrefixBytes: len(l.prefix), Prefix: []byte(l.prefix), Continued: l.continued, Snapshot: l.snapshot, Stream: l.views,
 	}, &l.needed)
 	if err != nil {
-		return ListResult{}, err
+		return listing.Page{}, err
 	}
 	if res.Next, err = nextPosition(res.Next, low, high, l.reverse); err != nil {
-		return ListResult{}, err
+		return listing.Page{}, err
 	}
 	l.position = res.Next
 	return res, nil
@@ -159,13 +160,13 @@ func nextPosition(next, low, high []byte, reverse bool) ([]byte, error) {
 }
 
 // pageReader reads one page of a listing or of a query.
-type pageReader func(ctx context.Context, q ListQuery) (ListResult, error)
+type pageReader func(ctx context.Context, q listing.List) (listing.Page, error)
 
 // listPage waits for admission and reads a page, which takes the memory that it needs from the claim of ctx. After an error the claim has none.
 //
 // needed is what the previous page of a stream took, and becomes what this one takes. The page waits for a little more than that first:
 // a run that ends for lack of memory has cost every node a scan.
-func listPage(ctx *budget.Context, read pageReader, q ListQuery, needed *int64) (res ListResult, err error) {
+func listPage(ctx *budget.Context, read pageReader, q listing.List, needed *int64) (res listing.Page, err error) {
 	err = admitted(ctx, admission.Page, traffic.Keys{Pages: 1}, func() (err error) {
 		res, err = listWithMemory(ctx, read, q, needed)
 		return err
@@ -173,9 +174,9 @@ func listPage(ctx *budget.Context, read pageReader, q ListQuery, needed *int64) 
 	return res, err
 }
 
-func listWithMemory(ctx *budget.Context, read pageReader, q ListQuery, needed *int64) (res ListResult, err error) {
+func listWithMemory(ctx *budget.Context, read pageReader, q listing.List, needed *int64) (res listing.Page, err error) {
 	if ctx.Claim.Wait(ctx, *needed+*needed/8) != nil {
-		return ListResult{}, errNoMemory
+		return listing.Page{}, errNoMemory
 	}
 	ctx.Claim.Reuse(0)
 	err = readWithMemory(ctx, func() (err error) {
@@ -184,7 +185,7 @@ func listWithMemory(ctx *budget.Context, read pageReader, q ListQuery, needed *i
 	})
 	if err != nil {
 		ctx.Claim.Release()
-		return ListResult{}, err
+		return listing.Page{}, err
 	}
 	*needed = ctx.Claim.Bytes()
 	return res, nil
@@ -201,7 +202,7 @@ func advances(next, low, high []byte, reverse bool) bool {
 var errNoProgress = errors.New("list: the next page does not start after the current one")
 
 // appendPage appends a page in the JSON format of api.ListPage.
-func appendPage(dst []byte, items []Item, l *listRequest) []byte {
+func appendPage(dst []byte, items []keys.Item, l *listRequest) []byte {
 	dst = appendPageItems(dst, items, l.keysOnly)
 	if l.position != nil {
 		dst = append(dst, `,"next_cursor":"`...)
@@ -212,7 +213,7 @@ func appendPage(dst []byte, items []Item, l *listRequest) []byte {
 }
 
 // appendPageItems appends the beginning of a page, up to the end of its items.
-func appendPageItems(dst []byte, items []Item, keysOnly bool) []byte {
+func appendPageItems(dst []byte, items []keys.Item, keysOnly bool) []byte {
 	dst = append(dst, `{"items":[`...)
 	for i := range items {
 		if i > 0 {
@@ -225,7 +226,7 @@ func appendPageItems(dst []byte, items []Item, keysOnly bool) []byte {
 }
 
 // wireItem returns an item for the response, without its media type. A nil value means that values were not requested.
-func wireItem(item *Item, keysOnly bool) api.Item {
+func wireItem(item *keys.Item, keysOnly bool) api.Item {
 	wire := api.Item{Key: item.Key, Value: item.Value, Version: api.Version(item.Version), TTL: item.TTL}
 	switch {
 	case keysOnly:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 )
 
 // listStore contains the keys a, a/1 … a/5, b, "\xff", "\xff\xff" and NUL.
@@ -212,8 +213,8 @@ func TestStoreWithoutProgressIsAnError(t *testing.T) {
 // circularStore returns pages whose cursors lead to the same page again.
 type circularStore struct{ *fakeStore }
 
-func (circularStore) List(_ context.Context, q server.ListQuery) (server.ListResult, error) {
-	return server.ListResult{Next: q.Start}, nil
+func (circularStore) List(_ context.Context, q listing.List) (listing.Page, error) {
+	return listing.Page{Next: q.Start}, nil
 }
 
 func TestStream(t *testing.T) {

@@ -73,7 +73,7 @@ func TestShutdownEndsLongRequests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := newFakeStore()
-			store.items["a"] = server.Item{Key: []byte("a"), Value: make([]byte, 200<<10), Version: 1}
+			store.items["a"] = itemOf("a", make([]byte, 200<<10), 1)
 			bubble(t, server.Config{}, store, func(t *testing.T, s *server.Server, l *pipeListener) {
 				conn := l.dial()
 				defer conn.Close()

@@ -3,7 +3,6 @@ package server_test
 import (
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
@@ -11,22 +10,12 @@ import (
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
-// memberStore is the Store of a node that may be a member of the cluster c1.
-type memberStore struct {
-	*fakeStore
-	joining atomic.Bool
-}
-
-func (m *memberStore) ClusterID() string {
-	if m.joining.Load() {
-		return ""
-	}
-	return "c1"
-}
+// memberOfC1 makes a server that of a member of the cluster c1.
+var memberOfC1 = server.WithClusterID(func() string { return "c1" })
 
 func TestEveryResponseNamesTheCluster(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
-		addr := listen(t, newServer(t, server.Config{}, &memberStore{fakeStore: newFakeStore()}))
+		addr := listen(t, newServer(t, server.Config{}, newFakeStore(), memberOfC1))
 		for _, c := range []call{
 			{method: "PUT", target: "/v1/kv/a", body: "1", header: []string{"Ringkv-Cluster: c1"}},
 			{method: "GET", target: "/v1/kv/a"},
@@ -48,7 +37,7 @@ func TestEveryResponseNamesTheCluster(t *testing.T) {
 
 func TestWatchNamesTheCluster(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
-		addr := listen(t, newServer(t, server.Config{}, &memberStore{fakeStore: newFakeStore()}, server.WithWatches(&fakeWatches{})))
+		addr := listen(t, newServer(t, server.Config{}, newFakeStore(), memberOfC1, server.WithWatches(&fakeWatches{})))
 		resp, err := httpClient(t).Get("http://" + addr + api.PathWatch)
 		if err != nil {
 			t.Fatal(err)
@@ -61,9 +50,10 @@ func TestWatchNamesTheCluster(t *testing.T) {
 }
 
 func TestRequestForAnotherClusterDoesNothing(t *testing.T) {
-	store := &memberStore{fakeStore: newFakeStore()}
+	store := newFakeStore()
 	const page = "https://shop.test"
-	s := newServer(t, server.Config{AllowedOrigins: []string{page}, Authenticate: func(token string) bool { return token == "right" }}, store)
+	s := newServer(t, server.Config{AllowedOrigins: []string{page}, Authenticate: func(token string) bool { return token == "right" }}, store,
+		memberOfC1)
 	for _, header := range [][]string{
 		{"Ringkv-Cluster: c2", "Authorization: Bearer right"},
 		{"Ringkv-Cluster: c2", "Authorization: Bearer of-c2"},
@@ -84,14 +74,14 @@ func TestRequestForAnotherClusterDoesNothing(t *testing.T) {
 
 // A node that is no member could join another cluster while the request runs.
 func TestRequestThatNamesAClusterNeedsAMember(t *testing.T) {
-	store := &memberStore{fakeStore: newFakeStore()}
-	store.joining.Store(true)
-	s := newServer(t, server.Config{}, store)
+	store := newFakeStore()
+	own := ""
+	s := newServer(t, server.Config{}, store, server.WithClusterID(func() string { return own }))
 	c := call{method: "PUT", target: "/v1/kv/a", body: "1", header: []string{"Ringkv-Cluster: c1"}}
 	if w := do(t, s, c); w.Code != http.StatusServiceUnavailable || w.Header()["Ringkv-Cluster"] != nil || len(store.keys()) > 0 {
 		t.Errorf("before the admission: %d %v, keys %q", w.Code, w.Header(), store.keys())
 	}
-	store.joining.Store(false)
+	own = "c1"
 	if w := do(t, s, c); w.Code != http.StatusCreated || w.Header().Get("Ringkv-Cluster") != "c1" {
 		t.Errorf("after the admission: %d %v", w.Code, w.Header())
 	}

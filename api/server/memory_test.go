@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/storage/command"
@@ -41,7 +42,7 @@ func leaveMemory(t *testing.T, s *server.Server, free int64) (giveBack func()) {
 func TestWithoutMemoryOnlyLargeRequestsAreRefused(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		store, txns := newFakeStore(), &fakeTxns{}
-		store.items["stored"] = server.Item{Key: []byte("stored"), Value: make([]byte, mib), Version: 1}
+		store.items["stored"] = itemOf("stored", make([]byte, mib), 1)
 		s := newServer(t, server.Config{}, store, server.WithTransactor(txns))
 		largeTxn := post(strings.Repeat(" ", mib) + oneGet)
 		large := []call{{method: "PUT", target: "/v1/kv/large", body: strings.Repeat("x", mib)}, largeTxn, {method: "GET", target: "/v1/kv"}}
@@ -95,7 +96,7 @@ func TestStalledClientsLoseTheirMemory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := newFakeStore()
-			store.items["a"] = server.Item{Key: []byte("a"), Value: make([]byte, mib), Version: 1}
+			store.items["a"] = itemOf("a", make([]byte, mib), 1)
 			bubble(t, server.Config{}, store, func(t *testing.T, s *server.Server, l *pipeListener) {
 				defer leaveMemory(t, s, 4*mib)()
 				conn := l.dial()
@@ -244,7 +245,7 @@ func TestStreamsThatTakeTurnsReadLaterPagesOnce(t *testing.T) {
 		store := newFakeStore()
 		for i := range 4 * pages {
 			key := fmt.Sprint("k", 100+i)
-			store.items[key] = server.Item{Key: []byte(key), Value: make([]byte, 100<<10), Version: 1}
+			store.items[key] = itemOf(key, make([]byte, 100<<10), 1)
 		}
 		store.pageSize = 4
 		s := newServer(t, server.Config{}, slowPages{store})
@@ -274,7 +275,7 @@ func TestStreamsThatTakeTurnsReadLaterPagesOnce(t *testing.T) {
 // slowPages keeps the memory of each page for a moment.
 type slowPages struct{ *fakeStore }
 
-func (s slowPages) List(ctx context.Context, q server.ListQuery) (server.ListResult, error) {
+func (s slowPages) List(ctx context.Context, q listing.List) (listing.Page, error) {
 	res, err := s.fakeStore.List(ctx, q)
 	<-time.After(time.Millisecond)
 	return res, err

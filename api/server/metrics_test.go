@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
@@ -110,28 +111,24 @@ func TestTwoServersShareNothing(t *testing.T) {
 
 var update = flag.Bool("update", false, "rewrite testdata/metrics.txt")
 
-// TestMetricsOfNode compares the names, types, help texts and labels of a node's metrics with testdata/metrics.txt. It also scrapes
-// through a Store and a Transactor that have only the methods of their interfaces.
+// TestMetricsOfNode compares the names, types, help texts and labels of a node's metrics with testdata/metrics.txt.
 func TestMetricsOfNode(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startNode(t, cluster.Config{Partitions: 1})
-		eventually(t, "an archive", func() bool { return n.ReportArchive(t.Context(), "default", 0, time.Minute) == nil })
-		do(t, newServer(t, server.Config{}, server.ForNode(n)), call{method: "PUT", target: groupTarget("a/"), body: groupReport})
+		report := backups.ArchiveReport{Name: "default", MaxLag: time.Minute}
+		eventually(t, "an archive", func() bool { return n.ReportArchive(t.Context(), report) == nil })
+		do(t, nodeServer(t, server.Config{}, n, nil), call{method: "PUT", target: groupTarget("a/"), body: groupReport})
 		index := call{method: "PUT", target: api.PathIndexes + "/a", body: `{"prefix":"a","fields":[{"field":"/a"}]}`}
-		do(t, newServer(t, server.Config{}, server.ForNode(n)), index)
+		do(t, nodeServer(t, server.Config{}, n, nil), index)
 		txns := wholenode.StartTxns(n, slog.New(slog.DiscardHandler))
 		defer txns.Close()
 		none := func() uint64 { return 0 }
 		cfg := server.Config{Authenticate: func(string) bool { return true }, LogDropped: none, AuditDropped: none, CertificateExpiry: time.Now}
-		scrape := func(store server.Store, txns server.Transactor) []string {
-			s := newServer(t, cfg, store, server.WithTransactor(txns), server.WithWatches(server.WatchesOf(n)),
-				server.WithTokens(server.TokensOf(n)), server.WithMonitor(server.MonitorOf(n)))
-			token := []string{"Authorization: Bearer any"}
-			do(t, s, call{method: "POST", target: api.PathTxn, header: token, body: `{"then":[{"op":"put","key":"a","value":"b"}]}`})
-			do(t, s, call{method: "POST", target: api.PathLocks + "/a", header: token, body: `{"owner":"o"}`})
-			return metricShapes(do(t, s, call{method: "GET", target: api.PathMetrics, header: token}).Body.String())
-		}
-		got := scrape(server.ForNode(n), txns)
+		s := nodeServer(t, cfg, n, txns)
+		token := []string{"Authorization: Bearer any"}
+		do(t, s, call{method: "POST", target: api.PathTxn, header: token, body: `{"then":[{"op":"put","key":"a","value":"b"}]}`})
+		do(t, s, call{method: "POST", target: api.PathLocks + "/a", header: token, body: `{"owner":"o"}`})
+		got := metricShapes(do(t, s, call{method: "GET", target: api.PathMetrics, header: token}).Body.String())
 		const file = "testdata/metrics.txt"
 		if *update {
 			if err := os.WriteFile(file, []byte(strings.Join(got, "")), 0o644); err != nil {
@@ -146,17 +143,6 @@ func TestMetricsOfNode(t *testing.T) {
 		for _, line := range slices.Concat(got, want) {
 			if is, should := slices.Contains(got, line), slices.Contains(want, line); is != should {
 				t.Errorf("exported: %v, in %s: %v: %s", is, file, should, line)
-			}
-		}
-		wrapped := scrape(struct{ server.Store }{server.ForNode(n)}, struct{ server.Transactor }{txns})
-		for _, line := range wrapped {
-			if !slices.Contains(want, line) {
-				t.Errorf("only with a wrapped node: %s", line)
-			}
-		}
-		for _, line := range []string{"ringkv_partition_role{partition,role}\n", "ringkv_apply_seconds_count\n", "ringkv_transactions_running\n"} {
-			if !slices.Contains(wrapped, line) {
-				t.Errorf("not with a wrapped node: %s", line)
 			}
 		}
 	})

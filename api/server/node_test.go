@@ -58,7 +58,7 @@ func startConfiguredNode(t *testing.T, c cluster.Config) *cluster.Node {
 func serveNode(t *testing.T, c cluster.Config) (s *server.Server, addr string) {
 	t.Helper()
 	n := startNode(t, c)
-	s = newServer(t, server.Config{}, server.ForNode(n), server.WithWatches(server.WatchesOf(n)))
+	s = nodeServer(t, server.Config{}, n, nil)
 	return s, listen(t, s)
 }
 
@@ -66,7 +66,7 @@ func serveNode(t *testing.T, c cluster.Config) (s *server.Server, addr string) {
 func TestDefaultTypeTakesNoSpace(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startNode(t, cluster.Config{})
-		s := newServer(t, server.Config{}, server.ForNode(n))
+		s := nodeServer(t, server.Config{}, n, nil)
 		for sent, want := range map[string]string{"": "", api.TypeOctetStream: "", "text/plain": "text/plain"} {
 			do(t, s, call{method: "PUT", target: "/v1/kv/k", body: "v", header: []string{api.HeaderContentType + ": " + sent}})
 			it, err := n.Get(t.Context(), []byte("k"), false)

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/txn"
@@ -36,7 +37,7 @@ func nodeWithTxns(t *testing.T) (*server.Server, *cluster.Node) {
 		}
 	})
 	eventually(t, "ready", func() bool { return n.Ready(t.Context()) == nil })
-	s := newServer(t, server.Config{}, server.ForNode(n.Node), server.WithTransactor(n.Txns))
+	s := nodeServer(t, server.Config{}, n.Node, n.Txns)
 	eventually(t, "transactions", func() bool {
 		return do(t, s, call{method: "POST", target: "/v1/txn", body: `{"then":[{"op":"get","key":"x"}]}`}).Code == http.StatusOK
 	})
@@ -57,7 +58,7 @@ func TestWatchAfterTransaction(t *testing.T) {
 			if w := do(t, s, call{method: "POST", target: "/v1/txn", body: body}); w.Code != http.StatusOK {
 				t.Fatal(w.Body)
 			}
-			w, err := n.Watch(t.Context(), []byte("w/"), "")
+			w, err := n.OpenWatch(t.Context(), watch.Request{Prefix: []byte("w/")})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -309,23 +310,20 @@ func TestNewOperations(t *testing.T) {
 	})
 }
 
-// TestIdempotencyKeyDuringUpgrade shows that single-key requests and locks work as in older builds, which ignore the header.
+// A request with an idempotency key is never executed without it.
 func TestIdempotencyKeyDuringUpgrade(t *testing.T) {
 	pending := &txn.Error{Err: txn.ErrUpgradePending}
 	txns := answering(nil, pending)
 	txns.recall = pending
 	s := newServer(t, server.Config{}, newFakeStore(), server.WithTransactor(txns))
-	for _, c := range []struct {
-		call call
-		want int
-	}{
-		{call{method: "PUT", target: "/v1/kv/k", body: "v"}, http.StatusCreated},
-		{call{method: "DELETE", target: "/v1/kv/k"}, http.StatusNoContent},
-		{call{method: "POST", target: "/v1/locks/l", body: `{"owner":"o"}`}, http.StatusCreated},
+	for _, c := range []call{
+		{method: "PUT", target: "/v1/kv/k", body: "v"},
+		{method: "DELETE", target: "/v1/kv/k"},
+		{method: "POST", target: "/v1/locks/l", body: `{"owner":"o"}`},
 	} {
-		c.call.header = []string{"Idempotency-Key: a"}
-		if w := do(t, s, c.call); w.Code != c.want || w.Header().Get("Idempotency-Replayed") != "" {
-			t.Errorf("%s: %d %s", c.call.method, w.Code, w.Body)
+		c.header = []string{"Idempotency-Key: a"}
+		if p := problem(t, c.method, do(t, s, c)); p.Code != api.CodeUpgradePending || p.Outcome != api.Aborted {
+			t.Errorf("%s: %+v", c.method, p)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func askNode(t *testing.T, requests []nodeCall) {
 	t.Helper()
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startNode(t, cluster.Config{Partitions: 2})
-		s := newServer(t, server.Config{}, server.ForNode(n), server.WithMonitor(server.MonitorOf(n)))
+		s := nodeServer(t, server.Config{}, n, nil)
 		for _, e := range requests {
 			if w := do(t, s, call{method: e.method, target: e.target, body: e.body}); w.Code != e.status || !strings.Contains(w.Body.String(), e.want) {
 				t.Errorf("%s %s %.40s: %d %s", e.method, e.target, e.body, w.Code, w.Body)

@@ -76,7 +76,7 @@ func TestSameByNetHTTPAlone(t *testing.T) {
 
 func sameServer(t *testing.T) *server.Server {
 	store := newFakeStore()
-	store.items["large"] = server.Item{Key: []byte("large"), Value: make([]byte, 100_000), Version: 1}
+	store.items["large"] = itemOf("large", make([]byte, 100_000), 1)
 	return newServer(t, server.Config{ReadHeaderTimeout: time.Minute}, store, server.WithTransactor(&fakeTxns{}))
 }
 

@@ -8,23 +8,24 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // observedStore calls listed before each page.
 type observedStore struct {
 	*fakeStore
-	listed func(server.ListQuery)
+	listed func(listing.List)
 }
 
-func (s observedStore) List(ctx context.Context, q server.ListQuery) (server.ListResult, error) {
+func (s observedStore) List(ctx context.Context, q listing.List) (listing.Page, error) {
 	s.listed(q)
 	return s.fakeStore.List(ctx, q)
 }
 
 func TestCursorKeepsSnapshot(t *testing.T) {
-	var last server.ListQuery
-	s := newServer(t, server.Config{}, observedStore{newFakeStore(), func(q server.ListQuery) { last = q }})
+	var last listing.List
+	s := newServer(t, server.Config{}, observedStore{newFakeStore(), func(q listing.List) { last = q }})
 	listStore(t, s)
 	plain, cursor := getPage(t, s, "/v1/kv?limit=1").NextCursor, getPage(t, s, "/v1/kv?prefix=a/&limit=1&consistency=snapshot").NextCursor
 	folded := getPage(t, s, "/v1/kv?limit=1&delimiter=/").NextCursor
@@ -46,8 +47,8 @@ func TestCursorKeepsSnapshot(t *testing.T) {
 }
 
 func TestPagesOfAStreamShareTheirMoment(t *testing.T) {
-	var pages []server.ListQuery
-	store := observedStore{newFakeStore(), func(q server.ListQuery) { pages = append(pages, q) }}
+	var pages []listing.List
+	store := observedStore{newFakeStore(), func(q listing.List) { pages = append(pages, q) }}
 	store.pageSize = 3
 	s := newServer(t, server.Config{}, store)
 	listStore(t, s)
@@ -63,9 +64,9 @@ type overloadedStore struct {
 	calls int
 }
 
-func (s *overloadedStore) List(ctx context.Context, q server.ListQuery) (server.ListResult, error) {
+func (s *overloadedStore) List(ctx context.Context, q listing.List) (listing.Page, error) {
 	if s.calls++; s.calls%2 == 0 {
-		return server.ListResult{}, api.ErrOverloaded
+		return listing.Page{}, api.ErrOverloaded
 	}
 	return s.fakeStore.List(ctx, q)
 }
@@ -84,7 +85,7 @@ func TestSnapshotStreamWaitsForAnOverloadedNode(t *testing.T) {
 func TestSnapshotStreamsAreLimited(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		begun, finish := make(chan struct{}, 17), make(chan struct{})
-		s := newServer(t, server.Config{}, observedStore{newFakeStore(), func(q server.ListQuery) {
+		s := newServer(t, server.Config{}, observedStore{newFakeStore(), func(q listing.List) {
 			if q.Stream != nil {
 				begun <- struct{}{}
 				<-finish

@@ -41,7 +41,7 @@ func stepFile(t *testing.T, h backupfile.Header, key string) string {
 func TestStandbyRoutes(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startNode(t, cluster.Config{Partitions: 2})
-		s := newServer(t, server.Config{}, server.ForNode(n), server.WithBackups(server.BackupsOf(n)))
+		s := nodeServer(t, server.Config{}, n, nil)
 		const (
 			step    = api.PathStandby + "?time=2000-01-01T00:00:00Z&"
 			promote = api.PathPromote + "?at="
@@ -116,7 +116,7 @@ func TestPromotionBringsNoTokensWithoutACredential(t *testing.T) {
 		var log testlog.Log
 		n := startNode(t, cluster.Config{Partitions: 1})
 		cfg := server.Config{TLS: &tls.Config{}, AcceptPlain: true, Authenticate: func(c string) bool { return c == "right" }, AuditLog: &log}
-		s := newServer(t, cfg, server.ForNode(n), server.WithBackups(server.BackupsOf(n)), server.WithTokens(server.TokensOf(n)))
+		s := nodeServer(t, cfg, n, nil)
 		credential := []string{"Authorization: Bearer right"}
 		first := stepFile(t, backupfile.Header{}, "x")
 		do(t, s, call{method: "POST", target: api.PathStandby + "?time=2000-01-01T00:00:00Z&to=a", body: first, header: credential})

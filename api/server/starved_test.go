@@ -68,7 +68,7 @@ func TestStarvedNodeEvictsOnlyClientsThatItWaitsFor(t *testing.T) {
 		"watch": {get("/v1/watch?initial=true"), 1000, (*starvedConn).blockWrites},
 	} {
 		t.Run(name, func(t *testing.T) {
-			store := storeWith(server.Item{Key: []byte("a"), Value: make([]byte, mib), Version: 1})
+			store := storeWith(itemOf("a", make([]byte, mib), 1))
 			bubble(t, server.Config{}, store, func(t *testing.T, s *server.Server, l *pipeListener) {
 				conn, client := newStarvedConn(t)
 				defer client.Close()
@@ -101,7 +101,7 @@ func TestStalledHTTP2StreamIsEvicted(t *testing.T) {
 		t.Run(method, func(t *testing.T) {
 			cfg := server.Config{TLS: serverTLS()}
 			cfg.TLS.NextProtos = []string{"h2"}
-			store := storeWith(server.Item{Key: []byte("a"), Value: make([]byte, mib), Version: 1})
+			store := storeWith(itemOf("a", make([]byte, mib), 1))
 			bubble(t, cfg, store, func(t *testing.T, s *server.Server, l *pipeListener) {
 				conn, client := newStarvedConn(t)
 				defer client.Close()

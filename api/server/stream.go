@@ -10,6 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -95,7 +96,7 @@ func (l *listRequest) remaining(count int) int {
 }
 
 // appendLines appends items with their media types, so that an export can be imported unchanged.
-func appendLines(dst []byte, items []Item, keysOnly bool) []byte {
+func appendLines(dst []byte, items []keys.Item, keysOnly bool) []byte {
 	for i := range items {
 		wire := wireItem(&items[i], keysOnly)
 		if wire.ContentType = items[i].ContentType; wire.ContentType == api.TypeOctetStream {

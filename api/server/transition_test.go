@@ -55,7 +55,7 @@ func TestBackupBringsNoTokensWithoutACredential(t *testing.T) {
 		}
 		n := startNode(t, cluster.Config{Partitions: 1})
 		cfg := server.Config{TLS: &tls.Config{}, AcceptPlain: true, Authenticate: func(c string) bool { return c == "right" }}
-		s := newServer(t, cfg, server.ForNode(n), server.WithBackups(server.BackupsOf(n)), server.WithTokens(server.TokensOf(n)))
+		s := nodeServer(t, cfg, n, nil)
 		restore := call{method: "POST", target: api.PathRestore, body: file.String()}
 
 		resp, body := ask(t, listen(t, s), restore)

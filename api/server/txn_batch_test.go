@@ -93,20 +93,12 @@ func byKey() *fakeTxns {
 	}}
 }
 
-// counted is a Store whose server counts the requests of each client.
-type counted struct {
-	server.Store
-	board *traffic.Board
-}
-
-func (c counted) Traffic() *traffic.Board { return c.board }
-
 func TestBatchedTxnsGetWhatSingleOnesGet(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		var log, audit testlog.Log
-		cfg, store := knowsOperator(), counted{newFakeStore(), traffic.NewBoard()}
+		cfg, board := knowsOperator(), traffic.NewBoard()
 		cfg.Logger, cfg.AuditLog = slog.New(slog.NewTextHandler(&log, nil)), &audit
-		s := newServer(t, cfg, store, server.WithTransactor(byKey()), withTokensOfAllKinds())
+		s := newServer(t, cfg, newFakeStore(), server.WithTraffic(board), server.WithTransactor(byKey()), withTokensOfAllKinds())
 		defer func() { _ = s.Shutdown(t.Context()) }()
 		const token = "Authorization: Bearer both"
 		txns := []string{
@@ -115,7 +107,7 @@ func TestBatchedTxnsGetWhatSingleOnesGet(t *testing.T) {
 		}
 		results := txnResultsOf(t, s, txnBatchOf(txns, token))
 
-		if got := store.board.Clients(1)["both"].Requests * 3; int(got+0.5) != len(txns) { // the batch has lasted 3 s
+		if got := board.Clients(1)["both"].Requests * 3; int(got+0.5) != len(txns) { // the batch has lasted 3 s
 			t.Errorf("%v requests are counted for the client", got)
 		}
 		if lines := auditLines(t, &audit); len(lines) != 1 || lines[0]["action"] != "POST /v1/batch/txn" || lines[0]["result"] != "forbidden" {

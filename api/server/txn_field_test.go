@@ -209,7 +209,7 @@ func TestFieldsAndJournalsNameThePendingUpgrade(t *testing.T) {
 		then(`{"op":"append","key":"{7}","value":""}`), then(`{"op":"add","key":"k","field":"/n","by":1}`), patch("k", "{}"),
 		post(`{"if":[{"key":"k","min":1}],"then":[]}`), post(`{"if":[{"key":"k","field":"/a","exists":true}],"then":[]}`),
 	} {
-		if p := problem(t, c.method, do(t, s, c)); p.Code != api.CodeUpgradePending || !strings.Contains(p.Detail, "append, patch, field") {
+		if p := problem(t, c.method, do(t, s, c)); p.Code != api.CodeUpgradePending || !strings.Contains(p.Detail, "ringkv upgrade finish") {
 			t.Errorf("%s: %+v", c.body, p)
 		}
 	}

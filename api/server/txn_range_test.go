@@ -56,7 +56,7 @@ func TestRangeRefusals(t *testing.T) {
 		{`{"then":[{"op":"put","key":"{a}1","value":""},{"op":"list","prefix":"{a}"}]}`, nil, 400, "/then/1/prefix", "writes in this range"},
 		{lists(17), nil, 413, "transaction", "17 ranges"},
 		{`{"then":[{"op":"list","prefix":"{a}","end":"` + strings.Repeat("k", 1026) + `"}]}`, nil, 413, "/then/0/end", "1025"},
-		{lists(16), txn.ErrUpgradePending, 409, "", "a range in a transaction is possible once"},
+		{lists(16), txn.ErrUpgradePending, 409, "", "is possible once the upgrade"},
 		{oneList, txn.ErrUnknownOutcome, 503, "", "did not respond"}, // it changes nothing
 		{`{"then":[{"op":"delete","prefix":"{a}"}]}`, txn.ErrUnknownOutcome, 504, "", "not known"},
 	} {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/budget"
@@ -18,7 +20,7 @@ import (
 // lack the keys that were not listed yet.
 type initialState struct {
 	conn   *watchConn
-	watch  FillingWatch
+	watch  Watch
 	traced *traffic.Request // counts the pages for the client
 	prefix []byte
 	exact  bool // prefix is a single key
@@ -105,10 +107,10 @@ func (s *initialState) ListNext(ctx context.Context) (more bool, err error) {
 	return s.next != nil, s.sendItems(page.Items, &memory.Claim)
 }
 
-func (s *initialState) readPage(ctx context.Context, memory *budget.Context) (ListResult, error) {
+func (s *initialState) readPage(ctx context.Context, memory *budget.Context) (listing.Page, error) {
 	h := s.conn.h
 	if ctx.Err() != nil {
-		return ListResult{}, context.Cause(ctx)
+		return listing.Page{}, context.Cause(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.RequestTimeout)
 	defer cancel()
@@ -116,7 +118,7 @@ func (s *initialState) readPage(ctx context.Context, memory *budget.Context) (Li
 	if s.exact {
 		return s.readKey(memory)
 	}
-	q := ListQuery{
+	q := listing.List{
 		Prefix: s.prefix, Start: s.prefix, End: prefixEnd(string(s.prefix)), Limit: streamedItems, MaxBytes: h.cfg.PageBytes, Short: true,
 	}
 	if s.next != nil {
@@ -134,8 +136,8 @@ func (s *initialState) readPage(ctx context.Context, memory *budget.Context) (Li
 }
 
 // readKey reads the state of a watch of a single key.
-func (s *initialState) readKey(ctx *budget.Context) (ListResult, error) {
-	var item Item
+func (s *initialState) readKey(ctx *budget.Context) (listing.Page, error) {
+	var item keys.Item
 	err := admitted(ctx, admission.Get, traffic.Keys{Read: 1}, func() error {
 		return readWithMemory(ctx, func() (err error) {
 			item, err = s.conn.h.store.Get(ctx, s.prefix, api.Linearizable)
@@ -143,14 +145,14 @@ func (s *initialState) readKey(ctx *budget.Context) (ListResult, error) {
 		})
 	})
 	if errors.Is(err, api.ErrNotFound) {
-		return ListResult{}, nil
+		return listing.Page{}, nil
 	}
 	item.Key = s.prefix
-	return ListResult{Items: []Item{item}}, err
+	return listing.Page{Items: []keys.Item{item}}, err
 }
 
 // sendItems sends items as puts. It encodes large values piece by piece.
-func (s *initialState) sendItems(items []Item, memory *budget.Claim) error {
+func (s *initialState) sendItems(items []keys.Item, memory *budget.Claim) error {
 	bodies := s.conn.h.bodies
 	text, buf := bodies.buffer(), bodies.buffer()
 	defer bodies.release(text)

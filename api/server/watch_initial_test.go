@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/test/testnet"
@@ -22,17 +23,14 @@ import (
 // fakeOpener has watches that list all pages, and then apply one change. The cursor "old" is too old.
 type fakeOpener struct{ fakeWatches }
 
-type fakeFilling struct{ server.Watch }
-
-func (f *fakeOpener) OpenWatch(ctx context.Context, r watch.Request) (server.FillingWatch, error) {
+func (f *fakeOpener) OpenWatch(ctx context.Context, r watch.Request) (server.Watch, error) {
 	if r.Cursor == "old" {
 		return nil, api.ErrCursorTooOld
 	}
-	w, err := f.Watch(ctx, r.Prefix, r.Cursor)
-	return fakeFilling{w}, err
+	return f.fakeWatches.OpenWatch(ctx, r)
 }
 
-func (fakeFilling) Fill(ctx context.Context, c watch.Copy) error {
+func (*fakeWatch) Fill(ctx context.Context, c watch.Copy) error {
 	err := c.Reset()
 	for more := true; more && err == nil; {
 		more, err = c.ListNext(ctx)
@@ -49,7 +47,7 @@ const (
 	readyEvent  = "event: ready\ndata: {\"cursor\":\"c0\"}\nid: c0\n\n"
 )
 
-func storeWith(items ...server.Item) *fakeStore {
+func storeWith(items ...keys.Item) *fakeStore {
 	store := newFakeStore()
 	for _, it := range items {
 		store.items[string(it.Key)] = it
@@ -58,8 +56,9 @@ func storeWith(items ...server.Item) *fakeStore {
 }
 
 func TestWatchWithState(t *testing.T) {
-	store := storeWith(server.Item{Key: []byte("a"), Version: 1}, server.Item{Key: []byte("b"), Version: 3},
-		server.Item{Key: []byte("ab"), Value: []byte("v"), Version: 2, TTL: time.Second})
+	expiring := itemOf("ab", []byte("v"), 2)
+	expiring.TTL = time.Second
+	store := storeWith(itemOf("a", nil, 1), itemOf("b", nil, 3), expiring)
 	const a = "event: put\ndata: {\"key\":\"a\",\"value\":\"\",\"version\":1}\n\n"
 	const ab = "event: put\ndata: {\"key\":\"ab\",\"value\":\"v\",\"version\":2,\"ttl_ms\":1000}\n\n"
 	bubble(t, server.Config{PageBytes: 1}, store, func(t *testing.T, _ *server.Server, l *pipeListener) {
@@ -90,7 +89,7 @@ func TestWatchWithState(t *testing.T) {
 
 // A page waits for memory. A client that does not take it loses it when others wait, and gets no cursor.
 func TestWatchStateAndMemory(t *testing.T) {
-	store := storeWith(server.Item{Key: []byte("a"), Value: make([]byte, 1<<20), Version: 1})
+	store := storeWith(itemOf("a", make([]byte, 1<<20), 1))
 	bubble(t, server.Config{}, store, func(t *testing.T, s *server.Server, l *pipeListener) {
 		pool := s.Memory().Clients
 		others := budget.Claim{Pool: pool}

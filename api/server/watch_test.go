@@ -38,13 +38,13 @@ type fakeWatch struct {
 	at     int
 }
 
-func (f *fakeWatches) Watch(_ context.Context, prefix []byte, cursor string) (server.Watch, error) {
+func (f *fakeWatches) OpenWatch(_ context.Context, r watch.Request) (server.Watch, error) {
 	if f.refuse != nil {
 		return nil, f.refuse
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.prefix, f.cursor = string(prefix), cursor
+	f.prefix, f.cursor = string(r.Prefix), r.Cursor
 	w := &fakeWatch{all: f, events: make(chan *watch.Event, 100), end: make(chan error, 1)}
 	f.watches = append(f.watches, w)
 	return w, nil

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -60,7 +60,7 @@ func (s *store) ListIndexes(context.Context) (all []fieldindex.Status, _ error) 
 	bytes := must(storage.ReadFieldIndexes(v).Usage(only))
 	for _, x := range s.indexes.Indexes {
 		low, high, _ := x.Bounds(fieldindex.Query{Misfits: true}) // valid for every index
-		misfits := must(s.query(x, server.ListQuery{Start: low, End: high, Limit: fieldindex.MaxMisfits, KeysOnly: true}))
+		misfits := must(s.query(x, listing.List{Start: low, End: high, Limit: fieldindex.MaxMisfits, KeysOnly: true}))
 		all = append(all, fieldindex.Status{Definition: x.Definition, HasBeenReady: true, Bytes: bytes[x.ID], Misfits: len(misfits.Items)})
 	}
 	return all, nil
@@ -77,22 +77,22 @@ func (s *store) FindIndex(_ context.Context, name string, _ fieldindex.ID) (*fie
 }
 
 // QueryIndex is List in the order of an index.
-func (s *store) QueryIndex(_ context.Context, x *fieldindex.Index, q server.ListQuery) (server.ListResult, error) {
+func (s *store) QueryIndex(_ context.Context, x *fieldindex.Index, q listing.List) (listing.Page, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.indexes.WithID(x.ID) == nil {
-		return server.ListResult{}, fieldindex.ErrNotFound
+		return listing.Page{}, fieldindex.ErrNotFound
 	}
 	return s.query(x, q)
 }
 
-func (s *store) query(x *fieldindex.Index, q server.ListQuery) (server.ListResult, error) {
+func (s *store) query(x *fieldindex.Index, q listing.List) (listing.Page, error) {
 	v := s.engine.View()
 	defer v.Close()
 	o := storage.ScanOptions{Start: q.Start, End: q.End, Limit: q.Limit, MaxBytes: q.MaxBytes, KeysOnly: q.KeysOnly, Reverse: q.Reverse}
 	all := func(ring.PartitionID) bool { return true }
 	found, next, err := storage.ScanFieldIndex(v, x, storage.IndexScanOptions{ScanOptions: o, Partitions: all})
-	page := server.ListResult{Next: next}
+	page := listing.Page{Next: next}
 	for i := range found {
 		it := &found[i].Item
 		it.Key = x.KeyAt(it.Key)

@@ -74,3 +74,12 @@ func TestTokensAreCreatedAndForgotten(t *testing.T) {
 		t.Errorf("listed %+v: %v", tokens, err)
 	}
 }
+
+func TestTokensCanBeLimited(t *testing.T) {
+	w := httptest.NewRecorder()
+	r := httptest.NewRequest(http.MethodPut, api.PathTokens+"/7/"+api.TokenLimitPath, strings.NewReader(`{"max_work":5}`))
+	clienttest.NewHandler("n1.test:8080").ServeHTTP(w, r)
+	if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"max_work":5`) {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}

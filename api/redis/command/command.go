@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringkv/ringkv/api/redis/keyspace"
 	"github.com/ringkv/ringkv/api/redis/resp"
-	"github.com/ringkv/ringkv/internal/feature"
 )
 
 // Args are the name and the arguments of a command.
@@ -39,8 +38,6 @@ type Spec struct {
 	Blind func(Args) (keyspace.Blind, bool)
 	// Many executes the command with more than keyspace.MaxKeys, outside transactions and scripts. It may be nil.
 	Many func(context.Context, *keyspace.DB, Args) (resp.Value, error)
-	// Level is the feature level that the command needs.
-	Level feature.Level
 	// Keys says which arguments are keys.
 	Keys KeyArgs
 	// LaterKeys, if not 0, replaces Access for all keys but the first.

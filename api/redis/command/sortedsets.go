@@ -9,12 +9,11 @@ import (
 
 	"github.com/ringkv/ringkv/api/redis/keyspace"
 	"github.com/ringkv/ringkv/api/redis/resp"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 func sortedSetCommands() []Spec {
-	specs := []Spec{
+	return []Spec{
 		{Name: "zadd", Arity: -4, access: update, stores: isPlainZadd, Run: scoring{}.run},
 		{Name: "zincrby", Arity: 4, access: update, Run: scoring{adds: true}.run},
 		{Name: "zrem", Arity: -3, access: update, Run: onCollection(sortedSetType, remove)},
@@ -30,10 +29,6 @@ func sortedSetCommands() []Spec {
 		{Name: "zunionstore", Arity: -4, Keys: countedArgs, access: change, LaterKeys: read, Run: combining((*combination).unite)},
 		{Name: "zinterstore", Arity: -4, Keys: countedArgs, access: change, LaterKeys: read, Run: combining((*combination).intersect)},
 	}
-	for i := range specs {
-		specs[i].Level = feature.SortedSets
-	}
-	return specs
 }
 
 // member is an element of a sorted set.

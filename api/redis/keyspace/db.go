@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
@@ -59,8 +58,6 @@ type Cluster interface {
 	Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error)
 	// List returns up to limit keys with a prefix, from start on, and where the others begin; nil if there are none.
 	List(ctx context.Context, prefix, start []byte, limit int) (keys []Listed, next []byte, err error)
-	// Level returns the feature level of the cluster.
-	Level() feature.Level
 	// CheckKey returns an error if a key is empty or too long, and CheckValue if a value of n bytes is too large.
 	CheckKey(key []byte) error
 	CheckValue(n int) error
@@ -100,9 +97,6 @@ func New(store Store) *DB {
 
 // CheckKey returns an *Error if a key is empty or too long.
 func (db *DB) CheckKey(key []byte) error { return ErrorOf(db.store.CheckKey(key), false) }
-
-// Level returns the feature level of the cluster.
-func (db *DB) Level() feature.Level { return db.store.Level() }
 
 // transact runs r, whose keys and values have so many bytes, in the time that ctx has left.
 func (db *DB) transact(ctx context.Context, r *txn.Request, bytes int) (*txn.Outcome, error) {

@@ -45,7 +45,7 @@ func (s *expiringStore) ReadEach(ctx context.Context, keys [][]byte) ([]txn.Item
 }
 
 func (s *expiringStore) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
-	s.markPunctual(r.Then)
+	markPunctual(r.Then)
 	return s.Cluster.Transact(ctx, r)
 }
 
@@ -54,10 +54,10 @@ func (s *expiringStore) List(ctx context.Context, prefix, start []byte, limit in
 	return s.listOnTime(ctx, keys), next, err
 }
 
-// markPunctual makes the TTLs of puts and touches punctual, if all nodes understand that.
-func (s *expiringStore) markPunctual(ops []command.TxnOp) {
+// markPunctual makes the TTLs of puts and touches punctual.
+func markPunctual(ops []command.TxnOp) {
 	for i := range ops {
-		if op := &ops[i]; op.TTL != 0 && op.Kind != command.OpAdd && !op.Punctual {
+		if op := &ops[i]; op.TTL != 0 && op.Kind != command.OpAdd {
 			op.Punctual = true
 		}
 	}

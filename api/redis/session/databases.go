@@ -2,12 +2,10 @@ package session
 
 import (
 	"context"
-	"errors"
 
 	"github.com/ringkv/ringkv/api/redis/command"
 	"github.com/ringkv/ringkv/api/redis/keyspace"
 	"github.com/ringkv/ringkv/api/redis/resp"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
@@ -18,19 +16,12 @@ var (
 
 // databaseOf returns the database that a SELECT names. Its errors are no replies, so the other commands of a transaction or a script do not
 // run in the wrong database.
-func (c *Commands) databaseOf(args command.Args) (keyformat.RedisDatabase, error) {
+func databaseOf(args command.Args) (keyformat.RedisDatabase, error) {
 	n, ok := resp.ParseInt(args[1])
 	if !ok || n < 0 || n >= keyformat.RedisDatabases {
 		return 0, errNoDatabase
 	}
-	return keyformat.RedisDatabase(n), c.checkDatabase(keyformat.RedisDatabase(n))
-}
-
-func (c *Commands) checkDatabase(d keyformat.RedisDatabase) error {
-	if d == 0 {
-		return nil
-	}
-	return c.requireLevel(feature.RedisDatabases, "SELECT of a database other than 0")
+	return keyformat.RedisDatabase(n), nil
 }
 
 // selectDB remembers a failure, because some clients go on after it. Their keys would mix with those of another database.
@@ -39,10 +30,7 @@ func (s *Session) selectDB(_ context.Context, c *call) (resp.Value, error) {
 		return command.ErrInteger, nil
 	}
 	var err error
-	s.database, err = s.databaseOf(c.Args)
-	if errors.Is(err, errNoLevel) { // a client sends SELECT only once, and permit checks the level for each command
-		err = nil
-	}
+	s.database, err = databaseOf(c.Args)
 	s.selectFailed = err != nil
 	return command.OK, err
 }

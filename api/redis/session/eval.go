@@ -160,7 +160,7 @@ func (s *Session) callFromScript(v *keyspace.View, from *script.Script, selected
 	case err != nil:
 		return resp.Value{}, err
 	case c.selects:
-		*selected, err = s.databaseOf(args)
+		*selected, err = databaseOf(args)
 		return command.OK, err
 	case c.data == nil:
 		return resp.Value{}, keyspace.Refusal("'%s' is not allowed from scripts", c.name)

@@ -95,8 +95,8 @@ func (s *Session) mergeable(ctx context.Context, arrived []resp.Command) (units 
 // canMerge reports whether a command can be part of a unit. inMulti says that it follows the unit's MULTI.
 func (s *Session) canMerge(c *call, inMulti bool) bool {
 	switch {
-	case c.opens: // a unit has no watches, and permit checks the database only for commands on keys
-		return !inMulti && !s.InTransaction() && s.watchErr == nil && !s.selectFailed && s.checkDatabase(s.database) == nil
+	case c.opens: // a unit has no watches, and permit notices a failed SELECT only for commands on keys
+		return !inMulti && !s.InTransaction() && s.watchErr == nil && !s.selectFailed
 	case c.executes:
 		return inMulti
 	case c.data != nil:

@@ -39,7 +39,7 @@ func (s *Session) queues(c *call) bool { return s.multi != nil && c.inMulti != r
 
 func (s *Session) queue(ctx context.Context, c *call) (resp.Value, error) {
 	if c.selects {
-		database, err := s.databaseOf(c.Args)
+		database, err := databaseOf(c.Args)
 		if err != nil {
 			return s.refuse(ctx, c, err)
 		}

@@ -216,5 +216,5 @@ func (s *Session) permit(ctx context.Context, c *call) error {
 			return err
 		}
 	}
-	return cmp.Or(s.checkDatabase(c.database), s.permitKeys(c))
+	return s.permitKeys(c)
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"runtime"
-	"strings"
 	"sync/atomic"
 
 	"github.com/ringkv/ringkv/api/redis/catalog"
@@ -157,13 +156,7 @@ func (c *Commands) find(cmd *resp.Command, database keyformat.RedisDatabase, alo
 		return found, c.unknownCommand(cmd.Args)
 	case found.watches:
 		err = found.setKeys(command.AllArgs, command.Reads, false)
-	case found.data == nil:
-	case found.data.Level > 0:
-		if err := c.requireLevel(found.data.Level, strings.ToUpper(found.name)); err != nil {
-			return found, err
-		}
-		fallthrough
-	default:
+	case found.data != nil:
 		err = found.setKeys(found.data.Keys, found.data.Access(cmd.Args), alone && found.data.Many != nil)
 	}
 	return found, err

@@ -8,7 +8,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/redis/command"
 	"github.com/ringkv/ringkv/api/redis/keyspace"
-	"github.com/ringkv/ringkv/internal/feature"
 )
 
 // UnsupportedError is the cause of a refusal of something that Redis has. It names no keys and no values.
@@ -20,20 +19,6 @@ func (*UnsupportedError) Unwrap() error   { return api.ErrInvalid }
 // unsupported returns a refusal. The reason is for the operator, and the reply for the client.
 func unsupported(name, reason, reply string) error {
 	return &keyspace.Error{Code: keyspace.Refused, Reason: reply, Cause: &UnsupportedError{name, reason}}
-}
-
-var errNoLevel = keyspace.Abort("this node does not know the feature level of its cluster yet")
-
-// requireLevel returns an error if the cluster is below the feature level that something needs.
-func (c *Commands) requireLevel(needed feature.Level, what string) error {
-	switch level := c.db.Level(); {
-	case level >= needed:
-		return nil
-	case level == 0: // the node has not joined
-		return errNoLevel
-	}
-	const reason = `the upgrade of the cluster is not finished: when all members run the new build, wait an hour or run "ringkv upgrade finish"`
-	return unsupported(what, reason, what+" is refused, because "+reason)
 }
 
 func (c *Commands) unknownCommand(args command.Args) error {

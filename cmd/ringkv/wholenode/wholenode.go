@@ -29,9 +29,7 @@ func Start(cfg cluster.Config) (*Node, error) {
 
 // NewServer returns a server with all routes. The caller shuts it down before Close.
 func (n *Node) NewServer(cfg server.Config, more ...server.Option) (*server.Server, error) {
-	c := n.Node
-	return server.New(cfg, server.ForNode(c), append(more, server.WithTransactor(n.Txns), server.WithWatches(server.WatchesOf(c)),
-		server.WithTokens(server.TokensOf(c)), server.WithMonitor(server.MonitorOf(c)), server.WithBackups(server.BackupsOf(c)))...)
+	return server.NewForNode(cfg, n.Node, n.Txns, more...)
 }
 
 // Close lets running transactions end, and then stops the node.
