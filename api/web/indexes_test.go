@@ -57,8 +57,8 @@ func indexes() scene {
 }
 
 func (s *scene) listIndexes(w http.ResponseWriter) {
-	if s.upgrading {
-		refuse(w, http.StatusConflict, "upgrade_pending", "an index needs all nodes to be upgraded")
+	if s.noMajority {
+		refuse(w, http.StatusServiceUnavailable, "unavailable", "the metadata group has no majority")
 		return
 	}
 	answer(w, api.IndexList{Indexes: append([]api.IndexStatus{}, s.indexes...)})
@@ -136,12 +136,9 @@ func listOfIndexes(t *testing.T, _ *mock, tab *browser.Tab) {
 
 func noIndexes(_ *testing.T, m *mock, tab *browser.Tab) {
 	tab.UntilText("There are no indexes. An administrator creates one like this: ringkv index create")
-	m.set(func(m *mock) { m.scene.upgrading = true })
+	m.set(func(m *mock) { m.scene.noMajority = true })
 	tab.Do(chromedp.Reload())
-	tab.UntilText("An index needs all nodes to be upgraded.")
-	m.set(func(m *mock) { m.scene = oldBuild() })
-	refreshFeeds(tab)
-	tab.UntilText("This node’s build has no indexes.")
+	tab.UntilText("The metadata group has no majority.")
 }
 
 func indexWarnings(_ *testing.T, _ *mock, tab *browser.Tab) {

@@ -23,7 +23,6 @@ type mockKeys struct {
 	mu        sync.Mutex
 	items     map[string]mockItem
 	version   int
-	older     bool          // watches refuse a key, as those of older builds do
 	events    []string      // of the watch, complete with their ids
 	changed   chan struct{} // closed at the next event
 	cutAfter  int           // ends every stream after so many events; 0: never
@@ -207,16 +206,11 @@ func (k *mockKeys) watch(w http.ResponseWriter, r *http.Request) {
 	if id, err := strconv.Atoi(r.Header.Get(api.HeaderLastEventID)); err == nil {
 		at = id
 	}
-	key, older, refused := r.URL.Query().Get(api.QueryKey), k.older, k.refusals > 0
+	key, refused := r.URL.Query().Get(api.QueryKey), k.refusals > 0
 	k.refusals--
 	k.mu.Unlock()
 	if refused {
 		refuse(w, http.StatusServiceUnavailable, "unavailable", "the partition has no majority")
-		return
-	}
-	if key != "" && older {
-		w.WriteHeader(http.StatusBadRequest)
-		_, _ = io.WriteString(w, `{"type":"`+problemTypeBase+`invalid_request","code":"invalid_request","where":"query parameter \"key\""}`)
 		return
 	}
 	w.Header().Set("Content-Type", api.TypeEventStream)

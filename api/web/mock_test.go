@@ -37,9 +37,8 @@ type scene struct {
 	stats      map[string]any
 	hot        map[string]any
 	indexes    []api.IndexStatus
-	upgrading  bool       // below the feature level of indexes
 	self       *api.Token // nil without access control
-	old        bool       // a build without the endpoints for people
+	noMajority bool       // the indexes cannot be listed
 }
 
 func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -57,11 +56,7 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		m.file(w, name)
 		return
 	}
-	if s.old && (s.isNew(r.URL.Path) || r.URL.Path == api.PathIndexes) {
-		refuse(w, http.StatusNotFound, "no_route", "no such route")
-		return
-	}
-	if s.self != nil && !s.self.Monitor && (s.isNew(r.URL.Path) || r.URL.Path == api.PathMoves) {
+	if s.self != nil && !s.self.Monitor && (needsMonitor(r.URL.Path) || r.URL.Path == api.PathMoves) {
 		refuse(w, http.StatusForbidden, "forbidden", fmt.Sprintf("the token %q lacks the permission %q", s.self.Name, "monitor"))
 		return
 	}
@@ -117,7 +112,7 @@ func (m *mock) set(change func(*mock)) {
 	change(m)
 }
 
-func (s *scene) isNew(path string) bool {
+func needsMonitor(path string) bool {
 	return path == "/v1/cluster/health" || path == "/v1/cluster/stats" || path == "/v1/cluster/hot" || path == "/v1/admin/plan"
 }
 

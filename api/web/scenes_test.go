@@ -17,7 +17,7 @@ type object = map[string]any
 func scenes() map[string]func() scene {
 	return map[string]func() scene{
 		"ok": func() scene { return newScene(6, 3, 64) }, "three": func() scene { return newScene(3, 0, 64) },
-		"trouble": trouble, "outage": outage, "big": big, "joining": joining, "old": oldBuild, "guest": guest, "groups": groups,
+		"trouble": trouble, "outage": outage, "big": big, "joining": joining, "guest": guest, "groups": groups,
 		"indexes": indexes,
 	}
 }
@@ -296,13 +296,6 @@ func joining() scene {
 		}
 	}
 	s.stats = s.figures(nil)
-	return s
-}
-
-// oldBuild: the node's build lacks the endpoints for people.
-func oldBuild() scene {
-	s := newScene(3, 0, 64)
-	s.old = true
 	return s
 }
 

@@ -52,7 +52,6 @@ func TestUse(t *testing.T) {
 		{"bytes that are no text", "ok", "keys?key=photo", noText},
 		{"remove a node", "ok", `ring?plan=[{"do":"remove","name":"n3"}]`, removeNode},
 		{"drain a node from a step", "big", "now", drainFromStep},
-		{"remove a node by an old build", "old", `ring?plan=[{"do":"remove","name":"n3"}]`, removeNode},
 		{"an impossible plan", "three", `ring?plan=[{"do":"remove","name":"n3"}]`, impossiblePlan},
 		{"keyboard", "ok", "now", keyboard},
 		{"no connection", "ok", "now", noConnection},
@@ -483,22 +482,12 @@ func interruptedWatch(t *testing.T, m *mock, tab *browser.Tab) {
 }
 
 func watchOfKey(t *testing.T, m *mock, tab *browser.Tab) {
-	change := func(key string, want ...string) {
-		m.keys.emit("put", object{"key": key + "0", "value": "other", "version": 3})
-		m.keys.emit("put", object{"key": key, "value": "v4", "version": 4})
-		tab.UntilText("v4")
-		rows := browser.Eval[[]string](tab, `[...document.querySelectorAll(".events tbody tr")].map(
-			tr => tr.querySelector(".what").textContent + " " + tr.querySelector(".version").textContent)`)
-		if !slices.Equal(rows, want) {
-			t.Errorf("%s: shown %q, want %q", key, rows, want)
-		}
-	}
 	tab.UntilText("v2")
-	change("order/1", "put 4", "now 2")
-	m.keys.mu.Lock()
-	m.keys.older = true
-	m.keys.mu.Unlock()
-	browser.Eval[string](tab, `location.hash = "#watch?key=order/2"`)
-	tab.UntilText("Connected. No change of order/2 yet")
-	change("order/2", "put 4")
+	m.keys.emit("put", object{"key": "order/1", "value": "v4", "version": 4})
+	tab.UntilText("v4")
+	rows := browser.Eval[[]string](tab, `[...document.querySelectorAll(".events tbody tr")].map(
+		tr => tr.querySelector(".what").textContent + " " + tr.querySelector(".version").textContent)`)
+	if want := []string{"put 4", "now 2"}; !slices.Equal(rows, want) {
+		t.Errorf("shown %q, want %q", rows, want)
+	}
 }

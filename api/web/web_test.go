@@ -39,12 +39,12 @@ type visit struct {
 
 var visits = []visit{
 	{"now-ok", "ok", "now", "All is well.", nil, ""}, {"now-three", "three", "now", "All is well.", nil, ""}, {"now-trouble", "trouble", "now", "n3 is down.", nil, ""},
-	{"now-outage", "outage", "now", "unavailable", nil, ""}, {"now-hundred", "big", "now", "n47 is slow", nil, ""}, {"now-old", "old", "now", "all up", nil, ""},
+	{"now-outage", "outage", "now", "unavailable", nil, ""}, {"now-hundred", "big", "now", "n47 is slow", nil, ""},
 	{"now-guest", "guest", "now", "lacks the permission", nil, ""}, {"now-groups", "groups", "now", "Max. lag", nil, ""},
 	{"ring", "trouble", "ring?key=stock/sku-8841", "moving to n6", nil, ""}, {"ring-ok", "three", "ring?node=n2", "nothing moves", nil, ""}, {"ring-hundred", "big", "ring?node=n47", "nothing moves", nil, ""},
 	{"ring-joining", "joining", "ring", "moving to n7", nil, ""},
 	{"plan", "ok", `ring?plan=[{"do":"add","name":"n7","zone":"b"}]`, "Adding n7", nil, ""}, {"remove", "ok", `ring?plan=[{"do":"remove","name":"n3"}]`, "Removing n3", []string{"Remove n3…"}, ""},
-	{"hot", "ok", "hot", "all requests", nil, ""}, {"hot-hundred", "big", "hot", "wait for each other", nil, ""}, {"hot-old", "old", "hot", "does not measure", nil, ""},
+	{"hot", "ok", "hot", "all requests", nil, ""}, {"hot-hundred", "big", "hot", "wait for each other", nil, ""},
 	{"keys", "ok", "keys?prefix=stock/&key=stock/sku-8841", "Winter boots", nil, ""}, {"keys-none", "ok", "keys?prefix=stok/", "No key begins with", nil, ""},
 	{"keys-denied", "guest", "keys?prefix=acct/", "can’t read keys under acct/", nil, ""}, {"delete", "ok", "keys?prefix=stock/&key=stock/sku-8841", "Winter boots", []string{"Delete…"}, ""},
 	{"change", "ok", "keys?prefix=stock/&key=stock/sku-8841", "Winter boots", []string{"Change…"}, ""},
@@ -183,7 +183,7 @@ const faults = `(() => {
 
 var (
 	serveFlag = flag.String("serve", "", "address on which TestServe serves the dashboard")
-	sceneFlag = flag.String("scene", "ok", "state of the invented cluster that TestServe shows: ok, three, trouble, outage, big, joining, old, guest, groups or indexes")
+	sceneFlag = flag.String("scene", "ok", "state of the invented cluster that TestServe shows: ok, three, trouble, outage, big, joining, guest, groups or indexes")
 )
 
 // TestServe serves the dashboard with an invented cluster until it is interrupted, for work on the page.

@@ -4,9 +4,9 @@ import { Problem, send } from './client.js';
 const SECOND = 1000;
 const HIDDEN = 60 * SECOND; // interval of the health in a hidden tab
 
-// Each feed has the last answer in data. missing says that the node's build has no such endpoint, denied that the token lacks the right.
+// Each feed has the last answer in data. denied says that the token lacks the right.
 // calm is the interval while all is well and nothing moves: the health, which is asked for more often, then tells that something changes.
-const feed = (path, every, calm = every) => ({ path, every: every * SECOND, calm: calm * SECOND, data: null, text: '', tag: '', at: 0, asked: 0, busy: false, missing: false, denied: null, error: null });
+const feed = (path, every, calm = every) => ({ path, every: every * SECOND, calm: calm * SECOND, data: null, text: '', tag: '', at: 0, asked: 0, busy: false, denied: null, error: null });
 
 export const feeds = {
   health: feed('/v1/cluster/health', 2),
@@ -42,14 +42,14 @@ export function refresh(...names) {
   tick();
 }
 
-const isCalm = () => feeds.health.data?.state === 'ok' && !feeds.health.missing && !feeds.health.error && !(wanted.has('moves') && feeds.moves.data?.moves?.length);
+const isCalm = () => feeds.health.data?.state === 'ok' && !feeds.health.error && !(wanted.has('moves') && feeds.moves.data?.moves?.length);
 
 function tick() {
   clearTimeout(timer);
   const now = Date.now();
   let next = Infinity;
   for (const name of document.hidden ? ['health'] : wanted) {
-    const f = feeds[name], every = document.hidden || f.missing || f.denied ? HIDDEN : isCalm() ? f.calm : f.every;
+    const f = feeds[name], every = document.hidden || f.denied ? HIDDEN : isCalm() ? f.calm : f.every;
     if (f.busy) continue; // its answer calls tick
     if (now - f.asked >= every) ask(f);
     else next = Math.min(next, f.asked + every - now);
@@ -62,7 +62,7 @@ const sentences = () => `${feeds.health.data?.summary} ${feeds.health.data?.effe
 async function ask(f) {
   f.busy = true;
   f.asked = Date.now();
-  const before = [f.data, f.missing, f.denied, f.error], said = sentences();
+  const before = [f.data, f.denied, f.error], said = sentences();
   try {
     await read(f);
   } catch (err) {
@@ -71,7 +71,7 @@ async function ask(f) {
   f.busy = false;
   if (f === feeds.health && sentences() !== said) for (const name of ['cluster', 'ring', 'moves', 'hot']) feeds[name].asked = 0; // so that the page does not contradict the new sentence
   tick();
-  if (before.some((x, i) => x !== [f.data, f.missing, f.denied, f.error][i])) changed();
+  if (before.some((x, i) => x !== [f.data, f.denied, f.error][i])) changed();
 }
 
 async function read(f) {
@@ -81,7 +81,7 @@ async function read(f) {
     if (text !== f.text) [f.data, f.text] = [JSON.parse(text), text];
     f.tag = response.headers.get('ETag') || '';
   }
-  [f.missing, f.denied, f.error] = [false, null, null];
+  [f.denied, f.error] = [null, null];
   f.at = contact.last = Date.now();
   contact.problem = null;
 }
@@ -90,9 +90,8 @@ function fail(f, err) {
   if (!(err instanceof Problem)) err = new Problem(0);
   if (err.status && err.status < 500) contact.last = Date.now();
   else contact.problem = err;
-  f.missing = err.status === 404 || err.status === 405;
   f.denied = err.status === 403 ? err : null;
-  f.error = f.missing || f.denied ? null : f.error?.message === err.message ? f.error : err;
+  f.error = f.denied ? null : f.error?.message === err.message ? f.error : err;
 }
 
 // age returns "loading", "live", "stale" or "lost", by the time since the node last answered.

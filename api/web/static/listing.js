@@ -12,7 +12,7 @@ const ROWS = 100; // that one call of read adds at least
 
 // listing is what the list shows: the rows of one prefix, and in more the parameters of the request for further ones. reads
 // counts the calls of read; all but the last one stop.
-export const listing = { prefix: null, reads: 0, rows: [], more: null, error: null, next: '', folds: true };
+export const listing = { prefix: null, reads: 0, rows: [], more: null, error: null, next: '' };
 
 // reload reads the list again.
 export function reload() { read(route.params.get('prefix') || ''); }
@@ -25,7 +25,7 @@ export async function read(prefix, more = null) {
   let rows = more ? listing.rows : [], from = more || { delimiter: '/' };
   try {
     for (const enough = rows.length + ROWS; from && rows.length < enough;) {
-      const page = await list({ prefix, limit: ROWS, ...from, delimiter: listing.folds && from.delimiter });
+      const page = await list({ prefix, limit: ROWS, ...from });
       if (call !== listing.reads) return;
       const entries = entriesOf(page);
       rows = [...rows, ...folded(prefix, entries)];
@@ -36,10 +36,6 @@ export async function read(prefix, more = null) {
     if (!rows.length && prefix) await findNext(prefix);
   } catch (err) {
     if (call !== listing.reads) return;
-    if (err.status === 400 && listing.folds && /delimiter/.test(err.message)) { // an older build
-      listing.folds = false;
-      return read(prefix);
-    }
     Object.assign(listing, { error: err, rows });
   }
   redraw();

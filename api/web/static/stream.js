@@ -8,8 +8,7 @@ const SILENCE = 25_000; // ms without a byte after which a stream is given up; a
 // watchKeys reads the changes under a prefix until signal aborts. It calls on.event(name, data), on.state("open" | "waiting" | "denied",
 // problem) and on.gap() when changes were missed. fetch is used because an EventSource does not tell why it failed.
 //
-// With exact, the prefix is one key, and its value comes first, as an event "now". A node of an older build refuses that. Then the
-// prefix is watched, and the caller must skip other keys.
+// With exact, the prefix is one key, and its value comes first, as an event "now".
 export async function watchKeys(prefix, exact, on, signal) {
   let cursor = '';
   while (!signal.aborted) {
@@ -32,11 +31,9 @@ export async function watchKeys(prefix, exact, on, signal) {
       }, signal);
     } catch (err) {
       if (signal.aborted) return;
-      const older = exact && err.status === 400 && err.body.where === 'query parameter "key"';
-      if (older || err.status === 410) { // the cursor is that of the key, or the changes since then are no longer stored
+      if (err.status === 410) { // the changes since then are no longer stored
         if (cursor) on.gap();
         cursor = '';
-        exact &&= !older;
         continue;
       }
       if (err.status === 403 || err.status === 400) return on.state('denied', err);

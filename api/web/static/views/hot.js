@@ -15,8 +15,7 @@ import { unrolled } from '../unrolled.js';
 export const hot = { title: 'Hot spots', feeds: ['hot', 'ring', 'cluster'], draw };
 
 function draw() {
-  const { data, missing, denied } = feeds.hot;
-  if (missing) return empty('This node’s build does not measure hot spots.', 'Newer builds do.');
+  const { data, denied } = feeds.hot;
   if (denied) return empty('This token can’t see hot spots.', denied.message, h('div', { class: 'row' }, h('button', { class: 'btn', onclick: otherToken }, 'Use another token')));
   if (!data || !feeds.cluster.data) return loading();
   const loads = data.partitions.map(p => p.requests_per_second), sizes = data.partitions.map(p => p.bytes), mean = list => list.reduce((a, x) => a + x, 0) / (list.length || 1);

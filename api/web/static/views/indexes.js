@@ -25,8 +25,7 @@ const definition = x => `${showKey(prefixOf(x)) || 'all keys'} by ${x.fields.map
 let form = {};
 
 function draw() {
-  const { data, missing, error } = feeds.indexes, name = route.params.get('index');
-  if (missing) return empty('This node’s build has no indexes.');
+  const { data, error } = feeds.indexes, name = route.params.get('index');
   if (!data) return error ? empty('The indexes can’t be listed.', error.message) : loading();
   const x = data.indexes.find(other => other.name === name), back = h('a', { href: link('indexes') }, 'All indexes');
   if (x) return [sayPlain(route.params.has('misfits') ? 'Misfits' : 'Query', null, back), list([x]), query(x)];

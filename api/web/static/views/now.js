@@ -30,7 +30,7 @@ function draw() {
     h('div', { class: 'now' },
       ringFigure(feeds.ring.data, nodes, feeds.moves.data, nodes.has(selected) ? selected : null),
       h('section', { 'aria-label': 'Figures' }, totals(feeds.hot.data, feeds.ring.data), figures({ nodes, stats: feeds.stats.data, problems, selected }),
-        missing(), nodes.size > MANY && tiles(nodes, problems, selected), checks(health?.checks || []), groupsPanel(health?.consumer_groups))),
+        whyNoFigures(), nodes.size > MANY && tiles(nodes, problems, selected), checks(health?.checks || []), groupsPanel(health?.consumer_groups))),
   ];
 }
 
@@ -42,12 +42,12 @@ function totals(hot, ring) {
   return h('div', { key: 'totals' }, h('dl', { class: 'across totals' }, fact('Keys', least + num(sum(hot.partitions, 'keys'))), fact('Size of keys and values', least + bytes(sum(hot.partitions, 'bytes')))));
 }
 
-// sentence says what health says. A node of an older build does not know it, and the page then only counts.
+// sentence says what health says. Until that is known, or if the token may not see it, the page only counts.
 function sentence(health, nodes) {
   if (health) return sayState(health.state, health.summary, health.effect, steps(health.problems[0]?.steps));
   const gone = down(nodes);
   const title = gone.length ? `${num(gone.length)} of ${plural(nodes.size, 'node')} ${gone.length === 1 ? 'is' : 'are'} down.` : `${plural(nodes.size, 'node')}, all up.`;
-  const why = feeds.health.missing ? 'This node’s build does not look for problems. Newer ones do.' : feeds.health.denied ? feeds.health.denied.message : 'Looking for problems …';
+  const why = feeds.health.denied ? feeds.health.denied.message : 'Looking for problems …';
   return sayState(gone.length ? 'warning' : 'unknown', title, [why, feeds.health.denied && [' ', h('button', { class: 'link', onclick: otherToken }, 'Use another token')]]);
 }
 
@@ -56,9 +56,9 @@ const steps = list => list?.length > 0 && h('ol', { class: 'todo', 'aria-label':
 const others = problems => problems.length > 0 && h('section', { class: 'also' }, h('h2', {}, 'Also'),
   problems.map(p => h('details', { key: `${p.code} ${p.subject || ''}` }, h('summary', {}, icon[p.state]?.(), h('b', {}, p.summary), ' ', h('span', { class: 'muted' }, p.effect)), steps(p.steps))));
 
-const missing = () => {
-  const { missing: old, denied } = feeds.stats;
-  return old ? h('p', { class: 'muted quiet' }, 'This node’s build gives no figures.') : denied && !feeds.health.denied && h('p', { class: 'muted quiet' }, denied.message);
+const whyNoFigures = () => {
+  const { denied } = feeds.stats;
+  return denied && !feeds.health.denied && h('p', { class: 'muted quiet' }, denied.message);
 };
 
 const checks = list => list.length > 0 && h('ul', { class: 'checks', 'aria-label': 'Checks' },

@@ -13,8 +13,8 @@ import { change, link, redraw, route } from '../route.js';
 import { sayPlain } from '../say.js';
 import { about, bytes, list, num, plural } from '../text.js';
 
-// asked is the last request for a plan: its changes as text, and the answer or the error. old says that the node's build makes no plans.
-const asked = { text: '', plan: null, error: '', old: false };
+// asked is the last request for a plan: its changes as text, and the answer or the error.
+const asked = { text: '', plan: null, error: '' };
 
 const read = () => {
   try {
@@ -43,8 +43,7 @@ async function ask(body) {
     const plan = await postJSON('/v1/admin/plan', body);
     if (asked.text === text) asked.plan = plan;
   } catch (err) {
-    const old = err.status === 404 && err.body.code === 'no_route';
-    if (asked.text === text) Object.assign(asked, { plan: null, old, error: old ? 'This node’s build makes no plans, so the page can’t say what would move.' : err.message });
+    if (asked.text === text) Object.assign(asked, { plan: null, error: err.message });
   }
   redraw();
 }
@@ -58,7 +57,7 @@ export function drawPlan() {
     sayPlain(plan ? title(body, plan) : 'What would a change move?', plan ? `This is a plan: nothing has changed yet. ${leastText(plan)}` : 'Add, drain or remove nodes here. Nothing changes by that.', close),
     h('div', { class: 'ringview' }, plan && figure(plan, nodes, added),
       h('div', { class: 'side' }, whatIf(changes, nodes), error && h('p', { class: 'note', role: 'alert' }, icon.warning(), h('span', {}, error)),
-        plan && [balance(plan, nodes, changes), plan.warnings?.map(w => h('p', { class: 'note' }, icon.warning(), h('span', {}, w))), plan.note && h('p', { class: 'note' }, plan.note)], (plan || asked.old) && changes.length > 0 && carryOut(changes, plan, nodes))),
+        plan && [balance(plan, nodes, changes), plan.warnings?.map(w => h('p', { class: 'note' }, icon.warning(), h('span', {}, w))), plan.note && h('p', { class: 'note' }, plan.note)], plan && changes.length > 0 && carryOut(changes, plan, nodes))),
   ];
 }
 
@@ -118,7 +117,7 @@ function balance(plan, nodes, changes) {
 
 function carryOut(changes, plan, nodes) {
   if (!isAdmin()) return panel('Carry it out', h('p', {}, 'This token lacks the permission “admin”, so it can’t change the cluster.'));
-  const effect = c => `${plural(nodes.get(c.name)?.replicas || 0, 'replica')} ${nodes.get(c.name)?.replicas === 1 ? 'moves' : 'move'} to other nodes${plan ? `: ${bytes(plan.bytes)} in this plan` : ''}.`;
+  const effect = c => `${plural(nodes.get(c.name)?.replicas || 0, 'replica')} ${nodes.get(c.name)?.replicas === 1 ? 'moves' : 'move'} to other nodes: ${bytes(plan.bytes)} in this plan.`;
   const orders = changes.filter(c => c.do !== 'add' && nodes.has(c.name));
   return panel('Carry it out', changes.filter(c => c.do === 'add').map(c => newMachine(c)),
     orders.length > 0 && h('div', { class: 'row' }, orders.map(c => c.do === 'drain'

@@ -39,7 +39,6 @@ let serial = 0;
 
 function add(kind, data) {
   const key = keyOf(data), at = Date.now(), bytes = valueBytes(data), text = bytes && textOf(bytes), second = Math.floor(at / 1000);
-  if (now.exact && key !== now.prefix) return;
   now.events.unshift({ id: serial++, at, kind, key, version: data.version, txn: data.txn, was: now.values.get(key), value: text ?? (bytes ? `${num(bytes.length)} bytes, no text` : '') });
   if (now.events.length > KEPT) now.events.pop();
   now.values.delete(key);
