@@ -9,11 +9,9 @@ type Restored struct {
 	Bytes uint64 `json:"bytes"` // of keys and values
 	// Skipped is how many keys an import left as they were, because they existed.
 	Skipped uint64 `json:"skipped,omitempty"`
-	// Indexes is how many indexes a restore into an empty cluster has brought. An import brings none, and neither do nodes of release
-	// 0.8.0 and older.
+	// Indexes is how many indexes a restore into an empty cluster has brought. An import brings none.
 	Indexes int `json:"indexes,omitempty"`
-	// Journals is nil unless an import has something to report about journals. Nodes of release 0.6.0 and older never set it: they
-	// restore journals as ordinary keys.
+	// Journals is nil unless an import has something to report about journals.
 	Journals *RestoredJournals `json:"journals,omitempty"`
 }
 
@@ -51,7 +49,7 @@ type ArchiveReport struct {
 	Problem string `json:"problem,omitempty"`
 
 	// Target says where the archive is, in up to MaxArchiveTargetBytes of printable characters. Health shows it. The cluster keeps one
-	// report for each name, Target and StartedMs. Reports without a Target are told apart only by their names. It needs feature level 17.
+	// report for each name, Target and StartedMs. Reports without a Target are told apart only by their names.
 	Target string `json:"target,omitempty"`
 	// StartedMs is when the archive began, in milliseconds since 1970. It is 0 until the archiver has stored a restore point, and then
 	// the report is about the newest archive with this name and Target. It needs a Target.

@@ -20,7 +20,7 @@ type Cluster struct {
 	Partitions  int    `json:"partitions"`  // total number
 	Replication int    `json:"replication"` // replicas of each partition
 	Nodes       []Node `json:"nodes"`       // ordered by name
-	// Upgrade is the cluster's feature level. Nodes of the first release omit it.
+	// Upgrade is the cluster's feature level. A node that does not know it yet omits it.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
 }
 
@@ -35,7 +35,7 @@ type Node struct {
 	Weight   int       `json:"weight"`
 	Replicas int       `json:"replicas"`        // number of replicas on this node now. It holds them until others have replaced them
 	Leaders  int       `json:"leaders"`         // number of replicas on this node that lead their partition
-	Build    string    `json:"build,omitempty"` // version of ringkv; "" for the first release
+	Build    string    `json:"build,omitempty"` // version of ringkv; "" if it is not known
 	// Security is how the node is secured: "off", or "accept", "send" or "on", followed by the IDs of its secrets, of which the first
 	// one signs. "" if the node is not reached, or its build does not tell it.
 	Security string `json:"security,omitempty"`
@@ -74,7 +74,7 @@ type Move struct {
 	From      []string    `json:"from"` // nodes that have a replica, complete or not
 	To        []string    `json:"to"`   // nodes of the placement
 
-	// Nodes of older builds omit what follows.
+	// What follows is empty if the partition's leader has not reported it.
 	Step           string  `json:"step,omitempty"`       // what happens now, in a few words
 	WaitsFor       string  `json:"waits_for,omitempty"`  // why nothing happens; "" if something does
 	ToNode         string  `json:"to_node,omitempty"`    // gets the next replica; "" if all are there, and an old one is being removed

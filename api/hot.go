@@ -6,7 +6,7 @@ type Hot struct {
 	Keys         []ContendedKey  `json:"keys"`         // the most contended first, then the most requested
 	Locks        []WaitedLock    `json:"locks"`        // that somebody holds, the longest queue first
 	Transactions []OpenTxn       `json:"transactions"` // undecided for more than a second, the oldest first
-	// Clients are the 20 that cause the most work, the busiest first. They are nil below feature level 13.
+	// Clients are the 20 that cause the most work, the busiest first.
 	Clients     []ClientLoad `json:"clients,omitzero"`
 	SilentNodes []string     `json:"silent_nodes,omitempty"` // did not answer, so their clients and keys are missing
 }
@@ -22,7 +22,6 @@ type ClientLoad struct {
 	KeysPerSecond     float64 `json:"keys_per_second"`     // that were read, listed or written
 	BytesPerSecond    float64 `json:"bytes_per_second"`    // of these keys and their values
 	// WorkPerSecond is its work at the node where it has the most, in units of about 30 µs of CPU time. MaxWork limits that figure.
-	// Nodes of release 0.6.0 and earlier leave these three out.
 	WorkPerSecond float64 `json:"work_per_second,omitempty"`
 	MaxWork       int64   `json:"max_work,omitempty"` // the limit of its token; 0 for none
 	WaitMs        float64 `json:"wait_ms,omitempty"`  // the mean time that its requests have waited for admission or for that limit

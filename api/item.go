@@ -19,8 +19,7 @@ type Item struct {
 	TTL     time.Duration // remaining, 0 if the key does not expire; in JSON at least 1 ms
 	Size    *int          // length of the value if only keys were requested; nil if it is not known
 
-	// ContentType is the stored media type. "" stands for TypeOctetStream, and for an unknown one: pages do not have it, and the
-	// streams of earlier builds do not either.
+	// ContentType is the stored media type. "" stands for TypeOctetStream, and for an unknown one: pages do not have it.
 	ContentType string
 }
 

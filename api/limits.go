@@ -53,23 +53,22 @@ const (
 	HeaderRetryAfter      = "Retry-After"
 	HeaderPartition       = "Ringkv-Partition" // the key's partition, decimal
 	HeaderTTLMs           = "Ringkv-Ttl-Ms"    // remaining TTL in milliseconds, decimal; absent if the key does not expire
-	HeaderExisted         = "Ringkv-Existed"   // after a DELETE: "true" or "false"; nodes of the first release omit it
+	HeaderExisted         = "Ringkv-Existed"   // after a DELETE: "true" or "false"
 
-	// HeaderCluster is the cluster's id, in every response of a member; older builds omit it. A request with another id gets
-	// CodeWrongCluster.
+	// HeaderCluster is the cluster's id, in every response of a member. A request with another id gets CodeWrongCluster.
 	HeaderCluster = "Ringkv-Cluster"
 
 	// HeaderTimeoutMs shortens the timeout of a write, transaction, batch or query: milliseconds, decimal. It is no part of the request
-	// that an idempotency key names, so each attempt may have another value. Nodes up to 0.5.0 ignore it.
+	// that an idempotency key names, so each attempt may have another value.
 	// With a GET it shortens only the wait for admission.
 	HeaderTimeoutMs = "Ringkv-Timeout-Ms"
 
 	// HeaderUnconfirmed, with the value "true", lets a node answer the gets of a batch without confirming that it still leads their
-	// partitions. The values may be out of date. Nodes up to 0.5.0 ignore it.
+	// partitions. The values may be out of date.
 	HeaderUnconfirmed = "Ringkv-Unconfirmed"
 
 	// HeaderClient is the name that a client gives itself, for operators: up to MaxClientNameBytes visible ASCII characters. A node cuts
-	// a longer one, and shows other characters as "?". Nodes up to 0.5.0 ignore it.
+	// a longer one, and shows other characters as "?".
 	HeaderClient = "Ringkv-Client"
 
 	// HeaderTraceParent names the caller's trace, as in W3C Trace Context. A node logs it if the request is slow, unless it is malformed.
@@ -138,7 +137,7 @@ const (
 	MaxTxnItems            = 1024    // conditions and operations, both branches together
 	MaxTxnBytes            = 8 << 20 // decoded keys and values
 	MaxTxnRanges           = 16      // in the conditions and both branches, without appends
-	MaxTxnAppends          = 128     // in both branches; below feature level 15 each takes one of the ranges
+	MaxTxnAppends          = 128     // in both branches
 	MaxIncludes            = 16      // keys that one append includes
 	MaxRangeKeys           = 1000    // that one range of a transaction counts, lists or deletes
 	DefaultTxnTimeout      = 5 * time.Second

@@ -10,7 +10,7 @@ import (
 
 // HeaderHeartbeat with the value "true" asks for heartbeats while a request waits for a lock, so that no proxy cuts it as idle. If the
 // request has waited for LockHeartbeat, the node answers 202, and sends a line feed at that interval. The body then ends with the lock, or
-// with a problem, which has the status. Older builds ignore the header.
+// with a problem, which has the status.
 const HeaderHeartbeat = "Ringkv-Heartbeat"
 
 // LockHeartbeat is the interval of HeaderHeartbeat.

@@ -17,8 +17,8 @@ type Loss struct {
 	ID       string `json:"id,omitempty"` // changes with what is lost
 	Keys     uint64 `json:"keys"`         // that become absent
 	KeptKeys uint64 `json:"kept_keys"`
-	// SalvageKeys is about how many of Keys "ringkv salvage" would save, some with older values. Only a preview counts them; with several
-	// nodes, from feature level 10 on. Salvage may find more in raft logs and on other nodes.
+	// SalvageKeys is about how many of Keys "ringkv salvage" would save, some with older values. Only a preview counts them.
+	// Salvage may find more in raft logs and on other nodes.
 	SalvageKeys uint64 `json:"salvage_keys,omitempty"`
 	// Ranges contain all lost keys, unless MoreRanges is set. They may also contain keys that are kept, and keys of other partitions.
 	Ranges     []LostRange `json:"ranges,omitempty"`

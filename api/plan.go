@@ -30,7 +30,7 @@ type Plan struct {
 	Nodes         []PlannedNode `json:"nodes"` // by name
 	Warnings      []string      `json:"warnings"`
 	Note          string        `json:"note,omitempty"`  // says so if there would be too few partitions for the nodes
-	Before        Coupling      `json:"before,omitzero"` // zero from a node before 0.7.0
+	Before        Coupling      `json:"before,omitzero"` // zero for a single node
 	After         Coupling      `json:"after,omitzero"`  // equals Before if a regroup would gain little
 }
 

@@ -114,7 +114,7 @@ func (p *Problem) Unwrap() []error {
 	return errs
 }
 
-// predicate returns Detail without its subject, Where. Nodes of the first release send Detail without the subject.
+// predicate returns Detail without its subject, Where.
 func (p *Problem) predicate() string { return strings.TrimPrefix(p.Detail, p.Where+" ") }
 
 // cause returns the typed error that p has the data for, or else the sentinel of its code. It is nil for a code of a

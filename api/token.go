@@ -31,8 +31,8 @@ type TokenRequest struct {
 	Admin   bool     `json:"admin,omitempty"`
 	TTL     string   `json:"ttl,omitempty"`      // a Go duration such as "720h"; "" for a token that does not expire
 	MaxWork int64    `json:"max_work,omitempty"` // as in Token
-	Append  []string `json:"append,omitempty"`   // as in Token; it needs feature level 15
-	Backup  bool     `json:"backup,omitempty"`   // as in Token; it needs feature level 17
+	Append  []string `json:"append,omitempty"`   // as in Token
+	Backup  bool     `json:"backup,omitempty"`   // as in Token
 }
 
 // TokenLimitPath follows PathTokens and the id of a token in the path of its limit.

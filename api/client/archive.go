@@ -14,7 +14,7 @@ import (
 
 // Changes backs up the keys that have changed since a position: position_b64 in the header of an earlier backup, or of earlier changes.
 // The stream is like that of Backup, in format 2. The call waits as long as it takes to keep writers running 98% of the time. It needs
-// the permission backup. Errors: *Error, with ErrCursorTooOld if only a full backup helps, ErrOtherHistory, ErrUpgradePending.
+// the permission backup. Errors: *Error, with ErrCursorTooOld if only a full backup helps, ErrOtherHistory.
 func (c *Client) Changes(ctx context.Context, since []byte) (io.ReadCloser, error) {
 	body, err := json.Marshal(api.ChangesRequest{Since: since})
 	if err != nil {
@@ -34,13 +34,13 @@ func (c *Client) ReportArchive(ctx context.Context, name string, lag, maxLag tim
 }
 
 // ReportArchiveProblem is ReportArchive with a text that says what keeps failing. The cluster warns until a report has none. Errors:
-// *Error, with ErrUpgradePending below feature level 13, and ErrInvalid from nodes of older builds.
+// *Error.
 func (c *Client) ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error {
 	return c.SendArchiveReport(ctx, name, api.ArchiveReport{LagMs: lag.Milliseconds(), MaxLagMs: maxLag.Milliseconds(), Problem: problem})
 }
 
 // SendArchiveReport is ReportArchiveProblem with all members of a report, so that archives with the same name are kept apart. Errors:
-// *Error. A report with a Target gets ErrUpgradePending below feature level 17, and ErrInvalid from nodes of older builds.
+// *Error.
 func (c *Client) SendArchiveReport(ctx context.Context, name string, r api.ArchiveReport) error {
 	body, err := json.Marshal(r)
 	if err != nil {

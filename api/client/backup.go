@@ -52,8 +52,7 @@ func (c *Client) ImportBackup(ctx context.Context, backup io.Reader, prefix, int
 // ImportBackupOptions are the options of ImportBackupWith. It needs one of Prefix and Into.
 type ImportBackupOptions struct {
 	Prefix, Into string // as for ImportBackup
-	// AllowRepeats restores even if a consumer group would repeat effects. Nodes of 0.8.0 and earlier never check that, and refuse this
-	// option with ErrInvalid.
+	// AllowRepeats restores even if a consumer group would repeat effects.
 	AllowRepeats bool
 }
 

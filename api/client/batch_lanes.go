@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// batchPause is how long no batch is sent to a node that has not understood one. The node may be upgraded meanwhile.
+// batchPause is how long no batch is sent to an address that has not understood one. Its proxy may be reconfigured meanwhile.
 const batchPause = time.Minute
 
 // lanes are the queues to a node. Reads and writes are apart, because reads would wait for the disk with writes.

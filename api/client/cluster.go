@@ -15,8 +15,7 @@ func (c *Client) Cluster(ctx context.Context) (api.Cluster, error) {
 	return fetch[api.Cluster](ctx, c, getCall("cluster", api.PathCluster))
 }
 
-// Health says what is wrong in the cluster, what that means for clients, and what to do. It needs the right "monitor". Nodes of
-// older builds answer api.ErrNoRoute. Errors: *Error.
+// Health says what is wrong in the cluster, what that means for clients, and what to do. It needs the right "monitor". Errors: *Error.
 func (c *Client) Health(ctx context.Context) (api.Health, error) {
 	return fetch[api.Health](ctx, c, getCall("health", api.PathProblems))
 }
@@ -75,14 +74,14 @@ func (c *Client) changeNode(ctx context.Context, op, method, id, what string) (a
 
 // SetReplicas changes the number of replicas of every partition to n, 1 to api.MaxReplicas. It returns once the change is recorded;
 // Moves lists what is left to do, and Cluster has the number. Asking for the present number succeeds. Errors: *Error with
-// ErrReplicasRefused, ErrChangeUnderWay or api.ErrUpgradePending; api.ErrNoRoute from nodes of older builds.
+// ErrReplicasRefused or ErrChangeUnderWay.
 func (c *Client) SetReplicas(ctx context.Context, n int) error {
 	return c.change(ctx, "set replicas", http.MethodPut, api.PathReplicas, fmt.Appendf(nil, `{"replicas":%d}`, n))
 }
 
 // Regroup moves replicas so that each node has few peers, and returns what moves. It returns once the change is recorded; Moves lists what
 // is left to do. If little would be gained, as in a retry, nothing changes and the Plan has no moves. Errors: *Error with
-// ErrRegroupRefused or ErrChangeUnderWay; api.ErrNoRoute from nodes of older builds.
+// ErrRegroupRefused or ErrChangeUnderWay.
 func (c *Client) Regroup(ctx context.Context) (api.Plan, error) {
 	return fetch[api.Plan](ctx, c, changeCall("regroup", http.MethodPost, api.PathRegroup, nil))
 }

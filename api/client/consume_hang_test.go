@@ -63,7 +63,7 @@ func TestHangingRetriesDelayNoOtherRetry(t *testing.T) {
 	})
 }
 
-// The function leaves work to a goroutine, as it could in 0.7.0.
+// The function leaves work to a goroutine.
 func TestContextOfACommittedCallLastsAsLongAsTheWorker(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)

@@ -14,7 +14,7 @@ import (
 // reportInterval is the longest time between two reports of a monitored group.
 const reportInterval = 3 * time.Second
 
-// workerFigures is the value of a worker's key: its report for its own journals. That of a worker of 0.7.0 decodes to the zero value.
+// workerFigures is the value of a worker's key: its report for its own journals.
 type workerFigures struct {
 	Name string `json:"name"` // of its client
 	View string `json:"view"` // the members among which it has divided the journals
@@ -105,7 +105,7 @@ func (w *worker) reportForGroup(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// sendReport ends no worker: older nodes know no reports, and health notices that they are missing.
+// sendReport ends no worker: health notices that reports are missing.
 func (w *worker) sendReport(ctx context.Context, report api.GroupReport) {
 	if err := w.c.reportGroup(ctx, w.group.Positions, report); err != nil && !mayPass(err) && ctx.Err() == nil {
 		w.reportRefused.Do(func() {

@@ -54,8 +54,8 @@
 // cluster. It follows another cluster only if none of Config.Nodes responds for its own, as after a rebuild.
 //
 // The client verifies each connection to an address that it has learned. A Config.HTTPClient reconnects unseen, so with it an address
-// is verified after a failure or a second of silence. If the address passes to another cluster of an older build within that second,
-// requests can arrive there. Set Config.Direct to exclude that.
+// is verified after a failure or a second of silence. If the address passes to another cluster within that second, and a proxy removes
+// the header Ringkv-Cluster, requests can arrive there. Set Config.Direct to exclude that.
 //
 // # Transactions, locks and watches
 //

@@ -93,7 +93,7 @@ func TestUnknownOutcomeIsSaidOnce(t *testing.T) {
 		cluster, c := bank(t, 1)
 		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
 			w.WriteHeader(http.StatusGatewayTimeout)
-			_, _ = w.Write([]byte(`{"type":"` + problemTypeBase + `unknown_outcome","status":504,"code":"unknown_outcome","outcome":"unknown","detail":"outcome unknown: outcome unknown: outcome unknown: node 2"}`))
+			_, _ = w.Write([]byte(`{"type":"` + problemTypeBase + `unknown_outcome","status":504,"code":"unknown_outcome","outcome":"unknown","detail":"outcome unknown: node 2"}`))
 			return true
 		})
 		_, err := c.Put(t.Context(), "k", nil)

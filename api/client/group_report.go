@@ -12,7 +12,7 @@ import (
 // ForgetGroup ends the warnings and the metrics of a monitored consumer group that is gone. It deletes no key, and a worker that still
 // runs reports again. The token needs write for positions, which is Group.Positions.
 //
-// Errors: *Error, with ErrNotFound, ErrUpgradePending.
+// Errors: *Error, with ErrNotFound.
 func (c *Client) ForgetGroup(ctx context.Context, positions string) (err error) {
 	const op = "forget group"
 	ctx, o := c.observe(ctx, op, positions)
@@ -23,7 +23,7 @@ func (c *Client) ForgetGroup(ctx context.Context, positions string) (err error) 
 	return c.change(ctx, op, http.MethodDelete, c.groupTarget(positions), nil)
 }
 
-// reportGroup gives the cluster the figures of a group. Errors: *Error; ErrUpgradePending; ErrNoRoute from older nodes.
+// reportGroup gives the cluster the figures of a group. Errors: *Error.
 func (c *Client) reportGroup(ctx context.Context, positions string, report api.GroupReport) error {
 	const op = "report group"
 	body, err := json.Marshal(report)

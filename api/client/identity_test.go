@@ -155,9 +155,9 @@ func TestPageOfAProxyIsNoSuccess(t *testing.T) {
 }
 
 func TestProxyThatForwardsOnlyKeys(t *testing.T) {
-	eachBuild(t, func(t *testing.T, build func(*clienttest.Node) http.Handler) {
+	withAndWithoutHeader(t, func(t *testing.T, front func(*clienttest.Node) http.Handler) {
 		paths := http.NewServeMux()
-		paths.Handle(api.PathKV+"/", build(newCluster(t, 1).Nodes[0]))
+		paths.Handle(api.PathKV+"/", front(newCluster(t, 1).Nodes[0]))
 		c := newClient(t, client.Config{Nodes: []string{newTunnel(t, paths).addr()}})
 		mustPut(t, c, "k", "v")
 		if item, err := c.Get(t.Context(), "k"); string(item.Value) != "v" {
@@ -202,10 +202,10 @@ func wantNoWrites(t *testing.T, stray *clienttest.Node) {
 }
 
 func TestClientStaysWithItsCluster(t *testing.T) {
-	eachBuild(t, func(t *testing.T, build func(*clienttest.Node) http.Handler) {
+	withAndWithoutHeader(t, func(t *testing.T, front func(*clienttest.Node) http.Handler) {
 		for _, hc := range []*http.Client{nil, newHTTPClient(t)} {
 			own, stray := newCluster(t, 2), newStray(t)
-			nodes := []string{newTunnel(t, build(own.Nodes[0])).addr(), newTunnel(t, build(stray)).addr(), own.Addrs()[1]}
+			nodes := []string{newTunnel(t, front(own.Nodes[0])).addr(), newTunnel(t, front(stray)).addr(), own.Addrs()[1]}
 			keepsKeys(t, newClient(t, client.Config{Nodes: nodes, HTTPClient: hc, RefreshInterval: 100 * time.Millisecond}))
 			wantNoWrites(t, stray)
 		}

@@ -202,21 +202,3 @@ func TestBadNamesOfIndexesAreNotSent(t *testing.T) {
 		}
 	})
 }
-
-func TestNodeWithoutIndexesAsksForAnUpgrade(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		node, c := nodeAndClient(t, client.Config{})
-		node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-			clienttest.WriteProblem(w, r, api.ErrNoRoute)
-			return true
-		})
-		errs := callsOfIndexes(t.Context(), c, "x")
-		_, errs["Indexes"] = c.Indexes(t.Context())
-		for call, err := range errs {
-			matches := errors.Is(err, client.ErrNoRoute) && errors.Is(err, client.ErrUpgradePending)
-			if !matches || !strings.Contains(err.Error(), "upgrade all nodes") {
-				t.Errorf("%s: %v", call, err)
-			}
-		}
-	})
-}

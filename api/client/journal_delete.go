@@ -43,8 +43,7 @@ type DeleteJournalResult struct {
 //
 // If the journal was deleted in another way, and OlderThan is not set, it deletes the positions that are left.
 //
-// Upgrade all workers first: a slow one of release 0.7.0 could repeat the first entry of a deleted journal. The token needs read and write
-// for the journal and for the positions.
+// The token needs read and write for the journal and for the positions.
 //
 // Errors: *Error; ErrJournalChanged if the journal no longer has a group's position; ErrInvalid, for example if a group consumes another
 // folder, if an entry has no readable stamp, or if nothing shows that the key is a counter and not a balance.

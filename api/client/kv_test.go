@@ -260,26 +260,6 @@ func TestWriteOnce(t *testing.T) {
 	})
 }
 
-// TestWriteOnceNeedsNewNodes shows that the client does not repeat writes on nodes that would ignore the idempotency key.
-func TestWriteOnceNeedsNewNodes(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		cluster := newCluster(t, 1)
-		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
-		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-			if r.URL.Path == api.PathCluster {
-				_, _ = w.Write([]byte(`{"nodes":[]}`)) // as the first release answers
-			}
-			return r.URL.Path == api.PathCluster
-		})
-		if err := c.Delete(t.Context(), "k", client.IdempotencyKey("x")); !errors.Is(err, client.ErrUpgradePending) {
-			t.Error(err)
-		}
-		if _, err := c.PutMany(t.Context(), []client.KeyValue{{Key: "k"}}, client.IdempotencyKey("x")); !errors.Is(err, client.ErrUpgradePending) {
-			t.Error(err)
-		}
-	})
-}
-
 func TestListInReverse(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		_, c := bank(t, 1)

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
@@ -11,7 +12,7 @@ import (
 
 // The addresses in Config.Nodes define which cluster is the client's. An address that the client has learned from a node may lead to
 // another cluster: loopback behind a tunnel, or an IP address that was reused. So requests to learned addresses name the cluster, and
-// nodes of other clusters refuse them. Older builds ignore that name, so the client also asks who is there before it uses a connection.
+// nodes of other clusters refuse them. A proxy may remove that name, so the client also asks who is there before it uses a connection.
 
 // verifyCluster returns nil if get reaches a node of the cluster id, and an api.ErrWrongCluster if it reaches one of another cluster.
 func verifyCluster(id string, auth *credential, get func(*request) (*response, error)) error {
@@ -21,7 +22,7 @@ func verifyCluster(id string, auth *credential, get func(*request) (*response, e
 		return err
 	}
 	found := resp.cluster
-	if found == "" { // an older build, or no member yet
+	if found == "" { // a proxy has removed the header, or the node is no member yet
 		if found, err = clusterFromMembers(auth, token, get); err != nil {
 			return err
 		}
@@ -116,4 +117,21 @@ func (t *httpTransport) verify(ctx context.Context, e *endpoint, id string) erro
 		}
 		return readResponse(resp)
 	}))
+}
+
+// clusterFromMembers returns the cluster of a node that does not send api.HeaderCluster. A proxy may remove that header, and
+// a node that is no member yet omits it.
+func clusterFromMembers(auth *credential, token string, get func(*request) (*response, error)) (string, error) {
+	resp, err := get(&request{method: http.MethodGet, target: api.PathCluster, token: token})
+	if err != nil {
+		return "", err
+	}
+	if auth.replaced(token, resp.status) {
+		return clusterFromMembers(auth, auth.token(), get)
+	}
+	var cluster api.Cluster
+	if resp.status != http.StatusOK || json.Unmarshal(resp.body, &cluster) != nil {
+		return "", fmt.Errorf("the node does not name its cluster: status %d", resp.status)
+	}
+	return cluster.ClusterID, nil
 }

@@ -39,8 +39,8 @@ func (tun *tunnel) reconnect(to http.Handler) {
 	tun.CloseClientConnections()
 }
 
-// released returns node as a build that does not know the header Ringkv-Cluster.
-func released(node *clienttest.Node) http.Handler {
+// behindProxy returns node behind a proxy that removes the header Ringkv-Cluster.
+func behindProxy(node *clienttest.Node) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del(api.HeaderCluster)
 		node.ServeHTTP(withoutCluster{w}, r)
@@ -99,23 +99,23 @@ func wantNoData(t *testing.T, other *clienttest.Node) {
 	}
 }
 
-// eachBuild runs test in virtual time with nodes of this build, and with nodes that act like those up to 0.2.0.
-func eachBuild(t *testing.T, test func(t *testing.T, build func(*clienttest.Node) http.Handler)) {
-	testnet.Run(t, "this build", func(t *testing.T) { test(t, func(n *clienttest.Node) http.Handler { return n }) })
-	testnet.Run(t, "released build", func(t *testing.T) { test(t, released) })
+// withAndWithoutHeader runs test in virtual time with plain nodes, and with nodes behind a proxy that removes api.HeaderCluster.
+func withAndWithoutHeader(t *testing.T, test func(t *testing.T, front func(*clienttest.Node) http.Handler)) {
+	testnet.Run(t, "plain", func(t *testing.T) { test(t, func(n *clienttest.Node) http.Handler { return n }) })
+	testnet.Run(t, "without the header", func(t *testing.T) { test(t, behindProxy) })
 }
 
 func TestLearnedAddressOfAnotherClusterIsNotUsed(t *testing.T) {
-	eachBuild(t, func(t *testing.T, build func(*clienttest.Node) http.Handler) {
+	withAndWithoutHeader(t, func(t *testing.T, front func(*clienttest.Node) http.Handler) {
 		for _, httpClient := range []*http.Client{nil, newHTTPClient(t)} {
 			other := newCluster(t, 1).Nodes[0]
 			var reached atomic.Bool
 			learned := newTunnel(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				reached.Store(true)
-				build(other).ServeHTTP(w, r)
+				front(other).ServeHTTP(w, r)
 			}))
 			own, named := advertising(t, "own", learned.addr)
-			given := newTunnel(t, build(own))
+			given := newTunnel(t, front(own))
 			c := newClient(t, client.Config{Nodes: []string{given.addr()}, HTTPClient: httpClient, MaxAttempts: 3, Backoff: time.Millisecond})
 			putUntil(t, c, "the learned address is tried", reached.Load)
 			if named.Load() > 0 {
@@ -139,7 +139,7 @@ func TestLearnedAddressOfAnotherClusterIsNotUsed(t *testing.T) {
 }
 
 func TestLearnedAddressIsCheckedAfterAReconnect(t *testing.T) {
-	eachBuild(t, func(t *testing.T, build func(*clienttest.Node) http.Handler) {
+	withAndWithoutHeader(t, func(t *testing.T, front func(*clienttest.Node) http.Handler) {
 		learned := newTunnel(t, nil)
 		own, named := advertising(t, "own", learned.addr)
 		learned.reconnect(own)
@@ -147,13 +147,13 @@ func TestLearnedAddressIsCheckedAfterAReconnect(t *testing.T) {
 		putUntil(t, c, "the learned address is used", func() bool { return named.Load() > 0 })
 
 		other := newCluster(t, 1).Nodes[0]
-		learned.reconnect(build(other))
+		learned.reconnect(front(other))
 		putsAfterCut(t, c, 5)
 		wantNoData(t, other)
 	})
 }
 
-// An http.Client reconnects by itself, so a node up to 0.2.0 may get one request. Its response must not count.
+// An http.Client reconnects by itself, so a node behind such a proxy may get one request. Its response must not count.
 func TestHTTPClientTakesNoResponseOfAnotherCluster(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		learned := newTunnel(t, nil)
@@ -165,7 +165,7 @@ func TestHTTPClientTakesNoResponseOfAnotherCluster(t *testing.T) {
 		c := newClient(t, client.Config{Nodes: []string{own.Addr()}, HTTPClient: httpClient})
 		putUntil(t, c, "the learned address is used", func() bool { return named.Load() > 0 })
 
-		learned.reconnect(released(newCluster(t, 1).Nodes[0]))
+		learned.reconnect(behindProxy(newCluster(t, 1).Nodes[0]))
 		if _, err := c.Get(t.Context(), "k0"); err != nil {
 			t.Errorf("a key of the own cluster: %v", err)
 		}
@@ -212,7 +212,7 @@ func TestClientFollowsARebuiltCluster(t *testing.T) {
 			putUntil(t, c, "the learned address is used", func() bool { return namedOld.Load() > 0 })
 
 			rebuilt, named := advertising(t, "rebuilt", learned.addr)
-			inner, outer := http.Handler(rebuilt), released(rebuilt)
+			inner, outer := http.Handler(rebuilt), behindProxy(rebuilt)
 			given.to.Store(&outer) // so that only the 421 tells the client
 			learned.to.Store(&inner)
 			putUntil(t, c, "the learned address is used again", func() bool { return named.Load() > 0 })

@@ -27,7 +27,7 @@ type ListOptions struct {
 	Sizes    bool   // set Item.Size; with KeysOnly that measures values without transferring them
 
 	// Delimiter folds keys, as directories do with "/": all keys that contain it behind Prefix and are equal up to it become one Item with
-	// Folded set. Limit and PageSize count that as one. A cluster that is being upgraded may refuse it.
+	// Folded set. Limit and PageSize count that as one.
 	Delimiter string
 
 	// Snapshot returns all items as of one moment, whatever their number. It excludes Delimiter, ignores PageSize, and may delay writes in

@@ -11,7 +11,7 @@ import (
 )
 
 // Losses returns what each damaged partition has lost on all its replicas. It changes nothing. The nodes read all of those partitions,
-// so only ctx limits its time. It needs the right "admin". Errors: *Error, with ErrUpgradePending.
+// so only ctx limits its time. It needs the right "admin". Errors: *Error.
 func (c *Client) Losses(ctx context.Context) ([]api.Loss, error) {
 	v, err := fetchUntimed[api.Losses](ctx, c, "losses", http.MethodGet, api.PathLost, nil)
 	return v.Losses, err

@@ -175,8 +175,7 @@ func (o IdempotencyOption) forDelete(w *writeOptions) { w.setHeader(api.HeaderId
 
 type wasAbsentOption struct{ absent *bool }
 
-// WasAbsent sets *absent to whether the key did not exist, if Delete succeeds. Nodes of the first release do not
-// report this; *absent is then false.
+// WasAbsent sets *absent to whether the key did not exist, if Delete succeeds.
 func WasAbsent(absent *bool) DeleteOption { return wasAbsentOption{absent} }
 
 func (o wasAbsentOption) forDelete(w *writeOptions) { w.absent = o.absent }

@@ -128,7 +128,7 @@ func problemIn(body []byte) *api.Problem {
 // plainError describes a response that has no problem document.
 func plainError(resp *response) error {
 	cause := statusError(resp.status)
-	if resp.status == http.StatusUpgradeRequired && bytes.Contains(resp.body, []byte("ringkv")) { // its text is meant for an older node
+	if resp.status == http.StatusUpgradeRequired && bytes.Contains(resp.body, []byte("ringkv")) { // its text is meant for another node
 		return fmt.Errorf("status %d: %w: this is the peer port of a node: use its --http address", resp.status, cause)
 	}
 	const most = 200

@@ -28,7 +28,7 @@ type PatchResult struct {
 // Patch applies a JSON Merge Patch (RFC 7396) to the object in key, and returns the new document. patch is encoded by encoding/json; use
 // json.RawMessage for JSON text. A member that is null in the patch is removed. The key keeps its TTL and media type.
 //
-// Errors: *Error; ErrNotFound, since a patch creates no key; ErrNotJSON; ErrConditionFailed; ErrTooLarge; ErrUpgradePending;
+// Errors: *Error; ErrNotFound, since a patch creates no key; ErrNotJSON; ErrConditionFailed; ErrTooLarge;
 // ErrUnknownOutcome if the patch may have been applied, or may be later. IdempotencyKey makes it safe to retry. The cluster
 // then stores the whole new document with that key for 24 hours; for Txn.Patch it stores only the version.
 func (c *Client) Patch(ctx context.Context, key string, patch any, opts ...PatchOption) (_ PatchResult, err error) {

@@ -13,7 +13,7 @@ import (
 )
 
 // Standby says whether the cluster is a standby, and counts its keys. That costs a log entry in each partition. It needs the permission
-// admin. Errors: *Error, with ErrUpgradePending.
+// admin. Errors: *Error.
 func (c *Client) Standby(ctx context.Context) (api.Standby, error) {
 	return fetchUntimed[api.Standby](ctx, c, "standby", http.MethodGet, api.PathStandby, nil)
 }

@@ -28,8 +28,7 @@ func (c *Client) OwnToken(ctx context.Context) (api.Token, error) {
 }
 
 // LimitToken sets the units of work a second that each node allows the access token with this id; 0 removes the limit. A unit is about
-// 30 µs of CPU time. It needs the permission admin, and takes effect within 5 s. Errors: *Error with api.ErrNotFound, api.ErrInvalid or
-// api.ErrUpgradePending.
+// 30 µs of CPU time. It needs the permission admin, and takes effect within 5 s. Errors: *Error with api.ErrNotFound or api.ErrInvalid.
 func (c *Client) LimitToken(ctx context.Context, id string, maxWork int64) error {
 	path := api.PathTokens + "/" + url.PathEscape(id) + "/" + api.TokenLimitPath
 	return c.change(ctx, "limit token", http.MethodPut, path, fmt.Appendf(nil, `{"max_work":%d}`, maxWork))

@@ -40,8 +40,7 @@ type TxnResult struct {
 // the transaction's id, the client asks for its status; see TxnResult.Lost. Both continue for up to a minute, or
 // until ctx ends.
 //
-// If ctx has a deadline, each attempt asks the node to finish before it, so that the response arrives in time. Nodes up to 0.5.0 learn
-// the deadline only if t has neither a TxnTimeout nor an IdempotencyKey.
+// If ctx has a deadline, each attempt asks the node to finish before it, so that the response arrives in time.
 //
 // Errors: *Error; a *TxnFailedError if a condition was false and t has no else branch, or if an operation failed;
 // ErrConflict; ErrUnknownOutcome, with the id in Error.Txn if a node has reported it.

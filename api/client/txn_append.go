@@ -6,7 +6,7 @@ import "github.com/ringkv/ringkv/api"
 // key EntryKey(key, n), where n counts from 1 without gaps, in the order of the commits. The result has n as its value, and the version of
 // the entry.
 //
-// A transaction may have 128 appends beside its 16 ranges. More than 16 of both together get ErrUpgradePending below feature level 15.
+// A transaction may have 128 appends beside its 16 ranges.
 // A later List or delete of a range in the same branch must not overlap the journal.
 func (t *Txn) Append(key string, value []byte, opts ...AppendOption) *Txn {
 	return t.then(t.appendOp(key, "", value, opts))

@@ -9,14 +9,12 @@ import (
 )
 
 // StartVacuum has the cluster erase deleted data from the files of all members, or resumes that. It returns once the start is recorded.
-// The vacuum is done when Vacuums has one that covers it. Errors: *Error with ErrVacuumRefused or api.ErrUpgradePending; api.ErrNoRoute
-// from nodes of older builds.
+// The vacuum is done when Vacuums has one that covers it. Errors: *Error with ErrVacuumRefused.
 func (c *Client) StartVacuum(ctx context.Context, r api.VacuumRequest) (api.Vacuum, error) {
 	return fetch[api.Vacuum](ctx, c, changeCall("start vacuum", http.MethodPost, api.PathVacuum, fmt.Appendf(nil, `{"now":%t}`, r.Now)))
 }
 
-// Vacuums returns the recent vacuums, the oldest first. A node that lags may not know the newest one yet. Errors: *Error; api.ErrNoRoute
-// from nodes of older builds.
+// Vacuums returns the recent vacuums, the oldest first. A node that lags may not know the newest one yet. Errors: *Error.
 func (c *Client) Vacuums(ctx context.Context) ([]api.Vacuum, error) {
 	list, err := fetch[api.VacuumList](ctx, c, getCall("vacuums", api.PathVacuum))
 	return list.Vacuums, err

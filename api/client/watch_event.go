@@ -33,7 +33,7 @@ type Event struct {
 	Txn     string // id of the transaction that made the change; "" if none
 	Cursor  string // continue after this event with WatchFrom; CursorInitial from EventReset until EventReady
 
-	TTL time.Duration // of an EventPut, when it happened; 0 if the key does not expire, or while the cluster may have nodes of older builds
+	TTL time.Duration // of an EventPut, when it happened; 0 if the key does not expire
 }
 
 // WatchOption is an option of Watch.
@@ -65,6 +65,4 @@ func WatchKey() WatchOption { return watchFlag(func(w *Watcher) { w.exact = true
 //
 // With WatchFrom the state comes only if the cursor is empty, CursorInitial or too old. Otherwise the first event is EventReady. So a
 // worker passes both options at every start.
-//
-// If only nodes of older builds answer when the state is needed, the error is ErrUpgradePending. A Mirror works with those too.
 func WatchInitial() WatchOption { return watchFlag(func(w *Watcher) { w.initial = true }) }

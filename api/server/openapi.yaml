@@ -17,7 +17,7 @@ info:
 
     Every response of a member has the header `Ringkv-Cluster`, the `cluster_id` of `/v1/cluster`. Any request may have this header
     too. If it names another cluster, the response is 421 with code `wrong_cluster`, and nothing happens. A node that is no member
-    yet answers such a request with 503. Older builds neither send nor check the header.
+    yet answers such a request with 503.
 
     Any request may have the headers `traceparent` and `Ringkv-Client`, for the log of slow requests and for hot spots. Without
     a token, `Ringkv-Client` also tells the programs at one address apart for admission.
@@ -380,8 +380,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "409":
           description: >-
-            `conflict`: writes and transactions prevented a snapshot within `timeout`; retry the request. `upgrade_pending`:
-            `reverse` or a snapshot needs a higher feature level.
+            `conflict`: writes and transactions prevented a snapshot within `timeout`; retry the request.
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -432,7 +431,7 @@ paths:
           in: header
           description: >-
             With `true`, the node answers gets without confirming that it still leads their partitions. The values may be out of date,
-            so compare their versions in a transaction. Any other value has no effect. Nodes up to 0.5.0 ignore it.
+            so compare their versions in a transaction. Any other value has no effect.
           schema: {type: string, example: "true"}
         - $ref: "#/components/parameters/TimeoutMs"
       requestBody:
@@ -549,17 +548,13 @@ paths:
 
         The condition `count` and the operations `list` and `delete` take a range: a `prefix` with a complete `{tag}`,
         optionally narrowed by `start` and `end`. A range cannot follow an operation of its branch that writes in it.
-        `count` and `list` need the permission `read` for the whole range, and `delete` also `write`. Until the upgrade of a
-        cluster is finished, a range returns 409 `upgrade_pending`.
+        `count` and `list` need the permission `read` for the whole range, and `delete` also `write`.
 
         `append` adds an entry to a journal: a counter `KEY`, and its entries `KEY/` + 19 digits, numbered from 1 without gaps in
-        the order of commits. More than 16 appends and ranges together need feature level 15.
-        `patch`, `add` with `field`, and conditions with `field` change
+        the order of commits. `patch`, `add` with `field`, and conditions with `field` change
         or test members of a JSON value. Each of them, and each included key, counts the whole stored value towards the 8 MiB
         that a transaction may read in a partition. `append`, `patch` and `add` need the permissions `read` and `write`, and
         `include` needs `read`. For `append`, the permission `append` is enough.
-        Until the upgrade of a cluster is finished, all of this returns 409 `upgrade_pending`, and so
-        does a condition with `min` or `max`.
 
         A transaction continues if its client disconnects. To learn the outcome, send an `Idempotency-Key`, and then the same
         request again; or request `status_url`, if the error contains one.
@@ -1152,7 +1147,7 @@ paths:
         "200":
           description: |
             One value for each step, the oldest first, null where none is known. Percentiles of all nodes come from summed
-            histograms. A node that did not answer has `answers` false and no figures; one of an older build only has no figures.
+            histograms. A node that did not answer has `answers` false and no figures.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Stats"}
@@ -1260,18 +1255,7 @@ paths:
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "409":
-          description: "`upgrade_pending`: the cluster is below feature level 17."
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                detail: "an index is not possible until the upgrade of the cluster is finished"
-                code: upgrade_pending
-                retryable: false
+        "409": {$ref: "#/components/responses/UpgradePending"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /v1/indexes/{name}:
@@ -1314,7 +1298,7 @@ paths:
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "409":
-          description: "`index_exists`: the name belongs to another definition. `upgrade_pending`: the cluster is below feature level 17."
+          description: "`index_exists`: the name belongs to another definition."
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -1341,19 +1325,7 @@ paths:
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
-        "409":
-          description: "`upgrade_pending`: the cluster is below feature level 17."
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                detail: "an index is not possible until the upgrade of the cluster is finished"
-                code: upgrade_pending
-                retryable: false
-                outcome: aborted
+        "409": {$ref: "#/components/responses/UpgradePendingWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -1410,18 +1382,7 @@ paths:
                 detail: 'there is no index due; "ringkv index list" shows the indexes'
                 code: index_not_found
                 retryable: false
-        "409":
-          description: "`upgrade_pending`: the cluster is below feature level 17."
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                detail: "an index is not possible until the upgrade of the cluster is finished"
-                code: upgrade_pending
-                retryable: false
+        "409": {$ref: "#/components/responses/UpgradePending"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "429": {$ref: "#/components/responses/OverLimit"}
         "500": {$ref: "#/components/responses/Internal"}
@@ -1465,19 +1426,7 @@ paths:
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
-        "409":
-          description: "`upgrade_pending`: the cluster is below feature level 16."
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                detail: "a monitored consumer group is not possible until the upgrade of the cluster is finished"
-                code: upgrade_pending
-                retryable: false
-                outcome: aborted
+        "409": {$ref: "#/components/responses/UpgradePendingWrite"}
         "413": {$ref: "#/components/responses/TooLargeWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
@@ -1506,19 +1455,7 @@ paths:
                 code: not_found
                 retryable: false
                 outcome: aborted
-        "409":
-          description: "`upgrade_pending`: the cluster is below feature level 16."
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                detail: "a monitored consumer group is not possible until the upgrade of the cluster is finished"
-                code: upgrade_pending
-                retryable: false
-                outcome: aborted
+        "409": {$ref: "#/components/responses/UpgradePendingWrite"}
         "413": {$ref: "#/components/responses/TooLargeWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
@@ -1685,7 +1622,7 @@ paths:
         "409":
           description: >-
             `replicas_refused`: too few nodes, nodes that are down or lack disk space, or damaged replicas. `change_under_way`: the number
-            cannot rise while replicas move. `upgrade_pending`: the upgrade is not finished. `detail` names the remedy.
+            cannot rise while replicas move. `detail` names the remedy.
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -1808,8 +1745,7 @@ paths:
         "408": {$ref: "#/components/responses/RequestTimeout"}
         "409":
           description: >-
-            `vacuum_refused`: the vacuum could not succeed now, and `detail` names the cause and the remedy. `upgrade_pending`: the
-            upgrade is not finished.
+            `vacuum_refused`: the vacuum could not succeed now, and `detail` names the cause and the remedy.
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -1835,19 +1771,7 @@ paths:
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
-        "409":
-          description: "`upgrade_pending`: the upgrade is not finished."
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                detail: a vacuum is possible once the upgrade of the cluster is finished
-                code: upgrade_pending
-                retryable: false
-                outcome: aborted
+        "409": {$ref: "#/components/responses/UpgradePendingWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -1877,18 +1801,7 @@ paths:
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "409":
-          description: "`upgrade_pending`: the upgrade is not finished."
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                detail: accepting the loss of keys is possible once the upgrade of the cluster is finished
-                code: upgrade_pending
-                retryable: false
+        "409": {$ref: "#/components/responses/UpgradePending"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -1915,8 +1828,7 @@ paths:
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "409":
           description: >-
-            `give_up_refused`: a replica does not answer or is healthy, disk space is lacking, or the loss has changed. `upgrade_pending`: the
-            upgrade is not finished. `detail` names the remedy.
+            `give_up_refused`: a replica does not answer or is healthy, disk space is lacking, or the loss has changed. `detail` names the remedy.
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -2050,7 +1962,6 @@ paths:
         "409":
           description: >-
             `other_history`: the position is of another cluster, or this one was restored or rolled back to old copies of its disks.
-            `upgrade_pending`: the upgrade is not finished.
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -2112,14 +2023,13 @@ paths:
                   type: string
                   maxLength: 256
                   description: >-
-                    What keeps failing, in printable characters. Health shows it as `archive_failing` until a report has none. It needs
-                    feature level 13.
+                    What keeps failing, in printable characters. Health shows it as `archive_failing` until a report has none.
                 target:
                   type: string
                   maxLength: 256
                   description: >-
                     Where the archive is, in printable characters. Health shows it. The cluster keeps one report for each name, `target`
-                    and `started_ms`. Reports without a target are told apart only by their names. It needs feature level 17.
+                    and `started_ms`. Reports without a target are told apart only by their names.
                 started_ms:
                   type: integer
                   minimum: 0
@@ -2137,19 +2047,7 @@ paths:
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
-        "409":
-          description: "`upgrade_pending`: the upgrade is not finished."
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                detail: "an archive is not possible until the upgrade of the cluster is finished"
-                code: upgrade_pending
-                retryable: false
-                outcome: aborted
+        "409": {$ref: "#/components/responses/UpgradePendingWrite"}
         "413": {$ref: "#/components/responses/TooLargeWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
@@ -2271,18 +2169,7 @@ paths:
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "409":
-          description: "`upgrade_pending`: the upgrade is not finished."
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                detail: "a standby is possible once the upgrade of the cluster is finished"
-                code: upgrade_pending
-                retryable: false
+        "409": {$ref: "#/components/responses/UpgradePending"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
     post:
@@ -2439,19 +2326,7 @@ paths:
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
-        "409":
-          description: The upgrade of the cluster is not finished.
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                code: upgrade_pending
-                detail: a suspension is possible once the upgrade of the cluster is finished
-                retryable: false
-                outcome: aborted
+        "409": {$ref: "#/components/responses/UpgradePendingWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -2465,19 +2340,7 @@ paths:
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
-        "409":
-          description: The upgrade of the cluster is not finished.
-          content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
-              example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
-                title: Upgrade not finished
-                status: 409
-                code: upgrade_pending
-                detail: a suspension is possible once the upgrade of the cluster is finished
-                retryable: false
-                outcome: aborted
+        "409": {$ref: "#/components/responses/UpgradePendingWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -2854,7 +2717,7 @@ paths:
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
-        "409": {$ref: "#/components/responses/NoLimitsYet"}
+        "409": {$ref: "#/components/responses/UpgradePendingWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -2904,7 +2767,7 @@ paths:
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "404": {$ref: "#/components/responses/NoSuchToken"}
-        "409": {$ref: "#/components/responses/NoLimitsYet"}
+        "409": {$ref: "#/components/responses/UpgradePendingWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -2967,22 +2830,21 @@ components:
       in: header
       description: >-
         The time that this attempt has left, in milliseconds. The node uses the smaller of this and `timeout`, and at least 1 ms.
-        Requests with one `Idempotency-Key` may differ in it. Nodes up to 0.5.0 ignore it. With a GET it shortens only the wait for
-        admission.
+        Requests with one `Idempotency-Key` may differ in it. With a GET it shortens only the wait for admission.
       schema: {type: integer, minimum: 0, example: 1500}
     TraceParent:
       name: traceparent
       in: header
       description: >-
         The caller's trace, as in W3C Trace Context. If the request is slow, the node logs it beside the transaction's id. A malformed
-        one is ignored. Nodes export no spans. Nodes up to 0.5.0 ignore it.
+        one is ignored. Nodes export no spans.
       schema: {type: string, example: 00-5c1e0a7d93b24f68a1d7c0e4b8f2936a-7d3f19c2e5a8b604-01}
     ClientName:
       name: Ringkv-Client
       in: header
       description: >-
         A name that the client gives itself, for `/v1/cluster/hot` and the log of slow requests: up to 64 visible ASCII characters,
-        without spaces. The node cuts a longer one, and shows other characters as `?`. Nodes up to 0.5.0 ignore it.
+        without spaces. The node cuts a longer one, and shows other characters as `?`.
       schema: {type: string, example: checkout}
     IdempotencyKey:
       name: Idempotency-Key
@@ -3034,14 +2896,14 @@ components:
       schema: {type: integer, minimum: 0}
       example: 12
     Existed:
-      description: Whether the key existed. Nodes of the first release omit this header.
+      description: Whether the key existed.
       schema: {type: string, enum: ["true", "false"]}
     ContentEncoding:
       description: The encoding that was declared when the value was stored. It does not depend on `Accept-Encoding`.
       schema: {type: string}
       example: gzip
     ValueCacheControl:
-      description: Caches must not store the value, because versions count only within one cluster. Nodes up to 0.5.0 send `no-cache`.
+      description: Caches must not store the value, because versions count only within one cluster.
       schema: {type: string, enum: [no-store, no-cache]}
     TTL:
       description: Remaining TTL of the key in milliseconds; absent if the key does not expire.
@@ -3171,7 +3033,7 @@ components:
       description: |
         `conflict`: conflicts with other transactions continued until the timeout; nothing was changed.
         `idempotency_in_flight`: a request with the same idempotency key is still running; send the request again.
-        `upgrade_pending`: members of the cluster may run an older build that does not know what `detail` names.
+        `upgrade_pending`: members of the cluster may run an older build that does not know a part of the request.
       headers:
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
       content:
@@ -3247,7 +3109,7 @@ components:
     StandbyConflict:
       description: >-
         `conflict`: the standby is at another restore point, or has begun another step; read its state again. `not_empty`: the cluster has
-        keys of its own. `upgrade_pending`: the upgrade is not finished, or the source has a higher feature level.
+        keys of its own. `upgrade_pending`: the source has a higher feature level.
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
@@ -3397,8 +3259,8 @@ components:
             code: not_found
             retryable: false
             outcome: aborted
-    NoLimitsYet:
-      description: A limit needs a higher feature level.
+    UpgradePending:
+      description: "`upgrade_pending`: the request needs a higher feature level than the cluster has."
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
@@ -3406,7 +3268,19 @@ components:
             type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
             title: Upgrade not finished
             status: 409
-            detail: a limit for a token needs a higher feature level
+            detail: this request is possible once the upgrade of the cluster is finished
+            code: upgrade_pending
+            retryable: false
+    UpgradePendingWrite:
+      description: "`upgrade_pending`: the request needs a higher feature level than the cluster has."
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+            title: Upgrade not finished
+            status: 409
+            detail: this request is possible once the upgrade of the cluster is finished
             code: upgrade_pending
             retryable: false
             outcome: aborted
@@ -3591,7 +3465,7 @@ components:
         value_b64: {type: string, contentEncoding: base64}
         version: {$ref: "#/components/schemas/Version"}
         ttl_ms: {type: integer, minimum: 1, description: Remaining TTL in milliseconds; absent if the key does not expire.}
-        size: {type: integer, description: Length of the value in bytes. Only with `keys_only`; absent if a node of an older build has the key.}
+        size: {type: integer, description: Length of the value in bytes. Only with `keys_only`.}
         content_type:
           type: string
           description: >-
@@ -3739,7 +3613,7 @@ components:
           type: string
           description: >-
             How the node is secured: "off", or "accept", "send" or "on", followed by the IDs of its secrets, of which the first one signs.
-            Missing if the node is not reached, or its build does not tell it.
+            Missing if the node is not reached.
           example: on 7c653c66 1f0e9a3b
     TokenRequest:
       type: object
@@ -3753,13 +3627,12 @@ components:
           items: {type: string}
           description: >-
             Prefixes of journals to which the bearer may append, without `read` and `write`. Without `write`, an append with a `ttl`, or to
-            a key that ends in `/` and 19 digits, returns 403. It needs feature level 15.
+            a key that ends in `/` and 19 digits, returns 403.
         monitor: {type: boolean, description: Metrics and moves.}
         backup:
           type: boolean
           description: >-
-            Backups, backups of changes, and the reports of archives. A backup contains all keys, whatever `read` says. It needs feature
-            level 17.
+            Backups, backups of changes, and the reports of archives. A backup contains all keys, whatever `read` says.
         admin: {type: boolean, description: Everything.}
         ttl: {type: string, description: "A duration such as 720h; without it, the token does not expire."}
         max_work: {$ref: "#/components/schemas/MaxWork"}
@@ -3813,10 +3686,10 @@ components:
                 description: >-
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
                   damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions, job_failing,
-                  cpu_throttled, metadata_behind, archive_failing, archive_behind; from 0.7.0 on also wrong_address, redis_hangups,
-                  busy_client, suspended, standby_behind and standby_failing; from 0.8.0 on also group_behind, group_stopped,
-                  standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone and no_connection; from 0.9.0 on
-                  also slowed_writes, refused_connections, index_unavailable and index_stalled. Later versions may have more.
+                  cpu_throttled, metadata_behind, archive_failing, archive_behind, wrong_address, redis_hangups,
+                  busy_client, suspended, standby_behind, standby_failing, group_behind, group_stopped,
+                  standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone, no_connection,
+                  slowed_writes, refused_connections, index_unavailable and index_stalled. Later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}
@@ -3941,7 +3814,7 @@ components:
               blocked_by: {type: string, description: The transaction that holds it.}
         clients:
           type: array
-          description: "The 20 that cause the most work on all nodes, over HTTP and the Redis port, the busiest first. Missing below feature level 13."
+          description: "The 20 that cause the most work on all nodes, over HTTP and the Redis port, the busiest first."
           items:
             type: object
             properties:
@@ -4010,7 +3883,7 @@ components:
         regroup: {type: boolean, description: "What `POST /v1/admin/regroup` would do. It is refused as that is, and together with other changes."}
     Coupling:
       type: object
-      description: How much the nodes that hold replicas depend on each other. Missing before 0.7.0, and for a single node.
+      description: How much the nodes that hold replicas depend on each other. Missing for a single node.
       required: [peers, pairs, dangerous_pairs]
       properties:
         peers: {type: number, description: Mean number of nodes with which a node exchanges the raft messages of partitions.}
@@ -4064,7 +3937,7 @@ components:
         partition: {type: integer}
         from: {type: array, items: {type: string}, description: "Nodes that have a replica, complete or not."}
         to: {type: array, items: {type: string}, description: Nodes of the placement.}
-        step: {type: string, description: "What happens now, in a few words. Missing if the partition's leader runs an older build, like all that follows."}
+        step: {type: string, description: "What happens now, in a few words. Missing if the partition's leader has not reported it, like all that follows."}
         waits_for: {type: string, description: "Why nothing happens. Missing if something does."}
         to_node: {type: string, description: Gets the next replica. Missing while an old one is being removed.}
         bytes_done: {type: integer}
