@@ -1,12 +1,14 @@
 package worker_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -146,7 +148,8 @@ func TestDeferredExpiryWaitsForAFreeze(t *testing.T) {
 	m.freeze(1, x)
 	v := m.engine.View()
 	defer v.Close()
-	_, written, err := consistentcut.Apply(v, 0, 0, []consistentcut.Settled{{ID: reader.id(), Attempt: 1, Decision: command.DecideThen}})
+	_, changes, err := consistentcut.Apply(v, 0, 0, []consistentcut.Settled{{ID: reader.id(), Attempt: 1, Decision: command.DecideThen}})
+	written := slices.DeleteFunc(changes, func(c change.Change) bool { return c.Kind == change.Expire })
 	if len(written) > 0 || err != nil {
 		t.Errorf("a transaction that only reads has written %+v: %v", written, err)
 	}

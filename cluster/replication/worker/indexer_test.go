@@ -66,11 +66,27 @@ func TestNewClusterHasItsIndexAtOnce(t *testing.T) {
 	m.wantIndexed(0, 3)
 }
 
-func TestIndexIsBuiltWhileTheNodeServes(t *testing.T) {
+// restartWithoutIndex restarts the node on the data that a build below feature level 7 would have stored.
+func (m *testNode) restartWithoutIndex() {
+	m.t.Helper()
+	if err := m.worker.Sync(); err != nil {
+		m.t.Fatal(err)
+	}
+	index, b := layout.PartitionRange(layout.IndexPartition), m.engine.Batch()
+	err := b.Scan(index.Start, index.End, true, func(key, _ []byte) (bool, error) { return true, b.Delete(key) })
+	if err := errors.Join(err, b.Commit(), m.engine.Sync()); err != nil {
+		m.t.Fatal(err)
+	}
+	m.powerCut()
+	m.open()
+	m.settle()
+}
+
+func TestIndexOfOldDataIsBuiltWhileTheNodeServes(t *testing.T) {
 	const keys = 700
 	m := newTestNode(t)
 	m.withKeys(keys)
-	m.worker.RebuildIndex()
+	m.restartWithoutIndex()
 	m.worker.SetDiskUsage(worker.Low, nil)
 	m.wantIndexed(5, -1)
 	m.worker.SetDiskUsage(worker.Normal, nil)
