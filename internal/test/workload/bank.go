@@ -103,9 +103,6 @@ func (b *bank) add(ctx context.Context, c *worker, t *transfer) error {
 		txn.Add(key, 1)
 	}
 	_, err := c.Transact(ctx, txn)
-	if once && outcomeOf(err) == serial.Unknown {
-		b.forbid(c, "transfer with an idempotency key", err)
-	}
 	return err
 }
 

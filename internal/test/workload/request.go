@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
@@ -40,19 +37,7 @@ func succeeded(kind string) string { return "requests: " + kind + ", ok" }
 // run is what the parts of a workload share.
 type run struct {
 	Config
-	ctx     context.Context // ends with the workload
-	excused atomic.Int64    // a strict run allows requests that began before this time to lose their connection
-
-	excusedAt atomic.Pointer[[]string] // limits excused to the requests at these addresses, unless it is empty
-}
-
-// excuses reports whether a strict run allows the unknown outcome of a request. The SDK's errors name the node.
-func (r *run) excuses(began time.Duration, err error) bool {
-	if int64(began) >= r.excused.Load() {
-		return false
-	}
-	at := *r.excusedAt.Load()
-	return len(at) == 0 || slices.ContainsFunc(at, func(addr string) bool { return strings.Contains(err.Error(), " at "+addr+":") })
+	ctx context.Context // ends with the workload
 }
 
 // idempotencyKey returns a key that a workload with another seed does not use. The cluster remembers it longer than the keys that it wrote.
@@ -157,9 +142,7 @@ func (r *run) request(c *worker, kind string, began time.Duration, err error, fo
 		r.Add("requests: "+kind+", false condition", 1)
 	case errors.Is(err, client.ErrUnknownOutcome):
 		r.Add("requests: "+kind+", unknown", 1)
-		if !r.excuses(began, err) {
-			r.forbid(c, kind, err)
-		}
+		r.forbid(c, kind, err)
 	default:
 		r.Add("requests: "+kind+", failed", 1)
 		r.forbid(c, kind, err)

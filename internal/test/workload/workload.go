@@ -5,7 +5,6 @@ package workload
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -196,15 +195,6 @@ func (l *Workload) Reconnect() {
 	l.lanes.Wait()
 	l.connect()
 	l.startLanes(l.started)
-}
-
-// Excuse lets the requests of a strict run end with an unknown outcome if they overlap the call of during. A transfer with an idempotency
-// key is never excused, because the SDK repeats it. With addresses, only the requests at those nodes are excused.
-func (l *Workload) Excuse(during func(), at ...string) {
-	l.run.excusedAt.Store(&at)
-	l.run.excused.Store(math.MaxInt64)
-	during()
-	l.run.excused.Store(int64(l.run.Now()))
 }
 
 // Progress returns a check that passes once each started part of a set has had n more successes of each of its main kinds.

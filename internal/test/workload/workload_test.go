@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"context"
 	"io"
 	"math/rand/v2"
 	"net/http"
@@ -97,50 +96,11 @@ func TestFalseConditionIsNoFailure(t *testing.T) {
 	s.want(t, "")
 }
 
-func TestExcuse(t *testing.T) {
-	t.Run("an unknown outcome, until its end", func(t *testing.T) {
-		s := newStepped(t, Receipts, true)
-		s.answer(api.ErrUnknownOutcome)
-		began := s.run.Now()
-		s.Excuse(func() { s.step(Receipts) })
-		s.run.request(s.reader, "put", began, client.ErrUnknownOutcome, "that ends late")
-		s.want(t, "")
-		s.step(Receipts)
-		s.want(t, forbidden)
-	})
-	t.Run("only at the named nodes", func(t *testing.T) {
-		s := newStepped(t, Receipts, true)
-		s.answer(api.ErrUnknownOutcome)
-		s.Excuse(func() { s.step(Receipts) }, s.node.Addr())
-		s.want(t, "")
-		s.Excuse(func() { s.step(Receipts) }, "192.0.2.1:8080")
-		s.want(t, forbidden)
-	})
-	t.Run("no refusal", func(t *testing.T) {
-		s := newStepped(t, Receipts, true)
-		s.answer(api.ErrUnavailable)
-		s.Excuse(func() { s.step(Receipts) })
-		s.want(t, forbidden)
-	})
-	t.Run("no transfer with an idempotency key", func(t *testing.T) {
-		s := newStepped(t, Bank, true)
-		ctx, giveUp := context.WithCancel(t.Context())
-		defer giveUp()
-		s.node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-			if r.Header.Get("Idempotency-Key") != "" {
-				giveUp() // the SDK would repeat it
-			}
-			clienttest.WriteProblem(w, r, api.ErrUnknownOutcome)
-			return true
-		})
-		b := s.parts[Bank].(*bank)
-		s.Excuse(func() {
-			for ctx.Err() == nil {
-				b.transfer(s.reader, "transfer", func(drawn *transfer) error { return b.add(ctx, s.reader, drawn) })
-			}
-		})
-		s.want(t, "transfer with an idempotency key")
-	})
+func TestStrictRunFailsForAnUnknownOutcome(t *testing.T) {
+	s := newStepped(t, Receipts, true)
+	s.answer(api.ErrUnknownOutcome)
+	s.step(Receipts)
+	s.want(t, forbidden)
 }
 
 func TestProgress(t *testing.T) {
