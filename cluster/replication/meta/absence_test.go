@@ -143,7 +143,7 @@ func TestZoneReturnsAfterAChangeOfMembers(t *testing.T) {
 	}
 }
 
-// After a join, and below feature.FormerPlacements, the former leaders are not known. A return must then not shuffle the present ones.
+// After a join, and in the state of an old release, the former leaders are not known. A return must then not shuffle the present ones.
 func TestReturnKeepsTheLeadersOfOtherNodes(t *testing.T) {
 	const returning = 3
 	for name, forget := range map[string]func(*absences){
