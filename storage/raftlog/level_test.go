@@ -5,6 +5,9 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/feature"
@@ -87,4 +90,84 @@ func setSegmentVersion(t *testing.T, fs *memfs.FS, segment int, version uint32) 
 	if _, err := f.WriteAt(b, 0); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestCheckLevel(t *testing.T) {
+	const old = feature.Oldest - 1
+	last := segmentPath(3)
+	for _, c := range []struct {
+		name   string
+		change func(fs *memfs.FS)
+		want   error
+	}{
+		{"raised", func(*memfs.FS) {}, nil},
+		{"last segment missing", func(fs *memfs.FS) { _ = fs.Remove(last) }, raftlog.ErrCorrupt},
+		{"last header damaged", func(fs *memfs.FS) { fs.Replace(last, append([]byte("x"), fs.Content(last)[1:]...)) }, raftlog.ErrCorrupt},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			fs := newFS()
+			l := open(t, fs, small)
+			if err := errors.Join(l.Raise(old), l.Raise(feature.Oldest), l.Close()); err != nil {
+				t.Fatal(err)
+			}
+			c.change(fs)
+			if err := raftlog.CheckLevel(fs, dir, feature.Oldest); !errors.Is(err, c.want) {
+				t.Errorf("got %v, want %v", err, c.want)
+			}
+		})
+	}
+}
+
+// Wherever a crash interrupts Raise, CheckLevel changes no byte, and tells the level that Open then finds.
+func TestCheckLevelAfterACrashInRaise(t *testing.T) {
+	const old = feature.Oldest - 1
+	found := make(map[feature.Level]bool)
+	for seed := range uint64(300) {
+		fs := newFS()
+		l := open(t, fs, small)
+		if err := l.Raise(old); err != nil {
+			t.Fatal(err)
+		}
+		write(t, l, func(b *raftlog.Batch) { b.Append(1, run(1, 1, 3, 10)) })
+		left := seed % 15
+		fs.Fail = func(memfs.Op, string) error {
+			if left == 0 {
+				return io.ErrClosedPipe
+			}
+			left--
+			return nil
+		}
+		_ = l.Raise(feature.Oldest)
+		fs.Fail = nil
+		fs.Crash(rand.New(rand.NewPCG(seed, 0)))
+
+		before := contents(t, fs)
+		err := raftlog.CheckLevel(fs, dir, feature.Oldest)
+		if !maps.Equal(contents(t, fs), before) {
+			t.Fatalf("seed %d: CheckLevel has changed the files", seed)
+		}
+		l = open(t, fs, small)
+		found[l.Level()] = true
+		low, refused := errors.AsType[*raftlog.LevelError](err)
+		if l.Level() == old && (!refused || low.Level != old) || l.Level() != old && err != nil {
+			t.Fatalf("seed %d: CheckLevel returns %v for a log at level %d", seed, err, l.Level())
+		}
+		l.Close()
+	}
+	if len(found) != 2 {
+		t.Errorf("the crashes have left the levels %v, want both", found)
+	}
+}
+
+func contents(t *testing.T, fs *memfs.FS) map[string]string {
+	t.Helper()
+	names, err := fs.List(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := make(map[string]string)
+	for _, name := range names {
+		all[name] = string(fs.Content(filepath.Join(dir, name)))
+	}
+	return all
 }
