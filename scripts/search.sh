@@ -5,7 +5,7 @@
 #   seeds       all tests in one process, with a new seed
 #   race        the same tests with the race detector
 #   fuzz        every fuzz target, briefly
-#   system      all tests with real processes, among them the upgrades from all releases
+#   system      all tests with real processes, among them the upgrade from the latest release and the data of all
 #   packages    what people install: the container image, the Debian package and the manifests for Kubernetes
 #
 # TEST_SEED=N replaces the new seed. As root, the search installs what it lacks. It goes on after a failure, and ends with the command
@@ -23,8 +23,9 @@ process_packages=(./cmd/ringkv ./cmd/ringkv/redissource ./api/web ./api/python .
 
 # These packages and their tests share no data between goroutines, so the race detector can find nothing there.
 sequential_packages=(
-	./api ./api/internal/batchwire ./api/internal/strictjson ./cluster/members/bootstrap ./cluster/replication/meta ./cluster/replication/readindex ./cluster/replication/replica
-	./internal/test/sim ./cluster/network/wire ./cmd/ringkv/importfile ./internal/codec ./ring ./storage/command ./storage/layout ./txn
+	./api ./api/internal/batchwire ./api/internal/strictjson ./cluster/members/bootstrap ./cluster/replication/meta
+	./cluster/replication/readindex ./cluster/replication/replica ./internal/test/sim ./cluster/network/wire ./cmd/ringkv/importfile
+	./internal/codec ./ring ./storage/command ./storage/layout ./txn
 )
 
 # In these the race detector gets only TestWholeNodes, and the tests whose names end with Concurrently.

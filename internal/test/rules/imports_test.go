@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -41,7 +42,7 @@ func TestImportTableHoldsNothingUnused(t *testing.T) {
 		}
 		made[path.Dir(file)] = append(made[path.Dir(file)], imports...)
 	}
-	named := slices.AppendSeq(slices.Clone(layers), maps.Keys(exactImports))
+	named := slices.AppendSeq(layers(), maps.Keys(exactImports))
 	for _, v := range slices.Concat(vendors, testVendors) {
 		named = append(named, v.importers...)
 	}
@@ -59,6 +60,31 @@ func TestImportTableHoldsNothingUnused(t *testing.T) {
 	}
 }
 
+// TestFloorsHaveTheirOwnPackages refuses a package that is listed under a folder above its own, as "network/wire" under "cluster".
+func TestFloorsHaveTheirOwnPackages(t *testing.T) {
+	for _, f := range floors {
+		for _, name := range f.packages {
+			pkg := path.Join(f.folder, name)
+			belongsElsewhere := slices.ContainsFunc(floors, func(other floor) bool {
+				return len(other.folder) > len(f.folder) && within(pkg, other.folder)
+			})
+			if belongsElsewhere || !within(pkg, f.folder) || withinAny(pkg, testSupport) {
+				t.Errorf("%s: %s does not belong to the floor %s", layersFile, pkg, f.folder)
+			}
+		}
+	}
+}
+
+// layers returns the packages of all floors, the lowest first.
+var layers = sync.OnceValue(func() (all []string) {
+	for _, f := range floors {
+		for _, name := range f.packages {
+			all = append(all, path.Join(f.folder, name))
+		}
+	}
+	return slices.Clip(all)
+})
+
 // TestPackageMainIsSmall keeps commands out of package main, which only assembles them.
 func TestPackageMainIsSmall(t *testing.T) {
 	const limit = 300
@@ -69,7 +95,7 @@ func TestPackageMainIsSmall(t *testing.T) {
 		}
 	}
 	if lines == 0 || lines > limit {
-		t.Errorf("package main has %d lines, want at most %d: put commands into a package in cmd/ringkv/internal", lines, limit)
+		t.Errorf("package main has %d lines, want at most %d: put commands into a package below cmd/ringkv", lines, limit)
 	}
 }
 
@@ -87,12 +113,15 @@ func TestImportTableRefuses(t *testing.T) {
 		{"test library in test support", "internal/test/enginetest/suite.go", "pgregory.net/rapid", nil},
 
 		{"upward", "storage/memdb/db.go", module + "/cluster", errNotBelow},
+		{"transactions using the node", "txn/service/service.go", module + "/cluster/requests/keys", errNotBelow},
+		{"upward inside the node", "cluster/requests/keys/store.go", module + "/cluster/status/health", errNotBelow},
+		{"a library using the product", "internal/units/units.go", module + "/ring", errNotBelow},
 		{"test support in the product", "cmd/ringkv/main.go", module + "/internal/test/memnet", errNotBelow},
 		{"a core with goroutines", "txn/txn.go", module + "/internal/routine", errNotListed},
 		{"the client pulling in the cluster", "api/client/client.go", module + "/cluster", errNotListed},
 		{"an example with more than the SDK", "recipes/queue/main.go", module + "/internal/routine", errNotListed},
-		{"one group of commands in another", "cmd/ringkv/datacmd/import.go", module + "/cmd/ringkv/internal/keycmd", errOtherCommands},
-		{"the node in the commands for keys", "cmd/ringkv/keycmd/get.go", module + "/cmd/ringkv/internal/serve", errOtherCommands},
+		{"one group of commands in another", "cmd/ringkv/datacmd/import.go", module + "/cmd/ringkv/keycmd", errOtherCommands},
+		{"the node in the commands for keys", "cmd/ringkv/keycmd/get.go", module + "/cmd/ringkv/serve", errOtherCommands},
 		{"someone else's system", "cluster/node.go", "github.com/dgraph-io/badger/v4", errNotImporter},
 		{"someone else's system in a test", "cluster/node_test.go", "github.com/dgraph-io/badger/v4", errNotImporter},
 		{"a name that only begins alike", "storage/badgerdb/db.go", "github.com/dgraph-io/badger/v40", errUnknownVendor},
@@ -110,8 +139,8 @@ func TestImportTableRefuses(t *testing.T) {
 }
 
 var (
-	errUnknownPackage = errors.New("package is not in layers")
-	errNotBelow       = errors.New("it does not stand before the importer in layers")
+	errUnknownPackage = errors.New("package is not in floors")
+	errNotBelow       = errors.New("it does not stand before the importer in floors")
 	errNotListed      = errors.New("not among the exact imports of the package")
 	errOtherCommands  = errors.New("commandImports does not allow it: move what both need to cmd/ringkv/cli")
 	errNotImporter    = errors.New("vendors gives this module to other packages only")
@@ -122,7 +151,7 @@ var (
 // checkImport returns an error if file must not import imp. file is a slash-separated path from the module's root.
 func checkImport(file, imp string) error {
 	pkg, isTest := path.Dir(file), strings.HasSuffix(file, "_test.go")
-	if !slices.Contains(layers, pkg) && !withinAny(pkg, testSupport) && !withinAny(pkg, examples) {
+	if !slices.Contains(layers(), pkg) && !withinAny(pkg, testSupport) && !withinAny(pkg, examples) {
 		return fmt.Errorf("%w: %s", errUnknownPackage, pkg)
 	}
 	switch {
@@ -146,7 +175,7 @@ func checkOurs(pkg, dep string) error {
 	if slices.Contains(commandLine, dep) && !slices.Contains(commandImports[pkg], dep) {
 		return errOtherCommands
 	}
-	if place := slices.Index(layers, pkg); place >= 0 && !slices.Contains(layers[:place], dep) {
+	if place := slices.Index(layers(), pkg); place >= 0 && !slices.Contains(layers()[:place], dep) {
 		return errNotBelow
 	}
 	return nil

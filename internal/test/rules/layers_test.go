@@ -1,57 +1,47 @@
 package rules
 
-// layers lists the packages of the product, the lowest first. A package may import only those that stand before it. Its test files may
-// import any.
-var layers = []string{
-	// Small libraries.
-	"internal/codec", "internal/feature", "internal/freeport", "internal/bitflip", "internal/routine", "internal/textfile",
-	"internal/dirsync", "internal/timetext", "internal/groupkeys",
-	"internal/secret", "internal/certfile", "internal/mixedtls", "internal/sched", "internal/metric", "internal/load/hotkeys",
-	"internal/load/admission", "internal/consumers", "internal/copying", "internal/idlenodes", "internal/zones",
-	"internal/load/traffic", "internal/load/budget", "internal/network", "internal/redisformat", "internal/mediatype", "internal/jsondoc", "ring",
-	"internal/fieldindex",
+// floor is a folder of the product with its packages, the lowest first. Their paths are relative to the folder, so no package can stand on
+// another floor than that of its folder.
+type floor struct {
+	folder   string
+	packages []string
+}
 
-	// What one replica holds.
-	"storage/engine", "internal/keyrange", "storage/jobs",
-	"storage/command", "internal/backup/position", "storage/layout", "storage/locktable", "storage/change",
-	"storage/internal/derived", "storage/indexing",
-	"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/datasync", "storage/filelock", "storage/raftlog",
-	"storage/badgerdb", "storage/writeback", "storage/changelog",
-
-	// Replication, and the commit protocol.
-	"cluster/network/wire", "cluster/network/gossip", "cluster/deadline", "cluster/network/transport", "cluster/replication/replica", "cluster/replication/meta",
-	"cluster/members/bootstrap", "cluster/replication/readindex", "cluster/requests/watch", "cluster/replication/lockqueue",
-	"cluster/replication/leaders", "cluster/internal/inventory",
-	"cluster/replication/worker", "cluster/backup/backupfile", "internal/backup/standby",
-	"cluster/status/vacuumstatus", "cluster/requests/consistentcut", "txn",
-	"txn/line", "txn/arbiter", "cluster/backup/liverestore",
-
-	// The parts of a node, and the node.
-	"cluster/replication/datadir", "cluster/replication/diskspace", "cluster/members/formation", "cluster/replicacheck", "cluster/repair/scrub", "cluster/replication/transfer",
-	"cluster/replication/router", "cluster/replication/keyread", "cluster/replication/executor", "cluster/repair/offline", "cluster/requests/rangeread",
-	"cluster/requests/rangecut",
-	"cluster/internal/fanout", "cluster/requests/pinned", "cluster/requests/keys", "cluster/requests/listing", "cluster/requests/tokens",
-	"cluster/internal/query", "cluster/requests/indexes",
-	"cluster/requests/reports", "cluster/backup/backups", "cluster/history", "cluster/members/control", "cluster/repair/selfcheck",
-	"cluster/status/health", "cluster/internal/replicacount", "cluster/status/monitor", "cluster/members/balancer", "cluster/members/local",
-	"cluster/members/membership", "cluster/repair/lostkeys", "cluster/repair/upkeep", "cluster/repair/vacuum",
-	"cluster", "txn/service",
-
-	// The wire types, the SDK, and the servers.
-	"api/internal/idempotency", "api/internal/jsontext", "api/internal/strictjson", "api",
-	"api/internal/batchwire", "api/client", "api/redis/resp", "api/redis/script", "api/redis/catalog",
-	"api/redis/keyspace", "api/redis/command", "api/redis/session", "api/redis",
-	"api/server/http1", "api/server/conns", "api/web", "api/server", "api/client/clienttest", "api/client/otelringkv",
-	"cmd/ringkv/clientrestore",
-
-	// Programs.
-	"cmd/ringkv/archive/target", "cmd/ringkv/archive", "cmd/ringkv/wholenode", "cmd/ringkv/demo", "cmd/ringkv/output",
-	"cmd/ringkv/internal/syslimit", "internal/units", "cmd/ringkv/process", "cmd/ringkv/watchdog",
-	"cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "cmd/ringkv/redissource",
-
-	// The command line.
-	"cmd/ringkv/cli", "cmd/ringkv/serve", "cmd/ringkv/keycmd", "cmd/ringkv/datacmd",
-	"cmd/ringkv/opscmd", "cmd/ringkv/trycmd", "cmd/ringkv",
+// floors lists the product, the lowest floor first. docs/architecture.md draws it. A package may import only those that stand before it.
+// Its test files may import any.
+var floors = []floor{
+	{"internal", []string{
+		"codec", "feature", "routine", "userfile", "secret", "sched", "metric", "load/hotkeys", "load/admission", "load/traffic",
+		"load/budget", "network", "jsondoc", "keyformat", "fieldindex", "units",
+	}},
+	{"ring", []string{"."}},
+	{"storage", []string{
+		"engine", "jobs", "command", "layout", "locktable", "change", "indexing", "snapshot", "lease", ".", "memdb", "disk", "raftlog",
+		"badgerdb", "writeback", "changelog",
+	}},
+	{"txn", []string{".", "line", "arbiter", "service"}},
+	{"cluster/network", []string{"wire", "gossip", "transport"}},
+	{"cluster/replication", []string{
+		"replica", "meta", "readindex", "lockqueue", "leaders", "worker", "datadir", "diskspace", "transfer", "router", "keyread",
+		"executor",
+	}},
+	{"cluster/requests", []string{
+		"watch", "consistentcut", "rangeread", "rangecut", "pinned", "keys", "listing", "tokens", "indexes", "reports",
+	}},
+	{"cluster/backup", []string{"backupfile", "liverestore", "standby", "backups"}},
+	{"cluster/status", []string{"vacuumstatus", "health", "monitor"}},
+	{"cluster/members", []string{"bootstrap", "formation", "control", "balancer", "local", "membership", "migration"}},
+	{"cluster/repair", []string{"scrub", "offline", "selfcheck", "lostkeys", "upkeep", "vacuum"}},
+	{"cluster", []string{"."}},
+	{"api", []string{
+		"internal/strictjson", ".", "internal/batchwire", "client", "redis/resp", "redis/script", "redis/catalog", "redis/keyspace",
+		"redis/command", "redis/session", "redis", "server/http1", "server/conns", "web", "server", "client/clienttest",
+		"client/otelringkv",
+	}},
+	{"cmd/ringkv", []string{
+		"clientrestore", "archive/target", "archive", "wholenode", "demo", "output", "process", "watchdog", "localcluster", "bench",
+		"importfile", "redissource", "cli", "serve", "keycmd", "datacmd", "opscmd", "trycmd", ".",
+	}},
 }
 
 // commandLine are the only packages that may declare commands and flags.
@@ -71,11 +61,8 @@ var commandImports = map[string][]string{
 	"cmd/ringkv":         commandLine,
 }
 
-// testSupport are the trees that serve only tests. They may import any package, and the product imports none of them.
-var testSupport = []string{
-	"internal/test", "internal/test/testlog", "internal/test/tier", "internal/test/enginetest", "internal/test/memfs", "internal/test/serial", "internal/test/sim",
-	"internal/test/systemtest", "internal/test/memorytest", "api/python",
-}
+// testSupport are the trees whose Go code serves only tests. They may import any package, and the product imports none of them.
+var testSupport = []string{"internal/test", "api/python"}
 
 // examples are the trees with programs for users to copy. They import only the SDK.
 var examples = []string{"docs", "recipes"}
@@ -85,37 +72,33 @@ var exactImports = map[string][]string{
 	// The deterministic cores, which the simulator runs under one seed.
 	"ring": {},
 	"storage": {
-		"internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
-		"storage/change", "storage/lease", "storage/internal/derived", "internal/mediatype", "internal/jsondoc",
-		"internal/fieldindex", "storage/indexing",
+		"internal/codec", "internal/feature", "internal/jsondoc", "internal/keyformat", "internal/fieldindex", "ring", "storage/engine",
+		"storage/command", "storage/layout", "storage/locktable", "storage/change", "storage/indexing", "storage/lease",
 	},
 	"storage/indexing":              {"internal/codec", "internal/fieldindex", "ring", "storage/engine", "storage/layout"},
-	"internal/fieldindex":           {"internal/codec", "internal/jsondoc", "internal/mediatype", "internal/redisformat"},
+	"internal/fieldindex":           {"internal/codec", "internal/jsondoc", "internal/keyformat"},
 	"cluster/replication/replica":   {"ring", "storage/raftlog"},
 	"cluster/replication/meta":      {"internal/feature", "ring", "cluster/replication/replica"},
 	"cluster/replication/readindex": {"ring", "cluster/replication/replica"},
 	"cluster/replication/worker": {
-		"internal/metric", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
-		"storage/change", "storage/snapshot", "storage/lease", "storage", "storage/raftlog", "cluster/replication/replica", "cluster/replication/meta",
-		"cluster/replication/readindex", "cluster/replication/lockqueue", "internal/load/hotkeys", "cluster/replication/leaders",
-		"internal/mediatype", "internal/fieldindex", "cluster/internal/inventory",
+		"internal/feature", "internal/metric", "internal/load/hotkeys", "internal/keyformat", "internal/fieldindex", "ring",
+		"storage/engine", "storage/command", "storage/layout", "storage/locktable", "storage/change", "storage/snapshot",
+		"storage/lease", "storage", "storage/raftlog", "cluster/replication/replica", "cluster/replication/meta",
+		"cluster/replication/readindex", "cluster/replication/lockqueue", "cluster/replication/leaders",
 	},
-	"cluster/requests/rangeread": {"internal/sched", "internal/load/traffic", "ring", "storage/change"},
-	"txn":                        {"internal/metric", "internal/codec", "internal/feature", "ring", "storage/command"},
+	"cluster/requests/rangeread": {"internal/sched", "ring", "storage/change"},
+	"txn":                        {"internal/codec", "internal/feature", "internal/metric", "ring", "storage/command"},
 
 	// A program that imports the SDK pulls in no server.
-	"internal/jsondoc":         {},
-	"api/internal/idempotency": {},
-	"api/internal/jsontext":    {},
-	"internal/mediatype":       {},
-	"api/internal/strictjson":  {"internal/jsondoc"},
-	"api":                      {"internal/jsondoc", "ring", "api/internal/jsontext", "internal/mediatype", "api/internal/strictjson"},
-	"api/internal/batchwire":   {"internal/codec", "api/internal/strictjson", "internal/mediatype", "api"},
-	"api/client/otelringkv":    {"api", "api/client"},
+	"internal/jsondoc":        {},
+	"internal/keyformat":      {"internal/feature"},
+	"api/internal/strictjson": {"internal/jsondoc"},
+	"api":                     {"internal/jsondoc", "internal/keyformat", "ring", "api/internal/strictjson"},
+	"api/internal/batchwire":  {"internal/codec", "internal/keyformat", "api/internal/strictjson", "api"},
+	"api/client/otelringkv":   {"api", "api/client"},
 	"api/client": {
-		"internal/routine", "api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency",
-		"internal/mediatype", "internal/jsondoc", "internal/timetext", "internal/groupkeys", "internal/fieldindex", "api",
-		"api/internal/strictjson",
+		"internal/routine", "internal/secret", "internal/network", "internal/jsondoc", "internal/keyformat", "internal/fieldindex",
+		"internal/units", "ring", "api/internal/strictjson", "api", "api/internal/batchwire",
 	},
 }
 
@@ -127,8 +110,8 @@ type vendor struct {
 
 // replicators are the only packages that may import raft.
 var replicators = []string{
-	"cluster/network/wire", "cluster/network/transport", "cluster/replication/replica", "cluster/replication/worker", "cluster/replication/executor", "cluster/replication/transfer", "cluster",
-	"internal/test/sim",
+	"cluster/network/wire", "cluster/network/transport", "cluster/replication/replica", "cluster/replication/worker",
+	"cluster/replication/executor", "cluster/replication/transfer", "cluster", "internal/test/sim",
 }
 
 // vendors limits each third-party module to as few packages as possible, so that it can be replaced easily.
@@ -150,8 +133,14 @@ var vendors = []vendor{
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},
 	{"github.com/spf13", commandLine},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
-	{"github.com/google/uuid", []string{"cluster", "cluster/members/membership", "cluster/replication/datadir", "cluster/members/formation", "cluster/network/gossip"}},
-	{"golang.org/x/sys", []string{"internal/test/measure/sizetest", "storage/badgerdb", "api/server/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv/serve", "cmd/ringkv/internal/syslimit", "cmd/ringkv/watchdog"}},
+	{"github.com/google/uuid", []string{
+		"cluster", "cluster/network/gossip", "cluster/replication/datadir", "cluster/members/formation", "cluster/members/membership",
+		"cluster/members/migration",
+	}},
+	{"golang.org/x/sys", []string{
+		"internal/test/measure/sizetest", "storage/badgerdb", "api/server/conns", "storage/raftlog", "storage/disk", "cluster",
+		"cmd/ringkv/serve", "cmd/ringkv/watchdog",
+	}},
 	{"golang.org/x/text", []string{"internal/userfile", "cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/watchdog"}},
 }

@@ -10,10 +10,13 @@ import (
 // TestMapsNameEveryPackage checks that each map links to every folder directly below its directories, or to that folder's own map.
 func TestMapsNameEveryPackage(t *testing.T) {
 	for page, dirs := range map[string][]string{
-		"cluster/README.md":  {"cluster", "cluster/internal"},
-		"internal/README.md": {"internal"},
+		"cluster/README.md":  {
+			"cluster", "cluster/network", "cluster/replication", "cluster/requests", "cluster/backup", "cluster/status", "cluster/members",
+			"cluster/repair",
+		},
+		"internal/README.md": {"internal", "internal/load", "internal/test"},
 	} {
-		named := map[string]bool{"cluster/internal": true} // its folders are checked instead
+		named := make(map[string]bool)
 		for _, link := range submatches(`\]\(([^)]+)\)`, readPage(t, page)) {
 			named[path.Join(path.Dir(page), strings.TrimSuffix(link, "/README.md"))] = true
 		}
