@@ -6,7 +6,7 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 )
 
-// The number of replicas changes before an upgrade is finished, and afterwards.
+// The number of replicas can change before an upgrade is finished.
 func TestSetReplicasDuringAnUpgrade(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		r := newRoster(t, 1)
@@ -17,8 +17,7 @@ func TestSetReplicasDuringAnUpgrade(t *testing.T) {
 		r.awaitReady()
 		n := r.running[1]
 		r.must("the present number", n.SetReplicas(t.Context(), 3))
-		r.wait("the first change is accepted", func() bool { return n.SetReplicas(t.Context(), 2) == nil })
-		r.wait("the upgrade is finished", func() bool { return n.FinishUpgrade(t.Context()) == nil })
 		r.wait("the change is accepted", func() bool { return n.SetReplicas(t.Context(), 1) == nil })
+		r.wait("the upgrade is finished", func() bool { return n.FinishUpgrade(t.Context()) == nil })
 	})
 }

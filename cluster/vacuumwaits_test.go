@@ -1,22 +1,23 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"io"
+	"math"
+	"reflect"
 	"regexp"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/replica"
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
-	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -300,21 +301,23 @@ func TestVacuumErasesTheKeyInTheExpiryThreshold(t *testing.T) {
 				}
 				v := c.start(withNow)
 				c.waitsFor(v, "purges the expired keys of partition 0")
-				c.completes(v) // the next expire entry finds that no key is due
+				for i := range c.nodes { // that ends the hold, and the leader finds out that no key is due
+					c.restartAfter(i, func() {})
+				}
+				c.completes(v)
 				c.wantErased(deletedMark)
 				if r := c.compare(0); len(r.Unequal) > 0 {
 					c.t.Errorf("the replicas differ: %+v", r)
 				}
-			}, func(c *Config) { c.Partitions, c.Tick = 1, 10*time.Second }) // a leader proposes to expire keys at every third tick
+			}, func(c *Config) { c.Partitions = 1 })
 		})
 	}
 }
 
-// leaveKeyInThreshold lets the first of two due keys expire, and deletes the second one. The leader proposes its next expire entry
-// three ticks after those keys were written.
+// leaveKeyInThreshold lets the first of two due keys expire, and deletes the second one. Expiry stays held.
 func (c vacuumScript) leaveKeyInThreshold(key string) {
 	c.t.Helper()
-	c.awaitExpireEntry()
+	c.holdExpiry()
 	for _, key := range []string{key, "second"} {
 		_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: []byte(key), TTL: time.Second})
 		c.must("put", err)
@@ -337,14 +340,14 @@ func (c vacuumScript) leaveKeyInThreshold(key string) {
 	}
 }
 
-// awaitExpireEntry returns right after a tick at which the leader of partition 0 has let a key expire.
-func (c vacuumScript) awaitExpireEntry() {
+// holdExpiry keeps the leader of partition 0 from proposing expire entries for as long as it leads: it believes that earlier ones are
+// still pending. Otherwise it would follow an entry that has reached its limit with the next one at once.
+func (c vacuumScript) holdExpiry() {
 	c.t.Helper()
-	key := []byte("early")
-	_, _, err := c.nodes[0].Write(c.t.Context(), keys.Write{Key: key, TTL: time.Second})
-	c.must("put", err)
-	c.wait("its expiry", func() bool {
-		_, err := c.nodes[0].Get(c.t.Context(), key, false)
-		return errors.Is(err, engine.ErrNotFound)
-	})
+	c.must("hold", c.nodes[c.leaderIndex(0)].executor.Wait(c.t.Context(), func(w *worker.Worker) {
+		groups := reflect.ValueOf(w).Elem().FieldByName("replicas").FieldByName("groups")
+		leader := groups.MapIndex(reflect.ValueOf(ring.PartitionID(0))).Elem().FieldByName("lead").Elem()
+		pending := leader.FieldByName("proposed").FieldByName("expire").FieldByName("pending")
+		*(*int)(pending.Addr().UnsafePointer()) = math.MaxInt
+	}))
 }
