@@ -21,12 +21,7 @@ func TestArchiveRoutes(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startNode(t, cluster.Config{Partitions: 1})
 		s := nodeServer(t, server.Config{}, n, nil)
-		var since []byte
-		eventually(t, "a backup with a position", func() bool {
-			h, _, _ := backupfile.Verify(do(t, s, call{method: "POST", target: api.PathBackup}).Body, func(*backupfile.Header, int) {})
-			since, _ = json.Marshal(api.ChangesRequest{Since: h.Position})
-			return h.Position != nil
-		})
+		since := changesRequest(t, s)
 		const archive, report = api.PathArchives + "/a", `{"lag_ms":5,"max_lag_ms":9}`
 		for _, tt := range []struct {
 			method, target, body string
@@ -104,9 +99,11 @@ func TestRepeatedForgetLeavesTheOtherArchive(t *testing.T) {
 func TestAuditLogSumsUpAnArchiver(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		var log testlog.Log
-		s := nodeServer(t, server.Config{AuditLog: &log}, startNode(t, cluster.Config{Partitions: 1}), nil)
+		n := startNode(t, cluster.Config{Partitions: 1})
+		since := changesRequest(t, nodeServer(t, server.Config{}, n, nil))
+		s := nodeServer(t, server.Config{AuditLog: &log}, n, nil)
 		for range 20 {
-			do(t, s, call{method: "POST", target: api.PathChanges, body: "{}"})
+			do(t, s, call{method: "POST", target: api.PathChanges, body: string(since)})
 			do(t, s, call{method: "PUT", target: api.PathArchives + "/a", body: `{"max_lag_ms":9}`})
 			do(t, s, call{method: "PUT", target: api.PathArchives + "/b", body: `{"max_lag_ms":9}`})
 			time.Sleep(2 * time.Second)
@@ -120,4 +117,15 @@ func TestAuditLogSumsUpAnArchiver(t *testing.T) {
 			t.Errorf("subjects and repetitions %q, want %q", got, want)
 		}
 	})
+}
+
+// changesRequest takes a backup, and returns the body of a request for the changes since then.
+func changesRequest(t *testing.T, s *server.Server) (since []byte) {
+	t.Helper()
+	eventually(t, "a backup with a position", func() bool {
+		h, _, _ := backupfile.Verify(do(t, s, call{method: "POST", target: api.PathBackup}).Body, func(*backupfile.Header, int) {})
+		since, _ = json.Marshal(api.ChangesRequest{Since: h.Position})
+		return h.Position != nil
+	})
+	return since
 }

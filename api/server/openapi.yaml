@@ -1828,7 +1828,8 @@ paths:
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "409":
           description: >-
-            `give_up_refused`: a replica does not answer or is healthy, disk space is lacking, or the loss has changed. `detail` names the remedy.
+            `give_up_refused`: a replica does not answer or is healthy, disk space is lacking, or the loss has changed.
+            `detail` names the remedy.
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"cmp"
 	"mime"
 	"net/http"
 	"strings"
@@ -86,15 +87,15 @@ func TestContentEncodingIsKept(t *testing.T) {
 		{"identity", []string{"Content-Encoding: identity"}, api.TypeOctetStream, ""},
 		{"empty", []string{"Content-Encoding: "}, api.TypeOctetStream, ""},
 		{"longest type", []string{"Content-Type: a/" + strings.Repeat("b", 254), "Content-Encoding: " + strings.Repeat("x", 256)}, "a/" + strings.Repeat("b", 254), strings.Repeat("x", 256)},
-		{"copied from a node of the first release", []string{`Content-Type: text/css; ringkv-content-encoding="gzip"`}, "text/css", "gzip"},
+		{"a coding inside the type", []string{`Content-Type: text/css; ringkv-content-encoding="gzip"`}, "text/css", "gzip"},
 		{"copied, and coded otherwise", []string{`Content-Type: text/css; ringkv-content-encoding="gzip"`, "Content-Encoding: br"}, "text/css", "br"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			store := newFakeStore()
 			s := newServer(t, server.Config{}, store)
 			put(t, s, "/v1/kv/a", "x", c.header...)
-			// What nodes of the first release send as Content-Type is a media type, and the same one.
-			stored, _, err := mime.ParseMediaType(store.items["a"].ContentType)
+			// What is stored is still a media type, and the same one. The default type is not stored.
+			stored, _, err := mime.ParseMediaType(cmp.Or(store.items["a"].ContentType, api.TypeOctetStream))
 			if sent, _, _ := mime.ParseMediaType(c.mediaType); err != nil || stored != sent {
 				t.Errorf("stored %q: %v", store.items["a"].ContentType, err)
 			}

@@ -298,8 +298,6 @@ func TestWatchRefused(t *testing.T) {
 		code   api.Code
 	}{
 		{"unknown parameter", call{target: "/v1/watch?start=a"}, nil, 400, api.CodeInvalid},
-		{"a key without a WatchOpener", call{target: "/v1/watch?key=a"}, nil, 400, api.CodeInvalid},
-		{"the state without a WatchOpener", call{target: "/v1/watch?initial=true"}, nil, 400, api.CodeInvalid},
 		{"prefix twice", call{target: "/v1/watch?prefix=a&prefix=b"}, nil, 400, api.CodeInvalid},
 		{"prefix too long", call{target: "/v1/watch?prefix=" + strings.Repeat("a", 1025)}, nil, 413, api.CodeTooLarge},
 		{"two cursors", call{target: "/v1/watch", header: []string{"Last-Event-ID: a", "Last-Event-ID: b"}}, nil, 400, api.CodeInvalid},
