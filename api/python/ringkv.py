@@ -1886,6 +1886,9 @@ class _Chunks:
 # Watches of keys.
 
 
+# This begins a stored cursor of a single key that belongs to a watch of the key as a prefix. Nodes would refuse it for the key, so a watch
+# that resumes from one asks for the prefix too. The Go SDK does the same.
+_BY_PREFIX = "p."
 _INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
 
 
@@ -1915,6 +1918,7 @@ class Watch:
         self._op = _quoted("watch", prefix)
         self._name = _bytes(prefix, "key" if exact else "prefix")
         self._exact, self._initial = exact, initial or cursor == _INITIAL
+        self._mark = _BY_PREFIX if exact and self.cursor.startswith(_BY_PREFIX) else ""
         self._ready = False  # poll has returned "ready", and no "reset" since
         self._closed = False
         self._failures = 0  # streams that broke since the last event
@@ -1991,7 +1995,7 @@ class Watch:
 
     def _position(self) -> str:
         """The cursor as nodes know it; "" if there is none yet."""
-        return "" if self.cursor == _INITIAL else self.cursor
+        return "" if self.cursor == _INITIAL else self.cursor[len(self._mark) :]
 
     def _connect(self, timeout: Optional[Seconds]) -> None:
         last = self._position()
@@ -2003,7 +2007,7 @@ class Watch:
             self.close()
 
     def _target(self) -> str:
-        query = urllib.parse.urlencode({"key" if self._exact else "prefix": self._client._prefix + self._name})
+        query = urllib.parse.urlencode({"key" if self._exact and not self._mark else "prefix": self._client._prefix + self._name})
         return "/v1/watch?" + query + ("&initial=true" if self._initial else "")
 
     def _open(self, connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float) -> _Answer:
@@ -2014,7 +2018,7 @@ class Watch:
             if first is None:
                 raise socket.timeout("no first event in time")
             if first.get("event") == "ready":
-                self.cursor = first.get("id", "")
+                self.cursor = self._mark + first.get("id", "")
         return answer
 
     def _disconnect(self) -> None:
@@ -2028,7 +2032,7 @@ class Watch:
         if kind == "reset":
             self.cursor = _INITIAL
         elif block.get("id"):
-            self.cursor = block["id"]
+            self.cursor = self._mark + block["id"]
         if kind == "reset" or kind == "ready" and self._initial and not self._ready:
             self._ready = kind == "ready"
             return Event(kind, "", None, 0, "", self.cursor)
@@ -2038,7 +2042,7 @@ class Watch:
             return None
         data = json.loads(block["data"])
         key = _short(self._client._prefix, data)
-        if not key:
+        if not key or self._exact and key != _text(self._name):
             return None
         ttl = data["ttl_ms"] / 1000 if "ttl_ms" in data else None
         return Event(kind, key, _from_json(data, "value"), data["version"], data.get("txn", ""), self.cursor, ttl)

@@ -311,6 +311,14 @@ class TestFailures(unittest.TestCase):
         asked = [(r[1].partition("?")[2], r[2].get("Last-Event-ID")) for r in server.requests]
         self.assertEqual(asked, [("key=k", None), ("key=k", "c2")])
 
+    def test_watch_of_a_key_resumes_from_a_stored_cursor_of_its_prefix(self) -> None:
+        other = ["event: put", 'data: {"key":"k2","version":1}', "id: c1", ""]
+        server = Fake(self, events(*READY, *other, *put_event(2), then=freeze))
+        with self.client(server).watch(key="k", cursor="p.c0") as watch:
+            event = next(watch)
+        self.assertEqual((event.key, event.version, event.cursor), ("k", 2, "p.c2"))
+        self.assertEqual([(r[1].partition("?")[2], r[2].get("Last-Event-ID")) for r in server.requests], [("prefix=k", "c0")])
+
     def test_watch_with_the_state_outlasts_broken_streams(self) -> None:
         reset, put = ["event: reset", "data: {}", "id:", ""], ["event: put", 'data: {"key":"k","value":"","version":1}', ""]
         server = Fake(
