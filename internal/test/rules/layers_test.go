@@ -91,7 +91,7 @@ var exactImports = map[string][]string{
 
 	// A program that imports the SDK pulls in no server.
 	"internal/jsondoc":        {},
-	"internal/keyformat":      {"internal/feature"},
+	"internal/keyformat":      {},
 	"api/internal/strictjson": {"internal/jsondoc"},
 	"api":                     {"internal/jsondoc", "internal/keyformat", "ring", "api/internal/strictjson"},
 	"api/internal/batchwire":  {"internal/codec", "internal/keyformat", "api/internal/strictjson", "api"},
