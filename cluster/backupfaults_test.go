@@ -105,7 +105,8 @@ func TestRestoreIntoFullDisk(t *testing.T) {
 		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("restore: %v", err)
 		}
-		if _, err := c.nodes[0].Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("k"), Into: []byte("l")}); !errors.Is(err, diskspace.ErrFull) {
+		opts := backups.ImportOptions{Prefix: []byte("k"), Into: []byte("l")}
+		if _, err := c.nodes[0].Import(t.Context(), bytes.NewReader(file), opts); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("import: %v", err)
 		}
 		c.must("give up", c.nodes[0].GiveUpRestore(t.Context()))

@@ -48,8 +48,6 @@ import (
 	"github.com/ringkv/ringkv/storage/writeback"
 )
 
-var _ scrub.Salvager = (*badgerdb.Engine)(nil)
-
 // Node is one running node. All methods may be called from any goroutine.
 type Node struct {
 	cfg       Config

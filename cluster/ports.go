@@ -22,8 +22,8 @@ func (n *Node) AskPort(ctx context.Context, to ring.NodeID, question []byte) ([]
 }
 
 // ReserveKeys has the leader of p delay other writers of keys, until release is called or for about a second. Transactions of this node
-// that compare the version of one of the keys pass. The set may be outdated: only such a comparison confirms it. After an error nothing
-// needs to be released.
+// that compare the version of one of the keys pass. The set may be outdated: only such a comparison confirms it. After an error
+// nothing needs to be released.
 func (n *Node) ReserveKeys(ctx context.Context, p ring.PartitionID, keys [][]byte) (set command.ReadSet, release func(), err error) {
 	return n.reserved.Reserve(ctx, p, keys)
 }

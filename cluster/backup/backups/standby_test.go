@@ -70,7 +70,8 @@ func TestStandbyRefusesAClusterWithKeys(t *testing.T) {
 func TestRestoreAndStandbyExcludeEachOther(t *testing.T) {
 	c, p := newMemoryCluster(t, 4), pointWith(9)
 	s := c.follow(p)
-	if _, err := s.r.Restore(t.Context(), p.step(newSourcePoint(), false), RestoreOptions{}); !errors.Is(err, ErrNotEmpty) || !strings.Contains(err.Error(), "it is a standby") {
+	_, err := s.r.Restore(t.Context(), p.step(newSourcePoint(), false), RestoreOptions{})
+	if !errors.Is(err, ErrNotEmpty) || !strings.Contains(err.Error(), "it is a standby") {
 		t.Errorf("a restore into a standby: %v", err)
 	}
 	refuses := func(steps ...command.RestoreStep) {

@@ -21,7 +21,7 @@ var (
 // MaxClockSkew is how far a restore point may lie in the future without a warning.
 const MaxClockSkew = 5 * time.Second
 
-// Health tells the causes of a follower's problems apart by these texts. The followers of 0.8.0 send them too.
+// Health tells the causes of a follower's problems apart by these texts. So they must not change.
 const (
 	SourceSuspended = "its source is suspended" // begins the problem
 	CountsDiffer    = " but the source had "    // stands between the standby's counts and the source's

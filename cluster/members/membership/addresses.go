@@ -33,8 +33,7 @@ const (
 // The members' addresses are in the committed cluster state. If so many members have moved that the metadata group has no
 // leader, nobody can commit the new addresses. Then a node dials the addresses that gossip has, once the process there has said
 // that it is that member; the stream's handshake confirms cluster and number. After an election every node commits its address
-// (Incarnation.Begin). One correct gossip address is enough, from the cluster state or from --join. Nodes of the first release
-// dial only committed addresses.
+// (Incarnation.Begin). One correct gossip address is enough, from the cluster state or from --join.
 //
 // A node also dials the members that gossip has and its cluster state has not: they joined while it was away. Raft answers travel
 // on the stream that the answering node dials. Without that stream this node could neither vote for such a member nor follow it,

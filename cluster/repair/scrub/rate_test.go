@@ -20,8 +20,10 @@ type largeTables struct {
 	read *atomic.Int64
 }
 
-func (l largeTables) BackgroundBytes() int64 { return l.read.Load() }
-func (largeTables) Lost() []engine.KeyRange  { return nil }
+func (l largeTables) BackgroundBytes() int64     { return l.read.Load() }
+func (largeTables) Lost() []engine.KeyRange      { return nil }
+func (largeTables) DamageFound() <-chan struct{} { return nil }
+func (largeTables) Salvage() error               { return nil }
 
 func (l largeTables) UncachedView() engine.View { return l.View() }
 

@@ -26,7 +26,7 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// Config is what a Scrubber needs of its node. All fields but Interval, Unverified, Compact, RebuildIndex, RebuildFieldIndexes, Replicas,
+// Config is what a Scrubber needs of its node. All fields but Interval, Unverified, RebuildIndex, RebuildFieldIndexes, Replicas,
 // Room and Jobs are required.
 type Config struct {
 	Interval time.Duration // between two passes, about; 0 or less: none
@@ -41,8 +41,6 @@ type Config struct {
 	// Room returns the free bytes above the disk's reserve.
 	Room func() int64
 
-	// Compact has the engine rewrite all tables after a repair. Tables that are a Salvager do not need it.
-	Compact func()
 	// RebuildIndex has the key index discarded and built again. It must not block. Without it the index is not checked.
 	RebuildIndex func()
 	// RebuildFieldIndexes is the same for the field indexes.
@@ -67,10 +65,6 @@ type Tables interface {
 	BackgroundBytes() int64
 	// Lost returns the ranges in which the engine knows that it has lost keys.
 	Lost() []engine.KeyRange
-}
-
-// Salvager is implemented by Tables that find and replace damaged files themselves.
-type Salvager interface {
 	// DamageFound holds a token after the engine has found a damaged one.
 	DamageFound() <-chan struct{}
 	// Salvage replaces the damaged ones by what can be read of them.
@@ -186,15 +180,11 @@ func (s *Scrubber) Run(ctx context.Context, restore func(context.Context, ring.P
 // salvageFound replaces the tables that reads and merges have found damaged, also during a slow pass, and repeats every salvage that
 // has failed. Then it asks for a pass unless one was checking the tables, since damage seldom comes alone.
 func (s *Scrubber) salvageFound(ctx context.Context) {
-	salvager, ok := s.cfg.Tables.(Salvager)
-	if !ok {
-		return
-	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-salvager.DamageFound():
+		case <-s.cfg.Tables.DamageFound():
 		case <-s.failed:
 		}
 		var atTables bool
@@ -255,31 +245,18 @@ func (s *Scrubber) checkTables(ctx context.Context, limit *rateLimiter) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	damaged := errors.Is(err, engine.ErrCorrupt)
-	if damaged {
+	if errors.Is(err, engine.ErrCorrupt) {
 		s.cfg.Logger.Error("a file of the storage is damaged; looking for what is in it", "err", err)
 		err = nil
 	}
-	if _, ok := s.cfg.Tables.(Salvager); ok {
-		_ = s.salvage(ctx) // salvageFound repeats it, and Stats.Damaged shows its failure
-	} else if damaged {
-		if s.cfg.Compact != nil {
-			s.cfg.Compact()
-		}
-		stays := s.cfg.Tables.Scrub(ctx, limit.wait) != nil
-		s.update(func() { s.tables = stays })
-	}
+	_ = s.salvage(ctx) // salvageFound repeats it, and Stats.Damaged shows its failure
 	return err
 }
 
 // salvage replaces the tables that are known to be damaged, and marks the replicas that lose keys by that. It returns an error if such a
 // table is left.
 func (s *Scrubber) salvage(ctx context.Context) error {
-	salvager, ok := s.cfg.Tables.(Salvager)
-	if !ok {
-		return nil
-	}
-	err := salvager.Salvage()
+	err := s.cfg.Tables.Salvage()
 	if err != nil {
 		s.cfg.Logger.Error("a damaged file of the storage could not be replaced", "data_dir", s.cfg.DataDir, "err", err)
 		routine.Signal(s.failed)

@@ -14,36 +14,14 @@ import (
 	"github.com/ringkv/ringkv/storage/writeback"
 )
 
-// tables are no Salvager.
-type tables struct{ damage error }
+// tables are never damaged.
+type tables struct{}
 
-func (t *tables) Scrub(context.Context, func(int) error) error { return t.damage }
-func (*tables) BackgroundBytes() int64                         { return 0 }
-func (*tables) Lost() []engine.KeyRange                        { return nil }
-
-func TestCompactReplacesTablesThatCannotSalvage(t *testing.T) {
-	inner, err := memdb.NewDisk().Open(memdb.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	e := writeback.New(inner)
-	files := &tables{damage: engine.ErrCorrupt}
-	cfg := scrub.Config{Engine: e, Tables: files, Logger: slog.New(slog.DiscardHandler)}
-	for _, c := range []struct {
-		compact func()
-		damaged int
-	}{{nil, 1}, {func() { files.damage = nil }, 0}} {
-		cfg.Compact = c.compact
-		s := scrub.New(cfg)
-		s.Pass(t.Context())
-		if got := s.Stats().Damaged; got != c.damaged {
-			t.Errorf("with Compact: %t, %d are damaged after a pass, want %d", c.compact != nil, got, c.damaged)
-		}
-	}
-	if err := e.Close(); err != nil {
-		t.Error(err)
-	}
-}
+func (*tables) Scrub(context.Context, func(int) error) error { return nil }
+func (*tables) DamageFound() <-chan struct{}                 { return nil }
+func (*tables) Salvage() error                               { return nil }
+func (*tables) BackgroundBytes() int64                       { return 0 }
+func (*tables) Lost() []engine.KeyRange                      { return nil }
 
 func TestWrongIndexIsRebuiltAndCostsNoReplica(t *testing.T) {
 	e, rebuilds := writeback.New(memdb.New()), 0

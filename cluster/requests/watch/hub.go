@@ -32,11 +32,9 @@ type Config struct {
 	// A watcher is closed with ErrLagged if its queue exceeds one of these limits. All changes of one log entry count as one.
 	QueueEvents int // default 8192
 	QueueBytes  int // keys and values; default 4 MiB
-	// TotalQueueBytes limits the memory of all events, until the last watcher has moved on to the next one. An event of several watchers
+	// Memory limits the memory of all events, until the last watcher has moved on to the next one. An event of several watchers
 	// counts once. Beyond the limit, a watcher is closed at its next event, unless that is small and the watcher's queue is empty.
 	// Watchers that catch up wait. Default 256 MiB.
-	TotalQueueBytes int64
-	// Memory is for nodes of this module: it takes the place of TotalQueueBytes.
 	Memory *budget.Pool
 
 	Poll        time.Duration // how long a read waits for new changes; default 2 s
@@ -52,12 +50,11 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.SlotWait, 5*time.Second)
 	setDefault(&c.QueueEvents, 8192)
 	setDefault(&c.QueueBytes, 4<<20)
-	setDefault(&c.TotalQueueBytes, 256<<20)
 	setDefault(&c.Poll, 2*time.Second)
 	setDefault(&c.Retry, 100*time.Millisecond)
 	setDefault(&c.IdleTimeout, 5*time.Second)
 	if c.Memory == nil {
-		c.Memory = budget.NewPool(c.TotalQueueBytes)
+		c.Memory = budget.NewPool(256 << 20)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

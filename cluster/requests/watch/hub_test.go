@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/requests/watch"
+	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
@@ -198,7 +199,7 @@ func TestSlowWatcherIsClosed(t *testing.T) {
 func TestLargeTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(1, 1)
-		h := f.hub(t, 1, watch.Config{QueueEvents: 10, QueueBytes: 100, TotalQueueBytes: 100})
+		h := f.hub(t, 1, watch.Config{QueueEvents: 10, QueueBytes: 100, Memory: budget.NewPool(100)})
 		defer h.Close()
 		w := begin(t, h, "", "")
 		defer w.Close()
@@ -212,7 +213,7 @@ func TestLargeTransaction(t *testing.T) {
 func TestTotalQueueLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(1, 1)
-		h := f.hub(t, 1, watch.Config{TotalQueueBytes: 10_000})
+		h := f.hub(t, 1, watch.Config{Memory: budget.NewPool(10_000)})
 		defer h.Close()
 		f.commit(0, "k") // creates the replica
 		var ws []*watch.Watcher

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/requests/watch"
+	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
 // An event counts once for all watchers, until the last has moved on. Without memory a large one closes its watcher, which can resume.
@@ -16,7 +17,7 @@ func TestMemoryOfEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 100 << 10
 		f := newFake(1, 1)
-		h := f.hub(t, 1, watch.Config{TotalQueueBytes: 2 * size})
+		h := f.hub(t, 1, watch.Config{Memory: budget.NewPool(2 * size)})
 		defer h.Close()
 		f.commit(0, "k") // creates the replica
 		other := begin(t, h, "b", "")

@@ -61,7 +61,7 @@ type Node struct {
 	LacksForCopies int64
 
 	Sick    *Sickness // nil: it is well
-	Figures *Figures  // nil if it did not answer, or its build has none
+	Figures *Figures  // nil if it did not answer
 }
 
 // Figures are what a node tells about itself. They travel between nodes as JSON: add fields, and don't rename any.

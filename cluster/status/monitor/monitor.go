@@ -216,7 +216,7 @@ type answer struct {
 	node    meta.Node
 	alive   bool
 	answers bool
-	report  *report // nil if it did not answer, or its build has no reports
+	report  *report // nil if it did not answer
 }
 
 // members returns all members in the order of their names, without reports.

@@ -19,7 +19,7 @@ type Stats struct {
 type NodeStats struct {
 	Name    string
 	Answers bool
-	Known   bool // false if it did not answer, or its build has no figures; then it has none of what follows
+	Known   bool // false if it did not answer; then it has none of what follows
 	Series
 }
 
