@@ -55,7 +55,7 @@ func TestEndlessInputIsRefused(t *testing.T) {
 	}{
 		"put k -":         {api.DefaultMaxValueBytes + 1, "standard input"},
 		"txn -":           {6*api.MaxTxnBytes + api.MaxTxnItems*(2<<10) + 1, "standard input"},
-		"import -":        {256 << 10, "lacks a first line"},
+		"import -":        {256 << 10, "either no text"},
 		"backup verify -": {64, "backup"},
 	} {
 		var in endless
@@ -77,7 +77,7 @@ func TestHugeFileIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for args, says := range map[string]string{
-		"put k": "2147483648", "txn": "2147483648", "txn huge": "2147483648", "import huge": "lacks a first line", "restore huge": "Nothing was restored",
+		"put k": "2147483648", "txn": "2147483648", "txn huge": "2147483648", "import huge": "either no text", "restore huge": "Nothing was restored",
 		"backup verify huge": "huge: ", "serve --config huge": "larger than 1048576 bytes", "ca --secret-file huge": "larger than 65536 bytes",
 		"get k --secret-file huge": "larger than 65536 bytes", "get k --token-file huge": "larger than 65536 bytes", "get k --ca huge": "larger than 8388608 bytes",
 	} {

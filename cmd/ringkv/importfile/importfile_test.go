@@ -83,7 +83,7 @@ func TestFiles(t *testing.T) {
 		{name: "UTF-16 without a mark", text: unmarked, err: "UTF-16 without a byte-order mark: save it as UTF-8, or add --encoding utf-16le"},
 		{name: "UTF-16 without a mark below a blank line", text: "\n\x00" + unmarked, err: "UTF-16 without a byte-order mark"},
 		{name: "named UTF-16", text: unmarked, encoding: "utf-16le", want: `"a"="Grüße"`},
-		{name: "UTF-16 that is cut off", text: "\xff\xfe" + unmarked + "b", err: "line 3: the text is not valid in this encoding"},
+		{name: "UTF-16 that is cut off", text: "\xff\xfe" + unmarked + "b", want: `"a"="Grüße"`, err: "line 3: the text is not valid"},
 		{name: "zero byte and U+FFFD in a cell", text: "\ufeffkey,value\na,\x00\ufffd\n", want: `"a"="\x00` + "\ufffd" + `"`},
 		{name: "mark and invalid UTF-8", text: "\ufeffkey,value\na,\xfc\n", err: `line 2: "\xfc" is not UTF-8`},
 		{name: "named encoding", text: encoded(t, charmap.Windows1252, table), encoding: "windows-1252", want: `"a"="Grüße"`},
