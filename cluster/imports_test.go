@@ -38,11 +38,13 @@ func TestImportBeside(t *testing.T) {
 		rot.Bit.Apply(flipped, len(file)-100)
 		rot.Sector.Apply(zeroed, len(file)-100)
 		for what, bad := range map[string][]byte{"a bit": flipped, "a sector": zeroed, "cut off": file[:len(file)-1], "empty": nil} {
-			if _, err := n.Import(t.Context(), bytes.NewReader(bad), backups.ImportOptions{Prefix: []byte("old/"), Into: []byte("new/")}); !errors.Is(err, backups.ErrBadBackup) {
+			opts := backups.ImportOptions{Prefix: []byte("old/"), Into: []byte("new/")}
+			if _, err := n.Import(t.Context(), bytes.NewReader(bad), opts); !errors.Is(err, backups.ErrBadBackup) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
-		if _, err := n.Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("old/"), Into: bytes.Repeat([]byte("x"), 1024)}); !errors.Is(err, backups.ErrBadBackup) {
+		opts := backups.ImportOptions{Prefix: []byte("old/"), Into: bytes.Repeat([]byte("x"), 1024)}
+		if _, err := n.Import(t.Context(), bytes.NewReader(file), opts); !errors.Is(err, backups.ErrBadBackup) {
 			t.Errorf("keys that would be too long: %v", err)
 		}
 		if got := c.count(); got != 202 {

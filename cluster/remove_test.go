@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -45,6 +46,7 @@ func TestNodeThatKnewNobodyFindsItHasLeft(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		c.must("raise", blank.log.Raise(feature.Newest)) // as a node does before it stores its membership
 		if err := errors.Join(blank.Close(), n.proc.Identity().Save(cfg.DataDir)); err != nil {
 			t.Fatal(err)
 		}
