@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/members/bootstrap"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/disk"
 )
 
@@ -24,6 +25,7 @@ func TestStopAfterForming(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		s.FirstLevel = feature.Newest
 		record, err := json.Marshal(bootstrap.Record{State: s, Formed: true})
 		if err != nil {
 			t.Fatal(err)

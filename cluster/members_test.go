@@ -59,6 +59,7 @@ func (r *roster) firstState(n int) *meta.State {
 	}
 	s, err := meta.Bootstrap(uuid.NewString(), r.configs[1].Partitions, r.configs[1].Replicas, founders...)
 	r.must("bootstrap", err)
+	s.FirstLevel = feature.Newest
 	return s
 }
 
