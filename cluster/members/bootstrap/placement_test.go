@@ -7,6 +7,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/members/bootstrap"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -16,7 +17,9 @@ func TestNineInitialMembersHaveTwoPeersEach(t *testing.T) {
 	for i := range settings.Expect {
 		name := fmt.Sprint(i)
 		settings.Join = append(settings.Join, name)
-		replies = append(replies, bootstrap.Reply{Granted: true, Addr: name, JoinRequest: meta.JoinRequest{UUID: name, Name: name, Weight: 1}})
+		replies = append(replies, bootstrap.Reply{
+			Granted: true, Addr: name, Newest: feature.Newest, JoinRequest: meta.JoinRequest{UUID: name, Name: name, Weight: 1},
+		})
 	}
 	next, err := new(bootstrap.Proposer).Next(bootstrap.Request{Step: bootstrap.Prepare, Settings: settings}, replies, "c")
 	if err != nil {

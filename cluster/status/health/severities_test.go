@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/status/health"
+	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/storage/jobs"
 )
@@ -58,7 +60,11 @@ var onlyAlerts = []string{"RingkvNoNodeAnswers", "RingkvReplacedReplicas", "Ring
 
 // withoutAlert are the problems that only health reports, since no metric has them. Clients do not notice the first. The consequences of
 // the second have alerts. The third is how ringkv gets a missing replica back, so it wakes nobody.
-var withoutAlert = []string{"metadata_behind warning", "wrong_address warning", "slowed_writes warning"}
+// The others have no alert either.
+var withoutAlert = []string{
+	"metadata_behind warning", "wrong_address warning", "slowed_writes warning",
+	"busy_client warning", "standby_clock warning", "standby_promoting warning", "standby_undoing warning",
+}
 
 // TestSeveritiesAgree shows that every problem has the same severity on the dashboard, in "ringkv status", and as an alert.
 func TestSeveritiesAgree(t *testing.T) {
@@ -96,9 +102,9 @@ func TestSeveritiesAgree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	documented := regexp.MustCompile(`(?s)no_quorum, no_leader,.*?;`).FindString(string(api))
+	documented := regexp.MustCompile(`(?s)no_quorum, no_leader,.*?\.`).FindString(string(api))
 	for _, code := range regexp.MustCompile(`\w+`).FindAllString(documented, -1) {
-		if !shown[code+" warning"] && !shown[code+" outage"] {
+		if code != "and" && !shown[code+" warning"] && !shown[code+" outage"] {
 			t.Errorf("this test has no example of %s", code)
 		}
 	}
@@ -113,6 +119,10 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.Nodes[1].Figures.Restoring = true },
 	func(f *health.Facts) { f.Nodes[1].Figures.Suspended = true },
 	func(f *health.Facts) { f.Nodes[1].Figures.Standby, f.Standby.Problem = true, "its counts differ" },
+	func(f *health.Facts) { f.Nodes[1].Figures.Standby, f.Standby.Ahead = true, time.Hour },
+	func(f *health.Facts) { f.Nodes[1].Figures.Standby, f.Standby.State = true, standby.Promoting },
+	func(f *health.Facts) { f.Nodes[1].Figures.Standby, f.Standby.State = true, standby.Undoing },
+	func(f *health.Facts) { f.Nodes[1].Figures.Saturation = &admission.Saturation{Lasted: time.Minute} },
 	func(f *health.Facts) { f.Nodes[1].Answers = false },
 	func(f *health.Facts) { f.Unreached = map[int]map[int]time.Duration{1: {2: time.Minute}} },
 	func(f *health.Facts) { f.Nodes[1].Figures.WrongAddresses = []health.WrongAddress{{Member: "n3"}} },
