@@ -116,7 +116,7 @@ func (t *Transport) checkRefusal(resp *http.Response) {
 // AskClusterLevel returns the feature level that the member of a cluster at addr has adopted. It needs no stream.
 //
 // The request claims to understand only level 0. Every release refuses that at a higher level, and names its level in the refusal. At
-// level 0 it answers that the path does not exist.
+// level 0 it answers that the path does not exist. A level that this build does not understand is an error, and goes to Config.Adopt.
 func (t *Transport) AskClusterLevel(ctx context.Context, addr, cluster string) (feature.Level, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/", nil)
 	if err != nil {
@@ -132,8 +132,11 @@ func (t *Transport) AskClusterLevel(ctx context.Context, addr, cluster string) (
 	switch {
 	case resp.StatusCode == http.StatusNotFound:
 		return 0, nil
-	case resp.StatusCode == http.StatusUpgradeRequired && resp.Header.Get(headerCluster) == cluster && level <= feature.Newest:
+	case resp.StatusCode != http.StatusUpgradeRequired || resp.Header.Get(headerCluster) != cluster:
+	case level <= feature.Newest:
 		return level, nil
+	default:
+		t.checkRefusal(resp)
 	}
 	return 0, fmt.Errorf("ask %s for the feature level: %s, level %d", addr, resp.Status, level)
 }

@@ -257,6 +257,28 @@ func TestLevelOfOtherClusterIsIgnored(t *testing.T) {
 	})
 }
 
+// A node asks for the level before it asks to join. If the cluster is too new for its build, it must stop, and not ask for ever.
+func TestAskClusterLevelReportsNewerCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newNetwork()
+		var reported feature.Level
+		cfg := net.config(1, "a")
+		cfg.Identity = func() transport.Identity { return transport.Identity{} }
+		cfg.Adopt = func(level feature.Level) error {
+			reported = level
+			return errors.New("too old")
+		}
+		a := start(t, cfg)
+		start(t, net.config(2, "b")).SetClusterLevel(feature.Newest + 1)
+		if _, err := a.AskClusterLevel(t.Context(), "b", "c2"); err == nil || reported != 0 {
+			t.Errorf("another cluster: %v, and Adopt got level %d; want an error and no level", err, reported)
+		}
+		if _, err := a.AskClusterLevel(t.Context(), "b", "c1"); err == nil || reported != feature.Newest+1 {
+			t.Errorf("%v, and Adopt got level %d; want an error and level %d", err, reported, feature.Newest+1)
+		}
+	})
+}
+
 func TestAskClusterLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newNetwork()
