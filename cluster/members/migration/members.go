@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/cluster/network/gossip"
 	"github.com/ringkv/ringkv/cluster/network/transport"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
@@ -24,19 +25,45 @@ const (
 	warnInterval = 15 * time.Second
 )
 
-// otherMembers returns the members beside this node. state is nil if the node was stopped before it had stored one, or has lost it.
-// Gossip then finds them.
-func (c *Config) otherMembers(ctx context.Context, state *meta.State) (members []meta.Node, err error) {
+// awaitOldMembers returns when no member answers below feature.Oldest. state is nil if the node was stopped before it had stored one, or
+// has lost it. Members may join or move during a wait, so each wait is followed by a new search.
+func (c *Config) awaitOldMembers(ctx context.Context, state *meta.State) error {
+	for {
+		members, err := c.otherMembers(ctx, state)
+		if err != nil {
+			return err
+		}
+		waited, err := c.awaitStop(ctx, members)
+		if err != nil || !waited {
+			return err
+		}
+	}
+}
+
+// otherMembers returns the members beside this node, once for each of their addresses. The state lacks those that have joined or moved
+// while this node was down. After its start the node would find them by gossip, and stop them. So it looks there too.
+func (c *Config) otherMembers(ctx context.Context, state *meta.State) ([]meta.Node, error) {
+	var members []meta.Node
 	if state != nil {
 		members = slices.Clone(state.Present())
-	} else if members, err = c.gossipedMembers(ctx); err != nil {
+	}
+	gossiped, err := c.gossipedMembers(ctx, state)
+	if err != nil {
 		return nil, err
+	}
+	for _, g := range gossiped {
+		if !slices.ContainsFunc(members, func(m meta.Node) bool { return m.UUID == g.UUID && m.Peer == g.Peer }) {
+			members = append(members, g)
+		}
 	}
 	return slices.DeleteFunc(members, func(m meta.Node) bool { return m.UUID == c.Identity.UUID }), nil
 }
 
-func (c *Config) gossipedMembers(ctx context.Context) (members []meta.Node, err error) {
-	g, err := gossip.Start(c.Gossip)
+// gossipedMembers gossips only for one search, so that the members do not take a node that waits for one that runs.
+func (c *Config) gossipedMembers(ctx context.Context, state *meta.State) (members []meta.Node, err error) {
+	cfg := c.Gossip
+	cfg.KnownAddrs = func() []string { return membership.GossipAddrs(state, c.Identity.Node) }
+	g, err := gossip.Start(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("listen for gossip (--gossip): %w", err)
 	}
@@ -52,18 +79,18 @@ func (c *Config) gossipedMembers(ctx context.Context) (members []meta.Node, err 
 	return members, g.Close()
 }
 
-// awaitOldMembers returns when none of the members answers below feature.Oldest. Members that wait here too do not listen yet, so
-// they do not wait for each other.
-func (c *Config) awaitOldMembers(ctx context.Context, members []meta.Node) error {
+// awaitStop returns when none of the members answers below feature.Oldest, and reports whether one did. Members that wait here too do not
+// listen yet, so they do not wait for each other.
+func (c *Config) awaitStop(ctx context.Context, members []meta.Node) (waited bool, err error) {
 	var named []string // in the last warning
 	var warned time.Time
 	for {
 		old := c.findOldMembers(ctx, members)
 		if ctx.Err() != nil { // the probes have failed for that reason, and prove nothing
-			return context.Cause(ctx)
+			return false, context.Cause(ctx)
 		}
 		if len(old) == 0 {
-			return nil
+			return named != nil, nil
 		}
 		if !slices.Equal(old, named) || time.Since(warned) > warnInterval {
 			named, warned = old, time.Now()

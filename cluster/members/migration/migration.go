@@ -53,7 +53,7 @@ type Config struct {
 	LogFS    raftlog.FS
 	Log      raftlog.Options  // Run sets MinRecord
 	Peers    transport.Config // says how to dial
-	Gossip   gossip.Config    // finds the members if the directory names none
+	Gossip   gossip.Config    // finds the members that the directory does not name; Run sets KnownAddrs
 	Logger   *slog.Logger
 }
 
@@ -79,11 +79,7 @@ func Run(ctx context.Context, c Config) error {
 	if err != nil {
 		return err
 	}
-	others, err := c.otherMembers(ctx, state)
-	if err != nil {
-		return err
-	}
-	if err := c.awaitOldMembers(ctx, others); err != nil {
+	if err := c.awaitOldMembers(ctx, state); err != nil {
 		return err
 	}
 	log, err := raftlog.Open(c.LogFS, datadir.RaftLog(c.Dir), c.Log)

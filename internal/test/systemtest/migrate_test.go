@@ -18,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/members/migration"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/release"
@@ -225,6 +226,36 @@ func TestMigrateWaitsForHiddenMembers(t *testing.T) {
 	o.startToday(2, migrateFlag, "n1 at "+o.Nodes[0].Peer, "n2 at "+o.Nodes[1].Peer)
 	o.write()
 	o.checkRunning(0, 1)
+}
+
+// The stored state of a node lacks the members that have joined or moved while it was down, or while it waits.
+func TestMigrateWaitsForMovedMembers(t *testing.T) {
+	tier.Search(t)
+	o := startOldCluster(t, release.V080)
+	o.stop(2)
+	o.Use(fleet.BuildOf(t, release.V080), 3)
+	o.StartReady(3)
+	addrs := localcluster.FreeAddrsForTest(t, 2)
+	o.stop(1)
+	o.Nodes[1].Peer = addrs[0]
+	o.StartReady(1)
+
+	checkUnchanged := watchFiles(t, o.Nodes[2].Dir)
+	o.startToday(2, migrateFlag, "waiting to migrate")
+	for _, i := range []int{1, 3} {
+		if want := o.Nodes[i].Name + " at " + o.Nodes[i].Peer; !strings.Contains(o.Nodes[2].Log.String(), want) {
+			t.Fatalf("the node does not wait for %s", want)
+		}
+	}
+
+	o.stop(1)
+	o.Nodes[1].Peer = addrs[1]
+	o.StartReady(1)
+	o.stop(0)
+	o.stop(3)
+	o.Eventually("n3 waits for n2 at its third address", func() bool { return strings.Contains(o.Nodes[2].Log.String(), "n2 at "+addrs[1]) })
+	checkUnchanged("a start with --migrate")
+	o.checkRunning(1)
 }
 
 // A cluster of 0.9.0 that is held below its level needs no stop. After "upgrade finish", a node that has missed the rise goes on.
