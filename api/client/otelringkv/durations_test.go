@@ -37,7 +37,7 @@ func TestFollowIsNoDatabaseOperationOfTenMinutes(t *testing.T) {
 			if h, ok := m.Data.(metricdata.Histogram[float64]); ok {
 				for _, p := range h.DataPoints {
 					if op, _ := p.Attributes.Value("db.operation.name"); p.Sum > 60 {
-						t.Errorf("%s has %.0f s for %d calls of %q", m.Name, p.Sum, p.Count, op.Emit())
+						t.Errorf("%s has %.0f s for %d calls of %q", m.Name, p.Sum, p.Count, op.String())
 					}
 				}
 			}

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func text(span sdktrace.ReadOnlySpan, key attribute.Key) string {
 	set := attribute.NewSet(span.Attributes()...)
 	if value, ok := set.Value(key); ok {
-		return value.Emit()
+		return value.String()
 	}
 	return ""
 }
@@ -172,7 +172,7 @@ func TestKeysAreRecordedOnlyOnRequest(t *testing.T) {
 		for i, span := range spans {
 			recorded := fmt.Sprint(span.Name(), span.Status(), span.Events())
 			for _, attr := range span.Attributes() {
-				recorded += " " + string(attr.Key) + "=" + attr.Value.Emit()
+				recorded += " " + string(attr.Key) + "=" + attr.Value.String()
 			}
 			failed := span.Status().Code == codes.Error
 			if strings.Contains(recorded, "private") || text(span, "error.type") != want[i] || failed != (want[i] != "") ||

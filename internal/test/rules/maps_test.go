@@ -10,7 +10,7 @@ import (
 // TestMapsNameEveryPackage checks that each map links to every folder directly below its directories, or to that folder's own map.
 func TestMapsNameEveryPackage(t *testing.T) {
 	for page, dirs := range map[string][]string{
-		"cluster/README.md":  {
+		"cluster/README.md": {
 			"cluster", "cluster/network", "cluster/replication", "cluster/requests", "cluster/backup", "cluster/status", "cluster/members",
 			"cluster/repair",
 		},
