@@ -113,7 +113,7 @@ var emptyFlags = map[string]struct {
 	},
 	"dev": {
 		args:    "--gossip-port=0", // so that no cluster starts if a flag is not refused
-		refused: "nodes partitions dir secure restart http-port peer-port gossip-port redis-port ready-within log-level",
+		refused: "nodes partitions dir secure restart migrate http-port peer-port gossip-port redis-port ready-within log-level",
 	},
 
 	// Commands that read.

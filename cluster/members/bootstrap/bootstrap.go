@@ -228,7 +228,8 @@ func oldVoters(replies []Reply) string {
 		return ""
 	}
 	slices.Sort(names)
-	return fmt.Sprintf("; builds older than %s do not count, so upgrade %s", feature.OldestRelease, strings.Join(names, ", "))
+	return fmt.Sprintf("; builds older than %s do not count: unless they form a cluster of their own, start %s with this build and "+
+		"empty data directories", feature.OldestRelease, strings.Join(names, ", "))
 }
 
 // granted returns the replies that grant the request, one for each address.

@@ -43,7 +43,7 @@ func TestPromisesOfOldBuildsDoNotCount(t *testing.T) {
 		q, replies := promises()
 		replies[1].Newest = other
 		_, err := new(bootstrap.Proposer).Next(q, replies, "c")
-		if !errors.Is(err, bootstrap.ErrTooFew) || !strings.Contains(err.Error(), "upgrade n1") {
+		if !errors.Is(err, bootstrap.ErrTooFew) || !strings.Contains(err.Error(), "start n1 with this build") {
 			t.Errorf("with a founder of level %d: %v; want too few votes, and the advice to upgrade n1", other, err)
 		}
 	}

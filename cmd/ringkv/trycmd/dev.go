@@ -27,6 +27,7 @@ type devFlags struct {
 	dir                            string
 	secure                         bool
 	restart                        bool
+	migrate                        bool
 	httpPort, peerPort, gossipPort int
 	redisPort                      int
 	readyWithin                    time.Duration
@@ -71,6 +72,7 @@ network. Both are derived from a new secret. dev prints commands that use them.`
 	cli.FileFlags(cmd, "dir")
 	cmd.Flags().BoolVar(&f.secure, "secure", false, "create a secret, and run the nodes with --secret-file")
 	cmd.Flags().BoolVar(&f.restart, "restart", true, "restart nodes that exit")
+	cmd.Flags().BoolVar(&f.migrate, "migrate", false, "run the nodes with --migrate, which converts the --dir of an old release")
 	cmd.Flags().IntVar(&f.httpPort, "http-port", 8081, "HTTP port of the first node; the others use the next ports")
 	cmd.Flags().IntVar(&f.peerPort, "peer-port", 7101, "peer port of the first node")
 	cmd.Flags().IntVar(&f.gossipPort, "gossip-port", 7201, "gossip port of the first node")
@@ -106,9 +108,8 @@ func (a *app) localCluster(nodes []localcluster.Node, tlsConfig *tls.Config, out
 		names[i] = n.Name
 	}
 	console := output.NewConsole(out, a.UseColour(out), names...)
-	env := append(cli.WithoutSettings(a.Env), "RINGKV_MIGRATE=true") // all nodes start together, as a migration requires
 	return localcluster.New(localcluster.Config{
-		Nodes: nodes, Console: console, Env: env, TLS: tlsConfig, Restart: restart,
+		Nodes: nodes, Console: console, Env: cli.WithoutSettings(a.Env), TLS: tlsConfig, Restart: restart,
 		StopTimeout: serve.StopGrace + 5*time.Second, LeftCode: cli.ExitLeft,
 	})
 }
@@ -128,6 +129,9 @@ func (a *app) dev(ctx context.Context, f *devFlags) (err error) {
 		nodes[i].Flags = []string{"--log-level", f.logLevel}
 		if f.partitionsGiven {
 			nodes[i].Flags = append(nodes[i].Flags, "--partitions", strconv.Itoa(f.partitions))
+		}
+		if f.migrate {
+			nodes[i].Flags = append(nodes[i].Flags, "--migrate")
 		}
 	}
 	if err := localcluster.CheckPorts(ctx, nodes); err != nil {
