@@ -171,6 +171,9 @@ func atLevel(f *fleet.Fleet, level uint32) bool {
 // feature level.
 func TestReleasedBuildCannotJoinANewCluster(t *testing.T) {
 	tier.Search(t)
+	if feature.Newest == release.LatestLevel {
+		t.Skip("today's build has no higher feature level than the latest release")
+	}
 	t.Parallel()
 	f := fleet.New(t, 2)
 	f.Use(fleet.Binary(t), 0)
@@ -178,9 +181,8 @@ func TestReleasedBuildCannotJoinANewCluster(t *testing.T) {
 	f.Start(0)
 	f.Ready(0)
 	f.Start(1)
-	f.Eventually("the released build says why it is not admitted", func() bool {
-		return strings.Contains(f.Nodes[1].Log.String(), "start a newer build of ringkv")
-	})
+	reason := fmt.Sprintf("understands only %d: start a newer build", release.LatestLevel)
+	f.Eventually("the released build says why it is not admitted", func() bool { return strings.Contains(f.Nodes[1].Log.String(), reason) })
 	c := f.Client()
 	defer c.Close()
 	cluster, err := c.Cluster(t.Context())
