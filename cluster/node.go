@@ -151,7 +151,9 @@ func Start(cfg Config) (*Node, error) {
 	n.executor = executor.New(executor.Config{Tick: cfg.Tick, StartTime: startTime, Router: n.router, QueueBytes: n.memory.QueueBytes})
 	// The node makes no promise before begin. So both searches for another process with its identity come first, and the one at its
 	// former address comes before gossip announces this process.
-	for _, step := range []func() error{n.openDisk, n.openPeers, n.checkFormerAddress, n.openGossip, n.buildParts, n.checkGossip, n.begin} {
+	for _, step := range []func() error{
+		n.openDisk, n.checkOthersFollow, n.openPeers, n.checkFormerAddress, n.openGossip, n.buildParts, n.checkGossip, n.begin,
+	} {
 		if err := step(); err != nil {
 			return nil, errors.Join(err, n.Close())
 		}

@@ -115,17 +115,18 @@ func (c *Config) findOldMembers(ctx context.Context, members []meta.Node) []stri
 			old[i] = fmt.Sprintf("%s at %s accepts connections, but does not answer", m.Name, m.Peer)
 		case err != nil:
 			old[i] = fmt.Sprintf("%s at %s does not tell its feature level: %v", m.Name, m.Peer, err)
-		case found.Level < feature.Oldest && c.isMember(found, members):
+		case isOldMember(found, c.Identity.ClusterID, members):
 			old[i] = fmt.Sprintf("%s at %s runs at feature level %d", m.Name, m.Peer, found.Level)
 		}
 	})
 	return slices.DeleteFunc(old, func(text string) bool { return text == "" })
 }
 
-// isMember reports whether a node may be one of the members. Their former addresses may belong to other clusters or to empty nodes now.
-func (c *Config) isMember(found transport.Probed, members []meta.Node) bool {
+// isOldMember reports whether a node is below feature.Oldest, and may be one of the members. Their former addresses may belong to other
+// clusters or to empty nodes now.
+func isOldMember(found transport.Probed, cluster string, members []meta.Node) bool {
 	if found.Level == 0 {
 		return slices.ContainsFunc(members, func(m meta.Node) bool { return m.UUID == found.UUID })
 	}
-	return found.Cluster == "" || found.Cluster == c.Identity.ClusterID
+	return found.Level < feature.Oldest && (found.Cluster == "" || found.Cluster == cluster)
 }

@@ -31,7 +31,8 @@ type NeededError struct {
 func (e *NeededError) Error() string {
 	return fmt.Sprintf(`data directory %s is at feature level %d, and this build needs level %d; the directory is unchanged.
 If the cluster runs ringkv %s: start this node with that release again, run "ringkv upgrade finish", and then upgrade the nodes one by one.
-If it runs an older release, migrate it, which cannot be undone:
+If the other nodes already run this build: start this node with --migrate.
+If the cluster runs an older release, migrate it, which cannot be undone:
   1. Take a backup with the old build, if it has the command "ringkv backup". Otherwise copy the data directories after step 2.
   2. Stop all nodes.
   3. Start all nodes with this build and --migrate (RINGKV_MIGRATE=true)`, e.Dir, e.Level, feature.Oldest, feature.OldestRelease)

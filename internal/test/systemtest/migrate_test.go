@@ -258,6 +258,26 @@ func TestMigrateWaitsForMovedMembers(t *testing.T) {
 	o.checkRunning(1)
 }
 
+// An operator converts one node, and goes back to the old build with the others. A later start of that node must not stop them.
+func TestMigratedNodeSparesOldMembers(t *testing.T) {
+	tier.Search(t)
+	for _, commit := range []string{release.First, release.V080} {
+		o := startOldCluster(t, commit)
+		for i := range 3 {
+			o.stop(i)
+		}
+		o.startToday(2, migrateFlag, "node is up")
+		o.stop(2)
+		o.StartReady(0, 1)
+		for _, flags := range [][]string{nil, migrateFlag} {
+			o.startToday(2, flags, "n1, n2 still run below feature level")
+			<-o.Nodes[2].Exited()
+			o.write()
+			o.checkRunning(0, 1)
+		}
+	}
+}
+
 // A cluster of 0.9.0 that is held below its level needs no stop. After "upgrade finish", a node that has missed the rise goes on.
 func TestMigrateBesideAHeldCluster(t *testing.T) {
 	tier.Search(t)
