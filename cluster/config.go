@@ -229,11 +229,6 @@ func (c Config) validate() error {
 	return formation.CheckExpect(c.Expect, c.Join, c.reachable(c.Gossip))
 }
 
-// CheckExpect checks Config.Expect against Config.Join and this node's own gossip address, which counts as one of them.
-func CheckExpect(expect int, join []string, own string) error {
-	return formation.CheckExpect(expect, join, own)
-}
-
 // reachable is the address under which others reach a listener on addr.
 func (c Config) reachable(addr string) string {
 	_, port, err := net.SplitHostPort(addr)

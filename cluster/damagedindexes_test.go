@@ -17,8 +17,8 @@ import (
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -157,7 +157,7 @@ func (c *testCluster) awaitEntries() {
 		})
 		c.flush(i)
 		v := n.engine.View()
-		checks, err := storage.ReadFieldIndexes(v).Checks()
+		checks, err := indexing.NewReader(v).Checks()
 		for _, check := range checks {
 			err = errors.Join(err, check(v))
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/members/formation"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -140,7 +141,7 @@ func TestCheckExpect(t *testing.T) {
 		{4, "a:1 b:1", "b:1", false},
 	}
 	for _, tt := range tests {
-		if err := CheckExpect(tt.expect, strings.Fields(tt.join), tt.own); (err == nil) != tt.ok {
+		if err := formation.CheckExpect(tt.expect, strings.Fields(tt.join), tt.own); (err == nil) != tt.ok {
 			t.Errorf("expect %d of %q at %s: %v", tt.expect, tt.join, tt.own, err)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/repair/upkeep"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/keyread"
 	"github.com/ringkv/ringkv/cluster/replication/leaders"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/transfer"
@@ -163,7 +164,7 @@ func (n *Node) buildMembership() {
 	})
 	admitter := membership.NewAdmitter(n.router, n.peers, n.clusterState, n.liveness, n.monitor, n.groups, n.addressCheck)
 	n.controller = membership.NewController(membership.ControllerConfig{
-		Process: n.proc, Router: n.router, Executor: n.executor, Peers: n.peers, Gossip: n.gossip, State: n.clusterState,
+		Process: n.proc, Router: n.router, Executor: n.executor, Gossip: n.gossip, State: n.clusterState,
 		Liveness: n.liveness, Groups: n.groups, Admitter: admitter, Addresses: n.addresses, Incarnation: n.incarnation, Upgrades: n.upgrades,
 		Request: n.joinRequest, Version: n.cfg.Version, DeadAfter: n.cfg.DeadAfter, UpgradeWait: n.cfg.UpgradeWait,
 	})
@@ -225,7 +226,7 @@ func (n *Node) viewToCopy(ctx context.Context, p ring.PartitionID) (engine.View,
 		return nil, fmt.Errorf("this replica of partition %d is damaged as well", p)
 	}
 	v := n.engine.View()
-	if _, err := executor.ReplicaMeta(v, p); err != nil {
+	if _, err := keyread.ReplicaMeta(v, p); err != nil {
 		v.Close()
 		return nil, err
 	}

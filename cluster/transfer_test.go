@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/keyread"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -116,7 +116,7 @@ func (c *testCluster) copied() {
 	c.wait("the copy", func() bool {
 		v := c.nodes[1].engine.View()
 		defer v.Close()
-		_, err := executor.ReplicaMeta(v, 0)
+		_, err := keyread.ReplicaMeta(v, 0)
 		return err == nil
 	})
 	c.must("verify the copy", c.nodes[1].scrubber.Verify(0))

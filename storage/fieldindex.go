@@ -15,9 +15,6 @@ import (
 // FieldIndexes returns what maintains the field indexes of the batch's engine. The batch must be empty while its methods are called.
 func (b *Batch) FieldIndexes() *indexing.Keeper { return b.fields }
 
-// ReadFieldIndexes returns the field indexes in one state of an engine.
-func ReadFieldIndexes(r engine.Reader) indexing.Reader { return indexing.NewReader(r) }
-
 // noteChanged tells the field indexes that the item of a key is written or deleted. It has no result, so no index can affect a command.
 func (p *Partition) noteChanged(key []byte) {
 	if p.checkpoint.fields != nil {

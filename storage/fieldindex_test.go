@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/memdb"
 )
@@ -73,7 +74,7 @@ func impliedEntries(t tb, r engine.Reader, x *fieldindex.Index, p ring.Partition
 
 // servesQueries reports whether a query would read an index in a partition.
 func servesQueries(r engine.Reader, id fieldindex.ID, p ring.PartitionID) bool {
-	overflowed, err := storage.ReadFieldIndexes(r).Check(id, []ring.PartitionID{p})
+	overflowed, err := indexing.NewReader(r).Check(id, []ring.PartitionID{p})
 	return err == nil && len(overflowed) == 0
 }
 
@@ -92,7 +93,7 @@ func checkServedEntries(t tb, r engine.Reader, indexes []*fieldindex.Index, part
 }
 
 func scrubFieldIndexes(r engine.Reader) error {
-	checks, err := storage.ReadFieldIndexes(r).Checks()
+	checks, err := indexing.NewReader(r).Checks()
 	for i := 0; err == nil && i < len(checks); i++ {
 		err = checks[i](r)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/memdb"
 )
@@ -326,7 +327,7 @@ func TestEntriesOverflowTheirBatch(t *testing.T) {
 		t.Fatalf("the entries took %d batches, want at least 3", len(states))
 	}
 	for i, v := range states {
-		overflowed, err := storage.ReadFieldIndexes(v).Check(1, []ring.PartitionID{0, 1})
+		overflowed, err := indexing.NewReader(v).Check(1, []ring.PartitionID{0, 1})
 		if last := i == len(states)-1; err != nil || last && overflowed != nil || !last && !slices.Equal(overflowed, []ring.PartitionID{0}) {
 			t.Errorf("after batch %d of %d the partitions %v have overflowed: %v", i+1, len(states), overflowed, err)
 		}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/memdb"
 )
 
@@ -22,7 +22,7 @@ func TestDropBuildsNoOtherIndex(t *testing.T) {
 	}
 	v := e.View()
 	defer v.Close()
-	if bytes := storage.ReadFieldIndexes(v).Bytes(p); bytes != 0 || servesQueries(v, 99, p) {
+	if bytes := indexing.NewReader(v).Bytes(p); bytes != 0 || servesQueries(v, 99, p) {
 		t.Errorf("the partition has %d bytes of entries, or serves the index that has paused", bytes)
 	}
 }

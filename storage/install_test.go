@@ -157,10 +157,11 @@ func checkPending(t *testing.T, what string, e engine.Engine, s stepper) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	drop, err := snapshot.PendingDrop(v, 5)
+	marker, err := layout.ReadMarker(v, 5)
 	if err != nil {
 		t.Fatal(err)
 	}
+	drop := marker.Kind == layout.DropMarker
 	_, openErr := storage.OpenPartition(v, 5)
 	if pending := install || drop; !pending {
 		if openErr != nil {

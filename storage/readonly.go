@@ -65,30 +65,14 @@ func (s readSource) fencingToken(name []byte) (command.Version, error) {
 }
 
 // ReadKeys reads the items of keys and the fencing tokens of leases at one moment. The result owns its memory. It returns
-// ErrTooLarge if the values have more than MaxApplyBytes, because messages between nodes have a limit.
-func ReadKeys(r engine.Reader, id ring.PartitionID, keys, locks [][]byte) (command.ReadSet, error) {
-	return ReadKeysIf(r, id, keys, locks, func(int64) error { return nil })
-}
-
-// ReadKeysIf is ReadKeys that calls admit with the length of each value before it allocates that. An error of admit ends it.
-func ReadKeysIf(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admit func(bytes int64) error) (command.ReadSet, error) {
-	return readKeys(r, id, keys, locks, admit, false)
-}
-
-// ReadDetailsIf is ReadKeysIf for a set with details. Its clock is that of the last entry that was applied.
-func ReadDetailsIf(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admit func(bytes int64) error) (command.ReadSet, error) {
-	return readKeys(r, id, keys, locks, admit, true)
-}
-
-func readKeys(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admit func(int64) error, detailed bool) (command.ReadSet, error) {
+// ErrTooLarge if the values have more than MaxApplyBytes, because messages between nodes have a limit. It calls admit with the length
+// of each value before it allocates that, and an error of admit ends it. The clock of the set is that of the last entry that was applied.
+func ReadKeys(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admit func(bytes int64) error) (command.ReadSet, error) {
 	meta, err := layout.ReadMeta(r, id)
 	if err != nil {
 		return command.ReadSet{}, err
 	}
-	s := command.ReadSet{Revision: meta.Revision, LastRemoval: meta.LastRemoval}
-	if detailed {
-		s.Detailed, s.Clock = true, meta.Clock
-	}
+	s := command.ReadSet{Revision: meta.Revision, LastRemoval: meta.LastRemoval, Detailed: true, Clock: meta.Clock}
 	see := liveReader{r: r, id: id, threshold: &meta.ExpiryThreshold}
 	size := uint64(0)
 	for _, key := range keys {
@@ -98,9 +82,7 @@ func readKeys(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admit 
 		}
 		it := command.ReadItem{Version: rec.Version}
 		if rec.Exists() {
-			if detailed {
-				it.ContentType, it.ExpiresAt = bytes.Clone(rec.ContentType), rec.ExpiresAt
-			}
+			it.ContentType, it.ExpiresAt = bytes.Clone(rec.ContentType), rec.ExpiresAt
 			if size += rec.Length; size > engine.MaxApplyBytes {
 				return command.ReadSet{}, engine.ErrTooLarge
 			}

@@ -20,7 +20,7 @@ func (r *replica) readPart(p *command.Prepare) command.ReadSet {
 	v := r.e.View()
 	defer v.Close()
 	keys, locks := p.Keys()
-	s, err := storage.ReadKeys(v, r.id, keys, locks)
+	s, err := storage.ReadKeys(v, r.id, keys, locks, func(int64) error { return nil })
 	r.must(err)
 	b := command.AppendReadSet(nil, &s)
 	again, err := command.DecodeReadSet(b)
@@ -110,7 +110,7 @@ func TestReadKeysIsBounded(t *testing.T) {
 	v := r.e.View()
 	defer v.Close()
 	for n, want := range map[int]error{2: nil, 3: engine.ErrTooLarge} {
-		if _, err := storage.ReadKeys(v, r.id, keys[:n], nil); !errors.Is(err, want) {
+		if _, err := storage.ReadKeys(v, r.id, keys[:n], nil, func(int64) error { return nil }); !errors.Is(err, want) {
 			t.Errorf("%d values: %v, want %v", n, err, want)
 		}
 	}

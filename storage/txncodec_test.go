@@ -242,7 +242,7 @@ func checkKeys(t tb, c *command.Command, b []byte) {
 	if x := c.Txn; x != nil {
 		want.ID, want.Attempt, want.Primary, want.Watermark = x.ID, x.Attempt, x.Primary, x.Watermark
 		if p := x.Prepare; p != nil {
-			want.Protocol, want.StartTS, want.Ordered, want.RejectReason = p.Protocol, p.StartTS, p.Ordered, p.RejectReason
+			want.StartTS, want.Ordered, want.RejectReason = p.StartTS, p.Ordered, p.RejectReason
 			want.LastAgent = p.Others != 0
 		}
 	}

@@ -67,11 +67,6 @@ func FormatID(t command.TxnID, primary ring.PartitionID, clusterID string) strin
 	return string(idEncoding.AppendEncode(make([]byte, 0, maxIDChars), append(b, check[:]...)))
 }
 
-// ParseID decodes what FormatID returned for the same cluster. Other input gives ErrNotFound.
-func ParseID(s, clusterID string) (command.TxnID, ring.PartitionID, error) {
-	return IDKeys{Cluster: clusterID}.Parse(s)
-}
-
 func parseID(s, clusterID string) (t command.TxnID, primary ring.PartitionID, ok bool) {
 	if len(s) > maxIDChars {
 		return t, 0, false

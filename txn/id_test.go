@@ -35,17 +35,17 @@ func TestIDsComeBack(t *testing.T) {
 				t.Fatalf("%q needs escaping", s)
 			}
 		}
-		gotID, gotHome, err := txn.ParseID(s, cluster)
+		gotID, gotHome, err := txn.IDKeys{Cluster: cluster}.Parse(s)
 		if err != nil || gotID != id || gotHome != home {
 			t.Fatalf("%q parses as %v at %d, %v", s, gotID, gotHome, err)
 		}
-		if _, _, err := txn.ParseID(s, cluster+"x"); !errors.Is(err, txn.ErrNotFound) {
+		if _, _, err := (txn.IDKeys{Cluster: cluster + "x"}).Parse(s); !errors.Is(err, txn.ErrNotFound) {
 			t.Fatalf("another cluster's id: %v", err)
 		}
 		at := rapid.IntRange(0, len(s)-1).Draw(t, "at")
 		digit := rapid.SampledFrom([]byte("0123456789abcdefghijklmnopqrstuv")).Draw(t, "digit")
 		forged := s[:at] + string(digit) + s[at+1:]
-		if _, _, err := txn.ParseID(forged, cluster); forged != s && !errors.Is(err, txn.ErrNotFound) {
+		if _, _, err := (txn.IDKeys{Cluster: cluster}).Parse(forged); forged != s && !errors.Is(err, txn.ErrNotFound) {
 			t.Fatalf("%q, made of %q, parses: %v", forged, s, err)
 		}
 	})
@@ -92,7 +92,7 @@ func TestNoIDs(t *testing.T) {
 		"spare bits":      good[:len(good)-1] + "v",
 		"outside base 32": "zzzzzzzzzzzzzzzzzzzz",
 	} {
-		if _, _, err := txn.ParseID(s, "c"); !errors.Is(err, txn.ErrNotFound) {
+		if _, _, err := (txn.IDKeys{Cluster: "c"}).Parse(s); !errors.Is(err, txn.ErrNotFound) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -102,7 +102,7 @@ func FuzzParseID(f *testing.F) {
 	f.Add(txn.FormatID(command.TxnID{Node: 1, Incarnation: 1, Seq: 1}, 1, "c"))
 	f.Add("")
 	f.Fuzz(func(t *testing.T, s string) {
-		id, home, err := txn.ParseID(s, "c")
+		id, home, err := txn.IDKeys{Cluster: "c"}.Parse(s)
 		if err == nil && txn.FormatID(id, home, "c") != s {
 			t.Fatalf("%q is a second id of %v", s, id)
 		}

@@ -90,9 +90,6 @@ func NewRecovery(cfg RecoveryConfig) *Recovery {
 	return r
 }
 
-// Phase returns the current phase.
-func (r *Recovery) Phase() RecoveryPhase { return r.phase }
-
 // Decision returns the branch after ConcludeCommitted, and DecideAbort once the attempt can no longer commit.
 func (r *Recovery) Decision() command.Decision {
 	if r.phase == RecoveryProposing {

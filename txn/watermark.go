@@ -90,9 +90,6 @@ func (wt *WatermarkTracker) Watermark() uint64 { return wt.seqOf(wt.watermark) }
 // Incarnation returns the incarnation that the tracker was made for.
 func (wt *WatermarkTracker) Incarnation() uint32 { return wt.incarnation }
 
-// Unfinished returns the number of unfinished transactions.
-func (wt *WatermarkTracker) Unfinished() uint64 { return wt.unfinished }
-
 // Full reports whether new transactions need a new incarnation.
 func (wt *WatermarkTracker) Full() bool { return wt.next-wt.watermark > MaxAboveWatermark }
 

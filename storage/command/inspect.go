@@ -28,7 +28,6 @@ type Header struct {
 	Watermark uint64
 
 	// Of KindPrepare and KindSingle.
-	Protocol     Protocol
 	StartTS      Millis
 	Ordered      bool
 	LastAgent    bool // a single with other participants, which have locks elsewhere
@@ -128,7 +127,7 @@ func (d *Decoder) peekTxn(h *Header, visit func(LockSpace, []byte, bool)) {
 	}
 	var p Prepare
 	flags := d.prepareHead(&p)
-	h.Protocol, h.StartTS, h.Ordered, h.RejectReason = p.Protocol, p.StartTS, p.Ordered, p.RejectReason
+	h.StartTS, h.Ordered, h.RejectReason = p.StartTS, p.Ordered, p.RejectReason
 	h.LastAgent = p.Others != 0
 	if visit == nil || d.Err != nil {
 		return

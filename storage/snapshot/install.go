@@ -144,8 +144,8 @@ func (in *Installer) finish(b engine.Batch) error {
 	return b.Delete(layout.MetaKey(in.id, layout.MetaMarker))
 }
 
-// Dropper deletes a partition, in steps of one small batch each. After a crash the partition is complete or PendingDrop returns
-// true: start again with a new Dropper.
+// Dropper deletes a partition, in steps of one small batch each. After a crash the partition is complete or has a layout.DropMarker:
+// start again with a new Dropper.
 type Dropper struct {
 	// KeepMarker leaves the marker in place after the last step, so that the partition is not taken for an empty one.
 	KeepMarker bool

@@ -17,13 +17,3 @@ func PendingInstall(r engine.Reader, id ring.PartitionID) (file string, ok bool,
 	}
 	return m.File, m.Kind == layout.InstallMarker, nil
 }
-
-// PendingDrop reports whether the deletion of a partition is unfinished. It must be repeated before the partition can be
-// opened.
-func PendingDrop(r engine.Reader, id ring.PartitionID) (bool, error) {
-	m, err := layout.ReadMarker(r, id)
-	if err != nil {
-		return false, fmt.Errorf("pending drop: %w", err)
-	}
-	return m.Kind == layout.DropMarker, nil
-}

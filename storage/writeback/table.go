@@ -22,7 +22,6 @@ type slot struct {
 
 const (
 	slotBytes = 8
-	minSlots  = 1 << 6
 	minShift  = tagBits - 6
 )
 

@@ -244,7 +244,7 @@ func (g *groups) tryRead(p ring.PartitionID, keys, locks [][]byte, claim *budget
 	}
 	v := g.engine.View()
 	defer v.Close()
-	set, err := storage.ReadKeysIf(v, p, keys, locks, claim.Take)
+	set, err := storage.ReadKeys(v, p, keys, locks, claim.Take)
 	return set, true, err
 }
 

@@ -57,7 +57,7 @@ func TestRequestThatHasLostInLine(t *testing.T) {
 				if err := errors.Join(err, <-first); err != nil || o.Decision != c.want || g.get(k[1]) != "1" {
 					t.Fatalf("%+v, %v; the counter is %s", o, err, g.get(k[1]))
 				}
-				id, _, err := txn.ParseID(o.ID, clusterID)
+				id, _, err := txn.IDKeys{Cluster: clusterID}.Parse(o.ID)
 				if logged := id.Incarnation != 0 && !o.Replayed; err != nil || logged != c.logged {
 					t.Errorf("it has used the log: %t, %v", logged, err)
 				}

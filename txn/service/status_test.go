@@ -95,11 +95,11 @@ func TestIDsWithoutPrivateKeyStayValid(t *testing.T) {
 			}
 			ids = append(ids, o.ID)
 		}
-		before, _, err := txn.ParseID(ids[0], clusterID)
+		before, _, err := txn.IDKeys{Cluster: clusterID}.Parse(ids[0])
 		if err != nil {
 			t.Fatalf("the first ID is not keyed with the cluster's id: %v", err)
 		}
-		if _, _, err := txn.ParseID(ids[1], clusterID); err == nil {
+		if _, _, err := (txn.IDKeys{Cluster: clusterID}).Parse(ids[1]); err == nil {
 			t.Error("the second ID follows from the cluster's id")
 		}
 		g.eventually("the first record is not removed", func() bool { return g.forgotten([]string{"k"}, before) })

@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/indexing"
 )
 
 // CreateIndex builds an index at once, so no query meets a build.
@@ -57,7 +58,7 @@ func (s *store) ListIndexes(context.Context) (all []fieldindex.Status, _ error) 
 	defer s.mu.Unlock()
 	v := s.engine.View()
 	defer v.Close()
-	bytes := must(storage.ReadFieldIndexes(v).Usage(only))
+	bytes := must(indexing.NewReader(v).Usage(only))
 	for _, x := range s.indexes.Indexes {
 		low, high, _ := x.Bounds(fieldindex.Query{Misfits: true}) // valid for every index
 		misfits := must(s.query(x, listing.List{Start: low, End: high, Limit: fieldindex.MaxMisfits, KeysOnly: true}))

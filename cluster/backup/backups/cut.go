@@ -42,7 +42,7 @@ func (b *Taker) cut(ctx context.Context, s *meta.State) (*taken, error) {
 	for {
 		t, err := b.cutOnce(limit, s, false)
 		pause := b.cfg.Router.Allow(cutPause, 2) + rand.N(2*cutPause)
-		if err == nil || errors.Is(err, router.ErrMalformed) || !routine.Sleep(limit, pause) {
+		if err == nil || !routine.Sleep(limit, pause) {
 			return t, err
 		}
 	}
@@ -64,9 +64,6 @@ func (b *Taker) cutOnce(ctx context.Context, s *meta.State, paced bool) (*taken,
 		return t, nil
 	}
 	t.close()
-	if errors.Is(err, router.ErrMalformed) {
-		return nil, err
-	}
 	return nil, fmt.Errorf("%w: no consistent snapshot of all partitions found: %w", router.ErrUnavailable, err)
 }
 
@@ -92,9 +89,6 @@ func (t *taken) hold(ctx context.Context, paced bool) error {
 		a := <-answers
 		if a.err != nil {
 			last = fmt.Errorf("node %d: %w", a.node, a.err)
-		}
-		if errors.Is(a.err, router.ErrMalformed) {
-			return last // an older build
 		}
 		if t.shares = cut.Held(a.node, a.led); t.shares != nil {
 			t.release(present)

@@ -8,7 +8,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/members/control"
 	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/network/gossip"
-	"github.com/ringkv/ringkv/cluster/network/transport"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/router"
@@ -35,7 +34,6 @@ type ControllerConfig struct {
 	Process     *local.Process
 	Router      *router.Router
 	Executor    *executor.Executor
-	Peers       *transport.Transport
 	Gossip      *gossip.Gossip
 	State       *ClusterState
 	Liveness    *Liveness

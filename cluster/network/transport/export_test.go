@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -28,4 +30,10 @@ func (t *Transport) PeerCertificate(id ring.NodeID) *x509.Certificate {
 		return nil
 	}
 	return conn.Conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+}
+
+// SendRaft queues one message and flushes it.
+func (t *Transport) SendRaft(to ring.NodeID, group uint16, m *raftpb.Message) bool {
+	defer t.Flush()
+	return t.QueueRaft(to, group, m)
 }

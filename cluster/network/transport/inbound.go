@@ -133,7 +133,6 @@ func (in *inbound) read() error {
 		if err != nil {
 			return fmt.Errorf("read: %w", err)
 		}
-		in.t.counters.framesReceived.Add(1)
 		if err := in.dispatch(payload); err != nil {
 			return fmt.Errorf("read: %w", err)
 		}
@@ -251,7 +250,6 @@ func (in *inbound) handleRequest(body []byte) error {
 const maxHandlerGoroutines = 4096
 
 func (in *inbound) refuse(id uint64) {
-	in.t.counters.requestsRefused.Add(1)
 	in.respond(wire.Response{ID: id, Status: statusOverloaded})
 }
 

@@ -162,7 +162,6 @@ func (p *peer) readResponses(s *session, r *bufio.Reader) error {
 		if err != nil {
 			return fmt.Errorf("read: %w", err)
 		}
-		p.t.counters.framesReceived.Add(1)
 		frameBytes := len(payload)
 		for len(payload) > 0 {
 			kind, body, rest, err := wire.NextEnvelope(payload)

@@ -9,27 +9,25 @@ import (
 
 // counters holds the totals of all streams.
 type counters struct {
-	framesSent, framesReceived atomic.Uint64
-	bytesSent, bytesReceived   atomic.Uint64
-	raftSent, raftReceived     atomic.Uint64
-	raftDropped                atomic.Uint64
-	calls, requests            atomic.Uint64
-	inline                     atomic.Uint64 // requests that Config.HandleInline answered
-	requestsRefused            atomic.Uint64
-	handling                   atomic.Int64
+	framesSent               atomic.Uint64
+	bytesSent, bytesReceived atomic.Uint64
+	raftSent, raftReceived   atomic.Uint64
+	raftDropped              atomic.Uint64
+	calls, requests          atomic.Uint64
+	inline                   atomic.Uint64 // requests that Config.HandleInline answered
+	handling                 atomic.Int64
 }
 
 // Stats holds totals over all peers since New.
 type Stats struct {
-	FramesSent, FramesReceived uint64
-	BytesSent, BytesReceived   uint64 // of streams, including frame headers
-	RaftSent                   uint64 // messages queued
-	RaftDropped                uint64 // messages dropped: no connection, or a full queue
-	RaftReceived               uint64
-	Calls                      uint64 // made by this node
-	Requests                   uint64 // of other nodes, handled
-	RequestsRefused            uint64 // of other nodes, refused for overload
-	Handling                   int64  // requests of other nodes being handled now
+	FramesSent               uint64
+	BytesSent, BytesReceived uint64 // of streams, including frame headers
+	RaftSent                 uint64 // messages queued
+	RaftDropped              uint64 // messages dropped: no connection, or a full queue
+	RaftReceived             uint64
+	Calls                    uint64 // made by this node
+	Requests                 uint64 // of other nodes, handled
+	Handling                 int64  // requests of other nodes being handled now
 }
 
 // PeerStatus is the state of this node's stream to a peer.
@@ -50,10 +48,10 @@ type PeerStatus struct {
 func (t *Transport) Stats() Stats {
 	n := &t.counters
 	return Stats{
-		FramesSent: n.framesSent.Load(), FramesReceived: n.framesReceived.Load(),
-		BytesSent: n.bytesSent.Load(), BytesReceived: n.bytesReceived.Load(),
+		FramesSent: n.framesSent.Load(),
+		BytesSent:  n.bytesSent.Load(), BytesReceived: n.bytesReceived.Load(),
 		RaftSent: n.raftSent.Load(), RaftDropped: n.raftDropped.Load(), RaftReceived: n.raftReceived.Load(),
 		Calls: n.calls.Load(), Requests: n.requests.Load() + n.inline.Load(),
-		RequestsRefused: n.requestsRefused.Load(), Handling: n.handling.Load(),
+		Handling: n.handling.Load(),
 	}
 }

@@ -201,18 +201,6 @@ func (t *Transport) Peer(id ring.NodeID) (PeerStatus, bool) {
 	return PeerStatus{}, false
 }
 
-// SendRaft queues a message and wakes the stream's writer. It never blocks. It returns false if the message was dropped: no
-// connection, full queue, or larger than a frame. A queued message may still be lost.
-func (t *Transport) SendRaft(to ring.NodeID, group uint16, m *raftpb.Message) bool {
-	return t.sendRaft(to, group, m, false)
-}
-
-// QueueRaft is SendRaft without waking the writer. Call Flush after the last message of a batch. Messages may be sent before
-// that.
-func (t *Transport) QueueRaft(to ring.NodeID, group uint16, m *raftpb.Message) bool {
-	return t.sendRaft(to, group, m, true)
-}
-
 // Flush sends the messages queued by QueueRaft. It writes as much as the sockets take without blocking and leaves the rest to the
 // writers.
 func (t *Transport) Flush() {
@@ -223,8 +211,11 @@ func (t *Transport) Flush() {
 	}
 }
 
-func (t *Transport) sendRaft(to ring.NodeID, group uint16, m *raftpb.Message, lazy bool) bool {
-	it := item{size: wire.EnvelopeOverhead + wire.RaftSize(m), urgent: overtakes(m.GetType()), lazy: lazy}
+// QueueRaft queues a message without waking the stream's writer. Call Flush after the last message of a batch. Messages may be sent before
+// that. It never blocks. It returns false if the message was dropped: no connection, full queue, or larger than a frame. A queued message
+// may still be lost.
+func (t *Transport) QueueRaft(to ring.NodeID, group uint16, m *raftpb.Message) bool {
+	it := item{size: wire.EnvelopeOverhead + wire.RaftSize(m), urgent: overtakes(m.GetType()), lazy: true}
 	sent := t.send(to, it, func(dst []byte) []byte {
 		return wire.AppendRaftEnvelope(dst, group, m)
 	})

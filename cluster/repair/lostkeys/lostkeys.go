@@ -105,17 +105,10 @@ func (l *Loss) setID() {
 	l.ID = fmt.Sprintf("%d-%x", l.Partition, sum[:6])
 }
 
-func (s *Service) checkMember() error {
-	if s.cfg.Router.State() == nil {
-		return router.ErrNotMember
-	}
-	return nil
-}
-
 // Preview returns what GiveUp would give up in each partition with a damaged replica on a node that answers. It reads all of those
 // partitions, and changes nothing. Errors: ErrNotMember, and that of ctx.
 func (s *Service) Preview(ctx context.Context) ([]Loss, error) {
-	if err := s.checkMember(); err != nil {
+	if err := s.cfg.Router.CheckMember(); err != nil {
 		return nil, err
 	}
 	var damaged []ring.PartitionID
@@ -166,7 +159,7 @@ func (s *Service) rebuildAt(ctx context.Context, p ring.PartitionID, v *survey, 
 // GiveUp gives up the loss with an ID of Preview, and returns what it has given up. It returns once one replica is whole. The partition
 // serves nothing while that replica is rebuilt, which ctx does not interrupt. Errors: ErrRefused, ErrUnknownOutcome, and those of Preview.
 func (s *Service) GiveUp(ctx context.Context, id string) (Loss, error) {
-	if err := s.checkMember(); err != nil {
+	if err := s.cfg.Router.CheckMember(); err != nil {
 		return Loss{}, err
 	}
 	number, _, _ := strings.Cut(id, "-")

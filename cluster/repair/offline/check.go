@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
@@ -93,7 +94,7 @@ func checkIndex(ctx context.Context, n *Node) (err error) {
 func checkFieldIndexes(ctx context.Context, n *Node) error {
 	view := n.Engine.View()
 	defer view.Close()
-	checks, err := storage.ReadFieldIndexes(view).Checks()
+	checks, err := indexing.NewReader(view).Checks()
 	if err != nil && !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/jobs"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -342,7 +343,7 @@ func (s *Scrubber) checkFieldIndexes(ctx context.Context, limit *rateLimiter) er
 	}
 	var checks []func(engine.Reader) error
 	err := run(func(r engine.Reader) (err error) {
-		checks, err = storage.ReadFieldIndexes(r).Checks()
+		checks, err = indexing.NewReader(r).Checks()
 		return err
 	})
 	for i := 0; i < len(checks) && err == nil && ctx.Err() == nil; i++ {

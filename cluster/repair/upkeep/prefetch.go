@@ -7,9 +7,9 @@ import (
 
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -102,6 +102,6 @@ func (f *Prefetcher) read(key []byte, headOnly bool) {
 		_, _ = v.Get(key)
 	}
 	if name := key[layout.PrefixBytes:]; layout.Bucket(key[layout.PrefixBytes-1]) == layout.BucketItem && f.indexes().Covers(name) {
-		storage.ReadFieldIndexes(v).Prefetch(ring.PartitionID(binary.BigEndian.Uint16(key)), name)
+		indexing.NewReader(v).Prefetch(ring.PartitionID(binary.BigEndian.Uint16(key)), name)
 	}
 }

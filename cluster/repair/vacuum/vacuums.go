@@ -83,7 +83,7 @@ func New(cfg Config) *Vacuums {
 // Errors: ErrRefused, router.ErrNotMember, and those of a write.
 func (v *Vacuums) Start(ctx context.Context, now bool) (_ vacuumstatus.Vacuum, resumed bool, err error) {
 	started := time.Now().UTC()
-	if err := v.checkMember(); err != nil {
+	if err := v.cfg.Router.CheckMember(); err != nil {
 		return vacuumstatus.Vacuum{}, false, err
 	}
 	if !now && v.localRecord().running(false) != nil { // a node may be down while a vacuum waits, so ask only the metadata group
@@ -113,14 +113,6 @@ func (v *Vacuums) Start(ctx context.Context, now bool) (_ vacuumstatus.Vacuum, r
 		return true
 	})
 	return result, resumed, err
-}
-
-// checkMember returns router.ErrNotMember until this node is a member.
-func (v *Vacuums) checkMember() error {
-	if v.cfg.Router.State() == nil {
-		return router.ErrNotMember
-	}
-	return nil
 }
 
 // checkStart tells the operator at once what would fail the vacuum a day later.

@@ -27,13 +27,10 @@ type Monitor struct {
 	usage   atomic.Uint32 // a worker.DiskUsage
 }
 
-// Free returns the free bytes that a file system leaves to its ordinary users.
-func Free(dir string) (int64, error) { return disk.FreeBytes(dir) }
-
-// New measures the disk of dir. measure returns its free bytes; nil: Free.
+// New measures the disk of dir. measure returns its free bytes; nil: disk.FreeBytes.
 func New(dir string, reserve int64, measure func(dir string) (int64, error)) (*Monitor, error) {
 	if measure == nil {
-		measure = Free
+		measure = disk.FreeBytes
 	}
 	m := &Monitor{dir: dir, reserve: reserve, measure: measure}
 	return m, m.Measure()

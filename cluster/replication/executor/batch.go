@@ -106,13 +106,6 @@ func (g *GroupRead) Read(keys [][]byte) keyread.Read {
 	return r
 }
 
-// Unlocked reports whether the replica is up to date and no transaction holds the key exclusively.
-func (g *GroupRead) Unlocked(key []byte) bool {
-	r := g.Read([][]byte{key})
-	r.BeforeView()
-	return r.Err == nil
-}
-
 // Shows returns an error if a view that is open does not have the confirmed replica any more. It also returns the partition's clock.
 func (g *GroupRead) Shows(engine.Reader) (command.Millis, error) {
 	err := keyread.Applied(g.Partition, g.replica.progress, g.index)

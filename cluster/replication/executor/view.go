@@ -4,12 +4,10 @@ import (
 	"context"
 
 	"github.com/ringkv/ringkv/cluster/replication/keyread"
-	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/lease"
 )
 
@@ -31,15 +29,6 @@ func (e *Executor) ConfirmRead(ctx context.Context, p ring.PartitionID) (command
 	return state.clock.Now(e.loop.now()), nil
 }
 
-// ConfirmTerm is ConfirmRead, and returns an error if this node leads p in another term.
-func (e *Executor) ConfirmTerm(ctx context.Context, p ring.PartitionID, term uint64) error {
-	_, now, err := e.confirm(ctx, p)
-	if err == nil && now != term {
-		return &replica.NotLeaderError{Partition: p}
-	}
-	return err
-}
-
 // ConfirmKeyRead is ConfirmRead, and waits until no transaction holds the key exclusively.
 func (e *Executor) ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (command.Millis, error) {
 	v, err := e.View(ctx, p, [][]byte{key}, nil)
@@ -49,22 +38,6 @@ func (e *Executor) ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key [
 	v.Close()
 	clock, _ := e.Clock(p)
 	return clock, nil
-}
-
-// LockedRange is a confirmed read of a range of keys.
-type LockedRange struct {
-	Clock  command.Millis // of the partition
-	Locked [][]byte       // keys in the range that a transaction held exclusively then, ascending
-	// Ranges has one key of each range that a transaction held exclusively then. Call ConfirmKeyRead for each before reading (T4).
-	Ranges [][]byte
-}
-
-// ConfirmRangeRead is ConfirmRead. It does not wait for transactions, but returns the keys and ranges that they held exclusively.
-func (e *Executor) ConfirmRangeRead(ctx context.Context, p ring.PartitionID, start, end []byte) (out LockedRange, err error) {
-	r := e.newRequest(p, worker.Read)
-	r.Op.Span = &worker.Span{Start: start, End: end}
-	err = e.run(ctx, r, func() { out = LockedRange{r.Op.Clock, r.Op.Locked, r.Op.LockedRanges} })
-	return out, err
 }
 
 // ReadLock returns who holds a client lock.
@@ -109,10 +82,4 @@ func (e *Executor) open(r keyread.Read) (engine.View, bool) {
 		return nil, false
 	}
 	return v, true
-}
-
-// ReplicaMeta returns the metadata of the replica of p in v, or a *replica.NotLeaderError if there is none: this node may have lost
-// the leadership before the view was opened, and its replica may have been removed or restored from a snapshot.
-func ReplicaMeta(v engine.Reader, p ring.PartitionID) (layout.Meta, error) {
-	return keyread.ReplicaMeta(v, p)
 }

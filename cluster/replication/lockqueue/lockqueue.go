@@ -303,17 +303,6 @@ func (q *Queue) Expire(now time.Duration, dst []Decision) []Decision {
 	return dst
 }
 
-// NextDeadline returns the earliest deadline of a waiting request, 0 if there is none.
-func (q *Queue) NextDeadline() time.Duration {
-	var next time.Duration
-	for r := q.first; r != nil; r = r.next {
-		if r.Deadline != 0 && (next == 0 || r.Deadline < next) {
-			next = r.Deadline
-		}
-	}
-	return next
-}
-
 // Clear empties the queue at the end of a leadership. It appends the waiting requests in order of arrival.
 func (q *Queue) Clear(dst []*Request) []*Request {
 	for q.first != nil {

@@ -1,10 +1,5 @@
 package meta
 
-import (
-	"encoding/json"
-	"fmt"
-)
-
 // TokenPrefix begins the keys of access tokens in the metadata partition. The hash of the token follows, in hex. The TTL of the key is
 // that of the token.
 const TokenPrefix = "token/"
@@ -19,16 +14,4 @@ type Token struct {
 	Admin   bool     `json:"admin,omitempty"`
 	MaxWork int64    `json:"max_work,omitempty"` // units of work a second at each node, 0 for no limit
 	Backup  bool     `json:"backup,omitempty"`
-}
-
-// Encode returns the stored form of a token that has no end by the wall clock.
-func (t *Token) Encode() ([]byte, error) { return encode(t, "access token") }
-
-// DecodeToken decodes the stored form. It ignores the end by the wall clock, so the token may have expired.
-func DecodeToken(b []byte) (*Token, error) {
-	t := &Token{}
-	if err := json.Unmarshal(b, t); err != nil {
-		return nil, fmt.Errorf("decode access token: %w", err)
-	}
-	return t, nil
 }

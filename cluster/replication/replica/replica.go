@@ -227,9 +227,6 @@ func (r *Replica) raftConfig(c Config) *raft.Config {
 	}
 }
 
-// Group returns the partition of the group.
-func (r *Replica) Group() ring.PartitionID { return r.group }
-
 // ID returns the replica's ID.
 func (r *Replica) ID() ID { return r.id }
 

@@ -30,6 +30,14 @@ func (r *Router) SetState(s *meta.State) {
 // State is the cluster state as this node has last applied it; nil until it has any.
 func (r *Router) State() *meta.State { return r.state.Load() }
 
+// CheckMember returns ErrNotMember while the router has no State.
+func (r *Router) CheckMember() error {
+	if r.State() == nil {
+		return ErrNotMember
+	}
+	return nil
+}
+
 // Ring maps keys to partitions; nil until there is a State.
 func (r *Router) Ring() *ring.Ring { return r.ring.Load() }
 

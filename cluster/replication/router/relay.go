@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/network/transport"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -56,9 +55,6 @@ func (r *Router) SendUrgent(to ring.NodeID, method Number, until time.Time, body
 		done(resp, err)
 	})
 }
-
-// Level is the feature level of a node's build.
-func (r *Router) Level(id ring.NodeID) feature.Level { return r.peers.Level(id) }
 
 // RelayTo returns a node that reaches a peer which this node does not reach; 0 if there is none, or no need.
 func (r *Router) RelayTo(to ring.NodeID) ring.NodeID {

@@ -15,8 +15,8 @@ import (
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
@@ -80,7 +80,7 @@ func (s *outgoingSnapshot) idle() time.Duration { return time.Since(*s.requested
 
 // openSnapshot offers a view of a partition, and closes the view in the end. The caller must call closeSnapshot.
 func (t *Service) openSnapshot(p ring.PartitionID, v engine.View) *outgoingSnapshot {
-	entries := storage.ReadFieldIndexes(v).Bytes(p)
+	entries := indexing.NewReader(v).Bytes(p)
 	body, closed := t.stream(p, v)
 	s := &outgoingSnapshot{id: rand.Text(), group: p, entries: entries, body: body, closed: closed, reading: make(chan struct{}, 1)}
 	s.memory.Pool = t.cfg.Memory

@@ -11,9 +11,9 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -113,7 +113,7 @@ func TestNodeWithoutIndexesStoresNothingForThem(t *testing.T) {
 	m.runTicks(3)
 	v := m.engine.View()
 	defer v.Close()
-	if checks, err := storage.ReadFieldIndexes(v).Checks(); len(checks) > 0 || err != nil {
+	if checks, err := indexing.NewReader(v).Checks(); len(checks) > 0 || err != nil {
 		t.Errorf("the engine has a catalog: %d checks, %v", len(checks), err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/fieldindex"
-	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -31,7 +31,7 @@ func (m *testNode) wantSoundIndexes() {
 	m.t.Helper()
 	v := m.engine.View()
 	defer v.Close()
-	checks, err := storage.ReadFieldIndexes(v).Checks()
+	checks, err := indexing.NewReader(v).Checks()
 	for _, check := range checks {
 		err = errors.Join(err, check(v))
 	}
@@ -128,7 +128,7 @@ func TestUnreadableItemDoesNotStarveADrop(t *testing.T) {
 	runSeconds(30)
 	v := m.engine.View()
 	defer v.Close()
-	usage, err := storage.ReadFieldIndexes(v).Usage(0)
+	usage, err := indexing.NewReader(v).Usage(0)
 	if err != nil || !m.worker.Damaged(0) || usage[2] > 0 {
 		t.Errorf("the partition has the entries %v: %v; damaged: %t", usage, err, m.worker.Damaged(0))
 	}

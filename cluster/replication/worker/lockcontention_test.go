@@ -162,7 +162,7 @@ func (c *contention) look(p ring.PartitionID) {
 }
 
 func counter(t *rapid.T, v engine.Reader, p ring.PartitionID, name string) int {
-	set, err := storage.ReadKeys(v, p, [][]byte{[]byte(keyIn(p, name))}, nil)
+	set, err := storage.ReadKeys(v, p, [][]byte{[]byte(keyIn(p, name))}, nil, func(int64) error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}

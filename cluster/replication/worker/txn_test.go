@@ -248,7 +248,7 @@ func TestExactViewAndLockedKeys(t *testing.T) {
 	m.settle()
 	a.want(t, nil)
 	defer op.View.Close()
-	set, err := storage.ReadKeys(op.View, 0, [][]byte{[]byte(keyIn(0, "x")), []byte(keyIn(0, "y")), []byte(keyIn(0, "z"))}, nil)
+	set, err := storage.ReadKeys(op.View, 0, [][]byte{[]byte(keyIn(0, "x")), []byte(keyIn(0, "y")), []byte(keyIn(0, "z"))}, nil, func(int64) error { return nil })
 	if err != nil || string(set.Items[0].Value) != "new" || string(set.Items[1].Value) != "new" {
 		t.Fatalf("%+v, %v", set, err)
 	}

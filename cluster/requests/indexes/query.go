@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -113,7 +114,7 @@ func (o order) Await(ctx context.Context, led *executor.Leaderships) error {
 func (o order) Scan(v engine.View, partitions []ring.PartitionID, options storage.IndexScanOptions) (
 	found []storage.IndexedItem, next []byte, later []ring.PartitionID, err error,
 ) {
-	if later, err = storage.ReadFieldIndexes(v).Check(o.index.ID, partitions); err != nil {
+	if later, err = indexing.NewReader(v).Check(o.index.ID, partitions); err != nil {
 		return nil, nil, nil, o.refusal(err)
 	}
 	selected := setOf(partitions, later)

@@ -94,17 +94,9 @@ func (r *Registry) Run(ctx context.Context) {
 	}
 }
 
-// checkMember returns router.ErrNotMember until this node is a member.
-func (r *Registry) checkMember() error {
-	if r.cfg.Router.State() == nil {
-		return router.ErrNotMember
-	}
-	return nil
-}
-
 // Current returns the set as it is now, and has this node adopt it. Errors: ErrNotMember, and those of a read.
 func (r *Registry) Current(ctx context.Context) (fieldindex.Set, error) {
-	if err := r.checkMember(); err != nil {
+	if err := r.cfg.Router.CheckMember(); err != nil {
 		return fieldindex.Set{}, err
 	}
 	var set fieldindex.Set
@@ -141,7 +133,7 @@ func (r *Registry) refresh(ctx context.Context) fieldindex.Set {
 // Find returns the index with a name. It asks the leader unless this node knows one with that name, and with the expected ID if that is
 // not 0. Errors: fieldindex.ErrNotFound, and those of Current.
 func (r *Registry) Find(ctx context.Context, name string, expected fieldindex.ID) (*fieldindex.Index, error) {
-	if err := r.checkMember(); err != nil {
+	if err := r.cfg.Router.CheckMember(); err != nil {
 		return nil, err
 	}
 	set := r.Known()

@@ -11,7 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/indexing"
 )
 
 const (
@@ -83,7 +83,7 @@ func (r *Registry) count(set fieldindex.Set, partitions []ring.PartitionID) map[
 	defer v.Close()
 	bytes := make(map[fieldindex.ID]int64)
 	for _, p := range partitions {
-		usage, _ := storage.ReadFieldIndexes(v).Usage(p)
+		usage, _ := indexing.NewReader(v).Usage(p)
 		for id, n := range usage {
 			bytes[id] += n
 		}
@@ -100,7 +100,7 @@ func (r *Registry) count(set fieldindex.Set, partitions []ring.PartitionID) map[
 func (r *Registry) Entries(p ring.PartitionID) (bytes int64, complete bool) {
 	v := r.cfg.View()
 	defer v.Close()
-	entries := storage.ReadFieldIndexes(v)
+	entries := indexing.NewReader(v)
 	return entries.Bytes(p), !slices.ContainsFunc(r.Known().Indexes, func(x *fieldindex.Index) bool {
 		_, err := entries.Check(x.ID, []ring.PartitionID{p})
 		return err != nil
@@ -137,7 +137,7 @@ func (r *Registry) askAll(ctx context.Context, q question) []nodeAnswer {
 // List returns all indexes with their state, ordered by name. It knows every create that was acknowledged before the call, unless the
 // metadata group has no leader. Errors: ErrNotMember.
 func (r *Registry) List(ctx context.Context) ([]fieldindex.Status, error) {
-	if err := r.checkMember(); err != nil {
+	if err := r.cfg.Router.CheckMember(); err != nil {
 		return nil, err
 	}
 	return r.statuses(ctx, r.refresh(ctx), true), nil

@@ -20,7 +20,7 @@ func (c *Config) getItem(v engine.View, p ring.PartitionID, key []byte, admit fu
 func (c *Config) readSet(
 	v engine.View, p ring.PartitionID, clock command.Millis, keys, locks [][]byte, admit func(int64) error,
 ) (set command.ReadSet, err error) {
-	set, err = storage.ReadDetailsIf(v, p, keys, locks, admit)
+	set, err = storage.ReadKeys(v, p, keys, locks, admit)
 	set.Clock = max(set.Clock, clock)
 	return set, c.Reported(p, err)
 }

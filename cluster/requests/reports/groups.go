@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
-	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/ring"
@@ -55,21 +54,13 @@ func hashOf(positions string) string {
 	return hex.EncodeToString(hash[:])
 }
 
-// checkMember returns router.ErrNotMember until this node is a member.
-func (g *Groups) checkMember() error {
-	if g.cfg.Router.State() == nil {
-		return router.ErrNotMember
-	}
-	return nil
-}
-
 // Report stores a report. It may be repeated. Errors: ErrNotMember, ErrTooManyGroups, diskspace.ErrFull, and those
 // of a write.
 //
 // It reads the last report linearizably, and writes on the condition of its version. Otherwise a lagging replica, or a report that races
 // at another node, could replace a warning by a lower bound.
 func (g *Groups) Report(ctx context.Context, positions string, f Figures, p Precision) error {
-	if err := g.checkMember(); err != nil {
+	if err := g.cfg.Router.CheckMember(); err != nil {
 		return err
 	}
 	if g.full(ring.MetaPartition) { // such nodes do not compact their raft logs, so reports would use up the space that keeps them running
@@ -141,7 +132,7 @@ func (g *Groups) checkCount(ctx context.Context, limit int) error {
 
 // Forget deletes the report of a group. Errors: ErrNotMember, engine.ErrNotFound, and those of a write.
 func (g *Groups) Forget(ctx context.Context, positions string) error {
-	if err := g.checkMember(); err != nil {
+	if err := g.cfg.Router.CheckMember(); err != nil {
 		return err
 	}
 	return g.table.Forget(ctx, hashOf(positions))

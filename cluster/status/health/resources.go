@@ -294,10 +294,7 @@ func checkVersions(f *Facts) (Check, []Problem) {
 	for i := range f.Nodes {
 		v := f.Nodes[i].Version
 		if v == "" {
-			if !f.Nodes[i].Answers {
-				continue
-			}
-			v = "an older one"
+			continue // it does not answer
 		}
 		if nodes[v] == nil {
 			versions = append(versions, v)

@@ -106,7 +106,7 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 			f.Self = i
 		}
 		n := health.Node{
-			Name: a.node.Name, HTTP: a.node.HTTP, Zone: a.node.Zone, Alive: a.alive, Answers: a.answers,
+			Name: a.node.Name, HTTP: a.node.HTTP, Zone: a.node.Zone, Alive: a.alive, Answers: a.report != nil,
 			Draining: a.node.State == meta.Draining, Removing: a.node.Removing, Replaced: a.node.Down, Sick: sickness(m.verdict(a.node.ID)),
 		}
 		if a.report != nil {

@@ -6,7 +6,6 @@ package monitor
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -213,10 +212,9 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 
 // answer is what is known of a member after it was asked.
 type answer struct {
-	node    meta.Node
-	alive   bool
-	answers bool
-	report  *report // nil if it did not answer
+	node   meta.Node
+	alive  bool
+	report *report // nil if it did not answer
 }
 
 // members returns all members in the order of their names, without reports.
@@ -234,18 +232,12 @@ func (m *Monitor) ask(ctx context.Context, s *meta.State, q query) []answer {
 	defer cancel()
 	out := m.members(s)
 	router.FanOut(len(out), func(i int) {
-		if out[i].alive {
-			m.askNode(ctx, &out[i], q)
+		if !out[i].alive {
+			return
+		}
+		if r, err := router.CallNode(ctx, m.cfg.Router, out[i].node.ID, &m.method, 0, q); err == nil {
+			out[i].report = &r
 		}
 	})
 	return out
-}
-
-func (m *Monitor) askNode(ctx context.Context, a *answer, q query) {
-	r, err := router.CallNode(ctx, m.cfg.Router, a.node.ID, &m.method, 0, q)
-	if err == nil {
-		a.answers, a.report = true, &r
-		return
-	}
-	a.answers = errors.Is(err, router.ErrMalformed) // its build lacks the method
 }

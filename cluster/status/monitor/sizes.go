@@ -9,6 +9,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/indexing"
 )
 
 const (
@@ -48,7 +49,7 @@ func indexBytes(v engine.Reader, groups []worker.GroupMembers) map[ring.Partitio
 	sizes := make(map[ring.PartitionID]int64)
 	for i := range groups {
 		if g := &groups[i]; g.Leads {
-			if bytes := storage.ReadFieldIndexes(v).Bytes(g.Partition); bytes > 0 {
+			if bytes := indexing.NewReader(v).Bytes(g.Partition); bytes > 0 {
 				sizes[g.Partition] = bytes
 			}
 		}

@@ -18,8 +18,7 @@ type Stats struct {
 // NodeStats are the figures of a node.
 type NodeStats struct {
 	Name    string
-	Answers bool
-	Known   bool // false if it did not answer; then it has none of what follows
+	Answers bool // a node that did not answer has no Series
 	Series
 }
 
@@ -52,8 +51,8 @@ func (m *Monitor) Stats(ctx context.Context, minutes int) (Stats, error) {
 	var reports []*report
 	for i := range answers {
 		a := &answers[i]
-		n := NodeStats{Name: a.node.Name, Answers: a.answers, Known: a.report != nil}
-		if n.Known {
+		n := NodeStats{Name: a.node.Name, Answers: a.report != nil}
+		if n.Answers {
 			reports = append(reports, a.report)
 			n.Series = sum(steps, a.report)
 		}

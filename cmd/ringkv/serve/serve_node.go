@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/members/formation"
 	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/cluster/members/migration"
@@ -59,7 +60,7 @@ type clusterNode struct {
 }
 
 func checkExpect(expect int, join []string, own string) error {
-	return cluster.CheckExpect(expect, join, own)
+	return formation.CheckExpect(expect, join, own)
 }
 
 // StartNode starts the cluster node and the HTTP server. It opens the listener first, so that it fails before it

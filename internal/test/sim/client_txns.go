@@ -276,7 +276,7 @@ func (d *clientTxn) sendTo(gateway *node) {
 
 // lostInLine reports whether a request that writes was answered by a read of its conditions.
 func (d *clientTxn) lostInLine(o *txn.Outcome) bool {
-	id, _, err := txn.ParseID(o.ID, clusterID)
+	id, _, err := txn.IDKeys{Cluster: clusterID}.Parse(o.ID)
 	return err == nil && id.Incarnation == 0 && !d.req.ReadOnly()
 }
 

@@ -63,7 +63,7 @@ func (n *node) replyFromView(r *request, v engine.View) reply {
 }
 
 func readKeys(v engine.View, p ring.PartitionID, keys [][]byte) (command.ReadSet, error) {
-	set, err := storage.ReadKeys(v, p, keys, nil)
+	set, err := storage.ReadKeys(v, p, keys, nil, func(int64) error { return nil })
 	if err != nil {
 		return set, err
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/indexing"
 	"github.com/ringkv/ringkv/storage/writeback"
 )
 
@@ -142,7 +142,7 @@ func (w *world) verifyEntries() {
 func checkEntries(p *process) error {
 	v := partOf[writeback.Engine](p, "engine").UncachedView()
 	defer v.Close()
-	checks, err := storage.ReadFieldIndexes(v).Checks()
+	checks, err := indexing.NewReader(v).Checks()
 	for i := 0; i < len(checks) && err == nil; i++ {
 		err = checks[i](v)
 	}
