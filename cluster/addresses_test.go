@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
@@ -23,21 +24,21 @@ func TestReturningNodeAnswersLeaderThatJoinedMeanwhile(t *testing.T) {
 		r.start(1, 2)
 		r.awaitReady()
 		hash := [32]byte{7}
-		token, err := r.running[1].CreateToken(t.Context(), hash, meta.Token{Name: "shop"}, 0)
+		token, err := r.running[1].tokens.Create(t.Context(), hash, meta.Token{Name: "shop"}, 0)
 		r.must("create token", err)
-		r.wait("n2 has the token", func() bool { _, err := r.running[2].FindToken(t.Context(), hash); return err == nil })
+		r.wait("n2 has the token", func() bool { _, err := r.running[2].tokens.Find(t.Context(), hash, time.Now()); return err == nil })
 		r.stop(2)
 		r.start(3)
 		r.awaitReady()
 		r.change(1, func(s *meta.State) (*meta.State, error) { return s.Drain(2) })
 		r.change(1, func(s *meta.State) (*meta.State, error) { return s.Drain(1) })
 		r.awaitMetaVoters(3)
-		r.must("revoke token", r.running[3].RevokeToken(t.Context(), token.ID))
+		r.must("revoke token", r.running[3].tokens.Revoke(t.Context(), token.ID))
 
 		r.start(2)
 		r.wait("n2 knows n3", func() bool { _, ok := r.running[2].router.State().Node(3); return ok })
 		r.awaitReady()
-		if _, err := r.running[2].FindToken(t.Context(), hash); !errors.Is(err, engine.ErrNotFound) {
+		if _, err := r.running[2].tokens.Find(t.Context(), hash, time.Now()); !errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("n2 is ready, and looks up a revoked token: %v", err)
 		}
 	})

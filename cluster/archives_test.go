@@ -40,29 +40,29 @@ func TestArchiveFallsBehind(t *testing.T) {
 			}
 		}
 		n := c.nodes[1]
-		c.must("report", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", Lag: time.Second, MaxLag: 2500 * time.Millisecond}))
+		c.must("report", n.archives.Report(t.Context(), backups.ArchiveReport{Name: "a", Lag: time.Second, MaxLag: 2500 * time.Millisecond}))
 		want(2, false)
 		want(3, true)
-		c.must("report", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", MaxLag: 2500 * time.Millisecond}))
+		c.must("report", n.archives.Report(t.Context(), backups.ArchiveReport{Name: "a", MaxLag: 2500 * time.Millisecond}))
 		want(1, false)
-		c.must("forget", n.ForgetArchive(t.Context(), "a"))
+		c.must("forget", n.archives.Forget(t.Context(), "a"))
 		want(-1, false)
-		if err := n.ForgetArchive(t.Context(), "a"); !errors.Is(err, engine.ErrNotFound) {
+		if err := n.archives.Forget(t.Context(), "a"); !errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("forget again: %v", err)
 		}
 
 		for i := range 64 {
-			c.must("report", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: fmt.Sprint(i), MaxLag: time.Hour}))
+			c.must("report", n.archives.Report(t.Context(), backups.ArchiveReport{Name: fmt.Sprint(i), MaxLag: time.Hour}))
 		}
 		want(1, false)
-		c.must("report a known one", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "7", MaxLag: time.Hour}))
-		if err := n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "one more", MaxLag: time.Hour}); !errors.Is(err, router.ErrOverloaded) {
+		c.must("report a known one", n.archives.Report(t.Context(), backups.ArchiveReport{Name: "7", MaxLag: time.Hour}))
+		if err := n.archives.Report(t.Context(), backups.ArchiveReport{Name: "one more", MaxLag: time.Hour}); !errors.Is(err, router.ErrOverloaded) {
 			t.Errorf("the 65th archive: %v", err)
 		}
 		_, err := n.store.WriteMeta(t.Context(), keys.Write{Key: []byte("archive/raced"), Value: []byte("{}")}) // as if at another node
 		c.must("store the 65th", err)
 		time.Sleep(time.Second)
-		c.must("report a known one of 65", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "7", MaxLag: time.Hour}))
+		c.must("report a known one of 65", n.archives.Report(t.Context(), backups.ArchiveReport{Name: "7", MaxLag: time.Hour}))
 	})
 }
 
@@ -74,7 +74,7 @@ func TestArchiveKeepsFailing(t *testing.T) {
 		c.beginArchive()
 		began := time.Now()
 		for _, problem := range []string{"full backups fail", "old files are not deleted", ""} {
-			c.must("report", c.nodes[1].ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Minute, Problem: problem}))
+			c.must("report", c.nodes[1].archives.Report(t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Minute, Problem: problem}))
 			time.Sleep(3 * time.Second)
 			for _, n := range c.nodes {
 				report, err := n.monitor.Health(t.Context())
@@ -112,7 +112,7 @@ func TestFailingArchiverDoesNotLowerTheLag(t *testing.T) {
 			{time.Hour, "", time.Hour},
 			{0, "old files are not deleted", 0},
 		} {
-			c.must("report", n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "a", Lag: r.lag, MaxLag: time.Minute, Problem: r.problem}))
+			c.must("report", n.archives.Report(t.Context(), backups.ArchiveReport{Name: "a", Lag: r.lag, MaxLag: time.Minute, Problem: r.problem}))
 			if got := n.archiveLags()[0].Lag.Round(time.Minute); got != r.want {
 				t.Errorf("%+v: the lag is %v", r, got)
 			}
@@ -157,7 +157,7 @@ func TestArchivesWithOneName(t *testing.T) {
 		n, hash := c.nodes[0], regexp.MustCompile(`@[0-9a-f]{8} `)
 		for _, tt := range cases {
 			for _, r := range tt.reports {
-				c.must(tt.name, n.ReportArchive(t.Context(), r))
+				c.must(tt.name, n.archives.Report(t.Context(), r))
 			}
 			var series []string
 			for _, s := range n.monitor.Local(t.Context()).Metrics() {
@@ -169,7 +169,7 @@ func TestArchivesWithOneName(t *testing.T) {
 				t.Errorf("%s: the series are %q, want %q", tt.name, series, tt.want)
 			}
 			for _, a := range n.archiveLags() { // the second key must work although the first is forgotten
-				c.must(tt.name, n.ForgetArchive(t.Context(), cmp.Or(a.Key, a.Name)))
+				c.must(tt.name, n.archives.Forget(t.Context(), cmp.Or(a.Key, a.Name)))
 			}
 			if left := n.ArchiveNames(); len(left) > 0 {
 				t.Fatalf("%s: %q are not forgotten", tt.name, left)
@@ -193,7 +193,7 @@ func TestRestartsDoNotFillTheTableOfArchives(t *testing.T) {
 			c.beginArchive()
 			n := c.nodes[0]
 			report := func(target string, started int64) {
-				c.must(name, n.ReportArchive(t.Context(), backups.ArchiveReport{Name: "default", MaxLag: time.Minute, Target: target, StartedMs: started}))
+				c.must(name, n.archives.Report(t.Context(), backups.ArchiveReport{Name: "default", MaxLag: time.Minute, Target: target, StartedMs: started}))
 				time.Sleep(time.Second)
 			}
 			report("", 0)

@@ -55,7 +55,7 @@ func TestBackupIsUnavailableWhenANodeDies(t *testing.T) {
 			met.Store(false)
 			var err error
 			for !met.Load() { // a backup may end before that step
-				err = c.nodes[0].Backup(t.Context(), nil, func() io.Writer {
+				err = c.nodes[0].backups.Write(t.Context(), nil, func() io.Writer {
 					if met.Load() {
 						t.Errorf("%v: the backup began", tt.err)
 					}

@@ -47,7 +47,7 @@ func (c *testCluster) fillWithValues() {
 func (c *testCluster) interrupted(fault func(written []byte)) error {
 	c.t.Helper()
 	w := &pausingWriter{pause: fault}
-	err := c.nodes[0].Backup(c.t.Context(), nil, func() io.Writer { return w })
+	err := c.nodes[0].backups.Write(c.t.Context(), nil, func() io.Writer { return w })
 	if w.pause != nil {
 		c.t.Fatal("the backup ended before the fault")
 	}
@@ -102,16 +102,16 @@ func TestRestoreIntoFullDisk(t *testing.T) {
 		file := from.backup("")
 		c := newTestCluster(t, 1)
 		c.fill(tight, 0)
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, diskspace.ErrFull) {
+		if _, err := c.nodes[0].restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("restore: %v", err)
 		}
 		opts := backups.ImportOptions{Prefix: []byte("k"), Into: []byte("l")}
-		if _, err := c.nodes[0].Import(t.Context(), bytes.NewReader(file), opts); !errors.Is(err, diskspace.ErrFull) {
+		if _, err := c.nodes[0].restores.Import(t.Context(), bytes.NewReader(file), opts); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("import: %v", err)
 		}
-		c.must("give up", c.nodes[0].GiveUpRestore(t.Context()))
+		c.must("give up", c.nodes[0].restores.GiveUp(t.Context()))
 		c.fill(plenty, 0)
-		_, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
+		_, err := c.nodes[0].restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
 		c.must("restore", err)
 		if got := c.count(); got != 64 {
 			t.Errorf("%d keys, want 64", got)

@@ -100,7 +100,7 @@ func (c *testCluster) wantSortedByDepot(name string, records int) {
 }
 
 func (c *testCluster) restore(file []byte) (backups.Restored, error) {
-	return c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
+	return c.nodes[0].restores.Restore(c.t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
 }
 
 func (c *testCluster) headerOf(file []byte) backupfile.Header {
@@ -141,10 +141,10 @@ func TestRestoreAndImportOfABackupWithIndexes(t *testing.T) {
 			t.Errorf("a drop during the restore: %v", err)
 		}
 		to.interruptRestore(file)
-		to.must("undo", to.nodes[0].GiveUpRestore(t.Context()))
+		to.must("undo", to.nodes[0].restores.GiveUp(t.Context()))
 		to.wantDefinitions("after the undo", own)
 
-		_, err := to.nodes[0].Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("parcels/"), Into: []byte("own/")})
+		_, err := to.nodes[0].restores.Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("parcels/"), Into: []byte("own/")})
 		to.must("import", err)
 		to.wantDefinitions("after the import", own)
 		to.wantSortedByDepot("depots", 20)
@@ -159,7 +159,7 @@ func TestRestoreAndImportOfABackupWithIndexes(t *testing.T) {
 		if done, err := to.restore(file); err != nil || done.Indexes != 1 {
 			t.Fatalf("restore: %+v, %v", done, err)
 		}
-		to.must("an undo without a restore", to.nodes[0].GiveUpRestore(t.Context()))
+		to.must("an undo without a restore", to.nodes[0].restores.GiveUp(t.Context()))
 		to.wantDefinitions("after the restore", parcels)
 		to.wantSortedByDepot("depots", 20)
 	})
@@ -185,9 +185,9 @@ func TestRestoreGoesByTheDefinitionsInTheHeader(t *testing.T) {
 
 		interrupted := backupOfIndexes([]fieldindex.Definition{own})
 		c.interruptRestore(interrupted)
-		c.must("undo", c.nodes[0].GiveUpRestore(t.Context()))
+		c.must("undo", c.nodes[0].restores.GiveUp(t.Context()))
 		c.define(own)
-		c.must("undo again", c.nodes[0].GiveUpRestore(t.Context()))
+		c.must("undo again", c.nodes[0].restores.GiveUp(t.Context()))
 		c.wantDefinitions("after a repeated undo", own)
 	})
 }
@@ -242,7 +242,7 @@ func TestBackupFailsWithoutItsDefinitions(t *testing.T) {
 			t.Error("the file has begun")
 			return io.Discard
 		}
-		for _, err := range []error{n.Backup(t.Context(), nil, start), n.BackupChanges(t.Context(), archive.header.Position, start)} {
+		for _, err := range []error{n.backups.Write(t.Context(), nil, start), n.backups.WriteChanges(t.Context(), archive.header.Position, start)} {
 			if !errors.Is(err, router.ErrUnavailable) {
 				t.Errorf("got %v, want ErrUnavailable", err)
 			}
@@ -277,7 +277,7 @@ func TestStandbyAdoptsTheDefinitionsOfEachStep(t *testing.T) {
 		}
 		c.wantDefinitions("after three steps", second)
 
-		c.must("undo", c.nodes[0].GiveUpRestore(t.Context()))
+		c.must("undo", c.nodes[0].restores.GiveUp(t.Context()))
 		c.wantDefinitions("after the undo", own)
 		p.applied = ""
 		p.step(0)

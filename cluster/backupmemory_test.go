@@ -20,10 +20,10 @@ func TestBackupsAndImportsAtOnceAreLimited(t *testing.T) {
 		c := newTestCluster(t, 1, func(c *Config) { c.MemoryBytes = budget.MinBytes })
 		n, file := c.nodes[0], c.backup("")
 		backUp := func(stall func()) error {
-			return n.Backup(t.Context(), nil, func() io.Writer { stall(); return io.Discard })
+			return n.backups.Write(t.Context(), nil, func() io.Writer { stall(); return io.Discard })
 		}
 		importFile := func(stall func()) error {
-			_, err := n.Import(t.Context(), io.MultiReader(emptyReader(stall), bytes.NewReader(file)), backups.ImportOptions{Into: []byte("new/")})
+			_, err := n.restores.Import(t.Context(), io.MultiReader(emptyReader(stall), bytes.NewReader(file)), backups.ImportOptions{Into: []byte("new/")})
 			return err
 		}
 		for limit, run := range map[int]func(stall func()) error{n.memory.Backups: backUp, n.memory.Restores: importFile} {

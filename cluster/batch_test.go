@@ -49,8 +49,8 @@ func runBatch(t *testing.T, n *Node, b keys.Batch, progress func(ended int)) []k
 func sharingPair(t *testing.T, replicas int) []*Node {
 	nodes := pair(t, func(c *Config) { c.Replicas = replicas })
 	eventually(t, func() error {
-		places, _, err := nodes[0].Places()
-		moves, movesErr := nodes[0].Moves(t.Context())
+		places, _, err := nodes[0].members.Places()
+		moves, movesErr := nodes[0].members.Moves(t.Context())
 		if err != nil || movesErr != nil || len(moves) > 0 || !slices.ContainsFunc(places, func(p membership.Place) bool { return p.Leader == "n2" }) {
 			return errors.New("the second node has not got its share")
 		}

@@ -13,7 +13,7 @@ func led(b *testing.B, n *Node, name string) (key []byte) {
 	eventually(b, func() error {
 		for i := range 100 {
 			key = fmt.Appendf(nil, "key%d", i)
-			if place, err := n.Locate(key); err == nil && place.Leader == name {
+			if place, err := n.members.Locate(key); err == nil && place.Leader == name {
 				return nil
 			}
 		}

@@ -97,7 +97,7 @@ func (c *testCluster) beginArchive() *archived {
 // changes asks node i for the changes since the last file of an archive. It calls afterCut before the first byte.
 func (c *testCluster) changes(i int, a *archived, afterCut func()) ([]byte, error) {
 	var file bytes.Buffer
-	err := c.nodes[i].BackupChanges(c.t.Context(), a.header.Position, func() io.Writer {
+	err := c.nodes[i].backups.WriteChanges(c.t.Context(), a.header.Position, func() io.Writer {
 		afterCut()
 		return &file
 	})
@@ -181,7 +181,7 @@ func TestChangesRefuseOtherPositions(t *testing.T) {
 
 		c.must("put", c.put(0, "k"))
 		file := c.backup("")
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, backups.ErrNotEmpty) {
+		if _, err := c.nodes[0].restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, backups.ErrNotEmpty) {
 			t.Fatalf("restore beside a key: %v", err)
 		}
 		changes, err := c.changes(0, a, func() {})
@@ -190,10 +190,10 @@ func TestChangesRefuseOtherPositions(t *testing.T) {
 			t.Errorf("a refused restore has emptied the change logs of %v", a.header.Whole)
 		}
 		c.must("delete", c.delete(0, "k"))
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(changes), backups.RestoreOptions{}); !errors.Is(err, backups.ErrBadBackup) {
+		if _, err := c.nodes[0].restores.Restore(t.Context(), bytes.NewReader(changes), backups.RestoreOptions{}); !errors.Is(err, backups.ErrBadBackup) {
 			t.Errorf("restore of changes: %v", err)
 		}
-		_, err = c.nodes[0].Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
+		_, err = c.nodes[0].restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
 		c.must("restore", err)
 		if _, err := c.changes(0, a, t.Fail); !errors.Is(err, backupfile.ErrOtherHistory) {
 			t.Errorf("after a restore: %v", err)
@@ -260,7 +260,7 @@ func TestArchivesHoldWritersForAFiftiethOfTheTime(t *testing.T) {
 			for k := range 2 {
 				archivers.Go(func() {
 					for i := k; ctx.Err() == nil; i++ {
-						_ = c.nodes[i%2].BackupChanges(ctx, since, func() io.Writer { return io.Discard })
+						_ = c.nodes[i%2].backups.WriteChanges(ctx, since, func() io.Writer { return io.Discard })
 					}
 				})
 			}

@@ -201,7 +201,7 @@ func (m *changesModel) end(i int) {
 
 func (m *changesModel) try(p ring.PartitionID, kind command.Kind, seq uint64, txn command.Txn) *command.TxnReply {
 	txn.ID, txn.Attempt = command.TxnID{Node: 9, Incarnation: 1, Seq: seq}, 1
-	res, err := m.nodes[0].Transact(m.t.Context(), p, command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
+	res, err := m.nodes[0].txns.Transact(m.t.Context(), p, command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
 	if err != nil || res.Txn == nil {
 		m.t.Fatalf("partition %d answers %v of transaction %d with %+v, %v", p, kind, seq, res, err)
 	}

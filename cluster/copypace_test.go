@@ -93,7 +93,7 @@ func TestCopyFinishesBesideAFasterWriter(t *testing.T) {
 					t.Errorf("%d MiB were written during the copy, with %d MiB free; health has told of it: %t", n>>20, room>>20, told)
 				}
 				c.wait("a complete replica", func() bool {
-					moves, err := c.nodes[0].Moves(t.Context())
+					moves, err := c.nodes[0].members.Moves(t.Context())
 					return err == nil && len(moves) == 0 && !receiver.executor.Damaged(0)
 				})
 				if got := receiver.snapshots.Received() - before[receiver]; got > partitionBytes*3/2 {

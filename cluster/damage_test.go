@@ -256,7 +256,7 @@ func TestDamageWithoutAHealthyCopy(t *testing.T) {
 					if _, err := c.nodes[0].List(t.Context(), listing.List{Start: ledgerKey(0), End: ledgerKey(ledgerKeys), Limit: 100, MaxBytes: 1 << 20}); !errors.Is(err, engine.ErrCorrupt) {
 						t.Errorf("listing: %v", err)
 					}
-					if err := c.nodes[0].Backup(t.Context(), nil, func() io.Writer { return io.Discard }); err == nil {
+					if err := c.nodes[0].backups.Write(t.Context(), nil, func() io.Writer { return io.Discard }); err == nil {
 						t.Error("a backup succeeded")
 					}
 					if !c.nodes[0].executor.Damaged(p) || c.nodes[0].scrubber.Stats().Damaged == 0 {

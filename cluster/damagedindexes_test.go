@@ -197,7 +197,7 @@ func TestNoReportOfDamagedEntriesShowsAField(t *testing.T) {
 		ready(t, c.nodes[0])
 		c.wantSortedByDepot("depots", records)
 		c.nodes[0].scrubber.Pass(t.Context())
-		losses, lossErr := c.nodes[0].Losses(t.Context())
+		losses, lossErr := c.nodes[0].lost.Preview(t.Context())
 		health, healthErr := c.nodes[0].Health(t.Context())
 		if len(losses) > 0 || !log.contains("field indexes") {
 			t.Errorf("the losses are %+v, and the log is:\n%s", losses, &log)

@@ -19,7 +19,7 @@ func (c *testCluster) transact(i int, kind command.Kind, seq uint64, key string)
 	c.must("find partition", err)
 	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
 	defer cancel()
-	res, err := c.nodes[i].Transact(ctx, p, txnCommand(kind, seq, p, key))
+	res, err := c.nodes[i].txns.Transact(ctx, p, txnCommand(kind, seq, p, key))
 	c.must("transact", err)
 	return res.Txn
 }
@@ -78,7 +78,7 @@ func TestFullDisksRefuseVotesAndBatches(t *testing.T) {
 		var batch keys.Batch
 		for p, key := range c.keys() {
 			batch.Ops = append(batch.Ops, keys.BatchOp{Write: keys.Write{Key: []byte(key), Value: []byte("v")}})
-			if _, err := c.nodes[0].Transact(ctx, ring.PartitionID(p), txnCommand(command.KindPrepare, 1, ring.PartitionID(p), key)); !errors.Is(err, diskspace.ErrFull) {
+			if _, err := c.nodes[0].txns.Transact(ctx, ring.PartitionID(p), txnCommand(command.KindPrepare, 1, ring.PartitionID(p), key)); !errors.Is(err, diskspace.ErrFull) {
 				t.Errorf("prepare in partition %d: %v", p, err)
 			}
 		}

@@ -23,7 +23,7 @@ func TestReadyDuringADrain(t *testing.T) {
 			nodes = append(nodes, start(t, c))
 			ready(t, nodes[i])
 		}
-		if _, err := nodes[0].Drain(t.Context(), nodes[2].ID()); err != nil {
+		if _, err := nodes[0].members.Drain(t.Context(), nodes[2].ID()); err != nil {
 			t.Fatal(err)
 		}
 		for ; ; time.Sleep(time.Millisecond) {
@@ -32,11 +32,11 @@ func TestReadyDuringADrain(t *testing.T) {
 					t.Fatalf("node %d while replicas move: %v", n.ID(), err)
 				}
 			}
-			d, err := nodes[0].Describe()
+			d, err := nodes[0].members.Describe()
 			if err != nil {
 				t.Fatal(err)
 			}
-			moves, err := nodes[0].Moves(t.Context())
+			moves, err := nodes[0].members.Moves(t.Context())
 			if err == nil && len(moves) == 0 && d.Members[2].Replicas == 0 {
 				return
 			}

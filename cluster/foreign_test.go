@@ -57,7 +57,7 @@ func TestOtherClusterEndsNoClusterThatHasOrHadMembersThere(t *testing.T) {
 		}
 
 		n2 = m.run(n2.cfg)
-		eventually(t, func() error { _, err := n1.Remove(t.Context(), n2.ID()); return err })
+		eventually(t, func() error { _, err := n1.members.Remove(t.Context(), n2.ID()); return err })
 		<-n2.Done()
 		m.must("close", n2.Close())
 		m.wait("n2 has left", func() bool { left, _ := n1.router.State().Node(n2.ID()); return left.State == meta.Left })

@@ -39,7 +39,7 @@ func TestStopAfterForming(t *testing.T) {
 		}
 		n := start(t, cfg)
 		ready(t, n)
-		if d, err := n.Describe(); err != nil || d.ClusterID != "c" {
+		if d, err := n.members.Describe(); err != nil || d.ClusterID != "c" {
 			t.Errorf("%+v, %v", d, err)
 		}
 	})

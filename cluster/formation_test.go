@@ -27,7 +27,7 @@ func sameCluster(t *testing.T, nodes ...*Node) (id string) {
 	t.Helper()
 	for _, n := range nodes {
 		ready(t, n)
-		d, err := n.Describe()
+		d, err := n.members.Describe()
 		if err != nil {
 			t.Fatal(err)
 		}

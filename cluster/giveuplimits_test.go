@@ -56,7 +56,7 @@ func TestGiveUpWaitsForAReplicaThatInstallsACopy(t *testing.T) {
 			}))
 		}
 		shown := c.loss(0, p, "")
-		go func() { _, err := c.nodes[0].GiveUp(t.Context(), shown.ID); done <- err }()
+		go func() { _, err := c.nodes[0].lost.GiveUp(t.Context(), shown.ID); done <- err }()
 		base := <-paused
 		traps[c.nodes[1-base].cfg.Name].do.Store(nil)
 		c.loss(1-base, p, "installs a raft snapshot")
@@ -81,7 +81,7 @@ func TestGiveUpGivesUpNoMoreThanWasShown(t *testing.T) {
 		lose := func(key int) { _ = n.tables.RecordLost(ledgerItems(p, key)[0]); n.engine.ResetCache() }
 		c.must("lose a key", n.executor.Wait(t.Context(), func(w *worker.Worker) { lose(5); w.Distrust(p) }))
 		trap.set(func() { lose(6) })
-		if loss, err := n.GiveUp(t.Context(), c.loss(0, p, "").ID); !errors.Is(err, router.ErrUnknownOutcome) {
+		if loss, err := n.lost.GiveUp(t.Context(), c.loss(0, p, "").ID); !errors.Is(err, router.ErrUnknownOutcome) {
 			t.Fatalf("given up: %+v, %v", loss, err)
 		}
 		c.wait("an outage that names the command", func() bool {
@@ -112,7 +112,7 @@ func TestRebuiltStateIsKeptIfItsInstallationFails(t *testing.T) {
 			info, _ := os.Stat(files[0])
 			_ = os.Truncate(files[0], info.Size()-1)
 		})
-		if _, err := n.GiveUp(t.Context(), c.loss(0, p, "").ID); !errors.Is(err, router.ErrUnknownOutcome) {
+		if _, err := n.lost.GiveUp(t.Context(), c.loss(0, p, "").ID); !errors.Is(err, router.ErrUnknownOutcome) {
 			t.Fatalf("give up: %v", err)
 		}
 		files, _ := filepath.Glob(filepath.Join(datadir.Replaced(n.cfg.DataDir), "*"))
@@ -147,7 +147,7 @@ func TestGiveUpUndoesNoAcknowledgedWrite(t *testing.T) {
 		c.must("put on the version", err)
 		c.close(leader, down)
 		c.nodes = slices.Delete(c.nodes, leader, leader+1)
-		c.wait("the removal", func() bool { _, err := c.nodes[0].Remove(t.Context(), down.ID()); return err == nil })
+		c.wait("the removal", func() bool { _, err := c.nodes[0].members.Remove(t.Context(), down.ID()); return err == nil })
 		c.loss(0, p, "an older value could return")
 		if err := c.get(0, string(key), false); !errors.Is(err, engine.ErrCorrupt) {
 			t.Errorf("get: %v", err)

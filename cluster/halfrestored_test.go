@@ -19,7 +19,7 @@ import (
 // interruptRestore restores a backup whose last byte is missing, and waits until every replica has begun the restore.
 func (c *testCluster) interruptRestore(file []byte) {
 	c.t.Helper()
-	if _, err := c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file[:len(file)-1]), backups.RestoreOptions{}); !errors.Is(err, backups.ErrBadBackup) {
+	if _, err := c.nodes[0].restores.Restore(c.t.Context(), bytes.NewReader(file[:len(file)-1]), backups.RestoreOptions{}); !errors.Is(err, backups.ErrBadBackup) {
 		c.t.Fatalf("a backup that was cut off: %v", err)
 	}
 	for _, n := range c.nodes {
@@ -48,7 +48,7 @@ func TestUndoEndsTwoRestoresThatSharedThePartitions(t *testing.T) {
 				return err == nil && res.Status == command.StatusRestored
 			})
 		}
-		if err := n.GiveUpRestore(t.Context()); err != nil || n.Restoring() {
+		if err := n.restores.GiveUp(t.Context()); err != nil || n.Restoring() {
 			t.Errorf("the undo: %v; clients still wait: %t", err, n.Restoring())
 		}
 	})
@@ -67,14 +67,14 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 				t.Fatalf("get at node %d: %v", n.ID(), err)
 			}
 			p, _ := n.Partition(key)
-			if _, err := n.ReadKeys(t.Context(), p, [][]byte{key}, nil); !errors.Is(err, worker.ErrRestoring) {
+			if _, err := n.txns.ReadKeys(t.Context(), p, [][]byte{key}, nil); !errors.Is(err, worker.ErrRestoring) {
 				t.Fatalf("read-only transaction at node %d: %v", n.ID(), err)
 			}
 		}
 
 		// Backups.
 		for _, prefix := range []string{"", "key/"} {
-			err := c.nodes[1].Backup(t.Context(), []byte(prefix), func() io.Writer { return io.Discard })
+			err := c.nodes[1].backups.Write(t.Context(), []byte(prefix), func() io.Writer { return io.Discard })
 			if !errors.Is(err, worker.ErrRestoring) {
 				t.Errorf("prefix %q: %v, want ErrRestoring", prefix, err)
 			}

@@ -18,7 +18,7 @@ func TestReplicasOfAStuckDrain(t *testing.T) {
 		c.must("close", c.nodes[2].Close())
 		id := c.nodes[1].ID()
 		c.wait("the others miss n3", func() bool { return !c.nodes[0].liveness.Alive(c.nodes[2].ID()) })
-		if _, err := c.nodes[0].Drain(t.Context(), id); !errors.Is(err, meta.ErrLastNode) || !strings.Contains(err.Error(), "n3 is down") {
+		if _, err := c.nodes[0].members.Drain(t.Context(), id); !errors.Is(err, meta.ErrLastNode) || !strings.Contains(err.Error(), "n3 is down") {
 			t.Errorf("drain: %v", err)
 		}
 		if _, err := c.nodes[0].Plan(t.Context(), membership.Change{Remove: []string{"n2"}}); !errors.Is(err, meta.ErrLastNode) {
@@ -28,12 +28,12 @@ func TestReplicasOfAStuckDrain(t *testing.T) {
 		c.must("drain", err)
 		for _, n := range c.nodes[:2] {
 			c.wait("the node hears of the drain", func() bool { return n.router.State().Epoch >= s.Epoch })
-			d, err := n.Describe()
+			d, err := n.members.Describe()
 			c.must("describe", err)
 			if m := d.Members[1]; m.Replicas != 4 || m.State != meta.Draining {
 				t.Errorf("%s holds %d replicas, want 4", m.Name, m.Replicas)
 			}
-			places, _, err := n.Places()
+			places, _, err := n.members.Places()
 			c.must("places", err)
 			for _, p := range places {
 				if !slices.Contains(p.Replicas, "n2") {
@@ -44,7 +44,7 @@ func TestReplicasOfAStuckDrain(t *testing.T) {
 				t.Errorf("while all keys are available: %s", text)
 			}
 			c.wait("the leaders say what they wait for", func() bool {
-				moves, err := n.Moves(t.Context())
+				moves, err := n.members.Moves(t.Context())
 				return err == nil && len(moves) == 4 && moves[0].WaitsFor == "n3, which is down"
 			})
 		}

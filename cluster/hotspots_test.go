@@ -18,7 +18,7 @@ func hotAt(t *testing.T, n *Node, is func(*monitor.Hot) bool) monitor.Hot {
 	t.Helper()
 	var h monitor.Hot
 	eventually(t, func() (err error) {
-		if h, err = n.Hot(t.Context()); err == nil && !is(&h) {
+		if h, err = n.monitor.Hot(t.Context()); err == nil && !is(&h) {
 			err = fmt.Errorf("hot spots: %+v", h)
 		}
 		return err
@@ -74,7 +74,7 @@ func testWaitingTransaction(t *testing.T, nodes []*Node) {
 	done := make(chan error, 1)
 	go func() {
 		cmd := command.Append(nil, &command.Command{Kind: command.KindPrepare, Txn: &waiter})
-		_, err := nodes[1].Transact(t.Context(), holder.p, cmd)
+		_, err := nodes[1].txns.Transact(t.Context(), holder.p, cmd)
 		done <- err
 	}()
 	find := func(h *monitor.Hot, id command.TxnID) *monitor.OpenTxn {

@@ -39,12 +39,12 @@ func TestImportBeside(t *testing.T) {
 		rot.Sector.Apply(zeroed, len(file)-100)
 		for what, bad := range map[string][]byte{"a bit": flipped, "a sector": zeroed, "cut off": file[:len(file)-1], "empty": nil} {
 			opts := backups.ImportOptions{Prefix: []byte("old/"), Into: []byte("new/")}
-			if _, err := n.Import(t.Context(), bytes.NewReader(bad), opts); !errors.Is(err, backups.ErrBadBackup) {
+			if _, err := n.restores.Import(t.Context(), bytes.NewReader(bad), opts); !errors.Is(err, backups.ErrBadBackup) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
 		opts := backups.ImportOptions{Prefix: []byte("old/"), Into: bytes.Repeat([]byte("x"), 1024)}
-		if _, err := n.Import(t.Context(), bytes.NewReader(file), opts); !errors.Is(err, backups.ErrBadBackup) {
+		if _, err := n.restores.Import(t.Context(), bytes.NewReader(file), opts); !errors.Is(err, backups.ErrBadBackup) {
 			t.Errorf("keys that would be too long: %v", err)
 		}
 		if got := c.count(); got != 202 {
@@ -52,7 +52,7 @@ func TestImportBeside(t *testing.T) {
 		}
 
 		for _, want := range []backups.Restored{{Keys: 199, Skipped: 1}, {Skipped: 200}} {
-			done, err := n.Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("old/"), Into: []byte("new/")})
+			done, err := n.restores.Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("old/"), Into: []byte("new/")})
 			c.must("import", err)
 			if done.Keys != want.Keys || done.Skipped != want.Skipped {
 				t.Errorf("got %+v, want %+v", done, want)

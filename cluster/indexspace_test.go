@@ -63,7 +63,7 @@ func TestMovesNeedRoomForTheEntries(t *testing.T) {
 			t.Errorf("the plan for two replicas warns of %q", plan.Warnings)
 		}
 
-		_, err = c.nodes[0].Drain(t.Context(), c.nodes[1].ID())
+		_, err = c.nodes[0].members.Drain(t.Context(), c.nodes[1].ID())
 		c.must("drain", err)
 		c.wait("a warning that n1 lacks space", func() bool {
 			r, _ := c.nodes[0].Health(t.Context())

@@ -40,7 +40,7 @@ func TestTransactionOnADamagedValueLeavesTheSoleVoterRunning(t *testing.T) {
 		c.must("incarnation", err)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_, err = n.Transact(ctx, p, command.Append(nil, &command.Command{Kind: command.KindSingle, Txn: &command.Txn{
+		_, err = n.txns.Transact(ctx, p, command.Append(nil, &command.Command{Kind: command.KindSingle, Txn: &command.Txn{
 			ID: command.TxnID{Node: n.ID(), Incarnation: uint32(incarnation), Seq: 1}, Attempt: 1, Primary: p,
 			Prepare: &command.Prepare{Protocol: command.OnePhase, Participants: []ring.PartitionID{p}, Partitions: 4, StartTS: 1, Then: []command.TxnOp{
 				{Kind: command.OpGet, Key: big}, {Index: 1, Kind: command.OpPut, Key: []byte("{ledger}/seen"), Value: []byte("v")},

@@ -30,7 +30,7 @@ func TestRepairWithoutALeader(t *testing.T) {
 		c.restartAfter(2, func() {
 			c.wait("a write without the third node", func() bool { return c.put(0, "last") == nil })
 			c.wait("a token without the third node", func() bool {
-				_, err := c.nodes[0].CreateToken(t.Context(), [32]byte{1}, meta.Token{Name: "last"}, 0)
+				_, err := c.nodes[0].tokens.Create(t.Context(), [32]byte{1}, meta.Token{Name: "last"}, 0)
 				return err == nil
 			})
 			c.restartAfter(1, func() {

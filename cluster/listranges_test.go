@@ -142,10 +142,10 @@ func TestListingsWithMoreNodesThanReplicas(t *testing.T) {
 
 // drain moves all replicas off a node.
 func (c *listedCluster) drain(i int) {
-	_, err := c.nodes[0].Drain(c.t.Context(), c.nodes[i].ID())
+	_, err := c.nodes[0].members.Drain(c.t.Context(), c.nodes[i].ID())
 	c.must("drain", err)
 	c.wait("the moves", func() bool {
-		moves, err := c.nodes[0].Moves(c.t.Context())
+		moves, err := c.nodes[0].members.Moves(c.t.Context())
 		return err == nil && len(moves) == 0 && c.settled()
 	})
 }
@@ -199,7 +199,7 @@ func TestSnapshotAndLocks(t *testing.T) {
 			n, p := c.nodes[seq], c.nodes[0].Ring().Partition(op.Key)
 			txn := command.Txn{ID: command.TxnID{Node: n.ID(), Incarnation: 1, Seq: uint64(seq + 1)}, Attempt: 1, Primary: p}
 			send := func(kind command.Kind, txn command.Txn) {
-				_, err := n.Transact(t.Context(), p, command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
+				_, err := n.txns.Transact(t.Context(), p, command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
 				c.must("transact", err)
 			}
 			prepare := txn
@@ -284,17 +284,22 @@ func TestSnapshotsWhileLeadersAndReplicasMove(t *testing.T) {
 		}
 		for round := range 40 {
 			if round%5 == 0 {
-				c.nodes[round%4].executor.Do(func(w *worker.Worker) { w.TransferLeaderships() })
+				c.nodes[round%4].executor.Do(func(w *worker.Worker) {
+					for p := range ring.PartitionID(w.State().Partitions) {
+						w.TransferLeadership(p)
+					}
+					w.TransferLeadership(ring.MetaPartition)
+				})
 			}
 			read(round)
 		}
-		_, err := c.nodes[0].Drain(t.Context(), c.nodes[3].ID())
+		_, err := c.nodes[0].members.Drain(t.Context(), c.nodes[3].ID())
 		c.must("drain", err)
 		round := 0
 		c.wait("the moves", func() bool {
 			round++
 			read(round)
-			moves, err := c.nodes[0].Moves(t.Context())
+			moves, err := c.nodes[0].members.Moves(t.Context())
 			return err == nil && len(moves) == 0
 		})
 	})

@@ -51,7 +51,7 @@ func ledgerItems(p ring.PartitionID, keys ...int) (ranges []engine.KeyRange) {
 func (c *testCluster) loss(i int, p ring.PartitionID, refusal string) (loss lostkeys.Loss) {
 	c.t.Helper()
 	c.wait("a loss with the refusal "+refusal, func() bool {
-		losses, err := c.nodes[i].Losses(c.t.Context())
+		losses, err := c.nodes[i].lost.Preview(c.t.Context())
 		at := slices.IndexFunc(losses, func(l lostkeys.Loss) bool { return l.Partition == p })
 		if err != nil || at < 0 {
 			return false
@@ -68,7 +68,7 @@ func (c *testCluster) loss(i int, p ring.PartitionID, refusal string) (loss lost
 func (c *testCluster) giveUp(i int, p ring.PartitionID) lostkeys.Loss {
 	c.t.Helper()
 	shown := c.loss(i, p, "")
-	done, err := c.nodes[i].GiveUp(c.t.Context(), shown.ID)
+	done, err := c.nodes[i].lost.GiveUp(c.t.Context(), shown.ID)
 	if c.must("give up", err); done.ID != shown.ID {
 		c.t.Errorf("shown: %+v; given up: %+v", shown, done)
 	}
@@ -154,7 +154,7 @@ func TestGiveUpLostKeys(t *testing.T) {
 					t.Errorf("shown: %+v", shown)
 				}
 				for _, id := range []string{fmt.Sprint(p, "-000000000000"), "4-0", "x"} {
-					if _, err := last.GiveUp(t.Context(), id); !errors.Is(err, lostkeys.ErrRefused) {
+					if _, err := last.lost.GiveUp(t.Context(), id); !errors.Is(err, lostkeys.ErrRefused) {
 						t.Errorf("give up %s: %v", id, err)
 					}
 				}
@@ -182,8 +182,8 @@ func TestGiveUpLostKeys(t *testing.T) {
 				if err != nil || next.Token <= lock.Token {
 					t.Errorf("fencing token %d after %d: %v", next.Token, lock.Token, err)
 				}
-				c.must("backup", last.Backup(t.Context(), nil, func() io.Writer { return io.Discard }))
-				if _, err := last.GiveUp(t.Context(), shown.ID); !errors.Is(err, lostkeys.ErrRefused) {
+				c.must("backup", last.backups.Write(t.Context(), nil, func() io.Writer { return io.Discard }))
+				if _, err := last.lost.GiveUp(t.Context(), shown.ID); !errors.Is(err, lostkeys.ErrRefused) {
 					t.Errorf("giving up again: %v", err)
 				}
 				c.restartAfter(0, func() {})
@@ -233,10 +233,10 @@ func TestGiveUpWaitsForAReplicaThatIsDown(t *testing.T) {
 		c.close(2, down)
 		c.nodes = c.nodes[:2]
 		c.loss(0, p, "no answer from n3")
-		if _, err := c.nodes[0].GiveUp(t.Context(), shown.ID); !errors.Is(err, lostkeys.ErrRefused) {
+		if _, err := c.nodes[0].lost.GiveUp(t.Context(), shown.ID); !errors.Is(err, lostkeys.ErrRefused) {
 			t.Fatalf("while a replica is down: %v", err)
 		}
-		c.wait("the removal", func() bool { _, err := c.nodes[0].Remove(t.Context(), down.ID()); return err == nil })
+		c.wait("the removal", func() bool { _, err := c.nodes[0].members.Remove(t.Context(), down.ID()); return err == nil })
 		if loss := c.giveUp(0, p); shown.Keys != 1 || loss.Keys != 2 || !slices.Equal(loss.Outdated, []string{"n3"}) {
 			t.Errorf("%d keys are lost with the third replica; without it: %+v", shown.Keys, loss)
 		}

@@ -49,7 +49,7 @@ func TestPreviewOfLossesBeginLeaderWaitsOnce(t *testing.T) {
 		c.zeroNewestTable(0)
 		time.Sleep(10 * time.Second)
 		began := time.Now()
-		losses, err := c.nodes[0].Losses(t.Context())
+		losses, err := c.nodes[0].lost.Preview(t.Context())
 		if took := time.Since(began); err != nil || took > 20*time.Second {
 			t.Errorf("%d partitions take %v: %v", len(losses), took, err)
 		}
@@ -65,7 +65,7 @@ func TestPreviewOfManyPartitionsWithoutALeaderWaitsOnce(t *testing.T) {
 		}
 		c.restartAfter(0, func() {})
 		began := time.Now()
-		losses, err := c.nodes[0].Losses(t.Context())
+		losses, err := c.nodes[0].lost.Preview(t.Context())
 		if took := time.Since(began); err != nil || took > 10*time.Second || len(losses) != 16 || !strings.Contains(losses[15].Refusal, "no leader") {
 			t.Errorf("after %v: %+v, %v", took, losses, err)
 		}
@@ -79,7 +79,7 @@ func TestOneSectorOfTheNewestTableCostsASoleNodeOnePartition(t *testing.T) {
 		old := c.oldKeysAndANewOne()
 		c.zeroNewestTable(0)
 		written, _ := c.nodes[0].router.Partition([]byte("new"))
-		if losses, err := c.nodes[0].Losses(t.Context()); err != nil || len(losses) != 1 || losses[0].Partition != written {
+		if losses, err := c.nodes[0].lost.Preview(t.Context()); err != nil || len(losses) != 1 || losses[0].Partition != written {
 			t.Errorf("%+v, %v; want only partition %d", losses, err, written)
 		}
 		for key := range old {

@@ -61,7 +61,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 		for i := range 50 {
 			put(t, n, fmt.Sprintf("k%d", i), "v")
 		}
-		before, err := n.Describe()
+		before, err := n.members.Describe()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,7 +70,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 		}
 		n = start(t, c)
 		ready(t, n)
-		after, err := n.Describe()
+		after, err := n.members.Describe()
 		if err != nil || after.ClusterID != before.ClusterID {
 			t.Errorf("cluster %s became %s, %v", before.ClusterID, after.ClusterID, err)
 		}
@@ -138,7 +138,7 @@ func TestReadyWithoutSomePartitions(t *testing.T) {
 		two := start(t, other)
 		ready(t, two)
 		leaders := func() (n []int) { // by member
-			d, err := one.Describe()
+			d, err := one.members.Describe()
 			if err != nil {
 				t.Fatal(err)
 			}

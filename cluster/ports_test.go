@@ -16,10 +16,10 @@ func TestNodeServesItsRedisPort(t *testing.T) {
 		r.must("write", err)
 		time.Sleep(10 * time.Second) // the partition's clock goes on without an entry
 		for _, n := range r.running {
-			set, err := n.ReadKeys(t.Context(), p, [][]byte{key}, nil)
+			set, err := n.txns.ReadKeys(t.Context(), p, [][]byte{key}, nil)
 			r.must("read", err)
-			if !set.Detailed || len(n.OtherPorts()) != 1 {
-				t.Errorf("details: %v, ports to ask: %v", set.Detailed, n.OtherPorts())
+			if !set.Detailed || len(n.ports.OtherPorts()) != 1 {
+				t.Errorf("details: %v, ports to ask: %v", set.Detailed, n.ports.OtherPorts())
 			}
 			if it := set.Items[0]; string(it.ContentType) != "a/b" || (it.ExpiresAt-set.Clock+500)/1000 != 3590 {
 				t.Errorf("got %+v at clock %d", it, set.Clock)

@@ -31,7 +31,7 @@ func TestReadParts(t *testing.T) {
 				for _, part := range parts[1:] { // followers learn of the last of these commits only after the read has begun
 					put(t, n, string(part.Keys[0]), want)
 				}
-				sets, err := n.ReadParts(t.Context(), parts)
+				sets, err := n.txns.ReadParts(t.Context(), parts)
 				if err != nil || sets[0] != nil {
 					t.Fatalf("the locked key was read as %v, %v", sets[0], err)
 				}

@@ -166,14 +166,14 @@ var requestKinds = map[string]func(ctx context.Context, at *Node, key string) er
 		if err != nil {
 			return err
 		}
-		b, err := at.AskTxn(ctx, at.router.State().Placement[p][0].Node(), []byte("running?"))
+		b, err := at.txns.AskTxn(ctx, at.router.State().Placement[p][0].Node(), []byte("running?"))
 		if err == nil && string(b) != "running?" {
 			err = fmt.Errorf("answer %q", b)
 		}
 		return err
 	},
 	"moves": func(ctx context.Context, at *Node, _ string) error {
-		_, err := at.Moves(ctx)
+		_, err := at.members.Moves(ctx)
 		return err
 	},
 }
@@ -184,7 +184,7 @@ func transactAcross(ctx context.Context, at *Node, key string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := at.ReadKeys(ctx, p, [][]byte{[]byte(key)}, nil); err != nil {
+	if _, err := at.txns.ReadKeys(ctx, p, [][]byte{[]byte(key)}, nil); err != nil {
 		return err
 	}
 	c := command.Txn{ID: command.TxnID{Node: at.ID(), Incarnation: 1, Seq: 1}, Attempt: 1, Primary: p}
@@ -195,17 +195,17 @@ func transactAcross(ctx context.Context, at *Node, key string) error {
 	}
 	until, _ := ctx.Deadline()
 	done := make(chan error, 1)
-	at.BeginTransact(p, command.Append(nil, &command.Command{Kind: command.KindPrepare, Txn: &prepare}), until, func(_ command.Result, err error) {
+	at.txns.BeginTransact(p, command.Append(nil, &command.Command{Kind: command.KindPrepare, Txn: &prepare}), until, func(_ command.Result, err error) {
 		done <- err
 	})
 	if err := <-done; err != nil {
 		return fmt.Errorf("prepare: %w", err)
 	}
 	c.Decision = command.DecideThen
-	if _, err := at.Transact(ctx, p, command.Append(nil, &command.Command{Kind: command.KindCommit, Txn: &c})); err != nil {
+	if _, err := at.txns.Transact(ctx, p, command.Append(nil, &command.Command{Kind: command.KindCommit, Txn: &c})); err != nil {
 		return fmt.Errorf("commit: %w", err)
 	}
-	st, err := at.TxnState(ctx, p, c.ID)
+	st, err := at.txns.TxnState(ctx, p, c.ID)
 	if err == nil && st.State != command.TxnCommitted {
 		err = fmt.Errorf("state %v", st.State)
 	}

@@ -16,8 +16,8 @@ func TestSetReplicasDuringAnUpgrade(t *testing.T) {
 		r.start(1)
 		r.awaitReady()
 		n := r.running[1]
-		r.must("the present number", n.SetReplicas(t.Context(), 3))
-		r.wait("the change is accepted", func() bool { return n.SetReplicas(t.Context(), 1) == nil })
-		r.wait("the upgrade is finished", func() bool { return n.FinishUpgrade(t.Context()) == nil })
+		r.must("the present number", n.members.SetReplicas(t.Context(), 3))
+		r.wait("the change is accepted", func() bool { return n.members.SetReplicas(t.Context(), 1) == nil })
+		r.wait("the upgrade is finished", func() bool { return n.upgrades.Finish(t.Context()) == nil })
 	})
 }

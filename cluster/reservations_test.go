@@ -43,7 +43,7 @@ func TestReservationDelaysWrites(t *testing.T) {
 				})
 				_, _, err = n.Write(t.Context(), keys.Write{Key: []byte("{k}2")})
 				r.must("write", err)
-				if _, err = n.ReadKeys(t.Context(), p, reserved, nil); err != nil || time.Since(began) > 100*time.Millisecond {
+				if _, err = n.txns.ReadKeys(t.Context(), p, reserved, nil); err != nil || time.Since(began) > 100*time.Millisecond {
 					t.Errorf("others took %v, with error %v", time.Since(began), err)
 				}
 				time.Sleep(50 * time.Millisecond)

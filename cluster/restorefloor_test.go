@@ -19,7 +19,7 @@ func TestSecondRestoreRepeatsNoVersionOrToken(t *testing.T) {
 			c := newTestCluster(t, 1, func(c *Config) { c.Partitions = 1 })
 			n := c.nodes[0]
 			c.interruptRestore(file)
-			_, err := n.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
+			_, err := n.restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
 			c.must("restore", err)
 			res, _, err := n.Write(t.Context(), keys.Write{Key: []byte("k")})
 			c.must("put", err)

@@ -19,13 +19,13 @@ func TestRestoreAsSoonAsANewClusterIsReady(t *testing.T) {
 		ready(t, old)
 		put(t, old, "k", "v")
 		var file bytes.Buffer
-		if err := old.Backup(t.Context(), nil, func() io.Writer { return &file }); err != nil {
+		if err := old.backups.Write(t.Context(), nil, func() io.Writer { return &file }); err != nil {
 			t.Fatal(err)
 		}
 		configs := tc.together(3, 3)
 		first := start(t, configs[0])
 		sameCluster(t, first, start(t, configs[1]), start(t, configs[2]))
-		if got, err := first.Restore(t.Context(), &file, backups.RestoreOptions{}); err != nil || got.Keys != 1 {
+		if got, err := first.restores.Restore(t.Context(), &file, backups.RestoreOptions{}); err != nil || got.Keys != 1 {
 			t.Errorf("restored %+v, %v; want 1 key", got, err)
 		}
 	})

@@ -22,7 +22,7 @@ import (
 func (c *testCluster) backup(prefix string) []byte {
 	c.t.Helper()
 	var out bytes.Buffer
-	c.must("back up", c.nodes[len(c.nodes)-1].Backup(c.t.Context(), []byte(prefix), func() io.Writer { return &out }))
+	c.must("back up", c.nodes[len(c.nodes)-1].backups.Write(c.t.Context(), []byte(prefix), func() io.Writer { return &out }))
 	return out.Bytes()
 }
 
@@ -57,13 +57,13 @@ func TestRestoreElsewhere(t *testing.T) {
 		for range writes {
 			from.must("write", <-sem)
 		}
-		_, err := from.nodes[0].CreateToken(t.Context(), [32]byte{7}, meta.Token{Name: "shop", Append: []string{"ledger/"}}, 0)
+		_, err := from.nodes[0].tokens.Create(t.Context(), [32]byte{7}, meta.Token{Name: "shop", Append: []string{"ledger/"}}, 0)
 		from.must("create token", err)
 		file := from.backup("")
 
 		to := newTestCluster(t, 1, func(c *Config) { c.Partitions = 16 })
 		n := to.nodes[0]
-		_, err = n.Restore(t.Context(), bytes.NewReader(file[:len(file)-50]), backups.RestoreOptions{})
+		_, err = n.restores.Restore(t.Context(), bytes.NewReader(file[:len(file)-50]), backups.RestoreOptions{})
 		if !errors.Is(err, backups.ErrBadBackup) || !strings.Contains(err.Error(), "DELETE /v1/admin/restore") {
 			t.Fatalf("a backup that was cut off: %v", err)
 		}
@@ -75,10 +75,10 @@ func TestRestoreElsewhere(t *testing.T) {
 		if r, err := n.Health(t.Context()); err != nil || r.Summary != "A backup is being restored." {
 			t.Errorf("health during a restore: %+v, %v", r, err)
 		}
-		if _, err := n.Restore(t.Context(), bytes.NewReader(from.backup("")), backups.RestoreOptions{}); !errors.Is(err, backups.ErrNotEmpty) {
+		if _, err := n.restores.Restore(t.Context(), bytes.NewReader(from.backup("")), backups.RestoreOptions{}); !errors.Is(err, backups.ErrNotEmpty) {
 			t.Errorf("another backup: %v", err)
 		}
-		done, err := n.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
+		done, err := n.restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
 		to.must("restore", err)
 		if int(done.Keys) != len(writes) || to.count() != len(writes) {
 			t.Fatalf("restored %d keys, found %d, want %d", done.Keys, to.count(), len(writes))
@@ -92,13 +92,13 @@ func TestRestoreElsewhere(t *testing.T) {
 				t.Errorf("%s: version %d, TTL %v; want version %d, TTL %v", w.Key, got.Version, got.TTL, want.Version, want.TTL)
 			}
 		}
-		if token, err := n.FindToken(t.Context(), [32]byte{7}); err != nil || len(token.Append) != 1 {
+		if token, err := n.tokens.Find(t.Context(), [32]byte{7}, time.Now()); err != nil || len(token.Append) != 1 {
 			t.Errorf("access token: %+v, %v", token, err)
 		}
 		if res, _, err := n.Write(t.Context(), keys.Write{Key: []byte("new")}); err != nil || res.Version <= 1<<40 {
 			t.Errorf("a new key has version %d, %v; want more than %d", res.Version, err, 1<<40)
 		}
-		if _, err := n.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, backups.ErrNotEmpty) {
+		if _, err := n.restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, backups.ErrNotEmpty) {
 			t.Errorf("restored again: %v", err)
 		}
 	})
@@ -116,7 +116,7 @@ func TestGiveUpRestore(t *testing.T) {
 			c.must("delete", c.delete(0, fmt.Sprintf("a/%d", i)))
 		}
 		for range 2 { // the second time with the same ID in the partitions
-			_, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
+			_, err := c.nodes[0].restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
 			c.must("restore", err)
 			if n := c.count(); n != 111 {
 				t.Fatalf("%d keys, want 111", n)
@@ -127,10 +127,10 @@ func TestGiveUpRestore(t *testing.T) {
 				c.must("delete", c.delete(0, string(it.Key)))
 			}
 		}
-		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file[:len(file)-1]), backups.RestoreOptions{}); !errors.Is(err, backups.ErrBadBackup) {
+		if _, err := c.nodes[0].restores.Restore(t.Context(), bytes.NewReader(file[:len(file)-1]), backups.RestoreOptions{}); !errors.Is(err, backups.ErrBadBackup) {
 			t.Fatalf("a backup that was cut off: %v", err)
 		}
-		c.must("give up", c.nodes[0].GiveUpRestore(t.Context()))
+		c.must("give up", c.nodes[0].restores.GiveUp(t.Context()))
 		if n := c.count(); n != 0 {
 			t.Errorf("%d keys are left", n)
 		}
@@ -149,7 +149,7 @@ func TestBackupNamesPartitionWithoutLeader(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		err := c.nodes[0].Backup(ctx, nil, func() io.Writer { t.Error("the backup began"); return io.Discard })
+		err := c.nodes[0].backups.Write(ctx, nil, func() io.Writer { t.Error("the backup began"); return io.Discard })
 		if !errors.Is(err, router.ErrUnavailable) {
 			t.Errorf("got %v", err)
 		}

@@ -36,7 +36,7 @@ func TestSnapshotSettlesTransactionsInDoubt(t *testing.T) {
 			} else {
 				txn.Decision = command.DecideThen
 			}
-			_, err := n.Transact(t.Context(), both[at], command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
+			_, err := n.txns.Transact(t.Context(), both[at], command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
 			c.must(fmt.Sprint(kind), err)
 		}
 		put := func(key, value string) command.TxnOp {
@@ -75,7 +75,7 @@ func TestSettledWritesStayWithinTheMemoryOfViews(t *testing.T) {
 		sorted := slices.Sorted(slices.Values(both))
 		txn := command.Txn{ID: command.TxnID{Node: n.ID(), Incarnation: 1, Seq: 1}, Attempt: 1, Primary: sorted[0]}
 		send := func(kind command.Kind, p ring.PartitionID) {
-			_, err := n.Transact(t.Context(), p, command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
+			_, err := n.txns.Transact(t.Context(), p, command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
 			c.must(fmt.Sprint(kind), err)
 		}
 		for i, key := range []string{"a", "{t}"} {

@@ -98,7 +98,7 @@ func TestGiveUpOfASparseBlockRevivesNothing(t *testing.T) {
 				}
 			}
 			v.Close()
-			losses, err := c.nodes[0].Losses(t.Context())
+			losses, err := c.nodes[0].lost.Preview(t.Context())
 			c.must("preview", err)
 			for _, l := range losses {
 				if shown := c.loss(0, l.Partition, ""); shown.SalvageKeys != shown.Keys { // each has an older value

@@ -84,7 +84,7 @@ func (p *standbyPair) promote() standby.Status {
 	status, err := c.nodes[0].Standby().Promote(c.t.Context(), &promotion)
 	c.must("promote", err)
 	var file bytes.Buffer
-	eventually(c.t, func() error { return c.nodes[0].Backup(c.t.Context(), nil, func() io.Writer { return &file }) })
+	eventually(c.t, func() error { return c.nodes[0].backups.Write(c.t.Context(), nil, func() io.Writer { return &file }) })
 	var has archived
 	has.add(c, file.Bytes())
 	for key, want := range p.archive.keys {
@@ -155,7 +155,7 @@ func (p *standbyPair) replaceLastNode(lost bool) {
 	p.step(0)
 	ready(c.t, c.nodes[last])
 	eventually(c.t, func() error {
-		_, err := c.nodes[0].Remove(c.t.Context(), old.ID())
+		_, err := c.nodes[0].members.Remove(c.t.Context(), old.ID())
 		return err
 	})
 	p.step(last)

@@ -77,7 +77,7 @@ func TestNodeThatMissedTheResumeRefusesNoReads(t *testing.T) {
 		c := newTestCluster(t, 3, slowCopies)
 		c.suspend(0)
 		time.Sleep(5 * time.Second)
-		c.missesAndReturns(func() { eventually(t, func() error { return c.nodes[0].Resume(t.Context()) }) })
+		c.missesAndReturns(func() { eventually(t, func() error { return c.nodes[0].restores.Resume(t.Context()) }) })
 	})
 }
 

@@ -18,7 +18,7 @@ import (
 func (c *testCluster) suspend(i int) (id string) {
 	c.t.Helper()
 	eventually(c.t, func() (err error) {
-		id, err = c.nodes[i].Suspend(c.t.Context())
+		id, err = c.nodes[i].restores.Suspend(c.t.Context())
 		return err
 	})
 	return id
@@ -49,7 +49,7 @@ func TestSuspensionAtEveryStepOfATransaction(t *testing.T) {
 							name, at, committed, archived, m.archive.header.Suspension, id)
 					}
 				}
-				m.must("resume", m.nodes[0].Resume(t.Context()))
+				m.must("resume", m.nodes[0].restores.Resume(t.Context()))
 			}
 		}
 	})
@@ -109,7 +109,7 @@ func TestInterruptedSuspension(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n, a := c.nodes[0], c.beginArchive()
 		first := c.suspend(0)
-		c.must("resume", n.Resume(t.Context()))
+		c.must("resume", n.restores.Resume(t.Context()))
 		suspendOne := func(p ring.PartitionID, epoch uint64) {
 			cmd := command.Append(nil, &command.Command{Kind: command.KindSuspend, Level: feature.Suspension, Epoch: epoch})
 			_, err := n.store.ApplyLocal(t.Context(), p, cmd)
@@ -119,7 +119,7 @@ func TestInterruptedSuspension(t *testing.T) {
 			}
 		}
 		suspendOne(0, 1<<40+1)
-		c.must("resume", n.Resume(t.Context()))
+		c.must("resume", n.restores.Resume(t.Context()))
 		c.must("put", c.put(0, "k"))
 		suspendOne(2, 1<<41+1)
 		id := c.suspend(0)
@@ -135,12 +135,12 @@ func TestSuspensionAndRestoreExcludeEachOther(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n, file := c.nodes[0], c.backup("")
 		c.suspend(0)
-		if _, err := n.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, worker.ErrSuspended) || n.Restoring() {
+		if _, err := n.restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, worker.ErrSuspended) || n.Restoring() {
 			t.Errorf("got %v, want ErrSuspended; restoring: %t", err, n.Restoring())
 		}
-		c.must("resume", n.Resume(t.Context()))
+		c.must("resume", n.restores.Resume(t.Context()))
 		c.interruptRestore(file)
-		if _, err := n.Suspend(t.Context()); !errors.Is(err, worker.ErrRestoring) || n.Suspended() {
+		if _, err := n.restores.Suspend(t.Context()); !errors.Is(err, worker.ErrRestoring) || n.Suspended() {
 			t.Errorf("got %v, want ErrRestoring; suspended: %t", err, n.Suspended())
 		}
 	})
@@ -152,14 +152,14 @@ func TestSuspendedClusterOnlyRevokesTokens(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n := c.nodes[0]
-		token, err := n.CreateToken(t.Context(), [32]byte{1}, meta.Token{Name: "early"}, 0)
+		token, err := n.tokens.Create(t.Context(), [32]byte{1}, meta.Token{Name: "early"}, 0)
 		c.must("create token", err)
 		c.suspend(0)
-		_, createErr := n.CreateToken(t.Context(), [32]byte{2}, meta.Token{Name: "late"}, 0)
-		_, limitErr := n.LimitToken(t.Context(), token.ID, 5)
+		_, createErr := n.tokens.Create(t.Context(), [32]byte{2}, meta.Token{Name: "late"}, 0)
+		_, limitErr := n.tokens.Limit(t.Context(), token.ID, 5)
 		if !errors.Is(createErr, worker.ErrSuspended) || !errors.Is(limitErr, worker.ErrSuspended) {
 			t.Errorf("a new token: %v; a new limit: %v", createErr, limitErr)
 		}
-		c.must("revoke token", n.RevokeToken(t.Context(), token.ID))
+		c.must("revoke token", n.tokens.Revoke(t.Context(), token.ID))
 	})
 }

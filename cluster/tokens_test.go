@@ -27,9 +27,9 @@ func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 		releasedKey := []byte(meta.TokenPrefix + hex.EncodeToString(released[:]))
 		_, err := n1.store.WriteMeta(t.Context(), keys.Write{Key: releasedKey, Value: []byte(`{"name":"old","monitor":true}`), TTL: time.Hour})
 		r.must("store token", err)
-		_, err = n1.CreateToken(t.Context(), lasting, meta.Token{Name: "lasting"}, 0)
+		_, err = n1.tokens.Create(t.Context(), lasting, meta.Token{Name: "lasting"}, 0)
 		r.must("create token", err)
-		_, err = n1.CreateToken(t.Context(), expiring, meta.Token{Name: "expiring"}, time.Hour)
+		_, err = n1.tokens.Create(t.Context(), expiring, meta.Token{Name: "expiring"}, time.Hour)
 		r.must("create token", err)
 		r.wait("n3 has all tokens with their dates", func() bool {
 			all, _ := r.running[3].tokens.List(time.Now())
@@ -50,11 +50,11 @@ func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 		if current() {
 			t.Error("n3 is alone, and takes its tokens for current")
 		}
-		if token, err := n3.FindToken(t.Context(), lasting); err == nil || errors.Is(err, engine.ErrNotFound) {
+		if token, err := n3.tokens.Find(t.Context(), lasting, time.Now()); err == nil || errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("n3 judges a token right after its start, without the leader: %+v, %v", token, err)
 		}
 		r.wait("n3 goes by its replica", func() bool {
-			_, err := n3.FindToken(t.Context(), lasting)
+			_, err := n3.tokens.Find(t.Context(), lasting, time.Now())
 			return err == nil
 		})
 		for _, hash := range [][32]byte{expiring, released} {

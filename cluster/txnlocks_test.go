@@ -44,7 +44,7 @@ func prepare(t *testing.T, n *Node, seq uint64, key, value string) prepared {
 
 func (p prepared) send(kind command.Kind, c command.Txn) *command.TxnReply {
 	p.t.Helper()
-	res, err := p.n.Transact(p.t.Context(), p.p, command.Append(nil, &command.Command{Kind: kind, Txn: &c}))
+	res, err := p.n.txns.Transact(p.t.Context(), p.p, command.Append(nil, &command.Command{Kind: kind, Txn: &c}))
 	if err != nil || res.Txn == nil {
 		p.t.Fatalf("transact: %+v, %v", res, err)
 	}
@@ -61,7 +61,7 @@ func (p prepared) commit() {
 
 func (p prepared) state(n *Node) command.TxnStatus {
 	p.t.Helper()
-	st, err := n.TxnState(p.t.Context(), p.p, p.c.ID)
+	st, err := n.txns.TxnState(p.t.Context(), p.p, p.c.ID)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func refused(t *testing.T, nodes []*Node, key string, p ring.PartitionID) {
 			return err
 		})
 		locked("read keys", func() error {
-			_, err := n.ReadKeys(soon(t), p, [][]byte{[]byte("other"), []byte(key)}, nil)
+			_, err := n.txns.ReadKeys(soon(t), p, [][]byte{[]byte("other"), []byte(key)}, nil)
 			return err
 		})
 		locked("list", func() error {

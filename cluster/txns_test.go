@@ -41,16 +41,16 @@ func TestAskTxn(t *testing.T) {
 				t.Fatalf("node %d: number %d, cluster %q", i, n.ID(), n.ClusterID())
 			}
 			for to := range ring.NodeID(2) {
-				b, err := n.AskTxn(t.Context(), to+1, []byte("hello"))
+				b, err := n.txns.AskTxn(t.Context(), to+1, []byte("hello"))
 				if want := fmt.Sprintf("hello from %d to n%d", n.ID(), to+1); err != nil || string(b) != want {
 					t.Errorf("%q, %v; want %q", b, err, want)
 				}
-				if _, err := n.AskTxn(t.Context(), to+1, nil); err == nil || !strings.Contains(err.Error(), "empty") {
+				if _, err := n.txns.AskTxn(t.Context(), to+1, nil); err == nil || !strings.Contains(err.Error(), "empty") {
 					t.Errorf("an error of the other side: %v", err)
 				}
 			}
 		}
-		if _, err := nodes[0].AskTxn(t.Context(), 9, []byte("hello")); !errors.Is(err, router.ErrUnavailable) {
+		if _, err := nodes[0].txns.AskTxn(t.Context(), 9, []byte("hello")); !errors.Is(err, router.ErrUnavailable) {
 			t.Errorf("a node that does not exist: %v", err)
 		}
 	})
@@ -63,30 +63,30 @@ func TestReadKeysAndStates(t *testing.T) {
 		version := put(t, nodes[0], "k", "v").Version
 		for _, n := range nodes {
 			p := n.Ring().Partition([]byte("k"))
-			set, err := n.ReadKeys(t.Context(), p, [][]byte{[]byte("k"), []byte("absent")}, [][]byte{[]byte("lock")})
+			set, err := n.txns.ReadKeys(t.Context(), p, [][]byte{[]byte("k"), []byte("absent")}, [][]byte{[]byte("lock")})
 			if err != nil || len(set.Items) != 2 || len(set.FencingTokens) != 1 {
 				t.Fatalf("%+v, %v", set, err)
 			}
 			if it := set.Items[0]; it.Version != version || string(it.Value) != "v" || set.Items[1].Version != 0 || set.Revision < version {
 				t.Errorf("%+v", set)
 			}
-			st, err := n.TxnState(t.Context(), p, command.TxnID{Node: 1, Incarnation: 1, Seq: 1})
+			st, err := n.txns.TxnState(t.Context(), p, command.TxnID{Node: 1, Incarnation: 1, Seq: 1})
 			if err != nil || st.State != command.TxnAbsent {
 				t.Errorf("an unknown transaction: %+v, %v", st, err)
 			}
-			if answer, err := n.StoredAnswer(t.Context(), p, &command.IdempotencyKey{}); err != nil || answer != nil {
+			if answer, err := n.txns.StoredAnswer(t.Context(), p, &command.IdempotencyKey{}); err != nil || answer != nil {
 				t.Errorf("an unknown token: %x, %v", answer, err)
 			}
 		}
 		// What is no command of the protocol must not get a way on which it is repeated.
 		cmd := command.Append(nil, &command.Command{Kind: command.KindPut, Key: []byte("k"), Value: []byte("w")})
-		if _, err := nodes[0].Transact(t.Context(), nodes[0].Ring().Partition([]byte("k")), cmd); err == nil {
+		if _, err := nodes[0].txns.Transact(t.Context(), nodes[0].Ring().Partition([]byte("k")), cmd); err == nil {
 			t.Error("a put was taken for a transaction")
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		abort := command.Append(nil, &command.Command{Kind: command.KindAbort, Txn: &command.Txn{ID: command.TxnID{Node: 1, Seq: 1}, Attempt: 1}})
-		if _, err := nodes[0].Transact(ctx, 0, abort); !errors.Is(err, router.ErrUnavailable) || errors.Is(err, router.ErrUnknownOutcome) {
+		if _, err := nodes[0].txns.Transact(ctx, 0, abort); !errors.Is(err, router.ErrUnavailable) || errors.Is(err, router.ErrUnknownOutcome) {
 			t.Errorf("what was never sent: %v", err)
 		}
 	})
@@ -106,10 +106,10 @@ func TestReadKeysOfTooMuch(t *testing.T) {
 		}
 		for i, n := range nodes {
 			p := n.Ring().Partition(keys[0])
-			if set, err := n.ReadKeys(t.Context(), p, keys[:8], nil); err != nil || len(set.Items) != 8 {
+			if set, err := n.txns.ReadKeys(t.Context(), p, keys[:8], nil); err != nil || len(set.Items) != 8 {
 				t.Errorf("8 MiB from node %d: %d items, %v", i, len(set.Items), err)
 			}
-			if _, err := n.ReadKeys(t.Context(), p, keys, nil); !errors.Is(err, engine.ErrTooLarge) || errors.Is(err, router.ErrUnavailable) {
+			if _, err := n.txns.ReadKeys(t.Context(), p, keys, nil); !errors.Is(err, engine.ErrTooLarge) || errors.Is(err, router.ErrUnavailable) {
 				t.Errorf("9 MiB from node %d: %v", i, err)
 			}
 		}
@@ -119,7 +119,7 @@ func TestReadKeysOfTooMuch(t *testing.T) {
 // begin waits for the end of a first attempt.
 func begin(n *Node, p ring.PartitionID, cmd []byte, within time.Duration) (res command.Result, err error) {
 	ended := make(chan struct{})
-	n.BeginTransact(p, cmd, time.Now().Add(within), func(r command.Result, e error) {
+	n.txns.BeginTransact(p, cmd, time.Now().Add(within), func(r command.Result, e error) {
 		res, err = r, e
 		close(ended)
 	})

@@ -83,7 +83,7 @@ func (c vacuumScript) writeSteadily(ctx context.Context) {
 func TestVacuumWaitsForArchives(t *testing.T) {
 	runVacuumScript(t, 1, func(c vacuumScript) {
 		report := func(name string) {
-			c.must("report", c.nodes[0].ReportArchive(c.t.Context(), backups.ArchiveReport{Name: name, MaxLag: time.Minute}))
+			c.must("report", c.nodes[0].archives.Report(c.t.Context(), backups.ArchiveReport{Name: name, MaxLag: time.Minute}))
 		}
 		archive := c.beginArchive()
 		c.putAndDelete(deletedMark)
@@ -99,7 +99,7 @@ func TestVacuumWaitsForArchives(t *testing.T) {
 		c.wantCursor(cursor, nil)
 		c.wantRefusal(`"ringkv archive forget near"`)
 
-		c.must("forget", c.nodes[0].ForgetArchive(c.t.Context(), "near"))
+		c.must("forget", c.nodes[0].archives.Forget(c.t.Context(), "near"))
 		report("far")
 		v = c.start(withNow)
 		for range 2 {
@@ -122,7 +122,7 @@ func TestVacuumWaitsForArchives(t *testing.T) {
 func TestVacuumOutlastsARestartBeforeTheCut(t *testing.T) {
 	runVacuumScript(t, 3, func(c vacuumScript) {
 		report := func() {
-			c.must("report", c.nodes[0].ReportArchive(c.t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Hour}))
+			c.must("report", c.nodes[0].archives.Report(c.t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Hour}))
 		}
 		c.putAndDelete(deletedMark)
 		report()
@@ -230,7 +230,7 @@ func TestVacuumGetsANewDriverAtEachStep(t *testing.T) {
 	tier.Long(t)
 	runVacuumScript(t, 3, func(c vacuumScript) {
 		report := func() {
-			c.must("report", c.nodes[0].ReportArchive(c.t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Hour}))
+			c.must("report", c.nodes[0].archives.Report(c.t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Hour}))
 		}
 		const held = 2 // this node cannot compact
 		release := c.holdView(held)
@@ -260,7 +260,7 @@ func TestVacuumGetsANewDriverAtEachStep(t *testing.T) {
 		c.shows(v, "waiting for the archive")
 		restartDriver()
 		c.shows(v, "waiting for the archive")
-		c.must("forget", c.nodes[0].ForgetArchive(c.t.Context(), "a"))
+		c.must("forget", c.nodes[0].archives.Forget(c.t.Context(), "a"))
 		c.await(v, "the cut", func(v *vacuumstatus.Vacuum) bool { return !strings.Contains(v.Progress, "archive") })
 		restartDriver()
 		c.shows(v, "older view")

@@ -85,8 +85,8 @@ func TestVacuumFailsAfterARepair(t *testing.T) {
 		hold     func(c vacuumScript, node int) (release func())
 	}{
 		"before the cut": {"waiting for the archive", func(c vacuumScript, _ int) func() {
-			c.must("report", c.nodes[0].ReportArchive(c.t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Hour}))
-			return func() { c.must("forget", c.nodes[0].ForgetArchive(c.t.Context(), "a")) }
+			c.must("report", c.nodes[0].archives.Report(c.t.Context(), backups.ArchiveReport{Name: "a", MaxLag: time.Hour}))
+			return func() { c.must("forget", c.nodes[0].archives.Forget(c.t.Context(), "a")) }
 		}},
 		"during the compaction": {"older view", vacuumScript.holdView},
 	} {

@@ -51,7 +51,7 @@ func runVacuumScript(t *testing.T, nodes int, script func(c vacuumScript), chang
 func (c vacuumScript) awaitPlacement() {
 	c.t.Helper()
 	c.wait("the end of all moves", func() bool {
-		moves, err := c.nodes[0].Moves(c.t.Context())
+		moves, err := c.nodes[0].members.Moves(c.t.Context())
 		return err == nil && len(moves) == 0
 	})
 }
@@ -227,7 +227,7 @@ func (c vacuumScript) backupWithResponse(response string, ttl time.Duration) *by
 // storeResponse restores a stored response into an empty cluster.
 func (c vacuumScript) storeResponse(response string, ttl time.Duration) {
 	c.t.Helper()
-	_, err := c.nodes[0].Restore(c.t.Context(), c.backupWithResponse(response, ttl), backups.RestoreOptions{})
+	_, err := c.nodes[0].restores.Restore(c.t.Context(), c.backupWithResponse(response, ttl), backups.RestoreOptions{})
 	c.must("restore", err)
 }
 

@@ -107,7 +107,7 @@ func (c vacuumScript) forget(seq uint64) {
 
 func (c vacuumScript) send(kind command.Kind, txn *command.Txn) {
 	c.t.Helper()
-	_, err := c.nodes[0].Transact(c.t.Context(), 0, command.TxnCommand(kind, txn))
+	_, err := c.nodes[0].txns.Transact(c.t.Context(), 0, command.TxnCommand(kind, txn))
 	c.must("transact", err)
 }
 
@@ -253,7 +253,7 @@ func TestVacuumWaitsForTheViewOfABackup(t *testing.T) {
 			v = c.start(withNow)
 			c.waitsFor(v, "n1 waits for the older view of a backup")
 		}}
-		c.must("backup", c.nodes[0].Backup(c.t.Context(), nil, func() io.Writer { return file }))
+		c.must("backup", c.nodes[0].backups.Write(c.t.Context(), nil, func() io.Writer { return file }))
 		c.completes(v)
 		c.wantErased(deletedMark)
 	})
@@ -279,7 +279,7 @@ func TestVacuumOfAClusterThatRefusesClients(t *testing.T) {
 		c.suspend(0)
 		c.completes(c.start(withWait))
 		c.wantErased(deletedMark)
-		c.must("resume", c.nodes[0].Resume(c.t.Context()))
+		c.must("resume", c.nodes[0].restores.Resume(c.t.Context()))
 
 		c.putAndDelete(deletedMark)
 		c.interruptRestore(c.backupWithResponse(responseMark, time.Second).Bytes())

@@ -42,7 +42,7 @@ func (p *Partition) txnCost(data []byte) int {
 	switch h.Kind {
 	case command.KindPrepare:
 		body := len(data)
-		if hasRanges(data) {
+		if command.HasRanges(data) {
 			body += narrowingCost
 		}
 		return cost + p.overdueCost(data) + recordCost(len(data), body, was)

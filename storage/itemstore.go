@@ -138,9 +138,9 @@ func (p *Partition) deleteItem(b engine.Batch, key []byte, rec *layout.Item) err
 	return b.Delete(p.buf.key)
 }
 
-// VerifyKey reads what a write of a key reads, or with value all of its item. It returns ErrCorrupt if that is damaged.
-func VerifyKey(r engine.Reader, id ring.PartitionID, key []byte, value bool) (err error) {
-	if heads, ok := r.(engine.HeadReader); ok && !value {
+// VerifyKey reads what a write of a key reads. It returns ErrCorrupt if that is damaged.
+func VerifyKey(r engine.Reader, id ring.PartitionID, key []byte) (err error) {
+	if heads, ok := r.(engine.HeadReader); ok {
 		_, _, err = heads.GetHead(layout.AppendItemKey(nil, id, key))
 	} else {
 		_, err = Get(r, id, key)

@@ -20,12 +20,6 @@ func (b *prepareBuf) narrow() {
 // narrowingCost is an upper bound of what narrow adds to the body: an end for each range, and a number for each append.
 const narrowingCost = command.MaxTxnRanges*(command.MaxBoundBytes+2) + command.MaxTxnAppends*binary.MaxVarintLen64
 
-// hasRanges reports whether an encoded command has ranges.
-func hasRanges(data []byte) (found bool) {
-	_, _ = command.Inspect(data, func(space command.LockSpace, _ []byte, _ bool) { found = found || space == command.RangeSpace })
-	return found
-}
-
 // crowdedOut reports whether an attempt with ranges or overdue keys, which adds cost to the batch, does not fit beside the expiries of
 // those keys and the ones that its earlier attempt has deferred. It gets NO(conflict) then. That ends the deferrals, so the next attempt fits.
 func (a *txnApplier) crowdedOut(cost int) bool {

@@ -44,7 +44,7 @@ func (p *Partition) VerifyCommand(r engine.Reader, data []byte, values bool) (er
 func (p *Partition) verifyName(r engine.Reader, space command.LockSpace, name []byte) (err error) {
 	switch space {
 	case command.ItemSpace:
-		return VerifyKey(r, p.id, name, false)
+		return VerifyKey(r, p.id, name)
 	case command.LeaseSpace:
 		_, err = lease.FencingToken(r, p.id, name)
 	case command.IdempotencySpace:

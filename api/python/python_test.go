@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -56,7 +56,7 @@ func runPython(t *testing.T, names ...string) {
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that it ends its nodes
 	cmd.WaitDelay = 20 * time.Second
 	cmd.Env = append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1", "TEST_BINARY="+binary,
-		"TEST_ADDRESSES="+strings.Join(localcluster.FreeAddrsForTest(t, 40), ","))
+		"TEST_ADDRESSES="+strings.Join(freeport.Addrs(t, 40), ","))
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {

@@ -86,11 +86,13 @@ func (s *slowScene) lock() {
 	prepare.Prepare = &command.Prepare{
 		Protocol: command.Auto, Participants: []ring.PartitionID{p}, Partitions: 4, Then: []command.TxnOp{{Kind: command.OpPut, Key: []byte(slowKey)}},
 	}
-	res, err := n.Node.Transact(s.t.Context(), p, command.TxnCommand(command.KindPrepare, &prepare))
+	res, err := n.Node.Node.Txns().Transact(s.t.Context(), p, command.TxnCommand(command.KindPrepare, &prepare))
 	if err != nil || res.Txn == nil || res.Txn.Kind != command.ReplyYes {
 		s.t.Fatalf("prepare: %+v, %v", res.Txn, err)
 	}
-	time.AfterFunc(time.Second, func() { _, _ = n.Node.Transact(s.t.Context(), p, command.TxnCommand(command.KindAbort, &abort)) })
+	time.AfterFunc(time.Second, func() {
+		_, _ = n.Node.Node.Txns().Transact(s.t.Context(), p, command.TxnCommand(command.KindAbort, &abort))
+	})
 }
 
 // leader returns the index of the node that leads slowKey.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/server/conns"
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 // DefaultIdleTimeout is the default of Config.IdleTimeout. It is longer than the 60 to 600 s for which load balancers
@@ -71,7 +71,7 @@ func (c Config) withDefaults() Config {
 	c.WriteTimeout = cmp.Or(c.WriteTimeout, time.Minute)
 	c.IdleTimeout = cmp.Or(c.IdleTimeout, DefaultIdleTimeout)
 	c.MaxHeaderBytes = cmp.Or(c.MaxHeaderBytes, 32<<10)
-	c.MaxConns = cmp.Or(c.MaxConns, conns.MaxFiles()/2)
+	c.MaxConns = cmp.Or(c.MaxConns, disk.MaxFiles()/2)
 	if c.TLS != nil {
 		c.TLS = c.TLS.Clone()
 		c.TLS.DynamicRecordSizingDisabled = true // otherwise the first responses are split, and each part costs a system call

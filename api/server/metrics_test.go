@@ -116,7 +116,7 @@ func TestMetricsOfNode(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		n := startNode(t, cluster.Config{Partitions: 1})
 		report := backups.ArchiveReport{Name: "default", MaxLag: time.Minute}
-		eventually(t, "an archive", func() bool { return n.ReportArchive(t.Context(), report) == nil })
+		eventually(t, "an archive", func() bool { return n.Archives().Report(t.Context(), report) == nil })
 		do(t, nodeServer(t, server.Config{}, n, nil), call{method: "PUT", target: groupTarget("a/"), body: groupReport})
 		index := call{method: "PUT", target: api.PathIndexes + "/a", body: `{"prefix":"a","fields":[{"field":"/a"}]}`}
 		do(t, nodeServer(t, server.Config{}, n, nil), index)

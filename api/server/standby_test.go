@@ -126,12 +126,12 @@ func TestPromotionBringsNoTokensWithoutACredential(t *testing.T) {
 		promote := call{method: "POST", target: api.PathPromote + "?at=a", body: fmt.Sprintf(
 			`{"created":"2000-01-01T00:00:00Z","keys":1,"bytes":2,"tokens":[{"hash":"%064d","rights":{"name":"mine","admin":true}}]}`, 1)}
 		resp, body := ask(t, listen(t, s), promote)
-		if tokens, err := n.Tokens(); resp.StatusCode != http.StatusForbidden || len(tokens) > 0 || err != nil || !n.Restoring() {
+		if tokens, err := n.AccessTokens().List(time.Now()); resp.StatusCode != http.StatusForbidden || len(tokens) > 0 || err != nil || !n.Restoring() {
 			t.Errorf("without a credential: %d %s; tokens %+v, %v", resp.StatusCode, body, tokens, err)
 		}
 		promote.header = credential
 		w := do(t, s, promote)
-		if tokens, err := n.Tokens(); w.Code != http.StatusOK || len(tokens) != 1 || err != nil {
+		if tokens, err := n.AccessTokens().List(time.Now()); w.Code != http.StatusOK || len(tokens) != 1 || err != nil {
 			t.Errorf("with a credential: %d %s; tokens %+v, %v", w.Code, w.Body, tokens, err)
 		}
 		time.Sleep(2 * time.Minute)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
@@ -46,11 +47,11 @@ func TestTokensNeedACredentialDuringTheTransition(t *testing.T) {
 func TestBackupBringsNoTokensWithoutACredential(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		source := startNode(t, cluster.Config{Partitions: 1})
-		if _, err := source.CreateToken(t.Context(), [32]byte{1}, meta.Token{Name: "mine", Admin: true}, 0); err != nil {
+		if _, err := source.AccessTokens().Create(t.Context(), [32]byte{1}, meta.Token{Name: "mine", Admin: true}, 0); err != nil {
 			t.Fatal(err)
 		}
 		var file bytes.Buffer
-		if err := source.Backup(t.Context(), nil, func() io.Writer { return &file }); err != nil {
+		if err := source.Backups().Write(t.Context(), nil, func() io.Writer { return &file }); err != nil {
 			t.Fatal(err)
 		}
 		n := startNode(t, cluster.Config{Partitions: 1})
@@ -59,12 +60,12 @@ func TestBackupBringsNoTokensWithoutACredential(t *testing.T) {
 		restore := call{method: "POST", target: api.PathRestore, body: file.String()}
 
 		resp, body := ask(t, listen(t, s), restore)
-		if tokens, err := n.Tokens(); resp.StatusCode != http.StatusForbidden || len(tokens) > 0 || err != nil {
+		if tokens, err := n.AccessTokens().List(time.Now()); resp.StatusCode != http.StatusForbidden || len(tokens) > 0 || err != nil {
 			t.Errorf("without a credential: %d %s; tokens %+v, %v", resp.StatusCode, body, tokens, err)
 		}
 		restore.header = []string{"Authorization: Bearer right"}
 		w := do(t, s, restore)
-		if tokens, err := n.Tokens(); w.Code != http.StatusOK || len(tokens) != 1 || err != nil {
+		if tokens, err := n.AccessTokens().List(time.Now()); w.Code != http.StatusOK || len(tokens) != 1 || err != nil {
 			t.Errorf("with a credential: %d %s; tokens %+v, %v", w.Code, w.Body, tokens, err)
 		}
 		eventually(t, "the metric says that the tokens are current", func() bool {

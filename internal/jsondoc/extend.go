@@ -44,7 +44,7 @@ func topLevelNames(object []byte) ([]string, error) {
 	var u unquoter
 	s.enter()
 	for s.next() {
-		if name, ok := u.unquote(s.name.of(object)); ok {
+		if name, ok := u.Unquote(s.name.of(object)); ok {
 			names = append(names, string(name))
 		}
 		s.value()

@@ -78,7 +78,7 @@ func (f *finder) object(steps []string) {
 	seen := false
 	f.enter()
 	for f.next() {
-		switch name, ok := f.unquote(f.name.of(f.text)); {
+		switch name, ok := f.Unquote(f.name.of(f.text)); {
 		case !ok || string(name) != steps[0]:
 			f.value()
 		case seen:

@@ -58,10 +58,6 @@ func (f *Finder) Find(doc []byte, paths []Path, found []Found) error {
 	return err
 }
 
-// Unquote returns the content of a valid JSON string, or false if it contains a lone surrogate. The next call of a method of f may
-// overwrite the content.
-func (f *Finder) Unquote(token []byte) ([]byte, bool) { return f.unquote(token) }
-
 // walk consumes one value, to which the first steps of the active paths have led. depth is the number of those steps.
 func (f *Finder) walk(active pathSet, depth int) {
 	deeper := f.keep(active, func(p Path) bool { return len(p) > depth })
@@ -84,7 +80,7 @@ func (f *Finder) walkObject(active pathSet, depth int) {
 	var seen pathSet
 	f.enter()
 	for f.next() {
-		name, ok := f.unquote(f.name.of(f.text))
+		name, ok := f.Unquote(f.name.of(f.text))
 		matching := f.keep(active, func(p Path) bool { return ok && p[depth].name == string(name) })
 		for again := matching & seen; again != 0; again &= again - 1 {
 			f.found[again.first()].Repeated = true

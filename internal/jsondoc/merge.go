@@ -37,7 +37,7 @@ func (m *merger) object(parent int) {
 	for m.next() {
 		quoted := m.name.of(m.text)
 		i := 0
-		if name, ok := m.unquote(quoted); ok {
+		if name, ok := m.Unquote(quoted); ok {
 			i = m.patch.child(parent, name)
 		}
 		if i == 0 {

@@ -78,7 +78,7 @@ func (p *parsedPatch) object(parent int) {
 	for p.next() {
 		i := len(p.edits)
 		p.edits = append(p.edits, edit{start: int32(p.name.start), nameEnd: int32(p.name.end), parent: int32(parent), end: int32(i + 1)})
-		if name, ok := p.unquote(p.name.of(p.text)); ok {
+		if name, ok := p.Unquote(p.name.of(p.text)); ok {
 			p.insert(parent, name, i)
 		}
 		if p.peek() == '{' && len(p.closers) < MaxDepth {
@@ -130,6 +130,6 @@ func (p *parsedPatch) matches(e *edit, parent int, name []byte) bool {
 	if int(e.parent) != parent {
 		return false
 	}
-	own, _ := p.candidate.unquote(p.text[e.start:e.nameEnd])
+	own, _ := p.candidate.Unquote(p.text[e.start:e.nameEnd])
 	return bytes.Equal(own, name)
 }

@@ -22,8 +22,8 @@ func Equal(member, scalar []byte) bool {
 	case errA != nil || errB != nil:
 		return false
 	case a[0] == '"' && b[0] == '"':
-		a, okA := new(unquoter).unquote(a)
-		b, okB := new(unquoter).unquote(b)
+		a, okA := new(unquoter).Unquote(a)
+		b, okB := new(unquoter).Unquote(b)
 		return okA && okB && bytes.Equal(a, b)
 	}
 	return bytes.Equal(a, b) || isZero(a) && isZero(b)

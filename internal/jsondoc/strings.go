@@ -86,8 +86,8 @@ func isSurrogate(code rune) bool { return 0xd800 <= code && code <= 0xdfff }
 // unquoter unescapes strings into a buffer that it reuses.
 type unquoter struct{ buffer []byte }
 
-// unquote returns the content of a valid JSON string, or false if it contains a lone surrogate. The next call may overwrite the content.
-func (u *unquoter) unquote(quoted []byte) ([]byte, bool) {
+// Unquote returns the content of a valid JSON string, or false if it contains a lone surrogate. The next call may overwrite the content.
+func (u *unquoter) Unquote(quoted []byte) ([]byte, bool) {
 	text := quoted[1 : len(quoted)-1]
 	if bytes.IndexByte(text, '\\') < 0 {
 		return text, true

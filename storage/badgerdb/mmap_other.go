@@ -9,7 +9,6 @@ import (
 
 // Nodes run on Unix only. Elsewhere this package must compile, because package clienttest imports the HTTP server.
 
-func maxFiles() int                              { return 0 }
 func mapFile(*os.File, int) ([]byte, error)      { return nil, errors.ErrUnsupported }
 func mapMemory(int) ([]byte, error)              { return nil, errors.ErrUnsupported }
 func unmap([]byte)                               {}

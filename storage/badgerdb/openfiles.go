@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/ringkv/ringkv/storage/disk"
 )
 
 // Open tables get an eighth of the files that the process may open, and single reads a sixteenth, up to these limits. Clients get half.
@@ -36,7 +38,7 @@ func newOpenFiles(fs fileSystem, low Thresholds, observe func(Event)) *openFiles
 	if observe == nil {
 		observe = func(Event) {}
 	}
-	files := maxFiles()
+	files := disk.MaxFiles()
 	return &openFiles{
 		fs: fs, limit: cmp.Or(low.OpenTables, min(files/8, maxOpenTables)),
 		reads: make(chan struct{}, min(files/16+1, maxReads)), tables: make(map[*tableFile]struct{}),

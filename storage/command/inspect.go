@@ -188,3 +188,9 @@ func SetRejectReason(b []byte, r Reason) {
 		b[rejectReasonOffset] = byte(r)
 	}
 }
+
+// HasRanges reports whether an encoded command has ranges.
+func HasRanges(data []byte) (found bool) {
+	_, _ = Inspect(data, func(space LockSpace, _ []byte, _ bool) { found = found || space == RangeSpace })
+	return found
+}

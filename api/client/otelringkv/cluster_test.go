@@ -156,9 +156,9 @@ func (s *scene) lock(key string, seq uint64) {
 		Protocol: command.Auto, Participants: []ring.PartitionID{p}, Partitions: 4,
 		Then: []command.TxnOp{{Kind: command.OpPut, Key: []byte(key)}},
 	}
-	res, err := n.Node.Transact(s.t.Context(), p, command.TxnCommand(command.KindPrepare, &prepare))
+	res, err := n.Node.Txns().Transact(s.t.Context(), p, command.TxnCommand(command.KindPrepare, &prepare))
 	if err != nil || res.Txn == nil || res.Txn.Kind != command.ReplyYes {
 		s.t.Fatalf("prepare: %+v, %v", res.Txn, err)
 	}
-	time.AfterFunc(time.Second, func() { _, _ = n.Node.Transact(s.t.Context(), p, command.TxnCommand(command.KindAbort, &abort)) })
+	time.AfterFunc(time.Second, func() { _, _ = n.Node.Txns().Transact(s.t.Context(), p, command.TxnCommand(command.KindAbort, &abort)) })
 }

@@ -47,6 +47,7 @@ type selection struct {
 // Import writes the keys of a backup that opts selects. Keys that exist are left as they are, except the
 // counters of journals: see package liverestore. Nothing is written before the whole backup has been verified: until then it is in a
 // temporary file of this node. Nor is anything written if liverestore.Check refuses. After any error Import may be repeated.
+// ErrUnknownOutcome means that some keys were written.
 func (r *Restorer) Import(ctx context.Context, body io.Reader, opts ImportOptions) (Restored, error) {
 	if r.cfg.Router.State() == nil {
 		return Restored{}, router.ErrNotMember

@@ -88,7 +88,9 @@ func (r *Restorer) enter() error {
 	return tooMany(r.running.Add(1), r.cfg.Memory.Restores, "restores and imports")
 }
 
-// Restore restores a backup. It may be repeated with the same backup after any error.
+// Restore restores a backup into this cluster, which must have no keys. Requests for keys get ErrRestoring until it is complete. After
+// any error the same backup may be sent again, or GiveUp deletes what came. Errors: ErrNotEmpty, ErrBadBackup, ErrDiskFull,
+// ErrUnavailable, ErrOverloaded, ErrNotMember.
 func (r *Restorer) Restore(ctx context.Context, body io.Reader, opts RestoreOptions) (Restored, error) {
 	partitions, err := r.partitions()
 	if err != nil {

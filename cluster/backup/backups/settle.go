@@ -137,7 +137,7 @@ func (t *taken) readStatuses(ctx context.Context, doubts map[command.TxnID]*doub
 func (t *taken) decision(ctx context.Context, d *doubt) (command.Decision, error) {
 	fate, decision := consistentcut.Settle(d.Attempt, d.statuses)
 	for wait := firstPoll; fate == consistentcut.AsLive; wait = nextPoll(wait) {
-		live, err := t.cfg.Txns.State(ctx, d.Primary, d.ID)
+		live, err := t.cfg.Txns.TxnState(ctx, d.Primary, d.ID)
 		if err != nil || live.Decision != command.Undecided {
 			return live.Decision, err
 		}

@@ -21,6 +21,7 @@ var errTooLateToUndo = fmt.Errorf("%w: the restore has stored all keys, and cann
 	`send the backup again to finish it, or for a standby repeat "ringkv standby promote"`, ErrNotEmpty)
 
 // GiveUp ends a standby, or a restore that was interrupted, and deletes what it brought. A restore that is still running fails, or else GiveUp does.
+// Errors: ErrNotEmpty if a part of the keys is in use already.
 func (r *Restorer) GiveUp(ctx context.Context) error {
 	partitions := r.cluster.partitions()
 	if partitions == 0 {

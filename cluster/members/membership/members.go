@@ -52,7 +52,8 @@ func NewMembers(p *local.Process, r *router.Router, s *ClusterState, l *Liveness
 	return &Members{p, r, s, l, m, g}
 }
 
-// Describe returns what this node knows of the cluster.
+// Describe returns what this node knows of the cluster. While replicas move, it asks the other nodes where they are, as Places and Locate
+// do. That takes a second if one does not answer. Error: ErrNotMember.
 func (m *Members) Describe() (Description, error) {
 	s := m.router.State()
 	if s == nil {
@@ -79,7 +80,7 @@ func (m *Members) describeState(s *meta.State) Description {
 	return d
 }
 
-// Places returns where every partition is, and the epoch of that knowledge.
+// Places returns where every partition is, and the epoch of that knowledge. Error: ErrNotMember.
 func (m *Members) Places() ([]Place, uint32, error) {
 	s := m.router.State()
 	if s == nil {
@@ -92,7 +93,7 @@ func (m *Members) Places() ([]Place, uint32, error) {
 	return out, s.Epoch, nil
 }
 
-// Locate returns where a key is.
+// Locate returns where a key is. Error: ErrNotMember.
 func (m *Members) Locate(key []byte) (Place, error) {
 	p, err := m.router.Partition(key)
 	if err != nil {
@@ -106,7 +107,8 @@ func (m *Members) place(s *meta.State, p ring.PartitionID, nodes []ring.NodeID) 
 	return Place{Partition: p, Replicas: s.Names(nodes), Leader: nameOf(s, m.router.Leader(p))}
 }
 
-// Find returns the node with an ID, in decimal, or else with a name.
+// Find returns the node with an ID, in decimal, or else with a name: see meta.State.Find. Errors: ErrUnknownNode, ErrNotMember,
+// ErrUnavailable.
 func (m *Members) Find(ctx context.Context, idOrName string) (ring.NodeID, error) {
 	s, err := m.state.readForClient(ctx) // a name passes to a new node when a disk is replaced
 	if err != nil {
@@ -115,7 +117,8 @@ func (m *Members) Find(ctx context.Context, idOrName string) (ring.NodeID, error
 	return s.Find(idOrName)
 }
 
-// Moves returns the partitions whose groups do not match the placement.
+// Moves asks the leaders which partitions are not where they belong, and returns them in order: after a change of members, all that
+// it moves until they have arrived. Errors: ErrNotMember, ErrUnavailable if a partition has no leader.
 func (m *Members) Moves(ctx context.Context) ([]monitor.Move, error) {
 	s, err := m.state.readForClient(ctx)
 	if err != nil {
@@ -124,17 +127,20 @@ func (m *Members) Moves(ctx context.Context) ([]monitor.Move, error) {
 	return m.groups.movesTo(ctx, s)
 }
 
-// Drain moves all replicas off a member.
+// Drain moves all replicas off a member. It stays a member and serves requests. Drain returns at once; Moves says what is left
+// to do. Errors: ErrUnknownNode, ErrLeft, ErrLastNode, ErrNotMember if this node is none, and those of a write. It may be
+// repeated.
 func (m *Members) Drain(ctx context.Context, id ring.NodeID) (Member, error) {
 	return m.change(ctx, id, meta.WhileOthersRun((*meta.State).Drain, m.liveness.Alive))
 }
 
-// Remove moves all replicas off a member, which then leaves.
+// Remove moves all replicas off a member. Then the member stops and leaves the cluster. One that is dead leaves as soon as the
+// others have its replicas. Remove returns at once. Errors: as Drain, but a member that has left is none.
 func (m *Members) Remove(ctx context.Context, id ring.NodeID) (Member, error) {
 	return m.change(ctx, id, meta.WhileOthersRun((*meta.State).Remove, m.liveness.Alive))
 }
 
-// Refill cancels Drain and Remove.
+// Refill cancels Drain and Remove until the node has left. Errors: as Drain.
 func (m *Members) Refill(ctx context.Context, id ring.NodeID) (Member, error) {
 	return m.change(ctx, id, (*meta.State).Undrain)
 }

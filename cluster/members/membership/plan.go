@@ -133,7 +133,7 @@ func comparePlacements(now, next *meta.State, sizes []monitor.PartitionLoad, cop
 			leaders[will[0]]++
 			p.Leaders = append(p.Leaders, nameOf(next, will[0]))
 		}
-		gone, added := without(was, will), without(will, was)
+		gone, added := replica.Without(was, will...), replica.Without(will, was...)
 		for j := range max(len(gone), len(added)) {
 			mv := PlannedMove{Partition: ring.PartitionID(i)}
 			if j < len(gone) {
@@ -165,10 +165,6 @@ func comparePlacements(now, next *meta.State, sizes []monitor.PartitionLoad, cop
 	}
 	p.Warnings = append(p.Warnings, zoneWarnings(now, next)...)
 	return p
-}
-
-func without(all, some []ring.NodeID) []ring.NodeID {
-	return slices.DeleteFunc(slices.Clone(all), func(id ring.NodeID) bool { return slices.Contains(some, id) })
 }
 
 func nameOf(s *meta.State, id ring.NodeID) string {

@@ -17,7 +17,9 @@ const MaxReplicas = 9
 // ErrChangeUnderWay is returned for a regroup or a higher number of replicas while replicas move. Nothing was done.
 var ErrChangeUnderWay = errors.New("another change is under way")
 
-// SetReplicas records another number of replicas of every partition, and of the metadata group's voters.
+// SetReplicas changes the number of replicas of every partition, 1 to MaxReplicas, and of the metadata group's voters. It
+// returns once that is recorded; Moves says what is left to do. The present number always succeeds. Errors: ErrReplicasRefused,
+// ErrChangeUnderWay, ErrNotMember, and those of a write.
 func (m *Members) SetReplicas(ctx context.Context, replicas int) error {
 	if err := CheckReplicas(replicas); err != nil {
 		return err

@@ -97,7 +97,7 @@ func withLevel(stored *meta.Upgrade, adopted feature.Level) *meta.Upgrade {
 	return &c
 }
 
-// Hold forbids the cluster to raise its feature level, or allows it again.
+// Hold forbids the cluster to raise its feature level, or allows it again. Errors: ErrUnavailable, ErrUnknownOutcome.
 func (u *Upgrades) Hold(ctx context.Context, hold bool) error {
 	return u.state.changeUpgrade(ctx, func(stored *meta.Upgrade) (*meta.Upgrade, error) {
 		if stored.Hold == hold {
@@ -110,6 +110,7 @@ func (u *Upgrades) Hold(ctx context.Context, hold bool) error {
 }
 
 // Finish raises the feature level now. A node is ready shortly before its build is recorded, so Finish waits for that.
+// Errors: *meta.OldBuildsError, ErrUnavailable, ErrUnknownOutcome.
 func (u *Upgrades) Finish(ctx context.Context) error {
 	for deadline := time.Now().Add(recordTimeout); ; {
 		err := u.raise(ctx)

@@ -46,12 +46,9 @@ type Report struct {
 type Taken struct {
 	Partition ring.PartitionID
 	Node      *Node
-	Replicas  int  // of the group that were found
-	Voters    int  // of the group
 	Whole     bool // a majority of the voters was found, so the backup has all acknowledged writes
 	Uncertain int  // entries at the end of the log that may never have been committed; the backup has them
 	Restoring bool // a backup was being restored, so the partition has only a part of the keys
-	Partial   bool // some of its keys may be missing or outdated, because no replica has them intact
 }
 
 // Damage is a replica of which a part cannot be read.
@@ -214,8 +211,8 @@ func bestState(ctx context.Context, head *member, all []*member) *member {
 
 // take takes a replica that has applied the newest log.
 func (s *salvage) take(m *member, all []*member, uncertain int, helped []*Node) {
-	t := Taken{Partition: m.id, Node: m.node, Replicas: len(all), Uncertain: uncertain, Restoring: m.meta().Restore.Loading}
-	if t.Voters, t.Whole = majority(m, all); t.Whole {
+	t := Taken{Partition: m.id, Node: m.node, Uncertain: uncertain, Restoring: m.meta().Restore.Loading}
+	if t.Whole = majority(m, all); t.Whole {
 		t.Uncertain = 0
 	}
 	s.taken[m.id], s.whole[m.id] = m, t.Whole
@@ -224,7 +221,7 @@ func (s *salvage) take(m *member, all []*member, uncertain int, helped []*Node) 
 	}
 	if m.damage != nil {
 		d := doubtOf(m)
-		t.Partial, s.whole[m.id] = len(d.keys) > 0 || d.unreplayed, t.Whole && !d.txns
+		s.whole[m.id] = t.Whole && !d.txns
 		s.report.doubts = append(s.report.doubts, d)
 	}
 	if m.id == ring.MetaPartition && !t.Whole {
@@ -237,12 +234,12 @@ func (s *salvage) take(m *member, all []*member, uncertain int, helped []*Node) 
 }
 
 // majority reports whether the replicas are a majority of the voters. Then the newest one has every committed entry.
-func majority(m *member, all []*member) (voters int, whole bool) {
+func majority(m *member, all []*member) bool {
 	conf, err := replica.DecodeConf(m.meta().Conf)
 	if err != nil || len(conf.GetVoters()) == 0 { // its Meta is lost
-		return 0, false
+		return false
 	}
-	whole = true
+	whole := true
 	for _, group := range [][]uint64{conf.GetVoters(), conf.GetVotersOutgoing()} {
 		there := 0
 		for _, o := range all {
@@ -252,7 +249,7 @@ func majority(m *member, all []*member) (voters int, whole bool) {
 		}
 		whole = whole && (len(group) == 0 || there > len(group)/2)
 	}
-	return len(conf.GetVoters()), whole && !m.confChanged
+	return whole && !m.confChanged
 }
 
 // readState reads the metadata, and finds out which partitions are missing.

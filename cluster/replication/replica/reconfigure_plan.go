@@ -147,10 +147,10 @@ func (r *reconfigurer) missing() (ID, bool) {
 // that both survive.
 func (r *reconfigurer) changesTo(next []ID) []*raftpb.ConfChangeSingle {
 	var changes []*raftpb.ConfChangeSingle
-	for _, id := range without(next, r.voters...) {
+	for _, id := range Without(next, r.voters...) {
 		changes = append(changes, single(raftpb.ConfChangeAddNode, id))
 	}
-	for _, id := range without(r.voters, next...) {
+	for _, id := range Without(r.voters, next...) {
 		changes = append(changes, r.demoteOrDrop(id))
 	}
 	for _, l := range r.cs.GetLearners() {

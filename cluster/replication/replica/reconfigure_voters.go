@@ -8,15 +8,15 @@ import "slices"
 // nextVoters returns the voters after the next change that a leader can make, or the present ones if it can make none. The leader is
 // always among them. The group goes straight to its target if it can, and otherwise takes the best of the partial steps.
 func (r *reconfigurer) nextVoters(leader ID) []ID {
-	missing := without(r.target.Voters, r.voters...)
+	missing := Without(r.target.Voters, r.voters...)
 	ready := slices.DeleteFunc(slices.Clone(missing), func(id ID) bool { return !r.learner(id) || !r.caughtUp(id) })
-	surplus := without(without(r.voters, r.target.Voters...), leader)
+	surplus := Without(Without(r.voters, r.target.Voters...), leader)
 	if len(ready) == 0 && len(surplus) == 0 {
 		return r.voters
 	}
 	// A dead node keeps its place in the target if there is no other node for it. Then the target may lack a majority that has caught
 	// up, and the surplus voters are still needed.
-	final := slices.Concat(without(r.voters, surplus...), ready)
+	final := slices.Concat(Without(r.voters, surplus...), ready)
 	if len(ready) == len(missing) && r.permits(final) {
 		return final
 	}
@@ -25,7 +25,7 @@ func (r *reconfigurer) nextVoters(leader ID) []ID {
 		return !r.permits(next) || r.spareVoters(next) < r.spareVoters(r.voters)
 	})
 	if len(steps) == 0 {
-		return r.withoutAbandoned(surplus, without(missing, ready...))
+		return r.withoutAbandoned(surplus, Without(missing, ready...))
 	}
 	return slices.MaxFunc(steps, func(a, b []ID) int { return slices.Compare(r.merit(a), r.merit(b)) }) // the first of equals
 }
@@ -40,7 +40,7 @@ func (r *reconfigurer) withoutAbandoned(surplus, awaited []ID) []ID {
 	if i < 0 || slices.ContainsFunc(awaited, mayAnswer) {
 		return r.voters
 	}
-	if rest := without(r.voters, surplus[i]); r.spareVoters(rest) >= 0 {
+	if rest := Without(r.voters, surplus[i]); r.spareVoters(rest) >= 0 {
 		return rest
 	}
 	return r.voters
@@ -62,7 +62,7 @@ func (r *reconfigurer) partialSteps(ready, surplus []ID) [][]ID {
 		}
 	}
 	for _, old := range surplus {
-		rest := without(r.voters, old)
+		rest := Without(r.voters, old)
 		for _, id := range ready {
 			steps = append(steps, slices.Concat(rest, []ID{id}))
 		}
@@ -75,7 +75,7 @@ func (r *reconfigurer) partialSteps(ready, surplus []ID) [][]ID {
 
 // permits reports whether the group may change its voters to next.
 func (r *reconfigurer) permits(next []ID) bool {
-	removes := len(without(r.voters, next...)) > 0
+	removes := len(Without(r.voters, next...)) > 0
 	if removes && r.spareVoters(next) < 0 {
 		return false
 	}
@@ -92,7 +92,7 @@ func (r *reconfigurer) exposesZone(next []ID) bool {
 		return false
 	}
 	accepted := slices.Concat(r.vitalZones(r.voters), r.vitalZones(r.target.Voters))
-	return len(without(r.vitalZones(next), accepted...)) > 0
+	return len(Without(r.vitalZones(next), accepted...)) > 0
 }
 
 // merit orders the partial steps: most spare voters first, so that a learner replaces a dead voter if it may, then fewest vital zones.
@@ -129,7 +129,7 @@ func (r *reconfigurer) vitalZones(voters []ID) []string {
 	return vital
 }
 
-// without returns a copy of list that lacks the given elements.
-func without[T comparable](list []T, drop ...T) []T {
+// Without returns a copy of list that lacks the given elements.
+func Without[T comparable](list []T, drop ...T) []T {
 	return slices.DeleteFunc(slices.Clone(list), func(e T) bool { return slices.Contains(drop, e) })
 }

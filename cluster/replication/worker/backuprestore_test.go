@@ -24,8 +24,8 @@ func TestSnapshotOfAStandbyIsHiddenBeforeItIsInstalled(t *testing.T) {
 		}
 	}
 	m.heartbeat(leader)
-	if !m.worker.ClientsWait() || !m.worker.Standby() {
-		t.Errorf("clients wait: %t, standby: %t", m.worker.ClientsWait(), m.worker.Standby())
+	if !m.worker.ClientsWait() || m.worker.Mode() != layout.Standby {
+		t.Errorf("clients wait: %t, standby: %t", m.worker.ClientsWait(), m.worker.Mode() == layout.Standby)
 	}
 }
 
@@ -37,8 +37,8 @@ func TestSnapshotBeginsAndEndsASuspension(t *testing.T) {
 		m.deliverTo(0, follower, md, file)
 		m.settle()
 		m.heartbeat(leader)
-		if m.worker.Suspended() != (epoch == 1) {
-			t.Errorf("suspended at epoch %d: %t", epoch, m.worker.Suspended())
+		if (m.worker.Mode() == layout.Suspended) != (epoch == 1) {
+			t.Errorf("suspended at epoch %d: %t", epoch, m.worker.Mode() == layout.Suspended)
 		}
 	}
 }

@@ -137,7 +137,7 @@ func (g *group) verifyCommand(data []byte) error {
 	b := g.host.cfg.Engine.Batch() // unlike a view, it fills the cache that the entry will use
 	defer b.Discard()
 	err := g.part.VerifyCommand(b, data, !g.healthy())
-	if kind := command.KindOf(data); err == nil && (kind == command.KindPrepare || kind == command.KindSingle) && hasRanges(data) {
+	if kind := command.KindOf(data); err == nil && (kind == command.KindPrepare || kind == command.KindSingle) && command.HasRanges(data) {
 		err = g.verifyRanges(b, data)
 	}
 	if !errors.Is(err, engine.ErrCorrupt) {
@@ -150,11 +150,6 @@ func (g *group) verifyCommand(data []byte) error {
 // verifiesCommands reports whether this replica, as leader, is damaged or the only voter.
 func (g *group) verifiesCommands() bool {
 	return !g.healthy() || len(g.rep.Conf().GetVoters()) <= 1 && g.host.cfg.Losses != nil
-}
-
-func hasRanges(data []byte) (found bool) {
-	_, _ = command.Inspect(data, func(space command.LockSpace, _ []byte, _ bool) { found = found || space == command.RangeSpace })
-	return found
 }
 
 // storedMeta returns the bookkeeping of a replica in the engine, the zero Meta if that is lost.

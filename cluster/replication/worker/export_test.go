@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/lockqueue"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // These methods do what a bug could do. No input has their effect.
@@ -26,4 +27,18 @@ func (w *Worker) ForceSnapshot(p ring.PartitionID) {
 // ForceGrant grants a request in place of the lock queue.
 func (w *Worker) ForceGrant(op *Op) {
 	w.replicas.groups[op.Group].lead.applyDecision(lockqueue.Decision{Request: &lockqueue.Request{Owner: op}, Verdict: lockqueue.Grant})
+}
+
+// ClientsWait reports whether Mode is Restoring or Standby.
+func (w *Worker) ClientsWait() bool { return w.Mode() >= layout.Restoring }
+
+// TransferLeaderships starts to transfer all leaderships of this node, and returns for how many groups it did.
+func (w *Worker) TransferLeaderships() (n int) {
+	for _, g := range w.replicas.sorted {
+		if g.install == nil && w.elections.transferAway(g) {
+			g.schedule()
+			n++
+		}
+	}
+	return n
 }

@@ -44,7 +44,7 @@ func (w *Worker) GroupMembers() []GroupMembers {
 		}
 		m := GroupMembers{Partition: g.id, Leads: leads, Voters: nodesOf(g.rep.Conf().GetVoters())}
 		if former := nodesOf(g.rep.Conf().GetVotersOutgoing()); len(former) > 0 {
-			m.Outgoing, m.Incoming = nodesNotIn(former, m.Voters), nodesNotIn(m.Voters, former)
+			m.Outgoing, m.Incoming = replica.Without(former, m.Voters...), replica.Without(m.Voters, former...)
 		}
 		if !g.healthy() {
 			m.Damaged = []ring.NodeID{w.cfg.Node}
@@ -80,10 +80,6 @@ func nodesOf(members []uint64) []ring.NodeID {
 		out[i] = replica.ID(id).Node()
 	}
 	return out
-}
-
-func nodesNotIn(nodes, others []ring.NodeID) []ring.NodeID {
-	return slices.DeleteFunc(slices.Clone(nodes), func(id ring.NodeID) bool { return slices.Contains(others, id) })
 }
 
 // describeLed adds what only the leader of a group knows.

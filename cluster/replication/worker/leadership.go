@@ -25,19 +25,6 @@ func (w *Worker) Leader(p ring.PartitionID) ring.NodeID {
 	return 0
 }
 
-// TransferLeaderships starts to transfer all leaderships of this node. It returns the number of groups that this node still leads
-// although another voter could. A node that stops uses PrepareStop.
-func (w *Worker) TransferLeaderships() int {
-	n := 0
-	for _, g := range w.replicas.sorted {
-		if g.install == nil && w.elections.transferAway(g) {
-			g.schedule()
-			n++
-		}
-	}
-	return n
-}
-
 // TransferLeadership starts to transfer the leadership of a group, if this node has it. It reports whether it has.
 func (w *Worker) TransferLeadership(p ring.PartitionID) bool {
 	g := w.replicas.groups[p]

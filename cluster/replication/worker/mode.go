@@ -27,17 +27,8 @@ func Refusal(mode layout.Mode) error {
 }
 
 // Mode returns the highest mode among the running replicas that lead or follow a leader. Followers lag, so it serves metrics and the
-// texts of errors, and must not decide whether a key is refused. Any goroutine may call it, and the three methods below.
+// texts of errors, and must not decide whether a key is refused. Any goroutine may call it.
 func (w *Worker) Mode() layout.Mode { return layout.Mode(w.mode.Load()) }
-
-// ClientsWait reports whether Mode is Restoring or Standby.
-func (w *Worker) ClientsWait() bool { return w.Mode() >= layout.Restoring }
-
-// Standby reports whether Mode is Standby.
-func (w *Worker) Standby() bool { return w.Mode() == layout.Standby }
-
-// Suspended reports whether Mode is Suspended.
-func (w *Worker) Suspended() bool { return w.Mode() == layout.Suspended }
 
 func (w *Worker) updateMode() {
 	mode := layout.Serving

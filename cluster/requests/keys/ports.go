@@ -29,11 +29,14 @@ func NewPorts(cfg Config) *Ports {
 	return p
 }
 
-// SetAnswer sets the function that answers other nodes.
+// ID is the number of this node.
+func (p *Ports) ID() ring.NodeID { return p.cfg.Router.Self() }
+
+// SetAnswer sets the function that answers other nodes. It must not block.
 func (p *Ports) SetAnswer(answer func(question []byte) []byte) { p.answer.Store(&answer) }
 
-// Others returns the other members that this node reaches, and that understand Ask.
-func (p *Ports) Others() (others []ring.NodeID) {
+// OtherPorts returns the other members that this node reaches.
+func (p *Ports) OtherPorts() (others []ring.NodeID) {
 	r := p.cfg.Router
 	state := r.State()
 	if state == nil {
@@ -47,7 +50,7 @@ func (p *Ports) Others() (others []ring.NodeID) {
 	return others
 }
 
-// Ask returns the answer of one of Others.
-func (p *Ports) Ask(ctx context.Context, to ring.NodeID, question []byte) ([]byte, error) {
+// AskPort returns the answer of one of OtherPorts.
+func (p *Ports) AskPort(ctx context.Context, to ring.NodeID, question []byte) ([]byte, error) {
 	return router.CallNode(ctx, p.cfg.Router, to, &p.ask, 0, question)
 }

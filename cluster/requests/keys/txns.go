@@ -52,14 +52,22 @@ func NewTxns(cfg Config, onAsk func(ctx context.Context, from ring.NodeID, body 
 	return t
 }
 
-// Transact sends a command to the leader of p.
+// Transact sends an encoded command of the commit protocol to the leader of partition p, and returns what the group answered
+// from applied state. Such commands may be repeated, since the record of the transaction answers duplicates. So Transact
+// repeats attempts of unknown outcome until ctx ends.
+//
+// Errors: ErrUnknownOutcome if the command may have been applied or may be applied later. With ErrUnavailable, ErrOverloaded,
+// ErrDiskFull, ErrNotMember or ErrClosed it was not and will not be.
 func (t *Txns) Transact(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
 	res, _, err := router.Repeat(ctx, t.cfg.Router, &t.transact, p, cmd)
 	return res, err
 }
 
-// Begin is the first attempt of Transact, without waiting.
-func (t *Txns) Begin(p ring.PartitionID, cmd []byte, until time.Time, done func(command.Result, error)) {
+// BeginTransact is the first attempt of Transact, without waiting. It calls done once, on a goroutine that done must not block.
+// If another node leads p, the attempt is abandoned at until or some seconds later. If this node leads p, until bounds the wait
+// for key locks; a command that is in the raft log ends when its outcome is known. cmd belongs to the node from then on.
+// Errors: as Transact, which may still succeed.
+func (t *Txns) BeginTransact(p ring.PartitionID, cmd []byte, until time.Time, done func(command.Result, error)) {
 	to, within := t.cfg.Router.Pick(p, false, 0), time.Until(until)
 	switch {
 	case within <= 0:
@@ -158,7 +166,9 @@ func (t *Txns) admit(p ring.PartitionID, cmd []byte) error {
 	return nil
 }
 
-// ReadKeys reads keys and client locks of p as of one moment.
+// ReadKeys reads the items of keys and the fencing tokens of client locks in partition p, all as of one moment between the call
+// and the return at which no transaction held any of them exclusively. Errors: ErrUnavailable, ErrOverloaded;
+// engine.ErrTooLarge if the result is larger than a partition's limit.
 func (t *Txns) ReadKeys(ctx context.Context, p ring.PartitionID, keys, locks [][]byte) (command.ReadSet, error) {
 	if len(locks) == 0 && t.cfg.Router.Follows(p) {
 		if set, ok, err := t.ReadKeysAsFollower(ctx, p, keys); ok {
@@ -216,12 +226,14 @@ func atLeader[Req, Resp any](
 	}
 }
 
-// State returns what p knows of a transaction.
-func (t *Txns) State(ctx context.Context, p ring.PartitionID, id command.TxnID) (command.TxnStatus, error) {
+// TxnState returns what partition p knows of a transaction, as of a moment between the call and the return. Errors: ErrUnavailable,
+// ErrOverloaded.
+func (t *Txns) TxnState(ctx context.Context, p ring.PartitionID, id command.TxnID) (command.TxnStatus, error) {
 	return read(ctx, t.cfg.Router, &t.txnState, p, id)
 }
 
-// StoredAnswer returns the stored answer to an idempotency key, nil if there is none.
+// StoredAnswer returns what partition p has stored as the answer to requests with the idempotency key t, as of a moment between the
+// call and the return; nil if it has none. Errors: ErrUnavailable, ErrOverloaded.
 func (t *Txns) StoredAnswer(ctx context.Context, p ring.PartitionID, key *command.IdempotencyKey) ([]byte, error) {
 	answer, err := read(ctx, t.cfg.Router, &t.storedAnswer, p, key)
 	if len(answer) == 0 {
@@ -230,13 +242,15 @@ func (t *Txns) StoredAnswer(ctx context.Context, p ring.PartitionID, key *comman
 	return answer, err
 }
 
-// KeyRecord returns what p has stored for an idempotency key.
+// KeyRecord returns what partition p has stored for the idempotency key t, as of a moment between the call and the return.
+// Errors: ErrUnavailable, ErrOverloaded.
 func (t *Txns) KeyRecord(ctx context.Context, p ring.PartitionID, key *command.IdempotencyKey) (command.KeyRecord, error) {
 	return read(ctx, t.cfg.Router, &t.keyRecord, p, key)
 }
 
-// Ask asks the coordinator of a node.
-func (t *Txns) Ask(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
+// AskTxn asks the coordinator of another node, or of this one: cluster.Config.OnTxn answers there. Errors: ErrUnavailable if the node
+// was not asked, ErrUnknownOutcome if it may have been; what OnTxn returned, as text if it was another node's.
+func (t *Txns) AskTxn(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 	if to == t.cfg.Router.Self() {
 		return t.onAsk(ctx, to, body)
 	}

@@ -30,13 +30,9 @@ func (m *Monitor) Holders(ctx context.Context, s *meta.State) [][]ring.NodeID {
 	}
 	for p, now := range m.holders {
 		staying := slices.DeleteFunc(placed[p], func(id ring.NodeID) bool { return !slices.Contains(now, id) })
-		placed[p] = slices.Concat(staying, without(now, staying))
+		placed[p] = slices.Concat(staying, replica.Without(now, staying...))
 	}
 	return placed
-}
-
-func without(all, some []ring.NodeID) []ring.NodeID {
-	return slices.DeleteFunc(slices.Clone(all), func(id ring.NodeID) bool { return slices.Contains(some, id) })
 }
 
 // holdersOf are the members of all partitions. Where nobody has named them, those that were named before count.

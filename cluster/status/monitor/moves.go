@@ -127,7 +127,7 @@ func movesOf(s *meta.State, answers []answer) []Move {
 // moveOf reports what a group lacks until it matches the placement, and whether it lacks anything.
 func moveOf(s *meta.State, g *worker.GroupMembers, answers []answer) (Move, bool) {
 	target, current := replica.Nodes(s.Placement[g.Partition]), slices.Concat(g.Voters, g.Outgoing, g.Learners)
-	missing := without(target, g.Voters)
+	missing := replica.Without(target, g.Voters...)
 	if len(missing) == 0 && len(current) == len(target) && !g.Joint {
 		return Move{}, false
 	}
@@ -169,8 +169,8 @@ func neededBecauseOf(g *worker.GroupMembers, target []ring.NodeID, answers []ans
 // describeCopy says how far the next of the missing replicas is. One that is being copied comes first. One that has arrived comes last:
 // in a group that grows, its vote may wait for another.
 func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answers []answer) {
-	arrived := without(g.Learners, g.Behind)
-	if others := without(missing, arrived); len(others) > 0 {
+	arrived := replica.Without(g.Learners, g.Behind...)
+	if others := replica.Without(missing, arrived...); len(others) > 0 {
 		missing = others
 	}
 	for _, id := range missing {

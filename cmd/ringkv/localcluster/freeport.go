@@ -31,30 +31,15 @@ func FreeAddrs(ctx context.Context, n int) ([]string, error) {
 		if len(addrs) == n {
 			return addrs, nil
 		}
-		if port := first + rand.IntN(ports); take(ctx, port) {
+		if port := first + rand.IntN(ports); TakePort(ctx, port) {
 			addrs = append(addrs, loopback(port))
 		}
 	}
 	return nil, fmt.Errorf("found only %d of %d free ports on 127.0.0.1 between %d and %d", len(addrs), n, first, first+ports-1)
 }
 
-// FreeRow returns the first of n consecutive free ports. Like FreeAddrs, it never returns one of them again.
-func FreeRow(ctx context.Context, n int) (int, error) {
-	for range tries {
-		start := first + rand.IntN(ports-n)
-		free := 0
-		for free < n && take(ctx, start+free) {
-			free++
-		}
-		if free == n {
-			return start, nil
-		}
-	}
-	return 0, fmt.Errorf("found no %d consecutive free ports on 127.0.0.1 between %d and %d", n, first, first+ports-1)
-}
-
-// take reports whether a port is free and has not been given to a caller, and notes it as given.
-func take(ctx context.Context, port int) bool {
+// TakePort reports whether a port is free and has not been given to a caller, and notes it as given.
+func TakePort(ctx context.Context, port int) bool {
 	if _, taken := given.LoadOrStore(port, true); taken {
 		return false
 	}
@@ -64,18 +49,3 @@ func take(ctx context.Context, port int) bool {
 }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
-
-// FreeAddrsForTest returns what FreeAddrs returns, and ends the test t if there is an error.
-func FreeAddrsForTest(t interface {
-	Helper()
-	Context() context.Context
-	Fatal(args ...any)
-}, n int,
-) []string {
-	t.Helper()
-	addrs, err := FreeAddrs(t.Context(), n)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return addrs
-}

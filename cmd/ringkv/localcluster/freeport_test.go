@@ -4,13 +4,13 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 )
 
 func TestAddrs(t *testing.T) {
 	seen := map[string]bool{}
 	for range 20 {
-		for _, addr := range localcluster.FreeAddrsForTest(t, 30) {
+		for _, addr := range freeport.Addrs(t, 30) {
 			if seen[addr] {
 				t.Errorf("%s came twice", addr)
 			}
@@ -29,10 +29,7 @@ func TestAddrs(t *testing.T) {
 func TestRowsDoNotOverlap(t *testing.T) {
 	seen := map[int]bool{}
 	for range 300 {
-		start, err := localcluster.FreeRow(t.Context(), 3)
-		if err != nil {
-			t.Fatal(err)
-		}
+		start := freeport.Row(t, 3)
 		for port := start; port < start+3; port++ {
 			if seen[port] {
 				t.Errorf("port %d came twice", port)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -31,7 +31,7 @@ func startRedis(t *testing.T, flags ...string) *realRedis {
 	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("needs redis-server")
 	}
-	addr := localcluster.FreeAddrsForTest(t, 1)[0]
+	addr := freeport.Addrs(t, 1)[0]
 	host, port, _ := net.SplitHostPort(addr)
 	server := exec.CommandContext(t.Context(), "redis-server", append([]string{"--bind", host, "--port", port, "--save", "", "--dir", t.TempDir()}, flags...)...)
 	if err := server.Start(); err != nil {

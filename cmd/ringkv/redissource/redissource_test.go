@@ -12,8 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 )
 
 func TestBadKeysNeedSkipBad(t *testing.T) {
@@ -58,7 +58,7 @@ func TestCredentialsAndClusters(t *testing.T) {
 	if strings.Contains(out, "same") {
 		t.Errorf("a password is printed:\n%s", out)
 	}
-	_, bus, _ := net.SplitHostPort(localcluster.FreeAddrsForTest(t, 1)[0])
+	_, bus, _ := net.SplitHostPort(freeport.Addrs(t, 1)[0])
 	expect(f, "import --dry-run "+startRedis(t, "--cluster-enabled", "yes", "--cluster-port", bus).url, 2, "each primary with --allow-partial")
 	t.Setenv("REDISCLI_AUTH", "se/same")
 	expect(f, "import --dry-run "+r.url, 0, "would import 2 keys")

@@ -13,13 +13,13 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 )
 
 // A client never sends the body of its request. The node must not report that as its own failure, which would be exit code 1.
 func TestStopSucceedsIfOnlyRequestsAreCutOff(t *testing.T) {
 	t.Parallel()
-	addrs := localcluster.FreeAddrsForTest(t, 3)
+	addrs := freeport.Addrs(t, 3)
 	var cfg Config
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	cfg.Flags(fs)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/replication/router"
+	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn/service"
@@ -38,14 +39,17 @@ func (h *hooks) onTxn(ctx context.Context, from ring.NodeID, body []byte) ([]byt
 // StartTxns starts the service of transactions of a cluster node. Start also connects it to the node's callbacks. Without them it
 // answers no other node, and is not told of transactions that are stuck.
 func StartTxns(n *cluster.Node, logger *slog.Logger) *service.Service {
-	g := nodeGroups{n}
+	g := nodeGroups{n, n.Txns()}
 	s := service.New(service.Config{Groups: g, Identify: g.identify, Level: n.Level, MaxRunningBytes: n.Memory().TxnBytes, Logger: logger})
-	n.SetTransactor(s)
+	n.Restores().SetTransactor(s)
 	return s
 }
 
 // nodeGroups implements service.Groups by a cluster node.
-type nodeGroups struct{ *cluster.Node }
+type nodeGroups struct {
+	*cluster.Node
+	*keys.Txns
+}
 
 func (g nodeGroups) identify(ctx context.Context, above uint32) (service.Identity, error) {
 	next := g.AwaitIncarnation

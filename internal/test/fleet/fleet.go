@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 )
 
 // Fleet is the nodes of one test cluster. Its methods name a node by its index in Nodes, and fail T on an error.
@@ -25,7 +25,7 @@ func New(t *testing.T, n int) *Fleet {
 	f := &Fleet{T: t}
 	runs := WayOf(t)
 	binary := Binary(t) // before the ports are chosen, since a build takes long
-	ports := localcluster.FreeAddrsForTest(t, 3*n)
+	ports := freeport.Addrs(t, 3*n)
 	for i := range n {
 		p := &Node{
 			Name: fmt.Sprintf("n%d", i+1), Dir: filepath.Join(t.TempDir(), "data"), Binary: binary,

@@ -5,12 +5,12 @@ import (
 	"crypto/tls"
 	"net"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 )
 
 // OpenRedisPorts gives each node a Redis port from its next start on.
 func (f *Fleet) OpenRedisPorts() {
-	for i, addr := range localcluster.FreeAddrsForTest(f.T, len(f.Nodes)) {
+	for i, addr := range freeport.Addrs(f.T, len(f.Nodes)) {
 		f.Nodes[i].Redis = addr
 	}
 }

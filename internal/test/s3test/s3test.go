@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -48,7 +48,7 @@ func Env() []string {
 func Start(t testing.TB) *Server {
 	t.Helper()
 	root, metadata := t.TempDir(), t.TempDir()
-	s := &Server{Addr: localcluster.FreeAddrsForTest(t, 1)[0], Dir: filepath.Join(root, Bucket)}
+	s := &Server{Addr: freeport.Addrs(t, 1)[0], Dir: filepath.Join(root, Bucket)}
 	if err := os.Mkdir(s.Dir, 0o700); err != nil {
 		t.Fatal(err)
 	}

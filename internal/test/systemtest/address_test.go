@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
 // changeAddresses gives nodes new addresses. They join with the address of the first one.
 func changeAddresses(f *fleet.Fleet, nodes ...*fleet.Node) {
 	f.T.Helper()
-	ports := localcluster.FreeAddrsForTest(f.T, 3*len(nodes))
+	ports := freeport.Addrs(f.T, 3*len(nodes))
 	for i, p := range nodes {
 		p.HTTP, p.Peer, p.Gossip = ports[3*i], ports[3*i+1], ports[3*i+2]
 		p.Join = nodes[0].Gossip

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -23,7 +23,7 @@ func TestSecureDev(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), `it's "dev"`)
 	port := func(addr string) string { _, port, _ := net.SplitHostPort(addr); return port }
-	ports := localcluster.FreeAddrsForTest(t, 4)
+	ports := freeport.Addrs(t, 4)
 	f := &fleet.Fleet{T: t}
 	for round := range 2 {
 		var out testlog.Log

@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 )
 
@@ -95,10 +96,7 @@ func (m *manualCluster) mapPorts(t *testing.T, first int) int {
 
 // portsInARow returns the first of n free ports in a row.
 func portsInARow(t *testing.T, n int) int {
-	first, err := localcluster.FreeRow(t.Context(), n)
-	if err != nil {
-		t.Fatal(err)
-	}
+	first := freeport.Row(t, n)
 	return first
 }
 

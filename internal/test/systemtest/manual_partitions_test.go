@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 )
 
 // partitionsPage is the one page that TestManual runs with runPartitionsGuide, because its examples name several machines.
@@ -33,7 +33,7 @@ func followPartitionsGuide(t *testing.T, guide string, judge judge) {
 	var actual []string
 	for i, node := range old.Nodes {
 		actual = append(actual, fmt.Sprintf("10.0.0.%d:8080", i+1), node.HTTP)
-		for j, addr := range localcluster.FreeAddrsForTest(t, 4) {
+		for j, addr := range freeport.Addrs(t, 4) {
 			actual = append(actual, fmt.Sprintf("10.0.0.%d:%d", i+1, [...]int{9080, 8947, 8946, 6380}[j]), addr)
 		}
 	}

@@ -18,9 +18,9 @@ import (
 	"github.com/ringkv/ringkv/cluster/members/migration"
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -235,7 +235,7 @@ func TestMigrateWaitsForMovedMembers(t *testing.T) {
 	o.stop(2)
 	o.Use(fleet.BuildOf(t, release.V080), 3)
 	o.StartReady(3)
-	addrs := localcluster.FreeAddrsForTest(t, 2)
+	addrs := freeport.Addrs(t, 2)
 	o.stop(1)
 	o.Nodes[1].Peer = addrs[0]
 	o.StartReady(1)

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -102,7 +102,7 @@ type nginx struct {
 
 // startNginx runs nginx until the test ends.
 func startNginx(f *fleet.Fleet) *nginx {
-	addrs := localcluster.FreeAddrsForTest(f.T, 2)
+	addrs := freeport.Addrs(f.T, 2)
 	n := &nginx{Fleet: f, closing: addrs[0], keeping: addrs[1], dir: f.T.TempDir()}
 	n.configure(nil)
 	cmd := n.command()

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 )
 
@@ -75,7 +75,7 @@ func newPrometheus(f *fleet.Fleet) *prometheus {
 		}
 	}
 
-	addr := localcluster.FreeAddrsForTest(f.T, 1)[0]
+	addr := freeport.Addrs(f.T, 1)[0]
 	p := &prometheus{f: f, url: "http://" + addr, begun: time.Now()}
 	cmd := exec.Command("prometheus", "--config.file", filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path", filepath.Join(dir, "data"),
 		"--web.listen-address", addr, "--log.level", "warn")

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -162,7 +162,7 @@ func (r *recipes) queue() {
 }
 
 func (r *recipes) sessions() {
-	addr, cookie := localcluster.FreeAddrsForTest(r.T, 1)[0], ""
+	addr, cookie := freeport.Addrs(r.T, 1)[0], ""
 	call := func(method, path, body string) string {
 		req, err := http.NewRequest(method, "http://"+addr+path, strings.NewReader(body))
 		if err != nil {

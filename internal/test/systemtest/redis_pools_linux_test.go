@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/testlog"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -116,7 +116,7 @@ func (p *pools) start(args ...string) {
 }
 
 func (p *pools) startBalancer() (addr string) {
-	addr = localcluster.FreeAddrsForTest(p.T, 1)[0]
+	addr = freeport.Addrs(p.T, 1)[0]
 	edits := map[string]string{"127.0.0.1:6379": addr}
 	for i, n := range p.Nodes {
 		_, port, _ := net.SplitHostPort(n.HTTP)

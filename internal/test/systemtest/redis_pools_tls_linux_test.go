@@ -16,8 +16,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -101,7 +101,7 @@ type tlsPools struct {
 func startTLSPools(t *testing.T) *tlsPools {
 	p := &tlsPools{pools: newPools(newSecuredFleet(t, 3))}
 	p.StartAll()
-	addrs := localcluster.FreeAddrsForTest(t, 2)
+	addrs := freeport.Addrs(t, 2)
 	p.addr = addrs[0]
 	p.admin = addrs[1]
 	edits := map[string]string{

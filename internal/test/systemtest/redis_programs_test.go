@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -25,7 +25,7 @@ func TestRedisPrograms(t *testing.T) {
 		t.Skip("needs the packages redis-tools and python3-redis")
 	}
 	f := fleet.New(t, 3)
-	addrs := localcluster.FreeAddrsForTest(t, len(f.Nodes))
+	addrs := freeport.Addrs(t, len(f.Nodes))
 	for i, addr := range addrs {
 		f.Extra = []string{"--partitions", "8", "--redis", addr, "--redis-flush"}
 		f.Start(i)
@@ -43,7 +43,7 @@ func TestRedisPrograms(t *testing.T) {
 
 // startReferenceRedis starts an empty redis-server, and returns its address once it accepts connections.
 func startReferenceRedis(t *testing.T) string {
-	addr := localcluster.FreeAddrsForTest(t, 1)[0]
+	addr := freeport.Addrs(t, 1)[0]
 	host, port, _ := net.SplitHostPort(addr)
 	server := exec.CommandContext(t.Context(), "redis-server", "--bind", host, "--port", port, "--save", "", "--dir", t.TempDir())
 	out, err := server.StdoutPipe()

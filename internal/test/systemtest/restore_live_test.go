@@ -16,8 +16,8 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -25,7 +25,7 @@ import (
 func TestRestoreUndoesFlush(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
-	addr, dir := localcluster.FreeAddrsForTest(t, 1)[0], t.TempDir()
+	addr, dir := freeport.Addrs(t, 1)[0], t.TempDir()
 	f, c := fleet.StartCluster(t, 1, "--partitions", "4", "--redis", addr, "--redis-flush")
 	send := redisSender(t, addr)
 	send("SET user:1 10", "SET user:code 4711 EX 3600", "SET user:session x EX 18000", "HSET cart:7 hats 2", "SADD tags red")
@@ -79,7 +79,7 @@ func TestRestoreUndoesFlush(t *testing.T) {
 func TestRestoreOfOneDatabase(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
-	addr, dir, file := localcluster.FreeAddrsForTest(t, 1)[0], t.TempDir(), filepath.Join(t.TempDir(), "moment.backup")
+	addr, dir, file := freeport.Addrs(t, 1)[0], t.TempDir(), filepath.Join(t.TempDir(), "moment.backup")
 	f, _ := fleet.StartCluster(t, 1, "--partitions", "4", "--redis", addr, "--redis-flush")
 	send := redisSender(t, addr)
 	inEach := func(commands ...string) string {

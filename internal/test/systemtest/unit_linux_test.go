@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/freeport"
 )
 
 // TestUnit runs the command of the Debian package's systemd unit with its settings file, and is systemd for it: it passes the secret
@@ -32,7 +32,7 @@ func TestUnit(t *testing.T) {
 	}
 	defer socket.Close()
 
-	ports := localcluster.FreeAddrsForTest(t, 3)
+	ports := freeport.Addrs(t, 3)
 	p := &fleet.Node{Name: "unit", HTTP: ports[0], Secured: true}
 	args := strings.Fields(setting(t, "ExecStart"))
 	for i, arg := range args {

@@ -31,7 +31,7 @@ func (w *world) checkVoters(at *node) {
 	if n == nil {
 		return
 	}
-	places, _, _ := n.Places() // none while it starts
+	places, _, _ := n.Members().Places() // none while it starts
 	for _, p := range places {
 		if len(p.Replicas) < w.replicas {
 			w.fail("%v finds that partition %d has only the voters %v", at, p.Partition, p.Replicas)

@@ -91,7 +91,7 @@ func TestUndoAtEveryStepOfARestore(t *testing.T) {
 			undoErr := <-undone
 			w.event("the restore: %v; the undo after %v: %v", restoreErr, delay, undoErr)
 			if restoreErr == nil {
-				tokens, err := n.process.node.Load().Tokens()
+				tokens, err := n.process.node.Load().AccessTokens().List(time.Now())
 				w.must(err)
 				found := 0
 				for _, err := range n.admin.List(ctx, client.ListOptions{Prefix: "k/"}) {
@@ -121,7 +121,7 @@ func TestSealedRestoreEndsOnALowDisk(t *testing.T) {
 		w.addToken(w.nodes[0])
 		file, n := w.backupOfKeys(10)
 		for limit := w.shape.fsync; !w.failed(); limit += w.shape.fsync / 2 {
-			if _, err := n.process.node.Load().Restore(w.within(limit), bytes.NewReader(file), backups.RestoreOptions{}); err == nil {
+			if _, err := n.process.node.Load().Restores().Restore(w.within(limit), bytes.NewReader(file), backups.RestoreOptions{}); err == nil {
 				w.fail("no interruption came after the seal")
 			}
 			w.pass(time.Second)

@@ -114,7 +114,7 @@ func TestNodeThatGetsNoMetadataFollowsTokensAndIsReported(t *testing.T) {
 		if _, err := app.Put(w.within(patience), "k", nil); err != nil {
 			w.fail("a token that was created during the cut: %v", err)
 		}
-		if listed, err := learner.process.node.Load().Tokens(); err != nil || len(listed) != 1 || listed[0].ID != created.ID {
+		if listed, err := learner.process.node.Load().AccessTokens().List(time.Now()); err != nil || len(listed) != 1 || listed[0].ID != created.ID {
 			w.fail("%v lists %+v, %v; want only %s", learner, listed, err, created.ID)
 		}
 		w.refusesInTime(app, created, learner)
@@ -199,7 +199,7 @@ func TestFollowersThatKeepUpCopyNoTokens(t *testing.T) {
 		leader, learner := w.metaRoles()
 		create := func(i int) error {
 			rights := meta.Token{Name: "app", Read: []string{strings.Repeat("p", tokenBytes)}}
-			_, err := leader.process.node.Load().CreateToken(w.t.Context(), sha256.Sum256(fmt.Append(nil, i)), rights, 0)
+			_, err := leader.process.node.Load().AccessTokens().Create(w.t.Context(), sha256.Sum256(fmt.Append(nil, i)), rights, 0)
 			return err
 		}
 		var creators errgroup.Group

@@ -181,7 +181,7 @@ func (w *world) checkEmpty(n *node) error {
 	for item, err := range n.admin.List(w.within(patience), client.ListOptions{KeysOnly: true}) {
 		return errors.Join(fmt.Errorf("the listing begins with %q", item.Key), err)
 	}
-	if tokens, err := n.process.node.Load().Tokens(); err != nil || len(tokens) > 0 {
+	if tokens, err := n.process.node.Load().AccessTokens().List(time.Now()); err != nil || len(tokens) > 0 {
 		return errors.Join(fmt.Errorf("%d access tokens are there", len(tokens)), err)
 	}
 	return nil

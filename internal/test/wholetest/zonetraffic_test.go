@@ -130,7 +130,7 @@ func TestStaleGetAvoidsAFailingReplicaInItsZone(t *testing.T) {
 func (w *world) keyReadAt(reader, near *node) string {
 	for i := 0; ; i++ {
 		key := fmt.Sprint("key", i)
-		place, err := reader.process.node.Load().Locate([]byte(key))
+		place, err := reader.process.node.Load().Members().Locate([]byte(key))
 		w.must(err)
 		if slices.Contains(place.Replicas, near.name) && place.Leader != near.name {
 			return key

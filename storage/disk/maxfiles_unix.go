@@ -1,6 +1,6 @@
 //go:build unix
 
-package conns
+package disk
 
 import (
 	"math"
