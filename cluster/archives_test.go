@@ -113,7 +113,7 @@ func TestFailingArchiverDoesNotLowerTheLag(t *testing.T) {
 			{0, "old files are not deleted", 0},
 		} {
 			c.must("report", n.archives.Report(t.Context(), backups.ArchiveReport{Name: "a", Lag: r.lag, MaxLag: time.Minute, Problem: r.problem}))
-			if got := n.archiveLags()[0].Lag.Round(time.Minute); got != r.want {
+			if got := n.archives.List()[0].Lag.Round(time.Minute); got != r.want {
 				t.Errorf("%+v: the lag is %v", r, got)
 			}
 		}
@@ -168,7 +168,7 @@ func TestArchivesWithOneName(t *testing.T) {
 			if got := hash.ReplaceAllString(strings.Join(series, ", "), "@ "); got != tt.want {
 				t.Errorf("%s: the series are %q, want %q", tt.name, series, tt.want)
 			}
-			for _, a := range n.archiveLags() { // the second key must work although the first is forgotten
+			for _, a := range n.archives.List() { // the second key must work although the first is forgotten
 				c.must(tt.name, n.archives.Forget(t.Context(), cmp.Or(a.Key, a.Name)))
 			}
 			if left := n.ArchiveNames(); len(left) > 0 {
@@ -202,8 +202,8 @@ func TestRestartsDoNotFillTheTableOfArchives(t *testing.T) {
 			for start := int64(3); start < 70; start++ {
 				report(tt.target(start), start)
 			}
-			archives := n.archiveLags()
-			slices.SortFunc(archives, func(x, y health.Archive) int { return cmp.Compare(y.Lag, x.Lag) })
+			archives := n.archives.List()
+			slices.SortFunc(archives, func(x, y backups.Archive) int { return cmp.Compare(y.Lag, x.Lag) })
 			var got []string
 			for _, a := range archives {
 				got = append(got, a.Target)

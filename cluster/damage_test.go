@@ -217,7 +217,7 @@ func TestDamageFoundAtTheStart(t *testing.T) {
 				c.must("damage", errors.Join(err, os.WriteFile(path, b, 0o600)))
 			}
 		})
-		if _, err := c.nodes[2].AwaitIncarnation(t.Context()); err != nil || c.nodes[2].Ring() == nil {
+		if _, err := c.nodes[2].Incarnation().Wait(t.Context()); err != nil || c.nodes[2].Ring() == nil {
 			t.Errorf("the coordinator of transactions would start without a ring: %v", err)
 		}
 		c.wantRepaired(p, 2)

@@ -21,7 +21,7 @@ func TestReplicasOfAStuckDrain(t *testing.T) {
 		if _, err := c.nodes[0].members.Drain(t.Context(), id); !errors.Is(err, meta.ErrLastNode) || !strings.Contains(err.Error(), "n3 is down") {
 			t.Errorf("drain: %v", err)
 		}
-		if _, err := c.nodes[0].Plan(t.Context(), membership.Change{Remove: []string{"n2"}}); !errors.Is(err, meta.ErrLastNode) {
+		if _, err := c.nodes[0].members.Plan(t.Context(), membership.Change{Remove: []string{"n2"}}); !errors.Is(err, meta.ErrLastNode) {
 			t.Errorf("plan: %v", err)
 		}
 		s, err := c.nodes[0].clusterState.Change(t.Context(), func(s *meta.State) (*meta.State, error) { return s.Drain(id) }) // n3 fails just afterwards

@@ -11,7 +11,7 @@ func TestPlanNotesTooFewPartitions(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Partitions = 1 })
 		want := func(name string, change membership.Change, noted bool) {
-			p, err := c.nodes[0].Plan(t.Context(), change)
+			p, err := c.nodes[0].members.Plan(t.Context(), change)
 			if err != nil || (p.Note != "") != noted {
 				t.Errorf("%s: %q, %v; want a note: %v", name, p.Note, err, noted)
 			}

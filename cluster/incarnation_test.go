@@ -23,7 +23,7 @@ func TestHigherIncarnation(t *testing.T) {
 			})
 			c.must("begin", err)
 		}
-		if _, err := n.AwaitIncarnation(t.Context()); err != nil {
+		if _, err := n.Incarnation().Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		begin(n.proc.InstanceID)

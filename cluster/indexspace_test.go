@@ -52,12 +52,12 @@ func TestMovesNeedRoomForTheEntries(t *testing.T) {
 		c.fill(reserve+512<<10, 0)
 		time.Sleep(time.Second)
 		moving, all := c.entryBytes(1), c.entryBytes(0)+c.entryBytes(1)
-		plan, err := c.nodes[0].Plan(t.Context(), membership.Change{Drain: []string{"n2"}})
+		plan, err := c.nodes[0].members.Plan(t.Context(), membership.Change{Drain: []string{"n2"}})
 		c.must("plan", err)
 		if plan.IndexBytes != moving || plan.Bytes == 0 || plan.Bytes > 256<<10 {
 			t.Errorf("the plan copies %d bytes and builds %d, want %d", plan.Bytes, plan.IndexBytes, moving)
 		}
-		plan, err = c.nodes[0].Plan(t.Context(), membership.Change{Replicas: 2})
+		plan, err = c.nodes[0].members.Plan(t.Context(), membership.Change{Replicas: 2})
 		c.must("plan", err)
 		if !strings.Contains(fmt.Sprint(plan.Warnings), "n1 would receive more data than its disk has room for") {
 			t.Errorf("the plan for two replicas warns of %q", plan.Warnings)

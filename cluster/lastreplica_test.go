@@ -36,7 +36,7 @@ func TestTransactionOnADamagedValueLeavesTheSoleVoterRunning(t *testing.T) {
 		c.must("compact", n.tables.Compact())
 		damageInTables(t, kind, datadir.Engine(n.cfg.DataDir), []byte("middle of the value"))
 
-		incarnation, err := n.AwaitIncarnation(t.Context())
+		incarnation, err := n.Incarnation().Wait(t.Context())
 		c.must("incarnation", err)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()

@@ -290,9 +290,9 @@ func incarnation(t *testing.T, n *Node) uint64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	number, err := n.AwaitIncarnation(ctx)
-	if err != nil || number == 0 || number != n.Incarnation() {
-		t.Fatalf("incarnation %d, awaited %d, %v", n.Incarnation(), number, err)
+	number, err := n.Incarnation().Wait(ctx)
+	if err != nil || number == 0 || number != n.Incarnation().Current() {
+		t.Fatalf("incarnation %d, awaited %d, %v", n.Incarnation().Current(), number, err)
 	}
 	return number
 }
@@ -326,7 +326,7 @@ func TestNoIncarnationBeforeAdmission(t *testing.T) {
 		n := start(t, c)
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
-		if number, err := n.AwaitIncarnation(ctx); !errors.Is(err, context.DeadlineExceeded) || number != 0 || n.Incarnation() != 0 {
+		if number, err := n.Incarnation().Wait(ctx); !errors.Is(err, context.DeadlineExceeded) || number != 0 || n.Incarnation().Current() != 0 {
 			t.Errorf("incarnation %d, %v", number, err)
 		}
 	})

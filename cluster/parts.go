@@ -138,7 +138,7 @@ func (n *Node) buildMonitor() {
 		Lacks:          n.snapshots.Lacks,
 		View:           n.engine.View,
 		MetadataBehind: n.tokens.Behind,
-		Archives:       n.archiveLags,
+		Archives:       func() []backups.Archive { return n.archives.List() },
 		Vacuums:        func() []vacuumstatus.Vacuum { return n.vacuums.Known() },
 		ConsumerGroups: n.consumers.List,
 		Indexes:        n.indexes.Statuses,
@@ -157,7 +157,7 @@ func (n *Node) buildMembership() {
 	n.incarnation = membership.NewIncarnation(n.proc, n.router, n.executor, n.clusterState, n.liveness, n.duplicates, n.joinRequest)
 	n.upgrades = membership.NewUpgrades(n.proc, n.router, n.executor, n.clusterState, n.peers, n.duplicates)
 	n.groups = membership.NewGroups(n.router, n.executor, n.monitor)
-	n.members = membership.NewMembers(n.proc, n.router, n.clusterState, n.liveness, n.monitor, n.groups)
+	n.members = membership.NewMembers(n.proc, n.router, n.clusterState, n.liveness, n.monitor, n.groups, n.cfg.CopyBytesPerSecond)
 	n.joiner = membership.NewJoiner(membership.JoinerConfig{
 		Process: n.proc, Peers: n.peers, Gossip: n.gossip, Formation: n.formation, Invitations: n.invitations, Request: n.joinRequest,
 		Join: n.cfg.Join, Expect: n.cfg.Expect, ForceReplace: n.cfg.ForceReplace,

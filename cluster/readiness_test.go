@@ -89,7 +89,7 @@ func TestReadyAfterMetadataHasCaughtUp(t *testing.T) {
 		r.awaitReady()
 		r.start(2)
 		n2 := r.running[2]
-		r.wait("n2 has an incarnation", func() bool { return n2.Incarnation() != 0 })
+		r.wait("n2 has an incarnation", func() bool { return n2.Incarnation().Current() != 0 })
 		r.wait("n2 has asked the leaders", func() bool { caughtUp, behind := n2.readiness.Progress(); return behind > 0 || caughtUp })
 		if caughtUp, _ := n2.readiness.Progress(); caughtUp {
 			t.Errorf("n2 counts as caught up at epoch %d of %d", n2.router.State().Epoch, r.state(1).Epoch)

@@ -168,7 +168,7 @@ func TestIncarnationsAreSwept(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		nodes := pair(t)
 		for _, n := range nodes {
-			if _, err := n.AwaitIncarnation(t.Context()); err != nil {
+			if _, err := n.Incarnation().Wait(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -96,7 +96,7 @@ func inCluster(t *testing.T, s settings, test func(c *testCluster)) {
 			c.nodes = append(c.nodes, c.start(s, netip.MustParseAddrPort(gossip).Addr(), join))
 		}
 		for _, n := range c.nodes {
-			c.eventually("a node is ready", func() bool { return n.Ready(t.Context()) == nil && n.Incarnation() != 0 })
+			c.eventually("a node is ready", func() bool { return n.Ready(t.Context()) == nil && n.Incarnation().Current() != 0 })
 		}
 		time.Sleep(3 * time.Second) // leaders move to their places
 		test(c)

@@ -93,7 +93,7 @@ func TestSelectBeforeTheClusterHasFormed(t *testing.T) {
 		r.run("ZADD z 1 a → -ABORTED…", "SELECT 1 → +OK", "SET early 1 → -ABORTED…")
 		start(1)
 		start(2)
-		c.eventually("the node is ready", func() bool { return c.nodes[0].Ready(c.t.Context()) == nil && c.nodes[0].Incarnation() != 0 })
+		c.eventually("the node is ready", func() bool { return c.nodes[0].Ready(c.t.Context()) == nil && c.nodes[0].Incarnation().Current() != 0 })
 		r.do("SET a 1")
 		r.run(`KEYS * → *["a"]`, "SELECT 0 → +OK", "KEYS * → *[]")
 	})

@@ -61,7 +61,7 @@ func inScene(t *testing.T, test func(s *scene)) {
 			s.start(netip.MustParseAddrPort(gossip).Addr(), join)
 		}
 		for _, n := range s.nodes {
-			for end := time.Now().Add(time.Minute); n.Ready(t.Context()) != nil || n.Incarnation() == 0; time.Sleep(50 * time.Millisecond) {
+			for end := time.Now().Add(time.Minute); n.Ready(t.Context()) != nil || n.Incarnation().Current() == 0; time.Sleep(50 * time.Millisecond) {
 				if time.Now().After(end) {
 					t.Fatal("a node is not ready within a minute")
 				}

@@ -60,11 +60,11 @@ func storedName(key string) string { return strings.TrimSuffix(key, noTarget) }
 type Archive struct {
 	Name        string // unique: the archiver's name for the oldest archive with that name, and the key for the others
 	Lag, MaxLag time.Duration
-	Problem     string
+	Problem     string        // what keeps failing; "" if nothing does
 	ProblemFor  time.Duration // since the first report with a problem
-	Missing     bool          // see expectedArchive
-	Target      string
-	Key         string // it never changes; "" unless several archives have the archiver's name
+	Missing     bool          // it stands for the archive that a promoted cluster lacks: see expectedArchive
+	Target      string        // where it is; "" if its archiver does not say
+	Key         string        // it never changes; "" unless several archives have the archiver's name
 }
 
 // storedArchive is the last report of an archiver.

@@ -38,10 +38,11 @@ func NewIncarnation(
 	return &Incarnation{proc: p, router: r, executor: e, state: s, liveness: l, duplicates: d, request: request, known: make(chan struct{})}
 }
 
-// Current is the number, 0 until it is confirmed.
+// Current is the number of this start: higher than that of every earlier start of this node, and no other process ever has it.
+// It is 0 until a majority of the metadata group has stored it, soon after the start or the admission.
 func (i *Incarnation) Current() uint64 { return i.number.Load() }
 
-// Wait returns the number once it is confirmed.
+// Wait waits until the number is confirmed and returns it. Errors: the cause of ctx's end, or why the node stops.
 func (i *Incarnation) Wait(ctx context.Context) (uint64, error) {
 	select {
 	case <-i.known:
@@ -53,7 +54,8 @@ func (i *Incarnation) Wait(ctx context.Context) (uint64, error) {
 	}
 }
 
-// Renew takes another number, as if the node had started again.
+// Renew gives this process another number, higher than its present one, as if it had started again. Errors:
+// ErrUnavailable, ErrUnknownOutcome; then the node may have one more number, which it never uses.
 func (i *Incarnation) Renew(ctx context.Context) (uint64, error) {
 	if _, err := i.Wait(ctx); err != nil {
 		return 0, err

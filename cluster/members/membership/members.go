@@ -45,11 +45,12 @@ type Members struct {
 	liveness *Liveness
 	monitor  *monitor.Monitor
 	groups   *Groups
+	copyRate int64 // the bytes a second that every node receives in a Plan
 }
 
 // NewMembers returns Members.
-func NewMembers(p *local.Process, r *router.Router, s *ClusterState, l *Liveness, m *monitor.Monitor, g *Groups) *Members {
-	return &Members{p, r, s, l, m, g}
+func NewMembers(p *local.Process, r *router.Router, s *ClusterState, l *Liveness, m *monitor.Monitor, g *Groups, copyRate int64) *Members {
+	return &Members{p, r, s, l, m, g, copyRate}
 }
 
 // Describe returns what this node knows of the cluster. While replicas move, it asks the other nodes where they are, as Places and Locate

@@ -56,8 +56,8 @@ type PlannedNode struct {
 	Replicas, Leaders int
 }
 
-// Plan places the replicas as the change itself would. It assumes that every node receives copyRate bytes a second.
-func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, error) {
+// Plan places the replicas as the change itself would. Nothing changes. Errors: those of the change itself, ErrNameTaken among them.
+func (m *Members) Plan(ctx context.Context, c Change) (Plan, error) {
 	if err := CheckReplicas(c.Replicas); c.Replicas != 0 && err != nil {
 		return Plan{}, err
 	}
@@ -66,7 +66,7 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 		return Plan{}, err
 	}
 	if c.Regroup {
-		_, p, err := m.planRegroup(ctx, now, copyRate)
+		_, p, err := m.planRegroup(ctx, now)
 		return p, err
 	}
 	change := meta.Change{Drain: c.Drain, Remove: c.Remove, Replicas: c.Replicas}
@@ -81,7 +81,7 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 	if err != nil {
 		return Plan{}, err
 	}
-	p := comparePlacements(now, next, hot.Partitions, copyRate)
+	p := comparePlacements(now, next, hot.Partitions, m.copyRate)
 	if next.Replicas != now.Replicas {
 		checked, err := m.checkReplicaChange(ctx, now, next)
 		if err != nil {

@@ -20,13 +20,14 @@ import (
 var ErrRegroupRefused = errors.New("the cluster cannot be regrouped now")
 
 // Regroup records the placement of meta.State.Regroup, and returns what that moves. The groups' leaders do the rest, as after a join.
-func (m *Members) Regroup(ctx context.Context, copyRate int64) (Plan, error) {
+// If little would be gained, the Plan has no moves. Errors: ErrRegroupRefused, ErrChangeUnderWay, ErrNotMember, and those of a write.
+func (m *Members) Regroup(ctx context.Context) (Plan, error) {
 	if !m.proc.IsMember() {
 		return Plan{}, router.ErrNotMember
 	}
 	var plan Plan
 	_, err := m.state.Change(ctx, func(now *meta.State) (next *meta.State, err error) {
-		next, plan, err = m.planRegroup(ctx, now, copyRate) // again if the state changes meanwhile
+		next, plan, err = m.planRegroup(ctx, now) // again if the state changes meanwhile
 		if err == nil && next == now {
 			return nil, meta.ErrNoChange
 		}
@@ -44,14 +45,14 @@ func (m *Members) Regroup(ctx context.Context, copyRate int64) (Plan, error) {
 // planRegroup returns the State after a regroup, or why there can be none. next is now if little would be gained.
 //
 // No data depends on these checks: a leader removes a voter only after its successor has caught up (replica.NextAction).
-func (m *Members) planRegroup(ctx context.Context, now *meta.State, copyRate int64) (next *meta.State, _ Plan, _ error) {
+func (m *Members) planRegroup(ctx context.Context, now *meta.State) (next *meta.State, _ Plan, _ error) {
 	figures := m.monitor.NodeFigures(ctx, now)
 	if err := checkMembersForRegroup(now, figures); err != nil {
 		return nil, Plan{}, err
 	}
 	next, err := now.Regroup()
 	if errors.Is(err, meta.ErrNoChange) {
-		return now, comparePlacements(now, now, nil, copyRate), nil
+		return now, comparePlacements(now, now, nil, m.copyRate), nil
 	}
 	if err != nil {
 		return nil, Plan{}, err
@@ -74,7 +75,7 @@ func (m *Members) planRegroup(ctx context.Context, now *meta.State, copyRate int
 	if err := checkDisksForRegroup(now, next, figures, hot.Partitions); err != nil {
 		return nil, Plan{}, err
 	}
-	return next, comparePlacements(now, next, hot.Partitions, copyRate), nil
+	return next, comparePlacements(now, next, hot.Partitions, m.copyRate), nil
 }
 
 const reasonDown = "nodes are down or do not answer: %s. Start them, or remove those that won't come back"

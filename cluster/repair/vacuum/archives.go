@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/status/health"
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -28,7 +28,7 @@ func (d *driver) awaitArchives(ctx context.Context) error {
 // ends with an error when health begins to warn of it.
 func (d *driver) awaitRestorePoints(ctx context.Context, after time.Time) error {
 	for {
-		behind := slices.DeleteFunc(d.cfg.Archives(), func(a health.Archive) bool { return a.Missing || a.Lag < time.Since(after) })
+		behind := slices.DeleteFunc(d.cfg.Archives(), func(a backups.Archive) bool { return a.Missing || a.Lag < time.Since(after) })
 		if len(behind) == 0 {
 			return nil
 		}
@@ -44,7 +44,7 @@ func (d *driver) awaitRestorePoints(ctx context.Context, after time.Time) error 
 
 // checkArchives returns an error if an archive is further behind than its archiver allows. It ignores the placeholder for a promoted
 // cluster without an archive.
-func checkArchives(all []health.Archive) error {
+func checkArchives(all []backups.Archive) error {
 	for _, a := range all {
 		if !a.Missing && a.Lag > a.MaxLag {
 			return fmt.Errorf(`the archive %s is %v behind, and still needs the change log; check its archiver, `+

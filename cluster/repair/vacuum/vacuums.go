@@ -14,12 +14,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
-	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
@@ -46,7 +46,7 @@ type Config struct {
 	Store    *keys.Store
 	Member   func() bool
 	Alive    func(id ring.NodeID) bool // whether some node reaches another one
-	Archives func() []health.Archive
+	Archives func() []backups.Archive
 	Standby  func(context.Context) (standby.Status, error)
 
 	DataDir   string

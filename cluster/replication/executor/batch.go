@@ -10,12 +10,10 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
-	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// GroupRead is the confirmation of any number of reads in one group. After it, the reader calls Unlocked with each key, then opens a view
-// of the engine, and then calls Shows. The view then has, of each unlocked key, every write that was acknowledged before ConfirmReads.
-// The node itself gives the results of Read to package keyread, which takes the same steps.
+// GroupRead is the confirmation of any number of reads in one group. After it, the reader gives the results of Read to package keyread,
+// which opens a view. That view has, of each unlocked key, every write that was acknowledged before ConfirmReads.
 type GroupRead struct {
 	Partition ring.PartitionID
 	Follower  bool  // another node leads the group
@@ -106,13 +104,12 @@ func (g *GroupRead) Read(keys [][]byte) keyread.Read {
 	return r
 }
 
-// Shows returns an error if a view that is open does not have the confirmed replica any more. It also returns the partition's clock.
-func (g *GroupRead) Shows(engine.Reader) (command.Millis, error) {
-	err := keyread.Applied(g.Partition, g.replica.progress, g.index)
+// Clock returns the partition's clock.
+func (g *GroupRead) Clock() command.Millis {
 	if g.Follower {
-		return g.clock, err
+		return g.clock
 	}
-	return g.replica.clock.Now(g.e.loop.now()), err
+	return g.replica.clock.Now(g.e.loop.now())
 }
 
 // Command is an encoded command for a group that this node leads.

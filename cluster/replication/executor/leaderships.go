@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/locktable"
 )
@@ -257,7 +258,7 @@ func (c *confirmation) awaitAll(ctx context.Context, take func(*request)) (failu
 // Locks returns what transactions hold exclusively in [start, end) of the partitions of l, without waiting for them. A nil end means no
 // bound. It needs one turn of the worker if a partition has exclusive locks at all, otherwise none. It may add to l.Refused.
 func (e *Executor) Locks(ctx context.Context, l *Leaderships, start, end []byte) (locked []LockedPartition, err error) {
-	c := e.readSpan(ctx, l, &worker.Span{Start: start, End: end}, false)
+	c := e.readSpan(ctx, l, &engine.KeyRange{Start: start, End: end}, false)
 	err = c.awaitAll(ctx, func(q *request) {
 		if len(q.Op.Locked)+len(q.Op.LockedRanges) > 0 {
 			locked = append(locked, LockedPartition{q.Op.Group, q.Op.Locked, q.Op.LockedRanges})

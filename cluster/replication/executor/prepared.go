@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // AwaitPrepared waits for the transactions that now hold a part of [start, end) exclusively in the partitions of l. A view that is opened
@@ -19,14 +20,14 @@ func (e *Executor) AwaitPrepared(ctx context.Context, l *Leaderships, start, end
 		wait, cancel = context.WithDeadline(ctx, until.Add(-min(e.loop.tick, time.Until(until)*3/4)))
 		defer cancel()
 	}
-	c := e.readSpan(wait, l, &worker.Span{Start: start, End: end}, true)
+	c := e.readSpan(wait, l, &engine.KeyRange{Start: start, End: end}, true)
 	err := c.awaitAll(ctx, func(*request) {})
 	*l = c.Leaderships
 	return err
 }
 
 // readSpan begins a read of a span in each partition of l that has exclusive locks.
-func (e *Executor) readSpan(ctx context.Context, l *Leaderships, span *worker.Span, await bool) confirmation {
+func (e *Executor) readSpan(ctx context.Context, l *Leaderships, span *engine.KeyRange, await bool) confirmation {
 	c := confirmation{e: e, Leaderships: *l}
 	for i := range l.replicas {
 		r := &l.replicas[i]

@@ -171,7 +171,7 @@ func TestUnreadableItemStopsOnlyTheBuildOfItsPartition(t *testing.T) {
 }
 
 func awaitAll(p ring.PartitionID) *worker.Op {
-	return &worker.Op{Group: p, Kind: worker.Read, Span: &worker.Span{}, AwaitSpan: true}
+	return &worker.Op{Group: p, Kind: worker.Read, Span: &engine.KeyRange{}, AwaitSpan: true}
 }
 
 // Two keys take turns at being locked, so that both are never free at once.

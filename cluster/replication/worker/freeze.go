@@ -15,7 +15,7 @@ import (
 type Freeze struct {
 	ID         uint64
 	Partitions []ring.PartitionID
-	Span       *Span                  // delays writes, exclusive locks and expiry in it; nil for none
+	Span       *engine.KeyRange       // delays writes, exclusive locks and expiry in it; nil for none
 	Txns       map[command.TxnID]bool // delays their votes
 	Limit      time.Duration          // how long it may last; the worker adds the time of a few log entries
 
@@ -142,7 +142,7 @@ func (f *freeze) drain() bool {
 
 func (f *freeze) defersExpiry(g *group) bool {
 	for key := range g.part.Deferred() {
-		if f.Span != nil && f.Span.contains([]byte(key)) {
+		if f.Span != nil && f.Span.Contains([]byte(key)) {
 			return true
 		}
 	}
@@ -205,14 +205,12 @@ func (f *freeze) writesSpan(data []byte) (writes bool) {
 	ranges := false
 	_, _ = command.Inspect(data, func(space command.LockSpace, key []byte, exclusive bool) {
 		ranges = ranges || space == command.RangeSpace
-		writes = writes || exclusive && space == command.ItemSpace && f.Span.contains(key)
+		writes = writes || exclusive && space == command.ItemSpace && f.Span.Contains(key)
 	})
 	return writes || ranges && slices.ContainsFunc(command.RangeLocksOf(data), func(r command.RangeLock) bool {
-		return r.Exclusive && (f.Span.contains(r.Start) || r.Contains(f.Span.Start))
+		return r.Exclusive && (f.Span.Contains(r.Start) || r.Contains(f.Span.Start))
 	})
 }
-
-func (s *Span) contains(key []byte) bool { return engine.KeyRange(*s).Contains(key) }
 
 // end ends some freezes, and proposes what no other one delays.
 func (s *freezes) end(ends func(*freeze) bool) {

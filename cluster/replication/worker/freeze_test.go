@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // frozen is the answer to a Freeze.
@@ -23,7 +24,7 @@ func (m *testNode) freeze(id uint64, key string) *frozen {
 	f := new(frozen)
 	m.worker.Freeze(worker.Freeze{
 		ID: id, Partitions: []ring.PartitionID{0}, Limit: time.Second,
-		Span: &worker.Span{Start: []byte(key), End: []byte(key + "\x00")}, Txns: map[command.TxnID]bool{txnPart{seq: 9}.id(): true},
+		Span: &engine.KeyRange{Start: []byte(key), End: []byte(key + "\x00")}, Txns: map[command.TxnID]bool{txnPart{seq: 9}.id(): true},
 		Done: func(holders []worker.Holder, ok bool) { *f = frozen{holders, ok} },
 	})
 	m.settle()

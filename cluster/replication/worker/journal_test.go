@@ -6,6 +6,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 func journal() string { return tag() + "log" }
@@ -41,7 +42,7 @@ func TestFreezeOfTheEntriesDelaysAnAppend(t *testing.T) {
 		m := ready(t)
 		m.worker.Freeze(worker.Freeze{
 			ID: 1, Partitions: []ring.PartitionID{0}, Limit: worker.MaxFreeze, Done: func([]worker.Holder, bool) {},
-			Span: &worker.Span{Start: []byte(journal() + "/"), End: []byte(journal() + "0")},
+			Span: &engine.KeyRange{Start: []byte(journal() + "/"), End: []byte(journal() + "0")},
 		})
 		appended := m.askAndWait(txnPart{seq: 1, kind: kind}.appendEntry())
 		m.thaw(1)

@@ -38,9 +38,9 @@ type Op struct {
 	// Keys and Names are the keys and client locks to read. The read is answered at a moment when no transaction holds one of
 	// them exclusively. Any later view of the engine has this state or a newer one of each key.
 	Keys, Names [][]byte
-	Span        *Span  // Read: set Locked and LockedRanges
-	Exact       bool   // Read: set View
-	LeaseName   []byte // Read: set Lease. Err is engine.ErrNotFound if nobody holds the lock.
+	Span        *engine.KeyRange // Read: set Locked and LockedRanges
+	Exact       bool             // Read: set View
+	LeaseName   []byte           // Read: set Lease. Err is engine.ErrNotFound if nobody holds the lock.
 
 	// AwaitSpan has a Read wait for the transactions that hold a part of Span exclusively, instead of listing their keys.
 	AwaitSpan bool
@@ -85,11 +85,6 @@ type Op struct {
 
 	// awaited has the transactions for which a Read with AwaitSpan still waits. Keys has the key of the first one.
 	awaited []heldKey
-}
-
-// Span is a range of keys. A nil End means no upper bound.
-type Span struct {
-	Start, End []byte
 }
 
 // MaxWait is the longest time that an op waits for key locks.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/locktable"
 )
 
@@ -31,7 +32,7 @@ type heldKey struct {
 }
 
 // heldKeys returns one key of each transaction that holds a part of a span exclusively. A transaction releases all its keys at once.
-func heldKeys(locks *locktable.Table, s *Span) (held []heldKey) {
+func heldKeys(locks *locktable.Table, s *engine.KeyRange) (held []heldKey) {
 	seen := make(map[command.TxnID]bool)
 	for _, key := range slices.Concat(locks.ExclusiveKeys(s.Start, s.End), locks.ExclusiveRanges(s.Start, s.End)) {
 		if t, ok := locks.ExclusiveHolder(key); ok && !seen[t.ID] {

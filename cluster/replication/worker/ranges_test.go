@@ -42,8 +42,8 @@ func TestRequestsWaitForAnExclusiveRange(t *testing.T) {
 	m.askAndSettle(readKey([]byte(tail)))
 	get, again := m.askAndWait(readKey([]byte(head))), m.askAndWait(put(0, head, "new"))
 
-	beside := &worker.Op{Kind: worker.Read, Span: &worker.Span{Start: []byte(tail)}}
-	all := &worker.Op{Kind: worker.Read, Span: &worker.Span{}}
+	beside := &worker.Op{Kind: worker.Read, Span: &engine.KeyRange{Start: []byte(tail)}}
+	all := &worker.Op{Kind: worker.Read, Span: &engine.KeyRange{}}
 	m.askAndSettle(beside)
 	m.askAndSettle(all)
 	if len(beside.LockedRanges) != 0 || len(all.LockedRanges) != 1 {

@@ -9,6 +9,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 func TestReadsWaitForExclusiveLocks(t *testing.T) {
@@ -234,7 +235,7 @@ func TestExactViewAndLockedKeys(t *testing.T) {
 	if m.vote(c) != command.ReplyYes {
 		t.Fatal("no vote")
 	}
-	span := &worker.Op{Group: 0, Kind: worker.Read, Span: &worker.Span{}}
+	span := &worker.Op{Group: 0, Kind: worker.Read, Span: &engine.KeyRange{}}
 	m.askAndSettle(span)
 	want := map[string]bool{keyIn(0, "x"): true, keyIn(0, "y"): true}
 	if len(span.Locked) != 2 || !want[string(span.Locked[0])] || !want[string(span.Locked[1])] {

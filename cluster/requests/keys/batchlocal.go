@@ -113,7 +113,7 @@ func (b *batch) read(ctx context.Context, groups []*executor.GroupRead) {
 			}
 			var clock command.Millis
 			if it.ExpiresAt > 0 {
-				clock, _ = g.Shows(v) // Open has made its check
+				clock = g.Clock()
 			}
 			b.Ops[i].Item = NewItem(it, g.Partition, clock)
 			b.end(i, nil)

@@ -86,7 +86,7 @@ func (n Node) freeze(ctx context.Context, r Request, f worker.Freeze) ([]worker.
 
 // freezeRange is F2.
 func (n Node) freezeRange(ctx context.Context, r Request) (txns []Txn, err error) {
-	holders, err := n.freeze(ctx, r, worker.Freeze{Span: &worker.Span{Start: r.Keys.Start, End: r.Keys.End}})
+	holders, err := n.freeze(ctx, r, worker.Freeze{Span: &engine.KeyRange{Start: r.Keys.Start, End: r.Keys.End}})
 	if err != nil {
 		return nil, err
 	}

@@ -4,22 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-	"time"
+
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 )
 
-// Archive is the last report of an archiver. Its lag grows until the next.
-type Archive struct {
-	Name        string // unique
-	Lag, MaxLag time.Duration
-	Problem     string        // what keeps failing; "" if nothing does
-	ProblemFor  time.Duration // since the first report with a problem
-	Missing     bool          // it stands for the archive that a promoted cluster lacks; Lag counts from the promotion
-	Target      string        // where it is; "" if its archiver does not say
-	Key         string        // what "archive forget" needs in place of a name that several archives have; otherwise ""
-}
-
-// title names an archive, and says where it is.
-func (a *Archive) title() string {
+// archiveTitle names an archive, and says where it is.
+func archiveTitle(a *backups.Archive) string {
 	if a.Target == "" {
 		return a.Name
 	}
@@ -53,7 +43,7 @@ func checkArchives(f *Facts) (Check, []Problem) {
 		if a.Problem != "" {
 			problems = append(problems, Problem{
 				Code: "archive_failing", State: Warning, Since: f.Now.Add(-a.ProblemFor),
-				Summary: fmt.Sprintf("The archive %s keeps failing: %s.", a.title(), a.Problem),
+				Summary: fmt.Sprintf("The archive %s keeps failing: %s.", archiveTitle(&a), a.Problem),
 				Effect:  "Clients are not affected. The archive may lack new writes, take longer to restore, or fill its target.",
 				Steps:   []Step{{Text: `Fix the error in the log of "ringkv archive run", and restart it if it has exited.`}, forget},
 			})
@@ -61,7 +51,7 @@ func checkArchives(f *Facts) (Check, []Problem) {
 		if a.Lag > a.MaxLag {
 			problems = append(problems, Problem{
 				Code: "archive_behind", State: Warning, Since: f.Now.Add(a.MaxLag - a.Lag),
-				Summary: fmt.Sprintf("The archive %s is %s behind.", a.title(), about(a.Lag)),
+				Summary: fmt.Sprintf("The archive %s is %s behind.", archiveTitle(&a), about(a.Lag)),
 				Effect:  "Clients are not affected. If the cluster is lost, the archive may lack all writes of that time.",
 				Steps:   []Step{{Text: `Check that "ringkv archive run" is running, and read its log. Its target may be full or unreachable.`}, forget},
 			})

@@ -7,6 +7,7 @@ package health
 import (
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/fieldindex"
@@ -23,7 +24,7 @@ type Facts struct {
 	Nodes      []Node
 	Partitions []Partition
 	Metadata   Partition // the group that stores members and placement
-	Archives   []Archive
+	Archives   []backups.Archive
 	Vacuums    []vacuumstatus.Vacuum // the oldest first
 	Standby    Standby               // counts only if the Figures of some node say that the cluster is one
 	// ZonesPending says that the placement ignores zones until every node has one.

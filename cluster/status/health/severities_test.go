@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/status/health"
 	"github.com/ringkv/ringkv/internal/load/admission"
@@ -139,8 +140,10 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.Nodes[1].Figures.CertificateExpiry = now.Add(-time.Hour) },
 	func(f *health.Facts) { f.Nodes[1].Version = "1.3.9" },
 	func(f *health.Facts) { f.Nodes[1].Figures.MetadataBehind = time.Minute },
-	func(f *health.Facts) { f.Archives = []health.Archive{{Name: "a", Lag: time.Hour, MaxLag: time.Minute}} },
-	func(f *health.Facts) { f.Archives = []health.Archive{{Name: "a", Problem: "full backups fail"}} },
+	func(f *health.Facts) {
+		f.Archives = []backups.Archive{{Name: "a", Lag: time.Hour, MaxLag: time.Minute}}
+	},
+	func(f *health.Facts) { f.Archives = []backups.Archive{{Name: "a", Problem: "full backups fail"}} },
 	func(f *health.Facts) { f.ConsumerGroups = append(f.ConsumerGroups, group("a/", time.Hour, 1, 0, 1)) },
 	func(f *health.Facts) { f.Indexes = append(f.Indexes, readyIndex("a", builds{"n1": refusing})) },
 	func(f *health.Facts) { f.Indexes = append(f.Indexes, newIndex("a", builds{"n1": stalled})) },

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
@@ -150,7 +151,7 @@ func (m *Monitor) indexes() []fieldindex.Status {
 	return m.cfg.Indexes(ctx)
 }
 
-func (m *Monitor) archives() []health.Archive {
+func (m *Monitor) archives() []backups.Archive {
 	if m.cfg.Archives == nil {
 		return nil
 	}

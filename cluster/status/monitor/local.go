@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
@@ -34,7 +35,7 @@ type Local struct {
 	Partitions int    // of the cluster
 	Replicas   int    // that each partition should have
 	Members    []LocalMember
-	Archives   []health.Archive
+	Archives   []backups.Archive
 	Standby    *health.Standby // nil unless the cluster is one; then Restoring is false
 	Suspended  bool
 

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/network/transport"
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
@@ -65,7 +66,7 @@ type Config struct {
 	// Lacks returns the bytes of disk space that the node lacks for each copy that it has refused; nil: it refuses none.
 	Lacks func() map[ring.PartitionID]int64
 
-	Archives          func() []health.Archive
+	Archives          func() []backups.Archive
 	Vacuums           func() []vacuumstatus.Vacuum
 	ConsumerGroups    func() []reports.Group
 	Standby           func() health.Standby // without Keys

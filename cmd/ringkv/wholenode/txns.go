@@ -52,9 +52,9 @@ type nodeGroups struct {
 }
 
 func (g nodeGroups) identify(ctx context.Context, above uint32) (service.Identity, error) {
-	next := g.AwaitIncarnation
+	next := g.Incarnation().Wait
 	if above > 0 {
-		next = g.RenewIncarnation
+		next = g.Incarnation().Renew
 	}
 	number, err := next(ctx)
 	if err != nil {
@@ -93,9 +93,4 @@ func (g nodeGroups) DeadIncarnations() []service.DeadIncarnations {
 		}
 	}
 	return dead
-}
-
-// SetForgotten implements service.Groups.
-func (g nodeGroups) SetForgotten(ctx context.Context, node ring.NodeID, first uint32) error {
-	return g.Node.SetForgotten(ctx, node, uint64(first))
 }

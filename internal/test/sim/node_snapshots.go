@@ -164,7 +164,7 @@ func (l *snapshotLeader) Locked(ctx context.Context, partitions []ring.Partition
 				continue
 			}
 			end := begin()
-			op := &worker.Op{Group: p, Kind: worker.Read, Term: l.led[i].term, Span: &worker.Span{Start: r.Start, End: r.End}}
+			op := &worker.Op{Group: p, Kind: worker.Read, Term: l.led[i].term, Span: &engine.KeyRange{Start: r.Start, End: r.End}}
 			op.Done = func(op *worker.Op) {
 				locked = locked || len(op.Locked)+len(op.LockedRanges) > 0
 				end(op.Err)
