@@ -171,8 +171,8 @@ func TestArchivesWithOneName(t *testing.T) {
 			for _, a := range n.archives.List() { // the second key must work although the first is forgotten
 				c.must(tt.name, n.archives.Forget(t.Context(), cmp.Or(a.Key, a.Name)))
 			}
-			if left := n.ArchiveNames(); len(left) > 0 {
-				t.Fatalf("%s: %q are not forgotten", tt.name, left)
+			if left := n.archives.List(); len(left) > 0 {
+				t.Fatalf("%s: %v are not forgotten", tt.name, left)
 			}
 		}
 	})

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/batchwire"
 )
 
 const (
@@ -313,7 +314,7 @@ func (c *leanConn) readPlain(h head, req *request) (*response, bool, error) {
 	}
 	resp.body = make([]byte, h.length)
 	if _, err := io.ReadFull(c.br, resp.body); err != nil {
-		return nil, false, fmt.Errorf("body: %w", unexpectedEOF(err))
+		return nil, false, fmt.Errorf("body: %w", batchwire.UnexpectedEOF(err))
 	}
 	return &resp, !h.closes && c.br.Buffered() == 0, nil
 }
@@ -334,7 +335,7 @@ func (c *leanConn) readAny(req *request) (*response, bool, error) {
 	resp.body, err = readBody(hresp)
 	_ = hresp.Body.Close()
 	if err != nil {
-		return nil, false, fmt.Errorf("body: %w", unexpectedEOF(err))
+		return nil, false, fmt.Errorf("body: %w", batchwire.UnexpectedEOF(err))
 	}
 	return resp, !hresp.Close && c.br.Buffered() == 0, nil
 }
@@ -368,11 +369,4 @@ func headError(err error) error {
 		return err
 	}
 	return malformed(err)
-}
-
-func unexpectedEOF(err error) error {
-	if errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF
-	}
-	return err
 }

@@ -89,8 +89,8 @@ func TestRepeatedForgetLeavesTheOtherArchive(t *testing.T) {
 			for _, forgotten := range []string{"default", "default", action[1], action[1]} {
 				statuses = append(statuses, do(t, s, call{method: "DELETE", target: api.PathArchives + "/" + forgotten}).Code)
 			}
-			if left := n.ArchiveNames(); !slices.Equal(statuses, []int{400, 400, 204, 404}) || len(left) != 1 {
-				t.Errorf("%s: the statuses are %v, and %q are left", name, statuses, left)
+			if left := n.Archives().List(); !slices.Equal(statuses, []int{400, 400, 204, 404}) || len(left) != 1 {
+				t.Errorf("%s: the statuses are %v, and %v are left", name, statuses, left)
 			}
 		})
 	}

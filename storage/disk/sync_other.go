@@ -4,5 +4,8 @@ package disk
 
 import "os"
 
-func syncData(f *os.File) error { return f.Sync() }
-func startWrite(*os.File)       {}
+// Sync makes everything written to f durable.
+func Sync(f *os.File) error { return f.Sync() }
+
+// StartWrite does nothing on this system.
+func StartWrite(*os.File) {}

@@ -178,7 +178,7 @@ func ReadResults(in io.Reader, take func(Result) error) error {
 	length := make([]byte, lengthBytes)
 	for {
 		if _, err := io.ReadFull(in, length); err != nil {
-			return unexpectedEOF(err)
+			return UnexpectedEOF(err)
 		}
 		n := binary.BigEndian.Uint32(length)
 		switch {
@@ -189,7 +189,7 @@ func ReadResults(in io.Reader, take func(Result) error) error {
 		}
 		text := make([]byte, n)
 		if _, err := io.ReadFull(in, text); err != nil {
-			return unexpectedEOF(err)
+			return UnexpectedEOF(err)
 		}
 		r, err := decodeResult(text)
 		if err == nil {
@@ -214,7 +214,8 @@ func decodeResult(text []byte) (Result, error) {
 	return r, nil
 }
 
-func unexpectedEOF(err error) error {
+// UnexpectedEOF turns io.EOF into io.ErrUnexpectedEOF, for input that ends inside a message.
+func UnexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}

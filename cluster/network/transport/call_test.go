@@ -63,8 +63,8 @@ func TestConcurrentCalls(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if s := a.Stats(); s.Calls != 200 || a.Peers()[0].Calls != 0 {
-			t.Errorf("%d calls counted, %d in flight", s.Calls, a.Peers()[0].Calls)
+		if n := a.Peers()[0].Calls; n != 0 {
+			t.Errorf("%d calls in flight", n)
 		}
 	})
 }

@@ -50,9 +50,6 @@ func TestQueuedRaftArrivesAsOneBatch(t *testing.T) {
 				t.Fatalf("position %d: group %d %v", i, m.Group, m.Message)
 			}
 		}
-		if s := a.Stats(); s.RaftSent != 10 || s.RaftDropped != 0 {
-			t.Fatalf("sender counts %+v", s)
-		}
 		if s := b.Stats(); s.RaftReceived != 10 {
 			t.Fatalf("receiver counts %+v", s)
 		}
@@ -91,9 +88,6 @@ func TestRaftIsDropped(t *testing.T) {
 		synctest.Wait() // the first attempt to reconnect has failed
 		if a.SendRaft(2, 1, heartbeat(1)) {
 			t.Error("sent to an unreachable node")
-		}
-		if s := a.Stats(); s.RaftDropped != 3 {
-			t.Errorf("%d messages counted as dropped, want 3", s.RaftDropped)
 		}
 	})
 }

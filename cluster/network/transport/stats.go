@@ -11,9 +11,8 @@ import (
 type counters struct {
 	framesSent               atomic.Uint64
 	bytesSent, bytesReceived atomic.Uint64
-	raftSent, raftReceived   atomic.Uint64
-	raftDropped              atomic.Uint64
-	calls, requests          atomic.Uint64
+	raftReceived             atomic.Uint64
+	requests                 atomic.Uint64
 	inline                   atomic.Uint64 // requests that Config.HandleInline answered
 	handling                 atomic.Int64
 }
@@ -22,10 +21,7 @@ type counters struct {
 type Stats struct {
 	FramesSent               uint64
 	BytesSent, BytesReceived uint64 // of streams, including frame headers
-	RaftSent                 uint64 // messages queued
-	RaftDropped              uint64 // messages dropped: no connection, or a full queue
 	RaftReceived             uint64
-	Calls                    uint64 // made by this node
 	Requests                 uint64 // of other nodes, handled
 	Handling                 int64  // requests of other nodes being handled now
 }
@@ -50,8 +46,8 @@ func (t *Transport) Stats() Stats {
 	return Stats{
 		FramesSent: n.framesSent.Load(),
 		BytesSent:  n.bytesSent.Load(), BytesReceived: n.bytesReceived.Load(),
-		RaftSent: n.raftSent.Load(), RaftDropped: n.raftDropped.Load(), RaftReceived: n.raftReceived.Load(),
-		Calls: n.calls.Load(), Requests: n.requests.Load() + n.inline.Load(),
-		Handling: n.handling.Load(),
+		RaftReceived: n.raftReceived.Load(),
+		Requests:     n.requests.Load() + n.inline.Load(),
+		Handling:     n.handling.Load(),
 	}
 }

@@ -158,7 +158,7 @@ func benchmarkCall(b *testing.B, secured func() (*tls.Config, error)) {
 		}
 	})
 	s := a.Stats()
-	b.ReportMetric(float64(s.Calls)/float64(s.FramesSent), "calls/frame")
+	b.ReportMetric(float64(b.N)/float64(s.FramesSent), "calls/frame")
 }
 
 // BenchmarkRaft measures queued messages, 64 between two flushes.

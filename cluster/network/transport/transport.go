@@ -216,15 +216,9 @@ func (t *Transport) Flush() {
 // may still be lost.
 func (t *Transport) QueueRaft(to ring.NodeID, group uint16, m *raftpb.Message) bool {
 	it := item{size: wire.EnvelopeOverhead + wire.RaftSize(m), urgent: overtakes(m.GetType()), lazy: true}
-	sent := t.send(to, it, func(dst []byte) []byte {
+	return t.send(to, it, func(dst []byte) []byte {
 		return wire.AppendRaftEnvelope(dst, group, m)
 	})
-	if sent {
-		t.counters.raftSent.Add(1)
-	} else {
-		t.counters.raftDropped.Add(1)
-	}
-	return sent
 }
 
 // overtakes reports whether a message may overtake queued ones. All types without log data may: raft tolerates reordering, and
@@ -280,7 +274,6 @@ func (t *Transport) Call(ctx context.Context, to ring.NodeID, method uint8, body
 	if err != nil {
 		return nil, callError(to, err)
 	}
-	t.counters.calls.Add(1)
 	select {
 	case <-c.ended:
 	case <-ctx.Done():
@@ -315,7 +308,6 @@ func (t *Transport) startAsync(to ring.NodeID, method uint8, deadline time.Time,
 		done(nil, callError(to, err))
 		return
 	}
-	t.counters.calls.Add(1)
 }
 
 // tryStart calls done unless it returns an error.

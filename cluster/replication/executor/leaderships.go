@@ -25,7 +25,7 @@ type Leaderships struct {
 	Refused []Refusal
 	// Witnesses, which only ConfirmAllBy sets, have not been asked. The leaderships are confirmed only if AsWitness returns the same on
 	// each of these nodes, at some moment since the reader began.
-	Witnesses []Witness
+	Witnesses []readindex.Witness
 
 	asked    []ring.PartitionID
 	replicas []ledReplica // of the other partitions, and maybe of more

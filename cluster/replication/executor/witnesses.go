@@ -10,12 +10,9 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// Witness is a node at one version of the terms of its replicas.
-type Witness = readindex.Witness
-
 // AsWitness returns this node as it is now.
-func (e *Executor) AsWitness() Witness {
-	return Witness{Node: e.reads.router.Self(), Version: e.reads.check(&readindex.Request{}).Version}
+func (e *Executor) AsWitness() readindex.Witness {
+	return readindex.Witness{Node: e.reads.router.Self(), Version: e.reads.check(&readindex.Request{}).Version}
 }
 
 // ConfirmAllBy is ConfirmAll for a reader that asks other nodes anyway: those that asks accepts. If they can confirm the leaderships, it
@@ -26,7 +23,7 @@ func (e *Executor) ConfirmAllBy(ctx context.Context, partitions []ring.Partition
 	}
 	l, err := e.confirmCovered(ctx, partitions, func(c *confirmation) (rest []ring.PartitionID, ok bool) {
 		c.Witnesses, rest, ok = e.reads.index.Witnesses()
-		return rest, ok && !slices.ContainsFunc(c.Witnesses, func(w Witness) bool { return !asks(w.Node) })
+		return rest, ok && !slices.ContainsFunc(c.Witnesses, func(w readindex.Witness) bool { return !asks(w.Node) })
 	})
 	if errors.Is(err, readindex.ErrUnconfirmed) {
 		return e.ConfirmAll(ctx, partitions)

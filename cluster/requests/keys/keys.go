@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/readindex"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
@@ -42,7 +43,7 @@ type Executor interface {
 	ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (command.Millis, error)
 	ConfirmAll(ctx context.Context, partitions []ring.PartitionID) (executor.Leaderships, error)
 	ConfirmAllBy(ctx context.Context, partitions []ring.PartitionID, asks func(ring.NodeID) bool) (executor.Leaderships, error)
-	AsWitness() executor.Witness
+	AsWitness() readindex.Witness
 	Leading(partitions []ring.PartitionID) executor.Leaderships
 	Locks(ctx context.Context, l *executor.Leaderships, start, end []byte) ([]executor.LockedPartition, error)
 	Clock(p ring.PartitionID) (command.Millis, bool)

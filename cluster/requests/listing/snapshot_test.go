@@ -4,24 +4,24 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/readindex"
 	"github.com/ringkv/ringkv/ring"
 )
 
 func TestSnapshotNeedsItsWitnesses(t *testing.T) {
-	one, two := executor.Witness{Node: 1}, executor.Witness{Node: 2}
+	one, two := readindex.Witness{Node: 1}, readindex.Witness{Node: 2}
 	voted := two
 	voted.Version.Changes++
 	for name, c := range map[string]struct {
-		answer executor.Witness
+		answer readindex.Witness
 		want   []ring.NodeID
 	}{
 		"the same version": {two, nil},
 		"another version":  {voted, []ring.NodeID{1}},
-		"another node":     {executor.Witness{Node: 3}, []ring.NodeID{1}},
+		"another node":     {readindex.Witness{Node: 3}, []ring.NodeID{1}},
 	} {
 		s := snapshotRead{testimonies: map[ring.NodeID]testimony{}}
-		for _, sent := range []testimony{{one, []executor.Witness{two}}, {c.answer, []executor.Witness{one}}} {
+		for _, sent := range []testimony{{one, []readindex.Witness{two}}, {c.answer, []readindex.Witness{one}}} {
 			resp, err := decodeSnapshotResponse(encodeSnapshotResponse(snapshotResponse{scanResponse: scanResponse{testimony: sent}}))
 			if err != nil || resp.changed {
 				t.Fatalf("%s: %+v, %v", name, resp, err)

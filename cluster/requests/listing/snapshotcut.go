@@ -26,11 +26,8 @@ type cutResponse struct {
 	Leaders []ring.NodeID      `json:",omitempty"`
 }
 
-func (s *snapshotRead) Leaders(partitions []ring.PartitionID, attempt int) (shares []rangeread.Share) {
-	for _, share := range s.lister.cfg.Router.Shares(partitions, attempt) {
-		shares = append(shares, rangeread.Share(share))
-	}
-	return shares
+func (s *snapshotRead) Leaders(partitions []ring.PartitionID, attempt int) []router.Share {
+	return slices.Clone(s.lister.cfg.Router.Shares(partitions, attempt))
 }
 
 // Pacer returns the member with the lowest ID that this node reaches.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/readindex"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/ring"
@@ -17,8 +18,8 @@ import (
 
 // testimony is what a node adds to its page if the request has scanRequest.witnessed.
 type testimony struct {
-	self  executor.Witness   // the node, when it handled the request
-	needs []executor.Witness // the page is valid only if these have answered the same listing
+	self  readindex.Witness   // the node, when it handled the request
+	needs []readindex.Witness // the page is valid only if these have answered the same listing
 }
 
 // confirmScan confirms the leaderships of a request, or notes in t which other nodes must do that.
@@ -37,7 +38,7 @@ func (r *Lister) confirmScan(ctx context.Context, req *scanRequest, t *testimony
 // confirmedBy reports whether each witness that t needs has answered, with the version that t names. answers are those to the same
 // attempt of a listing or a snapshot, by the node that was asked.
 func (t testimony) confirmedBy(answers map[ring.NodeID]testimony) bool {
-	return !slices.ContainsFunc(t.needs, func(w executor.Witness) bool { return answers[w.Node].self != w })
+	return !slices.ContainsFunc(t.needs, func(w readindex.Witness) bool { return answers[w.Node].self != w })
 }
 
 const witnessBytes = 4 + 8 + 8
@@ -62,12 +63,12 @@ func nextTestimony(d *codec.Decoder) testimony {
 }
 
 // appendWitness encodes the node (u32), and the instance and the changes of its version (u64).
-func appendWitness(dst []byte, w executor.Witness) []byte {
+func appendWitness(dst []byte, w readindex.Witness) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(w.Node))
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, w.Version.Instance), w.Version.Changes)
 }
 
-func nextWitness(d *codec.Decoder) (w executor.Witness) {
+func nextWitness(d *codec.Decoder) (w readindex.Witness) {
 	if b := d.Next(witnessBytes); len(b) == witnessBytes {
 		w.Node = ring.NodeID(binary.BigEndian.Uint32(b))
 		w.Version.Instance, w.Version.Changes = binary.BigEndian.Uint64(b[4:]), binary.BigEndian.Uint64(b[12:])

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/members/formation"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
@@ -166,7 +167,7 @@ func (c *Config) checkJoin() error {
 			return fmt.Errorf("--join %s: must name the host of a member", addr)
 		}
 	}
-	return checkExpect(c.Expect, c.Join, c.ownGossip())
+	return formation.CheckExpect(c.Expect, c.Join, c.ownGossip())
 }
 
 // ownGossip returns the address under which others reach this node's gossip.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -74,7 +75,7 @@ override variables, and variables override the file.`,
 				return cli.UsageError(cmd, nameUser(err))
 			}
 			if !cmd.Flags().Changed("name") { // a container has another host name each time it is created
-				cfg.Name = cmp.Or(storedName(cfg.DataDir), cfg.Name)
+				cfg.Name = cmp.Or(datadir.StoredName(cfg.DataDir), cfg.Name)
 			}
 			if !cmd.Flags().Changed("secret-file") {
 				cfg.SecretFile = a.secretFromUnit()

@@ -14,11 +14,9 @@ import (
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/cluster/members/formation"
 	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/cluster/members/migration"
-	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -46,9 +44,6 @@ func hasDiverged(err error) bool { return errors.Is(err, local.ErrConflictingLog
 // needsMigration reports whether err means that the data directory is too old for a start without --migrate.
 func needsMigration(err error) bool { return errors.As(err, new(*migration.NeededError)) }
 
-// storedName returns the name of the member that a data directory belongs to, or "".
-func storedName(dir string) string { return datadir.StoredName(dir) }
-
 // clusterNode is a cluster node with its transaction service and its HTTP server.
 type clusterNode struct {
 	*wholenode.Node
@@ -57,10 +52,6 @@ type clusterNode struct {
 	served []<-chan error // receive the results of Serve and ServeRedis
 	stops  []func()       // of what runs beside the node and the server
 	jobs   outsideJobs
-}
-
-func checkExpect(expect int, join []string, own string) error {
-	return formation.CheckExpect(expect, join, own)
 }
 
 // StartNode starts the cluster node and the HTTP server. It opens the listener first, so that it fails before it

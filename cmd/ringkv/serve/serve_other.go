@@ -15,10 +15,6 @@ const maxNameBytes, maxPartitions, maxReplicas, defaultIdleTimeout = 0, 0, 0, 0
 // CheckPlatform returns an error if this system cannot run nodes.
 func CheckPlatform() error { return cli.ErrPlatform }
 
-func checkExpect(int, []string, string) error { return nil }
-
-func storedName(string) string { return "" }
-
 // StartNode always fails.
 func StartNode(context.Context, Config, *slog.Logger) (Node, error) { return nil, cli.ErrPlatform }
 
