@@ -13,7 +13,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -49,7 +48,6 @@ func TestBackupIsUnavailableWhenANodeDies(t *testing.T) {
 			{router.DecodeError(0, &transport.StatusError{Status: 8, Body: []byte(errNoView.Error())}), router.ErrUnavailable}, // of a node that was restarted
 			{transport.ErrOverloaded, router.ErrOverloaded},
 			{fmt.Errorf("%w: node n3 gave up the backup", diskspace.ErrFull), diskspace.ErrFull},
-			{router.ErrMalformed, keys.ErrUpgradePending},
 		} {
 			fault.Store(&tt.err)
 			met.Store(false)

@@ -153,11 +153,8 @@ func checkPending(t *testing.T, what string, e engine.Engine, s stepper) {
 	v := e.View()
 	defer v.Close()
 	_, installing := s.(*snapshot.Installer)
-	spool, install, err := snapshot.PendingInstall(v, 5)
-	if err != nil {
-		t.Fatal(err)
-	}
 	marker, err := layout.ReadMarker(v, 5)
+	spool, install := marker.File, marker.Kind == layout.InstallMarker
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ var ErrSource = errors.New("the snapshot is unreadable")
 
 // Installer replaces the contents of a partition by a snapshot, in steps of one small batch each. It writes only the records that
 // differ, so the repair of one block does not write a large partition again. Until it is done the partition cannot be opened. After a
-// crash PendingInstall returns the name of the snapshot file: start again with a new Installer.
+// crash layout.ReadMarker returns the name of the snapshot file: start again with a new Installer.
 //
 // The result is durable after the next Engine.Sync. A crash before that may leave the state of any earlier step.
 type Installer struct {
@@ -55,7 +55,7 @@ type Installer struct {
 }
 
 // NewInstaller returns an Installer of the snapshot in src, which must be at its start. The Installer verifies src as it reads: a damaged
-// src fails a Step with ErrSource, and leaves the marker. file is the name that PendingInstall returns after a crash. NewInstaller returns
+// src fails a Step with ErrSource, and leaves the marker. file is the name that layout.ReadMarker returns after a crash. NewInstaller returns
 // ErrSource and ErrCorrupt if src is not a snapshot of this partition.
 func NewInstaller(e engine.Engine, id ring.PartitionID, src io.Reader, file string) (*Installer, error) {
 	s, err := open(src)

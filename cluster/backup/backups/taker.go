@@ -16,7 +16,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
-	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -53,17 +52,14 @@ type taken struct {
 // backupError turns an error of a step, which may have been executed on another node, into one for the caller. No step has an effect on
 // clients, so that a backup can be repeated after any error.
 func backupError(err error) error {
-	switch {
-	case errors.Is(err, router.ErrMalformed):
-		return fmt.Errorf("%w: %w", keys.ErrUpgradePending, err)
-	case errors.Is(err, router.ErrUnavailable):
+	if errors.Is(err, router.ErrUnavailable) {
 		return err
 	}
 	return router.ReadError(err)
 }
 
 // Write writes a backup of the keys with a prefix. Everything is as of one moment between the call and the first byte. start is
-// called before that byte. Errors before it: ErrNotMember, ErrUnavailable, ErrOverloaded, ErrDiskFull, ErrUpgradePending,
+// called before that byte. Errors before it: ErrNotMember, ErrUnavailable, ErrOverloaded, ErrDiskFull,
 // ErrRestoring, engine.ErrCorrupt.
 func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer) error {
 	s := b.cfg.Router.State()

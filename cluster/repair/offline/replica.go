@@ -144,12 +144,12 @@ func (m *member) readLog() error {
 // finishInstall repeats an interrupted installation of a snapshot, as a node does when it starts.
 func (n *Node) finishInstall(id ring.PartitionID) (installed bool, err error) {
 	v := n.Engine.View()
-	name, pending, err := snapshot.PendingInstall(v, id)
+	marker, err := layout.ReadMarker(v, id)
 	v.Close()
-	if err != nil || !pending {
+	if err != nil || marker.Kind != layout.InstallMarker {
 		return false, err
 	}
-	if err := n.install(id, name); err != nil {
+	if err := n.install(id, marker.File); err != nil {
 		return false, fmt.Errorf("%w: %w", errInstalling, err)
 	}
 	return true, nil

@@ -26,7 +26,6 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/raftlog"
-	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
 const (
@@ -248,7 +247,8 @@ func isHalfInstalled(t *testing.T, dir string) bool {
 	defer n.Close()
 	view := n.Engine.View()
 	defer view.Close()
-	file, pending, err := snapshot.PendingInstall(view, 0)
+	marker, err := layout.ReadMarker(view, 0)
+	file, pending := marker.File, marker.Kind == layout.InstallMarker
 	if err != nil {
 		t.Fatal(err)
 	}
