@@ -25,7 +25,7 @@ import (
 type SnapshotStream struct {
 	read   *snapshotRead // nil while no views are open
 	id     uint64
-	shares []router.Share
+	shares []rangeread.Share
 }
 
 // Close closes the views of all nodes.
@@ -157,7 +157,7 @@ type snapshotRead struct {
 }
 
 // Shares begins an attempt, which keeps nothing of the one before.
-func (s *snapshotRead) Shares(attempt int) (shares []router.Share) {
+func (s *snapshotRead) Shares(attempt int) (shares []rangeread.Share) {
 	if s.repeated = attempt > 0; s.repeated {
 		s.claim.Reuse(s.before)
 	}
@@ -207,7 +207,7 @@ func (s *snapshotRead) retriesDamage(err error) bool {
 	return s.damage.Retry(err)
 }
 
-func (s *snapshotRead) Read(ctx context.Context, share router.Share, q rangeread.Query) (rangeread.Page[Item], []rangeread.Mark, error) {
+func (s *snapshotRead) Read(ctx context.Context, share rangeread.Share, q rangeread.Query) (rangeread.Page[Item], []rangeread.Mark, error) {
 	req := scanRequest{List: s.list, partitions: share.Partitions, omit: s.nodes > 1, entries: s.list.entries()}
 	if !bytes.Equal(q.Start, req.Start) || !bytes.Equal(q.End, req.End) { // the first round has left the page short
 		req.entries = maxEntries
@@ -263,7 +263,7 @@ func (s *snapshotRead) Unconfirmed() (nodes []ring.NodeID) {
 	return nodes
 }
 
-func (s *snapshotRead) Open(ctx context.Context, id uint64, share router.Share) ([]rangeread.Mark, error) {
+func (s *snapshotRead) Open(ctx context.Context, id uint64, share rangeread.Share) ([]rangeread.Mark, error) {
 	resp, err := s.ask(ctx, share.Node, snapshotRequest{step: stepOpen, id: id, scanRequest: scanRequest{List: List{Limit: 1}, partitions: share.Partitions}})
 	return resp.marks, err
 }

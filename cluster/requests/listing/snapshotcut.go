@@ -26,8 +26,11 @@ type cutResponse struct {
 	Leaders []ring.NodeID      `json:",omitempty"`
 }
 
-func (s *snapshotRead) Leaders(partitions []ring.PartitionID, attempt int) []router.Share {
-	return slices.Clone(s.lister.cfg.Router.Shares(partitions, attempt))
+func (s *snapshotRead) Leaders(partitions []ring.PartitionID, attempt int) (shares []rangeread.Share) {
+	for _, share := range s.lister.cfg.Router.Shares(partitions, attempt) {
+		shares = append(shares, rangeread.Share(share))
+	}
+	return shares
 }
 
 // Pacer returns the member with the lowest ID that this node reaches.

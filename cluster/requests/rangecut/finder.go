@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/internal/sched"
 )
@@ -29,7 +28,7 @@ type Finder struct {
 
 // OpenViews opens views that together show a range as of one moment during the call. The caller must close them. Errors:
 // rangeread.ErrNoMoment, and those of the Nodes.
-func (f *Finder) OpenViews(ctx context.Context, keys rangeread.Range) (id uint64, open []router.Share, err error) {
+func (f *Finder) OpenViews(ctx context.Context, keys rangeread.Range) (id uint64, open []rangeread.Share, err error) {
 	if !f.busy {
 		id, open, err = f.reader().OpenViews(ctx, f.Nodes, keys)
 		if f.busy = errors.Is(err, rangeread.ErrBusy); !f.busy {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/consistentcut"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
@@ -19,9 +18,9 @@ import (
 // Cluster is the nodes as one request reaches them.
 type Cluster interface {
 	// Shares divides the partitions that may have keys of the range among their leaders. Attempts count from 0.
-	Shares(attempt int) []router.Share
+	Shares(attempt int) []rangeread.Share
 	// Leaders does that for any ascending partitions.
-	Leaders(partitions []ring.PartitionID, attempt int) []router.Share
+	Leaders(partitions []ring.PartitionID, attempt int) []rangeread.Share
 	// Pacer returns the node whose Turns all readers use.
 	Pacer() ring.NodeID
 	// Ask has a node call Node.Handle, at most once. It returns rangeread.ErrMoved if another attempt may succeed.
@@ -47,7 +46,7 @@ const (
 
 // OpenViews opens a View at each leader. Together they show a range as of one moment during the call. The caller must close them. Only
 // faults cause a second attempt. Errors: rangeread.ErrNoMoment, and those of the Cluster.
-func (r Reader) OpenViews(ctx context.Context, keys rangeread.Range) (id uint64, open []router.Share, err error) {
+func (r Reader) OpenViews(ctx context.Context, keys rangeread.Range) (id uint64, open []rangeread.Share, err error) {
 	last := rangeread.ErrNoMoment
 	for n, wait := 0, minWait; ; n, wait = n+1, min(2*wait, maxWait) {
 		c := cut{Reader: r, id: r.Scheduler.Seed(), number: n}
@@ -80,7 +79,7 @@ type cut struct {
 	Reader
 	id      uint64 // of its turn, its views and its freezes of the range; those of votes have the next number
 	number  int
-	shares  []router.Share
+	shares  []rangeread.Share
 	held    [][]Txn // the holders of each share
 	txns    []Txn   // the holders that may belong to the snapshot
 	freezes []call

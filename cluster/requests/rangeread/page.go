@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-
-	"github.com/ringkv/ringkv/cluster/replication/router"
 )
 
 // Query asks for the first items of a range.
@@ -25,7 +23,7 @@ type Page[T any] struct {
 // Items reads items of type T at the nodes.
 type Items[T any] interface {
 	// Read has a node call Open, and read a page of its partitions in that view. The page may end early, but not at its start.
-	Read(ctx context.Context, s router.Share, q Query) (Page[T], []Mark, error)
+	Read(ctx context.Context, s Share, q Query) (Page[T], []Mark, error)
 	// Complete reads the values that Read has left out, as they are now or later. It may return ErrChanged.
 	Complete(ctx context.Context, items []T) ([]T, error)
 	// Describe returns the key of an item, and the length of its key and its complete value.
@@ -35,7 +33,7 @@ type Items[T any] interface {
 // ReadPage returns a page as of one moment during the call. It has a Next only if it has reached a limit of q. Errors: ErrBusy,
 // ErrNoMoment, and those of the interfaces.
 func ReadPage[T any](ctx context.Context, r Reader, items Items[T], q Query) (page Page[T], err error) {
-	err = r.repeat(ctx, func(shares []router.Share) (err error) {
+	err = r.repeat(ctx, func(shares []Share) (err error) {
 		a := attempt[T]{Reader: r, items: items, shares: shares, marks: make([][]Mark, len(shares))}
 		if page, err = a.read(ctx, q); err != nil {
 			return err
@@ -60,7 +58,7 @@ func (q Query) covered(next []byte) Range {
 type attempt[T any] struct {
 	Reader
 	items  Items[T]
-	shares []router.Share
+	shares []Share
 	marks  [][]Mark // of each share: the lowest of all its views
 }
 

@@ -33,6 +33,12 @@ func (r Range) Contains(key []byte) bool {
 	return bytes.Compare(r.Start, key) <= 0 && (r.End == nil || bytes.Compare(key, r.End) < 0)
 }
 
+// Share is the partitions that one node is asked for. Node is 0 if none is known.
+type Share struct {
+	Node       ring.NodeID
+	Partitions []ring.PartitionID
+}
+
 // Mark is a raft index that a view of a partition has reached.
 type Mark struct {
 	Partition ring.PartitionID

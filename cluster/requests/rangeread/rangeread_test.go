@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
@@ -83,8 +82,8 @@ func (w *world) Locked(_ context.Context, ps []ring.PartitionID, r rangeread.Ran
 	return slices.ContainsFunc(w.locked, func(k string) bool { return partitionOf(k) == ps[0] && r.Contains([]byte(k)) }), nil
 }
 
-func (*world) Shares(int) []router.Share {
-	return []router.Share{{Node: 1, Partitions: []ring.PartitionID{0}}, {Node: 2, Partitions: []ring.PartitionID{1}}}
+func (*world) Shares(int) []rangeread.Share {
+	return []rangeread.Share{{Node: 1, Partitions: []ring.PartitionID{0}}, {Node: 2, Partitions: []ring.PartitionID{1}}}
 }
 
 func (w *world) Verify(ctx context.Context, _ ring.NodeID, c rangeread.Check) error {
@@ -95,7 +94,7 @@ func (w *world) Verify(ctx context.Context, _ ring.NodeID, c rangeread.Check) er
 
 func (w *world) Unconfirmed() []ring.NodeID { return w.unconfirmed }
 
-func (w *world) Read(_ context.Context, s router.Share, q rangeread.Query) (page rangeread.Page[string], _ []rangeread.Mark, _ error) {
+func (w *world) Read(_ context.Context, s rangeread.Share, q rangeread.Query) (page rangeread.Page[string], _ []rangeread.Mark, _ error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	view, marks := rangeread.Open(changeLog{w}, s.Partitions, func() []string {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -14,7 +13,7 @@ import (
 // Cluster is the nodes as one request reaches them.
 type Cluster interface {
 	// Shares divides the partitions that may have keys of the range among their leaders. Attempts count from 0.
-	Shares(attempt int) []router.Share
+	Shares(attempt int) []Share
 	// Verify has a node call Verify.
 	Verify(ctx context.Context, node ring.NodeID, c Check) error
 	// Unconfirmed is called when all nodes have verified. It returns those that have left their confirmation to the answers of others,
@@ -37,7 +36,7 @@ const (
 )
 
 // repeat calls attempt until it returns neither ErrChanged nor ErrMoved. It returns ErrBusy if the range changes too often (S3).
-func (r Reader) repeat(ctx context.Context, attempt func(shares []router.Share) error) error {
+func (r Reader) repeat(ctx context.Context, attempt func(shares []Share) error) error {
 	var (
 		failures int
 		last     error
@@ -63,7 +62,7 @@ func (r Reader) repeat(ctx context.Context, attempt func(shares []router.Share) 
 }
 
 // each calls fn for all shares at once. The first error cancels the other calls.
-func (r Reader) each(ctx context.Context, shares []router.Share, fn func(ctx context.Context, i int) error) error {
+func (r Reader) each(ctx context.Context, shares []Share, fn func(ctx context.Context, i int) error) error {
 	if len(shares) == 1 {
 		return fn(ctx, 0)
 	}
@@ -71,7 +70,7 @@ func (r Reader) each(ctx context.Context, shares []router.Share, fn func(ctx con
 }
 
 // verify is S2. marks[i] are those of shares[i].
-func (r Reader) verify(ctx context.Context, shares []router.Share, marks [][]Mark, keys Range) error {
+func (r Reader) verify(ctx context.Context, shares []Share, marks [][]Mark, keys Range) error {
 	verify := func(ctx context.Context, i int) error {
 		return r.Cluster.Verify(ctx, shares[i].Node, Check{keys, marks[i]})
 	}
@@ -93,15 +92,15 @@ func (r Reader) verify(ctx context.Context, shares []router.Share, marks [][]Mar
 // Views keeps views open at the nodes.
 type Views interface {
 	// Open has a node call Open, and keep the view under an ID.
-	Open(ctx context.Context, id uint64, s router.Share) ([]Mark, error)
+	Open(ctx context.Context, id uint64, s Share) ([]Mark, error)
 	// Close has a node close the view, if it has one. It does not wait.
 	Close(id uint64, node ring.NodeID)
 }
 
 // OpenViews opens views that together show a range as of one moment during the call (S4). The caller reads the partitions of each share
 // in the view of its node, and must close the views. Errors: ErrBusy, ErrNoMoment, and those of the interfaces.
-func (r Reader) OpenViews(ctx context.Context, views Views, keys Range) (id uint64, open []router.Share, err error) {
-	err = r.repeat(ctx, func(shares []router.Share) error {
+func (r Reader) OpenViews(ctx context.Context, views Views, keys Range) (id uint64, open []Share, err error) {
+	err = r.repeat(ctx, func(shares []Share) error {
 		id, open = r.Scheduler.Seed(), shares
 		marks := make([][]Mark, len(shares))
 		err := r.each(ctx, shares, func(_ context.Context, i int) (err error) {

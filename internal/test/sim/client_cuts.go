@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replication/keyread"
-	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/rangecut"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
@@ -30,7 +29,7 @@ type keptView struct {
 
 // readViews reads the whole range in the views that open returns, with a cut or without one. The items are in any order.
 func (c *cutRead) readViews(
-	ctx context.Context, open func(context.Context, rangeread.Range) (uint64, []router.Share, error),
+	ctx context.Context, open func(context.Context, rangeread.Range) (uint64, []rangeread.Share, error),
 ) (items []sortedmap.Item, err error) {
 	s := c.snapshotRead
 	id, shares, err := open(ctx, s.keys)

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/rangecut"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
 	"github.com/ringkv/ringkv/internal/sched"
@@ -161,10 +160,10 @@ func (s *snapshotRead) everything() rangeread.Query {
 }
 
 // Shares implements rangeread.Cluster.
-func (s *snapshotRead) Shares(attempt int) []router.Share { return s.Leaders(s.partitions, attempt) }
+func (s *snapshotRead) Shares(attempt int) []rangeread.Share { return s.Leaders(s.partitions, attempt) }
 
 // Leaders implements rangecut.Cluster.
-func (s *snapshotRead) Leaders(partitions []ring.PartitionID, attempt int) (shares []router.Share) {
+func (s *snapshotRead) Leaders(partitions []ring.PartitionID, attempt int) (shares []rangeread.Share) {
 	led := make(map[ring.NodeID][]ring.PartitionID)
 	for _, p := range partitions {
 		id := (&request{w: s.n.w, gateway: s.n, group: p, attempt: attempt}).chooseTarget()
@@ -176,7 +175,7 @@ func (s *snapshotRead) Leaders(partitions []ring.PartitionID, attempt int) (shar
 		led[id] = append(led[id], p)
 	}
 	for _, id := range slices.Sorted(maps.Keys(led)) {
-		shares = append(shares, router.Share{Node: id, Partitions: led[id]})
+		shares = append(shares, rangeread.Share{Node: id, Partitions: led[id]})
 	}
 	return shares
 }
@@ -215,7 +214,7 @@ func (w *world) carryUnlessLocal(from, to *node, arrive func()) {
 }
 
 // Read implements rangeread.Items.
-func (s *snapshotRead) Read(ctx context.Context, share router.Share, q rangeread.Query) (
+func (s *snapshotRead) Read(ctx context.Context, share rangeread.Share, q rangeread.Query) (
 	rangeread.Page[sortedmap.Item], []rangeread.Mark, error,
 ) {
 	var page rangeread.Page[sortedmap.Item]
@@ -241,7 +240,7 @@ func (*snapshotRead) Describe(it *sortedmap.Item) ([]byte, int) {
 }
 
 // Open implements rangeread.Views. It returns the items at once, since checkView shows that views do not change.
-func (s *snapshotRead) Open(ctx context.Context, id uint64, share router.Share) ([]rangeread.Mark, error) {
+func (s *snapshotRead) Open(ctx context.Context, id uint64, share rangeread.Share) ([]rangeread.Mark, error) {
 	var marks []rangeread.Mark
 	err := s.ask(ctx, share.Node, func(_ context.Context, l *snapshotLeader) error {
 		page, noted, err := l.read(share.Partitions, s.everything(), false)
