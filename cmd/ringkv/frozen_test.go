@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"net"
 	"net/http"
 	"strings"
@@ -72,7 +73,7 @@ var asked = []struct {
 	{command: "upgrade finish", args: "upgrade finish"},
 	{command: "backup", args: "backup -", code: cli.ExitError}, // a clienttest.Node has no backups, but it answers
 	{command: "restore", args: "restore -", code: cli.ExitError, unsafe: true},
-	{command: "suspend", args: "suspend", code: cli.ExitError},
+	{command: "suspend", args: "suspend"},
 	{command: "suspend", args: "suspend --undo --yes", code: cli.ExitError},
 	{command: "archive run", args: "archive run never-created", code: cli.ExitError}, // it repeats all but the refusal of the second node
 	{command: "archive forget", args: "archive forget none", code: cli.ExitError, unsafe: true},
@@ -131,6 +132,9 @@ func TestFrozenFirstNode(t *testing.T) {
 				if strings.HasPrefix(c.command, "archive ") || strings.HasPrefix(c.command, "standby ") {
 					forbidArchives(cluster.Nodes[1])
 				}
+				if c.args == "suspend" {
+					acceptSuspension(cluster.Nodes[1])
+				}
 				var out bytes.Buffer
 				a := &app{App: &cli.App{
 					Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out,
@@ -148,6 +152,18 @@ func TestFrozenFirstNode(t *testing.T) {
 			})
 		}
 	}
+}
+
+// acceptSuspension answers as a real node does. A clienttest.Node cannot be suspended.
+func acceptSuspension(n *clienttest.Node) {
+	n.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path != api.PathSuspension {
+			return false
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(api.Suspension{ID: "1"})
+		return true
+	})
 }
 
 // freezeAtFirstRequest lets reads pass if writesOnly is set. A restore lists the indexes before it sends the backup.

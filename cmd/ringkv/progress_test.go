@@ -159,7 +159,7 @@ func TestProgressOnTerminalWithRealNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const bytes = ` \d+ \w+, \d+ \w+/s`
+	const bytes = ` [\d.]+ \w+, [\d.]+ \w+/s`
 	for _, r := range []terminalRun{
 		{args: []string{"put", "a", "1"}, remains: `^created`},
 		{args: []string{"backup", file}, progress: []string{"written" + bytes}, remains: `^/.*backup: 1 keys, \d+ bytes\n$`},
