@@ -183,13 +183,14 @@ func (x *erasure) round(name string, play func(*erasure)) {
 	x.noteSeen(dead)
 	started := x.startVacuum()
 	x.afterStart()
-	if left := x.awaitVacuum(started); left > 0 && x.form == erasureNow {
+	if left := x.awaitVacuum(started, time.Minute); left > 0 && x.form == erasureNow {
 		x.fail("a vacuum with --now waits for %v", left)
 	} else if left > 0 {
 		stopWriter() // the day must count without any writes
 		x.passTheDay(left)
 		stopWriter = x.startWriter()
-		if left := x.awaitVacuum(started); left > 0 {
+		const delayByRestart = time.Minute // an idle partition resumes its clock at the last stamp
+		if left := x.awaitVacuum(started, time.Minute+delayByRestart); left > 0 {
 			x.fail("after its wait the vacuum waits for another %v", left)
 		}
 	}
@@ -298,9 +299,9 @@ func (x *erasure) startVacuum() (started api.Vacuum) {
 }
 
 // awaitVacuum returns 0 when the vacuum is completed or the run has failed. If the vacuum waits for hours, it returns for how long.
-func (x *erasure) awaitVacuum(started api.Vacuum) (left time.Duration) {
+func (x *erasure) awaitVacuum(started api.Vacuum, limit time.Duration) (left time.Duration) {
 	var last api.Vacuum
-	for end := time.Now().Add(time.Minute); !x.failed(); x.pass(50 * time.Millisecond) {
+	for end := time.Now().Add(limit); !x.failed(); x.pass(50 * time.Millisecond) {
 		all, err := x.c.Vacuums(x.within(patience))
 		for _, v := range all {
 			if v.Covers(&started) {
