@@ -217,7 +217,7 @@ func (l orderLoad) compare(name string, baseline orderLoad) {
 		}
 		ratios = append(ratios, float64(cpu[0][round])/float64(cpu[1][round]))
 	}
-	l.shop.T.Logf("%s: mean CPU %v of %v; a put of 0.8.0: %v of %v; ratio of the means %.2f, median %.2f of %.2f",
+	l.shop.T.Logf("%s: mean CPU %v of %v; a put of the latest release: %v of %v; ratio of the means %.2f, median %.2f of %.2f",
 		name, mean[0], cpu[0], mean[1], cpu[1], float64(mean[0])/float64(mean[1]), medianOf(ratios), ratios)
 }
 
