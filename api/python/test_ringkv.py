@@ -39,7 +39,8 @@ class TestKeys(NodesTest):
         again = self.kv.get(second.key)
         assert again and again.ttl
         self.assertEqual((again.key, again.value, again.version), (second.key, second.value, second.version))
-        self.assertTrue(3500 < again.ttl <= 3600)
+        self.assertGreater(again.ttl, 3500)
+        self.assertLessEqual(again.ttl, 3600.001)  # a node rounds the deadline up, so that no key expires early
         self.assertIsNone(self.kv.get(self.at))
 
     def test_values_are_not_parsed(self) -> None:
