@@ -166,6 +166,8 @@ func TestChangesOfReleasedArchives(t *testing.T) {
 					got[keyPath(string(item.Key))] = fmt.Sprintf("%.4x,", sha256.Sum256([]byte(recordedBody(item.Value))))
 				}
 			}
+			// A state also records the definitions of indexes, which are no changes of keys.
+			maps.DeleteFunc(s.Keys, func(path, _ string) bool { return strings.HasPrefix(path, api.PathIndexes) })
 			if !maps.EqualFunc(s.Keys, got, strings.HasPrefix) {
 				t.Errorf("%s at %v:\n%q\nwant\n%q", file, s.At, got, s.Keys)
 			}
