@@ -19,6 +19,9 @@ func (n *Node) ReserveKeys(ctx context.Context, p ring.PartitionID, keys [][]byt
 	return n.reserved.Reserve(ctx, p, keys)
 }
 
+// Reservations reserves keys for clients. It needs feature.ClientReservations.
+func (n *Node) Reservations() *keys.Reservations { return n.reserved }
+
 // DisksFull reports whether full disks keep p from taking any write, as far as this node has heard.
 func (n *Node) DisksFull(p ring.PartitionID) bool { return n.disk.Full(p) }
 

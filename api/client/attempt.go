@@ -98,7 +98,7 @@ func (a *attempts) note(ctx context.Context, e *endpoint, v *attemptResult) {
 	cl := a.cl
 	a.count++
 	a.c.noteService(ctx, e, v.err)
-	a.observer.attempted(a.count, e.addr, v.err == nil && (cl.write || cl.req.method == http.MethodDelete)) // Unlock is retried like a read
+	a.observer.attempted(a.count, e.addr, v.err == nil && (cl.write || cl.req.method == http.MethodDelete && cl.op != opTxn)) // Unlock is retried like a read
 	if v.err == nil {
 		a.c.auth.ended(a.key, cl.req.token, false)
 		return

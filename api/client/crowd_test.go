@@ -9,9 +9,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
+
+// noReservations stands for nodes below feature level 18. Package wholetest has the crowds of nodes that give reservations.
+type noReservations struct{}
+
+func (noReservations) reserve(context.Context, []reservedKey, time.Duration, time.Duration) (reservation, []api.Item) {
+	return "", nil
+}
+
+func (noReservations) release(context.Context, reservation) {}
 
 // modelCluster serves 2,000 requests a second in order of arrival, also those whose callers have gone. An answer takes latency more.
 type modelCluster struct {
@@ -41,10 +51,10 @@ func (m *modelCluster) request(ctx context.Context, serve func()) bool {
 }
 
 // readThenWrite is Client.Txn on two random keys, which may be the same.
-func (m *modelCluster) readThenWrite(ctx context.Context, q *waitQueues) (committed bool) {
+func (m *modelCluster) readThenWrite(ctx context.Context, q *contention) (committed bool) {
 	keys := [2]int{m.rng.IntN(len(m.versions)), m.rng.IntN(len(m.versions))}
-	r := q.newRetrier()
-	defer r.done()
+	r := q.newRetrier(noReservations{})
+	defer r.done(ctx)
 	for {
 		var read [2]int
 		var changed []string
@@ -54,10 +64,9 @@ func (m *modelCluster) readThenWrite(ctx context.Context, q *waitQueues) (commit
 		answered := m.request(ctx, func() { read = [2]int{m.versions[keys[0]], m.versions[keys[1]]} }) &&
 			r.beforeCommit(ctx) && m.request(ctx, func() { changed = m.commit(ctx, keys, read) })
 		if answered && changed == nil {
-			r.committed()
 			return true
 		}
-		if !answered || !r.retry(ctx, changed...) {
+		if !answered || !r.retry(ctx, changed, []reservedKey{{name: strconv.Itoa(keys[0])}, {name: strconv.Itoa(keys[1])}}) {
 			return false
 		}
 	}
@@ -103,7 +112,7 @@ func TestCrowdOfWritersKeepsCommitting(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, queues := &modelCluster{latency: c.latency, rng: seed.Rand(t), versions: make([]int, c.keys)}, make([]waitQueues, c.clients)
+				m, queues := &modelCluster{latency: c.latency, rng: seed.Rand(t), versions: make([]int, c.keys)}, make([]contention, c.clients)
 				crowd, leave := context.WithCancel(t.Context())
 				var wg sync.WaitGroup
 				defer wg.Wait()
@@ -136,27 +145,27 @@ func TestCrowdOfWritersKeepsCommitting(t *testing.T) {
 // A writer that has lost often pauses for long. The others of its client must not wait for that.
 func TestLongPauseStopsNoOtherWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var q waitQueues
+		var q contention
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		defer cancel()
 		wg.Go(func() {
-			loser := q.newRetrier()
-			defer loser.done()
-			for loser.retry(ctx, "key") {
+			loser := q.newRetrier(noReservations{})
+			defer loser.done(ctx)
+			for loser.retry(ctx, []string{"key"}, []reservedKey{{name: "key"}}) {
 				loser.beforeRead(ctx, "key")
 				time.Sleep(5 * time.Millisecond)
 			}
 		})
 		for range 20 {
 			time.Sleep(time.Second)
-			r := q.newRetrier()
+			r := q.newRetrier(noReservations{})
 			limited, cancel := context.WithTimeout(ctx, time.Second)
 			if r.beforeRead(limited, "key"); limited.Err() != nil {
 				t.Error("a writer has waited for 200 runs")
 			}
-			r.done()
+			r.done(ctx)
 			cancel()
 		}
 	})

@@ -63,7 +63,7 @@ func (s keySpace) permits(target string) error {
 		return nil
 	}
 	path, _, _ := strings.Cut(target, "?")
-	for _, open := range [...]string{api.PathKV, api.PathTxn, api.PathLocks, api.PathRing} {
+	for _, open := range [...]string{api.PathKV, api.PathTxn, api.PathLocks, api.PathReservations, api.PathRing} {
 		if path == open || strings.HasPrefix(path, open+"/") {
 			return nil
 		}

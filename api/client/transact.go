@@ -98,6 +98,7 @@ func (t *Txn) call(ctx context.Context, op string) *call {
 		header: http.Header{api.HeaderContentType: {api.TypeJSON}},
 	}}
 	cl.timed, cl.reserve = cl.write, t.reserve
+	t.reservation.addTo(&cl.req.header)
 	if t.raw == nil {
 		req := t.req
 		req.Timeout = t.timeout(ctx)

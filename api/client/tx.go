@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -17,7 +16,8 @@ import (
 // Txn runs fn as one transaction. fn reads through tx. Its writes are buffered until it returns nil, and then
 // committed by one request, on condition that nothing that fn has read was changed; this includes keys that were
 // absent, and keys that appear in a listed range. If something has changed, the request has no effect, and fn runs
-// again after a random pause, until ctx has nearly ended. So fn must be safe to repeat, with all its side effects.
+// again, until ctx has nearly ended. So fn must be safe to repeat, with all its side effects. Before it runs again, Txn reserves its keys,
+// so that other writers wait until it has committed.
 //
 // A committed transaction is strictly serializable, and so is an error of fn. The reads of one run may be out of date, or
 // of different times, so fn may see a combination of values that never existed. Such a run has no result: if fn returns an error
@@ -32,8 +32,8 @@ import (
 func (c *Client) Txn(ctx context.Context, fn func(tx *Tx) error, opts ...TxnOption) (err error) {
 	ctx, o := c.observe(ctx, opTxn, "")
 	defer o.end(&err)
-	r := c.waitQueues.newRetrier()
-	defer r.done()
+	r := c.newRetrier()
+	defer r.done(ctx)
 	for {
 		tx := &Tx{client: c, retrier: &r, opts: opts, firstRun: r.conflicts == 0}
 		o.attempted(r.conflicts+1, "", false)
@@ -41,7 +41,7 @@ func (c *Client) Txn(ctx context.Context, fn func(tx *Tx) error, opts ...TxnOpti
 		if !tx.stale {
 			return err
 		}
-		if !r.retry(ctx, tx.conflictKeys...) {
+		if !r.retry(ctx, tx.conflictKeys, tx.keysToReserve()) {
 			return &Error{Op: opTxn, Attempts: r.conflicts, Outcome: api.Aborted, Err: withCause(ErrConflict, c.whyStopped(ctx))}
 		}
 	}
@@ -101,6 +101,24 @@ func (tx *Tx) checkConflict(err error, own int) {
 			}
 		}
 	}
+}
+
+// keysToReserve returns what the next run should reserve. That includes the keys that it only writes. Otherwise two holders could each wait
+// for a key that the other has reserved. A key that it only reads may be one that all transactions read, so that counts only if it has
+// changed.
+func (tx *Tx) keysToReserve() (keys []reservedKey) {
+	for _, l := range tx.lists {
+		keys = append(keys, reservedKey{name: tx.client.space.full(l.covered.Prefix), isPrefix: true})
+	}
+	for _, key := range tx.conflictKeys {
+		keys = append(keys, reservedKey{name: key})
+	}
+	for _, op := range tx.ops {
+		if op.Range == nil {
+			keys = append(keys, reservedKey{name: tx.client.space.full(string(op.Key))})
+		}
+	}
+	return keys
 }
 
 // Tx is one run of a transaction. It is valid until its function returns. One goroutine at a time may use it, except
@@ -166,7 +184,11 @@ func (tx *Tx) Get(ctx context.Context, key string) (_ []byte, err error) {
 	tx.mu.Lock()
 	s, ok := tx.readSet[key]
 	if !ok {
-		tx.retrier.beforeRead(ctx, tx.client.space.full(key)) // with the lock held: a slot is for the whole run, so concurrent Gets wait for it too
+		// With the lock held: a slot and a reservation are for the whole run, so concurrent Gets wait for them too.
+		if item, reserved := tx.retrier.beforeGet(ctx, tx.client.space.full(key)); reserved {
+			tx.unconfirmed = true
+			s, ok = tx.recordRead(key, readEntry{item.Value, item.Version}), true
+		}
 	}
 	tx.mu.Unlock()
 	if ok {
@@ -203,8 +225,11 @@ func (tx *Tx) GetAll(ctx context.Context, keys ...string) (_ [][]byte, err error
 			continue
 		}
 		if _, ok := tx.readSet[key]; !ok {
-			tx.retrier.beforeRead(ctx, tx.client.space.full(key))
-			t.Get(key)
+			full := tx.client.space.full(key)
+			tx.retrier.beforeRead(ctx, full)
+			if _, reserved := tx.retrier.reserved(full); !reserved {
+				t.Get(key)
+			}
 		}
 	}
 	if len(t.req.Then) > 0 {
@@ -257,7 +282,6 @@ func (tx *Tx) Check(ctx context.Context) (err error) {
 	if tx.readRequests <= 1 && len(tx.lists) == 0 && !tx.unconfirmed { // one confirmed request reads a snapshot, unless it is a listing
 		return nil
 	}
-	tx.retrier.committing = time.Now()
 	_, err = tx.client.transact(ctx, opTxn, tx.addReadConditions(tx.newRead()))
 	tx.checkConflict(err, 0)
 	tx.unconfirmed = tx.unconfirmed && err != nil
@@ -292,11 +316,12 @@ func (tx *Tx) commit(ctx context.Context) error {
 	}
 	t.req.Then = tx.ops
 	t.err = tx.err
+	t.reservation = tx.retrier.reservation
 	result, err := tx.client.transact(ctx, opTxn, t)
+	tx.retrier.afterCommit(err)
 	switch {
 	case err == nil:
 		tx.result = result
-		tx.retrier.committed()
 	case errors.Is(err, ErrUnknownOutcome): // a check could meet the writes of this commit, and fn would then commit twice
 	case tx.unconfirmed && isRefusal(err):
 		return tx.confirm(ctx, err) // the node has refused the writes without looking at the conditions

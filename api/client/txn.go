@@ -22,6 +22,7 @@ type Txn struct {
 	key         string        // idempotency key; "" for none
 	exactlyOnce bool          // generate an idempotency key for each Transact
 	reserve     time.Duration // see call.reserve; set for the commit of a Tx
+	reservation reservation   // that the commit of a Tx holds
 	err         error         // the first argument that a method has rejected
 }
 

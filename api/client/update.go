@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -22,16 +23,15 @@ import (
 func (c *Client) Update(ctx context.Context, key string, fn func(old []byte) ([]byte, error)) (err error) {
 	ctx, o := c.observe(ctx, "update", key)
 	defer o.end(&err)
-	r := c.waitQueues.newRetrier()
-	defer r.done()
+	r, full := c.newRetrier(), c.space.full(key)
+	defer r.done(ctx)
 	for {
 		o.attempted(r.conflicts+1, "", false)
-		r.beforeRead(ctx, c.space.full(key))
 		err := c.updateOnce(ctx, &r, key, fn)
 		if !errors.Is(err, errConflicted) {
 			return err
 		}
-		if !r.retry(ctx, c.space.full(key)) {
+		if !r.retry(ctx, []string{full}, []reservedKey{{name: full}}) {
 			return &Error{Op: "update", Key: key, Attempts: r.conflicts, Outcome: api.Aborted, Err: withCause(ErrConflict, c.whyStopped(ctx))}
 		}
 	}
@@ -42,31 +42,51 @@ var errConflicted = errors.New("another writer was faster")
 
 // updateOnce is one attempt of Update. Errors: errConflicted, those of fn, *Error.
 func (c *Client) updateOnce(ctx context.Context, r *retrier, key string, fn func(old []byte) ([]byte, error)) error {
-	item, err := c.Get(ctx, key)
-	absent := errors.Is(err, ErrNotFound)
-	if err != nil && !absent {
-		return err
+	item, reserved := r.beforeGet(ctx, c.space.full(key))
+	if !reserved {
+		var err error
+		if item, err = c.getOrAbsent(ctx, key); err != nil {
+			return err
+		}
 	}
+	absent := item.Version == 0
 	value, err := fn(item.Value)
+	writes := err == nil && (value != nil || !absent)
 	switch {
-	case err != nil:
+	case !writes && reserved:
+		return cmp.Or(c.confirm(ctx, key, item.Version), err)
+	case !writes:
 		return err
-	case value == nil && absent:
-		return nil
 	case !r.beforeCommit(ctx):
 		return errConflicted
 	case value == nil:
-		err = c.Delete(ctx, key, IfMatch(item.Version))
+		err = c.Delete(ctx, key, IfMatch(item.Version), r.reservation)
 	case absent:
-		_, err = c.Put(ctx, key, value, IfAbsent())
+		_, err = c.Put(ctx, key, value, IfAbsent(), r.reservation)
 	default:
 		_, err = c.Put(ctx, key, value, IfMatch(item.Version), KeepTTL(), ContentType(item.ContentType),
-			ContentEncoding(item.ContentEncoding))
+			ContentEncoding(item.ContentEncoding), r.reservation)
 	}
-	if err == nil {
-		r.committed()
-	}
+	r.afterCommit(err)
 	if errors.Is(err, ErrConditionFailed) {
+		return errConflicted
+	}
+	return err
+}
+
+// getOrAbsent is Get, but returns the zero Item for an absent key.
+func (c *Client) getOrAbsent(ctx context.Context, key string) (Item, error) {
+	item, err := c.Get(ctx, key)
+	if errors.Is(err, ErrNotFound) {
+		return Item{}, nil
+	}
+	return item, err
+}
+
+// confirm checks a version that came with a reservation, if no write checks it. Errors: errConflicted, *Error.
+func (c *Client) confirm(ctx context.Context, key string, version api.Version) error {
+	item, err := c.getOrAbsent(ctx, key)
+	if err == nil && item.Version != version {
 		return errConflicted
 	}
 	return err

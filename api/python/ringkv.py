@@ -58,8 +58,8 @@ from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from typing import (
     Any, AsyncContextManager, AsyncGenerator, AsyncIterator, Awaitable, Callable, ClassVar, ContextManager, Coroutine, Counter, Deque, Dict,
-    Generator, Generic, Iterable, Iterator, List, Literal, Mapping, Optional, Protocol, Sequence, Set, Tuple, Type, TypeVar, Union, cast,
-    overload
+    Generator, Generic, Iterable, Iterator, List, Literal, Mapping, NamedTuple, Optional, Protocol, Sequence, Set, Tuple, Type, TypeVar,
+    Union, cast, overload
 )
 
 __version__ = "0.10.0"
@@ -2454,12 +2454,14 @@ class _Operations:
         (self._then if self._else is None else self._else).append(op)
         return self
 
-    def _run(self, op: str, idempotency_key: Optional[str], timeout: Optional[Seconds], reserve: float = 0.0) -> TxnResult:
+    def _run(self, op: str, idempotency_key: Optional[str], timeout: Optional[Seconds], reserve: float = 0.0, reservation: str = "") -> TxnResult:
         prefix = self._client._prefix
         body: Dict[str, Any] = {"if": self._if, "then": [o.json(prefix) for o in self._then]}
         if self._else is not None:
             body["else"] = [o.json(prefix) for o in self._else]
         headers = {"Content-Type": "application/json"}
+        if reservation:
+            headers["Ringkv-Reservation"] = reservation
         write = idempotency_key is not None or any(o.kind not in ("get", "list") for o in self._then + (self._else or []))
         if idempotency_key is None and write and self._client._exactly_once:
             idempotency_key = uuid.uuid4().hex
@@ -2564,12 +2566,393 @@ def _refuse_generator_over(tx: object, result: object) -> None:
         raise TypeError("the function of a transaction has returned a generator, whose body would run after the commit: return a list")
 
 
-# ----------------------------------------------------------------------------------------------------------------------------------- _tx.py
-# Transactions that run a function, and run it again after a conflict.
+# -------------------------------------------------------------------------------------------------------------------------------- _turns.py
+# Limits how many threads work at a time.
+
+
+_WRITERS = 128  # calls with a turn at a time: more threads starve each other of the interpreter, and miss their answers
+_TURN = 0.5  # after this a write does not count among those: it waits for its node, and needs no interpreter
+_TURN_CHECK = 0.05  # how often to look for such writes while others are queued
+
+
+class _Waiter(Protocol):
+    """Waits for a turn. A threading.Event is one."""
+
+    def set(self) -> None:
+        """Says that the turn begins. It must not block, because the mutex of the turns is held."""
+
+
+class _Turns:
+    """Lets _WRITERS attempts of writes run at a time. A turn expires after _TURN, so that writes which hang do not stop the others.
+
+    The write with the least time left goes first. So it waits for at most about _TURN, however many with more time are queued. An
+    AsyncClient has further _Turns of its own, which its reads need too.
+    """
+
+    def __init__(self) -> None:
+        self._mutex = threading.Lock()  # guards all attributes
+        self._running: Dict[_Waiter, float] = {}  # when each turn expires
+        self._queue: List[Tuple[float, int, _Waiter]] = []  # a heap, by the time at which each gives up
+        self._expiring = False  # a thread runs _expire
+
+    @contextlib.contextmanager
+    def turn(self, seconds: float) -> Iterator[bool]:
+        """Waits at most so long, and yields whether the block has a turn."""
+        granted = threading.Event()
+        try:
+            self.enter(granted, seconds)
+            yield granted.wait(min(seconds, threading.TIMEOUT_MAX))
+        finally:
+            self.leave(granted)
+
+    def enter(self, waiter: _Waiter, seconds: float) -> None:
+        """Queues a waiter. After so many seconds, it is dropped without a turn."""
+        with self._mutex:
+            heapq.heappush(self._queue, (time.monotonic() + seconds, id(waiter), waiter))
+            self._grant()
+            if self._queue and not self._expiring:
+                with contextlib.suppress(RuntimeError):  # the process may have no further thread; the next waiter tries again
+                    threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
+                    self._expiring = True
+
+    def leave(self, waiter: _Waiter) -> None:
+        """Ends the turn of a waiter, if it has one."""
+        with self._mutex:
+            self._running.pop(waiter, None)
+            self._grant()
+
+    def _grant(self) -> None:
+        """Hands out the turns that are free. The caller holds the mutex."""
+        now = time.monotonic()
+        while self._queue and len(self._running) < _WRITERS:
+            until, _, granted = heapq.heappop(self._queue)
+            if until >= now:  # otherwise its thread has given up
+                self._running[granted] = now + _TURN
+                granted.set()
+
+    def _expire(self) -> None:
+        """Ends expired turns while writes are queued. If it wakes late, it ends none: the interpreter is busy, and delays the writes."""
+        while True:
+            late = time.monotonic() + 2 * _TURN_CHECK
+            time.sleep(_TURN_CHECK)
+            with self._mutex:
+                now = time.monotonic()
+                if now < late:
+                    self._running = {turn: end for turn, end in self._running.items() if end > now}
+                    self._grant()
+                if not self._queue:
+                    self._expiring = False
+                    return
+
+
+# --------------------------------------------------------------------------------------------------------------------------- _contention.py
+# What the transactions of one client share about the keys on which they conflict. The rules are those of the Go SDK.
+
+
+_STALLED = 2.0  # A queue in which nobody has got a slot for so many seconds is abandoned, because its running function may hang.
+_LIMIT_GROWTH = 1 / 8  # This is added to the limit of a queue for each writer that has finished without a conflict.
+_HOT_CALLS = 32  # So many calls reserve a key at once, after a call that used only this key has lost. Their first runs would lose too.
+_HOT_KEYS = 1024  # A client that knows so many hot keys forgets them all.
+
+
+class _WaitQueue:
+    """Orders the writers of keys that are written together. They run one at a time, or several while they do not conflict."""
+
+    def __init__(self) -> None:
+        self.keys: List[bytes] = []
+        self.waiting: Dict[_Waiter, None] = {}  # They are in the order of arrival.
+        self.running = 0  # So many writers hold a slot.
+        self.limit = 1.0  # It limits running. It is halved after a conflict, and grows after a success.
+        self.last_slot = time.monotonic()
+
+
+class _Place:
+    """The place of one writer in a queue. It waits for a slot, or holds one."""
+
+    def __init__(self, queue: _WaitQueue, waiter: _Waiter) -> None:
+        self.queue = queue
+        self.waiter = waiter
+        self.clean = True  # The writer has had no conflict while it held the slot.
+
+    def has_slot(self) -> bool:
+        return self.waiter not in self.queue.waiting
+
+
+class _Contention:
+    """The queues and the hot keys of a client, by full names. Threads and the tasks of any event loop may use it."""
+
+    def __init__(self) -> None:
+        self.queues: Dict[bytes, _WaitQueue] = {}  # A queue exists while a writer waits or runs in it, unless it is abandoned.
+        self.hot: Dict[bytes, int] = {}  # The value is the number of calls that will still reserve the key at once.
+        self._mutex = threading.RLock()  # It guards all changes. The garbage collector may end a task's call while a thread holds it.
+        self._pid = os.getpid()
+
+    def _locked(self) -> threading.RLock:
+        if self._pid != os.getpid():  # A child has none of its parent's threads, which may have held slots or the mutex.
+            self.queues = {}
+            self._mutex = threading.RLock()
+            self._pid = os.getpid()
+        return self._mutex
+
+    def enter(self, keys: Iterable[bytes], waiter: _Waiter, *, create: bool) -> Optional[_Place]:
+        """Joins the queue of the first key that has one. With create, keys without a queue get that one, or a new one."""
+        with self._locked():
+            queue = next((self.queues[key] for key in keys if key in self.queues), None)
+            if create:
+                queue = queue or _WaitQueue()
+                added = [key for key in dict.fromkeys(keys) if key not in self.queues]
+                queue.keys += added
+                self.queues.update(dict.fromkeys(added, queue))
+            if not queue:
+                return None
+            queue.waiting[waiter] = None
+            self._grant(queue)
+            return _Place(queue, waiter)
+
+    def patience(self, place: _Place) -> float:
+        """Returns how much longer a writer should wait for its slot. If its queue has stalled, that is 0, and no later writer joins it."""
+        with self._locked():
+            left = place.queue.last_slot + _STALLED - time.monotonic()
+            if left <= 0:
+                self._remove(place.queue)
+            return max(left, 0.0)
+
+    def shrink(self, place: _Place) -> None:
+        """Notes that the holder of a slot has had a conflict."""
+        with self._locked():
+            place.clean = False
+            place.queue.limit = max(1.0, place.queue.limit / 2)
+
+    def leave(self, place: _Place) -> None:
+        """Gives up a slot, or the wait for one."""
+        with self._locked():
+            queue = place.queue
+            if not place.has_slot():
+                del queue.waiting[place.waiter]
+                return
+            queue.running -= 1
+            if place.clean:
+                queue.limit += _LIMIT_GROWTH
+            self._grant(queue)
+
+    def _grant(self, queue: _WaitQueue) -> None:
+        while queue.waiting and queue.running < int(queue.limit):
+            waiter = next(iter(queue.waiting))
+            del queue.waiting[waiter]
+            queue.running += 1
+            queue.last_slot = time.monotonic()
+            waiter.set()
+        if not queue.running:
+            self._remove(queue)
+
+    def _remove(self, queue: _WaitQueue) -> None:
+        for key in queue.keys:
+            self.queues.pop(key, None)
+        queue.keys = []
+
+    def mark_hot(self, key: bytes) -> None:
+        with self._locked():
+            if len(self.hot) >= _HOT_KEYS:
+                self.hot.clear()
+            self.hot[key] = _HOT_CALLS
+
+    def take_hot(self, key: bytes) -> bool:
+        """Reports whether a call should reserve key before its first run, and counts that call."""
+        with self._locked():
+            left = self.hot.pop(key, 0)
+            if left > 1:
+                self.hot[key] = left - 1
+            return left > 0
+
+
+# --------------------------------------------------------------------------------------------------------------------------------- _runs.py
+# Decides when the function of a transaction runs again after a conflict. The rules are those of the Go SDK.
+
+
+_RESERVATION_TTLS = 1.0, 4.0  # A reservation lasts at least and at most so many seconds.
+_RESERVATION_WAIT = 10.0  # A leader lets a request wait for so many seconds.
+_RESERVATION_KEYS = 1024
+_LONGEST_PAUSE = 30.0
+_SHARED_RUNS = 32  # A call keeps its slot during a pause of up to so many runs, so the other callers of its client pause too.
 
 
 class _TxClient(_Reader, Protocol):
-    _commits: _Commits
+    _contention: _Contention
+
+
+class _ReservedKey(NamedTuple):
+    kind: str  # It is "key" or "prefix".
+    name: bytes  # It lacks the prefix of the client.
+
+
+class _Stale(Exception):
+    """Something has changed that a transaction has read."""
+
+    def __init__(self, reason: str, lost: Sequence[bytes] = ()) -> None:
+        super().__init__(reason)
+        self.lost = lost  # These keys have changed. It is empty if they are not known.
+
+
+class _Runs:
+    """One call of run_transaction. Its caller must call end.
+
+    A run that follows a conflict first waits for the other callers of its client, and then for a reservation of its keys. Both waits are in
+    the order of arrival, so no call starves. A call pauses only if it has lost although it had asked for a reservation: the nodes may give
+    none, or the function may use other keys in each run.
+    """
+
+    def __init__(self, client: _TxClient, limit: float) -> None:
+        self._client = client
+        self._contention = client._contention
+        self._started = time.monotonic()  # This is the start of the current run, moved forward by its waits.
+        self.limit = limit
+        self.deadline = self._started + limit
+        self.reserve = _reserve(limit)
+        self._late = self.deadline - self.reserve  # A later commit may be cut short, which leaves its outcome unknown.
+        self._computed = 0.0  # The last run took so many seconds before its commit.
+        self._count = 0
+        self._pause_limit = 0.0
+        self._waited = False  # The current run has waited for a slot or a reservation, successfully or not.
+        self._place: Optional[_Place] = None
+        self._asked: List[_ReservedKey] = []  # The current run has asked to reserve these.
+        self.items: Dict[bytes, Optional[Item]] = {}  # These came with the reservation, and may be outdated. None is an absent key.
+        self._ended = False
+        self.reservation = ""  # This is the id of the reservation that the run holds.
+
+    def begin(self) -> None:
+        self._count += 1
+        _attempted(self._count)
+
+    def must_queue(self, keys: Sequence[bytes]) -> bool:
+        """Reports whether a read of these keys must first wait for a slot. A run waits at most once."""
+        queues = self._contention.queues
+        return bool(queues) and not self._place and not self._waited and any(self._client._prefix + key in queues for key in keys)
+
+    def slot_waits(self, keys: Sequence[bytes], waiter: _Waiter, *, create: bool = False) -> Iterator[float]:
+        """Joins the queue of keys. Until the call has a slot or gives up, it yields the seconds for which the caller must await waiter."""
+        if self._place or not keys:
+            return
+        began = time.monotonic()
+        self._waited = True
+        self._place = place = self._contention.enter([self._client._prefix + key for key in keys], waiter, create=create)
+        while place and not place.has_slot():
+            seconds = min(self._contention.patience(place), self._late - time.monotonic())
+            if seconds <= 0:
+                self._leave_queue()
+                break
+            yield seconds
+        self._started += time.monotonic() - began
+
+    def await_slot(self, keys: Sequence[bytes], *, create: bool = False) -> None:
+        """Is slot_waits for a thread."""
+        granted = threading.Event()
+        for seconds in self.slot_waits(keys, granted, create=create):
+            granted.wait(seconds)
+
+    def before_read(self, keys: Sequence[bytes]) -> None:
+        if self.must_queue(keys):
+            self.await_slot(keys)
+
+    def before_get(self, key: bytes) -> None:
+        """Is before_read for a key that is read alone. It reserves a hot key."""
+        self.before_read([key])
+        if self._contention.hot and not self._asked and self._contention.take_hot(self._client._prefix + key):
+            self._ask([_ReservedKey("key", key)])
+
+    def before_commit(self) -> bool:
+        """Reports False if other writers have made the call too late for writes.
+
+        The holder of a reservation commits in any case. In a queue that is longer than the timeouts, every turn comes at the last moment.
+        """
+        now = time.monotonic()
+        self._computed = now - self._started
+        return bool(self.reservation) or self._count <= 1 and not self._waited or now <= self._late
+
+    def note_ended(self, reservation: str) -> None:
+        """Notes that a node has judged a request. If that has named the reservation, the node has ended it."""
+        if reservation:
+            self.reservation = ""
+
+    def pause_after(self, stale: _Stale, wanted: Sequence[_ReservedKey]) -> float:
+        """Returns the pause after a run that has lost. It raises a ConflictError if there is no time for another run.
+
+        Runs that lose load the nodes, and enough of them bring the commits to a halt. So the pause is measured in runs, which take longer
+        then, and it grows fourfold each time.
+        """
+        now = time.monotonic()
+        if now + self._computed > self._late:
+            reason = str(stale).removeprefix("transaction: ")
+            raise ConflictError(f"transaction: {reason}, again and again until the time was over") from None
+        pause = 0.0
+        if self._place:
+            self._contention.shrink(self._place)
+        if self._asked or not wanted:
+            run = max(now - self._started, 0.001)
+            self._pause_limit = min(4 * max(self._pause_limit, run), _LONGEST_PAUSE)
+            pause = min(random.random() * self._pause_limit, 0.75 * (self._late - now))
+            if pause > _SHARED_RUNS * run:
+                self._leave_queue()
+        self._started = now + pause
+        self._waited = False
+        return pause
+
+    def reserve_for_next_run(self, wanted: Sequence[_ReservedKey]) -> None:
+        keys = list(itertools.islice(dict.fromkeys([*wanted, *self._asked]), _RESERVATION_KEYS))
+        if keys:
+            self._ask(keys)
+        # A function with several keys reads one after the other, in any order. If calls reserved their first key, they would wait for each
+        # other.
+        if self.reservation and len(keys) == 1 and keys[0].kind == "key":
+            self._contention.mark_hot(self._client._prefix + keys[0].name)
+
+    def _ask(self, keys: List[_ReservedKey]) -> None:
+        """Asks for a reservation that outlasts the function. If none can, the other writers would wait in vain."""
+        began = time.monotonic()
+        self._asked = keys
+        self.items = {}
+        self._waited = True
+        least, most = _RESERVATION_TTLS
+        wait = min(self._late - self._computed - began, _RESERVATION_WAIT)
+        if wait >= 0.001 and self._computed < most:
+            with contextlib.suppress(Error):  # The run can do without. If the cause lasts, its reads report it.
+                self._request(keys, min(max(2 * self._computed, least), most), wait)
+        self._started += time.monotonic() - began
+        if self._ended:  # The task was canceled while this thread waited.
+            self.release()
+
+    def _request(self, keys: List[_ReservedKey], ttl: float, wait: float) -> None:
+        names = [_json_field(key.kind, self._client._prefix + key.name, key.kind) for key in keys]
+        body = json.dumps({"keys": names, "ttl": _go_duration(ttl)}).encode()
+        request = _Request("transaction", "POST", f"/v1/reservations?timeout={_go_duration(wait)}", body, wait=wait)
+        answer = self._client._send(request, max(self.deadline - time.monotonic(), 0.0)).json()
+        self.reservation = answer.get("id", "")
+        for fields in answer.get("items", []):
+            key = _short(self._client._prefix, fields)
+            ttl = fields["ttl_ms"] / 1000 if "ttl_ms" in fields else None
+            content_type = _text(_from_json(fields, "content_type") or b"") or _OCTETS
+            item = Item(key, _from_json(fields, "value") or b"", fields["version"], ttl, content_type)
+            self.items[_bytes(key, "key")] = item if item.version else None
+
+    def release(self) -> None:
+        """Ends the reservation, unless the commit has done that. It sends a request only if there is one."""
+        reservation, self.reservation = self.reservation, ""
+        if reservation:
+            with contextlib.suppress(Error):  # It expires anyway.
+                self._client._send(_Request("transaction", "DELETE", f"/v1/reservations/{reservation}"), _RESERVATION_TTLS[0])
+
+    def _leave_queue(self) -> None:
+        place, self._place = self._place, None
+        if place:
+            self._contention.leave(place)
+
+    def end(self) -> None:
+        """Leaves the queue. It does not block."""
+        self._ended = True
+        self._leave_queue()
+
+
+# ----------------------------------------------------------------------------------------------------------------------------------- _tx.py
+# Transactions that run a function, and run it again after a conflict.
 
 
 class Tx(_Operations):
@@ -2580,14 +2963,15 @@ class Tx(_Operations):
 
     _client: _TxClient
 
-    def __init__(self, client: _TxClient, deadline: float, runs: Optional[_Runs] = None) -> None:
+    def __init__(self, client: _TxClient, runs: _Runs) -> None:
         super().__init__(client)
-        self._deadline = deadline
-        self._runs = runs or _Runs(max(deadline - time.monotonic(), 0.0), client._commits)
+        self._deadline = runs.deadline
+        self._runs = runs
         self._result: Optional[TxnResult] = None  # of its commit
-        self._stale = ""  # why check has failed: the function runs again, even if it has caught that error
+        self._stale: Optional[_Stale] = None  # why check has failed: the function runs again, even if it has caught that error
         self._read: Dict[bytes, Optional[Item]] = {}
         self._listed = Txn(client)  # has the conditions that list adds
+        self._prefixes: List[bytes] = []  # of the calls of list
         self._refused_read = False  # a read has come too late, even if the function has caught that error
         self._finished = False  # the function has returned or raised
 
@@ -2605,6 +2989,10 @@ class Tx(_Operations):
             if op.key == raw and op.kind != "touch":
                 return None if op.value is None else Item(_text(raw), op.value, 0)
         if raw not in self._read:
+            self._runs.before_get(raw)
+        if raw in self._runs.items:
+            self._read.setdefault(raw, self._runs.items[raw])
+        if raw not in self._read:
             # The tasks of an AsyncTx may read a key at the same time. All get the first result, which is the one that the commit checks.
             self._read.setdefault(raw, self._client.get(raw, timeout=self._left()))
         return self._read[raw]
@@ -2614,9 +3002,10 @@ class Tx(_Operations):
         """Returns the keys as get would, in their order, but without TTLs and content types. One request reads all that are not known yet."""
         names = _key_list(keys)
         _batched("txn get many", len(names))
-        known = {*self._read, *(op.key for op in self._then if op.kind != "touch")}
+        known = {*self._read, *self._runs.items, *(op.key for op in self._then if op.kind != "touch")}
         unknown = [name for name in dict.fromkeys(names) if name not in known]
         if unknown:
+            self._runs.before_read(unknown)
             for name, item in zip(unknown, self._client._snapshot(unknown, self._left())):
                 self._read.setdefault(name, item)
         return [self.get(name) for name in names]
@@ -2630,7 +3019,7 @@ class Tx(_Operations):
         try:
             self._send([], [])
         except _Stale as e:
-            self._stale = str(e)
+            self._stale = e
             raise
 
     @_hooked("txn list", "prefix")
@@ -2652,6 +3041,8 @@ class Tx(_Operations):
             raise self._read_too_late(head, "delete_range")
         written = {op.key: op for op in self._then if op.key and op.kind != "touch" and op.key in wanted}  # the last write of each key
         deleted = {key for key, op in written.items() if op.kind == "delete"}
+        self._runs.before_read([head])
+        self._prefixes.append(head)
         page = self._client.list(head, start=low, end=high, limit=limit + len(deleted), timeout=self._left())
         stored = {_bytes(item.key, "key"): item for item in page}
         keys = sorted({*stored, *written} - deleted)[:limit]
@@ -2724,15 +3115,25 @@ class Tx(_Operations):
             raise failed from raised
 
     def _commit(self) -> None:
-        self._result = self._send(self._if, self._then)
+        self._result = self._send(self._if, self._then, self._runs.reservation if self._then else "")
 
-    def _send(self, conditions: Sequence[Dict[str, Any]], writes: Sequence[_Op]) -> Optional[TxnResult]:
+    def _keys_to_reserve(self, stale: _Stale) -> List[_ReservedKey]:
+        """Returns what the next run should reserve.
+
+        That includes the keys that it only writes. Otherwise two holders could each wait for a key that the other has reserved. A key that
+        it only reads may be one that all transactions read, so that counts only if it has changed.
+        """
+        keys = [*stale.lost, *(op.key for op in self._then if op.key)]
+        return [_ReservedKey("prefix", prefix) for prefix in self._prefixes] + [_ReservedKey("key", key) for key in keys]
+
+    def _send(self, conditions: Sequence[Dict[str, Any]], writes: Sequence[_Op], reservation: str = "") -> Optional[TxnResult]:
         """Commits writes if nothing has changed that was read; otherwise it raises _Stale. Returns None if that needs no request."""
         if self._stale:
-            raise _Stale(self._stale)
-        if not writes and not conditions and not self._listed._if and len(self._read) <= 1:
+            raise self._stale
+        confirmed = not self._read or len(self._read) == 1 and not self._runs.items
+        if not writes and not conditions and not self._listed._if and confirmed:
             return None
-        txn = Tx(self._client, self._deadline, self._runs)
+        txn = Tx(self._client, self._runs)
         txn._if += self._listed._if
         for key, item in self._read.copy().items():  # the read of a canceled task may still add one
             txn.if_version(key, item.version if item else 0)
@@ -2742,78 +3143,38 @@ class Tx(_Operations):
         if not self._runs.before_commit() and writes:
             raise _Stale("others were faster")
         try:
-            result = txn._run("transaction", None, self._left(), self._runs.reserve)
+            result = txn._run("transaction", None, self._left(), self._runs.reserve, reservation)
         except ConflictError as e:
             raise _Stale(str(e)) from None
         except ConditionFailedError as e:
-            if e.failed and e.failed[0].section == "if" and e.failed[0].index < reads:
-                raise _Stale(str(e)) from None
+            self._runs.note_ended(reservation)
+            lost = [_bytes(failure.key, "key") for failure in e.failed if failure.section == "if" and failure.index < reads]
+            if lost:
+                raise _Stale(str(e), [key for key in lost if key]) from None
             raise
-        if writes:
-            self._runs.committed()
+        self._runs.note_ended(reservation)
         return result
 
 
-@dataclass
-class _Commits:
-    """What a client knows of the commits of run_transaction."""
-
-    fastest: float = 0.0  # the shortest time of one that has succeeded; 0 before the first
-
-
-class _Runs:
-    """Paces the runs of a transaction that loses against other writers, as the Go SDK does.
-
-    A key takes about one commit in the time of one run, so writers that met by chance need a pause of a run or two. But runs that lose
-    load the nodes, and enough of them bring the commits to a halt. That shows as a delay: the lost commit took longer than the client's
-    fastest one. So the pause has a window too, which is at least 16 times the delay, and grows fourfold with each loss.
-    """
-
-    def __init__(self, limit: float, commits: Optional[_Commits] = None) -> None:
-        self._started = self._committing = time.monotonic()  # of the current run, and of the last commit
-        self.limit, self.deadline, self.reserve = limit, self._started + limit, _reserve(limit)
-        self._late = self.deadline - self.reserve  # a later commit may be cut short, which leaves its outcome unknown
-        self._commits = commits or _Commits()
-        self._window = 0.0  # 0 until a run has lost
-        self._count = 0
-
-    def begin(self, client: _TxClient) -> Tx:
-        """Returns the transaction for the next run."""
-        self._count += 1
-        _attempted(self._count)
-        return Tx(client, self.deadline, self)
-
-    def before_commit(self) -> bool:
-        """Notes that a run sends its commit or check. Returns False if other writers have made the call too late for writes."""
-        self._committing = time.monotonic()
-        return not self._window or self._committing <= self._late
-
-    def committed(self) -> None:
-        took = time.monotonic() - self._committing
-        self._commits.fastest = min(self._commits.fastest or took, took)
-
-    def pause_after(self, stale: str) -> float:
-        """Returns the pause after a run that has lost for this reason. Raises a ConflictError if there is no time for another run."""
-        pause = self.next_pause()
-        if pause is None:
-            raise ConflictError(f"transaction: {stale.removeprefix('transaction: ')}, again and again until the time was over") from None
-        return pause
-
-    def next_pause(self) -> Optional[float]:
-        """Draws the pause before the next run; None if there is no time for one."""
-        now = time.monotonic()
-        run = max(now - self._started, 0.001)
-        if now + run > self._late:
-            return None
-        delay = min(now - self._committing, run) - self._commits.fastest
-        self._window = min(4 * max(self._window, 4 * delay, 0.0005), 1000 * run, 30.0)
-        pause = min(random.random() * min(2 * run + self._window, 30.0), 0.75 * (self._late - (now + run)))
-        self._started = now + pause
-        return pause
-
-
-class _Stale(Exception):
-    """Something has changed that a transaction has read."""
+def _run_transaction(client: _TxClient, fn: Callable[[Tx], T], limit: float) -> T:
+    """See Client.run_transaction."""
+    runs = _Runs(client, limit)
+    try:
+        while True:
+            runs.begin()
+            tx = Tx(client, runs)
+            try:
+                return tx._attempt(fn)
+            except _Stale as e:
+                stale = e
+            finally:
+                runs.release()
+            wanted = tx._keys_to_reserve(stale)
+            time.sleep(runs.pause_after(stale, wanted))
+            runs.await_slot(stale.lost, create=True)
+            runs.reserve_for_next_run(wanted)
+    finally:
+        runs.end()
 
 
 # ------------------------------------------------------------------------------------------------------------------------------ _journal.py
@@ -5324,85 +5685,6 @@ class _Retention(_Journal):
         self._deleted += len(entries)
 
 
-# -------------------------------------------------------------------------------------------------------------------------------- _turns.py
-# Limits how many threads work at a time.
-
-
-_WRITERS = 128  # calls with a turn at a time: more threads starve each other of the interpreter, and miss their answers
-_TURN = 0.5  # after this a write does not count among those: it waits for its node, and needs no interpreter
-_TURN_CHECK = 0.05  # how often to look for such writes while others are queued
-
-
-class _Waiter(Protocol):
-    """Waits for a turn. A threading.Event is one."""
-
-    def set(self) -> None:
-        """Says that the turn begins. It must not block, because the mutex of the turns is held."""
-
-
-class _Turns:
-    """Lets _WRITERS attempts of writes run at a time. A turn expires after _TURN, so that writes which hang do not stop the others.
-
-    The write with the least time left goes first. So it waits for at most about _TURN, however many with more time are queued. An
-    AsyncClient has further _Turns of its own, which its reads need too.
-    """
-
-    def __init__(self) -> None:
-        self._mutex = threading.Lock()  # guards all attributes
-        self._running: Dict[_Waiter, float] = {}  # when each turn expires
-        self._queue: List[Tuple[float, int, _Waiter]] = []  # a heap, by the time at which each gives up
-        self._expiring = False  # a thread runs _expire
-
-    @contextlib.contextmanager
-    def turn(self, seconds: float) -> Iterator[bool]:
-        """Waits at most so long, and yields whether the block has a turn."""
-        granted = threading.Event()
-        try:
-            self.enter(granted, seconds)
-            yield granted.wait(min(seconds, threading.TIMEOUT_MAX))
-        finally:
-            self.leave(granted)
-
-    def enter(self, waiter: _Waiter, seconds: float) -> None:
-        """Queues a waiter. After so many seconds, it is dropped without a turn."""
-        with self._mutex:
-            heapq.heappush(self._queue, (time.monotonic() + seconds, id(waiter), waiter))
-            self._grant()
-            if self._queue and not self._expiring:
-                with contextlib.suppress(RuntimeError):  # the process may have no further thread; the next waiter tries again
-                    threading.Thread(target=self._expire, name="ringkv turns", daemon=True).start()
-                    self._expiring = True
-
-    def leave(self, waiter: _Waiter) -> None:
-        """Ends the turn of a waiter, if it has one."""
-        with self._mutex:
-            self._running.pop(waiter, None)
-            self._grant()
-
-    def _grant(self) -> None:
-        """Hands out the turns that are free. The caller holds the mutex."""
-        now = time.monotonic()
-        while self._queue and len(self._running) < _WRITERS:
-            until, _, granted = heapq.heappop(self._queue)
-            if until >= now:  # otherwise its thread has given up
-                self._running[granted] = now + _TURN
-                granted.set()
-
-    def _expire(self) -> None:
-        """Ends expired turns while writes are queued. If it wakes late, it ends none: the interpreter is busy, and delays the writes."""
-        while True:
-            late = time.monotonic() + 2 * _TURN_CHECK
-            time.sleep(_TURN_CHECK)
-            with self._mutex:
-                now = time.monotonic()
-                if now < late:
-                    self._running = {turn: end for turn, end in self._running.items() if end > now}
-                    self._grant()
-                if not self._queue:
-                    self._expiring = False
-                    return
-
-
 # ------------------------------------------------------------------------------------------------------------------------------- _sender.py
 # Retries: sends a request to one node after the other. _Call judges each attempt.
 
@@ -5599,7 +5881,7 @@ class Client:
         self._workers: Set[_Worker] = set()  # of the calls of consume that run
         self._creations: Set[_Creation] = set()  # These calls of create_index are running.
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
-        self._commits = _Commits()  # shared with the clients of with_prefix
+        self._contention = _Contention()  # shared with the clients of with_prefix
         self._prefix = b""
 
     def __enter__(self) -> Client:
@@ -5909,8 +6191,8 @@ class Client:
         """Runs a function that reads, decides and writes, as one transaction, and returns what it returns.
 
         Its writes are committed when it returns, if nothing that it has read has changed meanwhile. Otherwise nothing is
-        written, and it runs again; so it must have no other effects. A ConflictError is raised if others were faster until
-        the time was over.
+        written, and it runs again; so it must have no other effects. Before that, its keys are reserved, so that other
+        writers wait until it has committed. A ConflictError is raised if its turn has not come until the time was over.
 
         If it raises, nothing is written. Its exception is passed on only if its reads were consistent; otherwise it runs again.
         If they cannot be checked, the Error of the check is raised, with the function's exception as its __cause__.
@@ -5918,13 +6200,7 @@ class Client:
         An async def function, or one with yield, is refused with a TypeError. AsyncClient takes the former.
         """
         _require_plain(fn, "the function of a transaction")
-        runs = _Runs(self._limit(timeout), self._commits)
-        while True:
-            try:
-                return runs.begin(self)._attempt(fn)
-            except _Stale as e:
-                stale = str(e)
-            time.sleep(runs.pause_after(stale))
+        return _run_transaction(self, fn, self._limit(timeout))
 
     @_hooked("update", "key")
     def update(
@@ -6824,23 +7100,23 @@ class AsyncTx(_AsyncOperations):
 
     def get(self, key: Data) -> Coroutine[Any, Any, Optional[Item]]:
         """See Tx.get."""
-        return self._read(lambda: self._blocking.get(key))
+        return self._read(lambda: self._blocking.get(key), [_bytes(key, "key")])
 
     def get_many(self, keys: Iterable[Data]) -> Coroutine[Any, Any, List[Optional[Item]]]:
         """See Tx.get_many."""
         names = _key_list(keys)
-        return self._read(lambda: self._blocking.get_many(names))
+        return self._read(lambda: self._blocking.get_many(names), names)
 
     def check(self) -> Coroutine[Any, Any, None]:
         """See Tx.check."""
-        return self._read(self._blocking.check)
+        return self._read(self._blocking.check, [])
 
     def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> Coroutine[Any, Any, List[Item]]:
         """See Tx.list."""
-        return self._read(lambda: self._blocking.list(prefix, start=start, end=end, limit=limit))
+        return self._read(lambda: self._blocking.list(prefix, start=start, end=end, limit=limit), [_bytes(prefix, "prefix")])
 
-    def _read(self, call: Callable[[], T]) -> Coroutine[Any, Any, T]:
-        read = self._request(call)
+    def _read(self, call: Callable[[], T], keys: Sequence[bytes]) -> Coroutine[Any, Any, T]:
+        read = self._request(call, keys)
         self._reads.append(read)
         return read
 
@@ -6853,7 +7129,10 @@ class AsyncTx(_AsyncOperations):
             raise TypeError("a read of the transaction was never awaited, so nothing is committed: write await tx.get(key)")
         _refuse_generator_over(self, result)
 
-    async def _request(self, call: Callable[[], T]) -> T:
+    async def _request(self, call: Callable[[], T], keys: Sequence[bytes] = ()) -> T:
+        """Runs a call in a thread. If it reads keys that have a queue, the task first waits there, without a thread."""
+        if self._blocking._runs.must_queue(keys):
+            await _await_slot(self._blocking._runs, keys)
         return await self._threads.request(lambda _: call(), self._blocking._left())  # the call knows the deadline of the transaction
 
     async def _attempt(self, fn: Callable[[AsyncTx], Awaitable[T]]) -> T:
@@ -6872,6 +7151,24 @@ class AsyncTx(_AsyncOperations):
         return result
 
 
+class _SlotWaiter:
+    """Wakes a task that waits for a slot. Any thread may call set."""
+
+    def __init__(self) -> None:
+        self.granted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    def set(self) -> None:
+        with contextlib.suppress(RuntimeError):  # The loop is closed. The queue stalls, and is abandoned.
+            self.granted.get_loop().call_soon_threadsafe(self.granted.set_result, None)
+
+
+async def _await_slot(runs: _Runs, keys: Sequence[bytes], *, create: bool = False) -> None:
+    """Is _Runs.await_slot for a task."""
+    waiter = _SlotWaiter()
+    for seconds in runs.slot_waits(keys, waiter, create=create):
+        await asyncio.wait([waiter.granted], timeout=seconds)
+
+
 async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], *args: object) -> T:
     """Runs a function of the program for an AsyncClient, be it plain or async def. Its calls reach the hook as calls of their own."""
     with _inside(None):
@@ -6883,15 +7180,31 @@ async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], 
 
 async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[[AsyncTx], Awaitable[T]], timeout: Optional[Seconds]) -> T:
     """See Client.run_transaction. It reports call to the hook, in the task."""
-    runs = _Runs(client._limit(timeout), client._commits)
+    runs = _Runs(client, client._limit(timeout))
     hook = client._hook
     with _reported(hook, call) if hook else contextlib.nullcontext(), _inside(call if hook else None):
-        while True:
-            try:
-                return await AsyncTx(runs.begin(client), threads)._attempt(fn)
-            except _Stale as e:
-                stale = str(e)
-            await asyncio.sleep(runs.pause_after(stale))
+        try:
+            return await _run_until_committed(client, threads, runs, fn)
+        finally:
+            runs.end()
+            if runs.reservation:  # The task was canceled, or its function has written nothing.
+                threads.start(runs.release)
+
+
+async def _run_until_committed(client: Client, threads: _Threads, runs: _Runs, fn: Callable[[AsyncTx], Awaitable[T]]) -> T:
+    while True:
+        runs.begin()
+        tx = Tx(client, runs)
+        try:
+            return await AsyncTx(tx, threads)._attempt(fn)
+        except _Stale as e:
+            stale = e
+        if runs.reservation:
+            await threads.finish(runs.release)
+        wanted = tx._keys_to_reserve(stale)
+        await asyncio.sleep(runs.pause_after(stale, wanted))
+        await _await_slot(runs, stale.lost, create=True)
+        await threads.start(functools.partial(runs.reserve_for_next_run, wanted), waits=True).result()
 
 
 # -------------------------------------------------------------------------------------------------------------------------- _async_group.py

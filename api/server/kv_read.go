@@ -23,11 +23,12 @@ const (
 
 // keyHandler answers requests for single keys.
 type keyHandler struct {
-	cfg    *Config
-	store  Store
-	txns   Transactor // for writes with an idempotency key; may be nil
-	bodies *bodies
-	ctx    context.Context //nolint:containedctx // ends when the server stops
+	cfg          *Config
+	store        Store
+	txns         Transactor // for writes with an idempotency key; may be nil
+	reservations *reservationHandler
+	bodies       *bodies
+	ctx          context.Context //nolint:containedctx // ends when the server stops
 }
 
 // get answers GET and HEAD /v1/kv/{key}.

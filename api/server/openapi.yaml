@@ -137,6 +137,7 @@ paths:
         - $ref: "#/components/parameters/WriteIfNoneMatch"
         - $ref: "#/components/parameters/TimeoutMs"
         - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/Reservation"
       requestBody:
         description: The value, up to 1 MiB. `ringkv serve --max-value-bytes` can lower that.
         required: false
@@ -277,6 +278,7 @@ paths:
         - $ref: "#/components/parameters/WriteIfNoneMatch"
         - $ref: "#/components/parameters/TimeoutMs"
         - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/Reservation"
       responses:
         "204":
           description: The key does not exist now. `Ringkv-Existed` says whether it did before.
@@ -561,6 +563,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/TimeoutMs"
         - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/Reservation"
         - name: Priority
           in: header
           description: |
@@ -724,6 +727,59 @@ paths:
         "404": {description: No such transaction.}
         "500": {description: Internal error.}
         "503": {description: No quorum.}
+
+  /v1/reservations:
+    post:
+      operationId: reserve
+      tags: [transactions]
+      summary: Reserve keys, so that a transaction that has lost wins its next run
+      description: |
+        Waits until the earlier reservations of these keys have ended, for at most `timeout` and 10 s. From then on, other writes of the
+        keys wait, until a write names the reservation in `Ringkv-Reservation`, or until it is deleted or expires. A reservation is no
+        lock: the write still needs its conditions. The token must be able to read all keys. Those that it may not write are not reserved.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/ReservationRequest"}
+            example: {keys: [{key: stock/7}, {prefix: "{jobs}/"}]}
+      responses:
+        "200":
+          description: |
+            Without `id`, the node has given no reservation: the time is over, the node is busy or stops, or the cluster is below feature
+            level 18. Go on without one.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Reservation"}
+              example: {id: gICAgICAgICAAQEA, items: [{key: stock/7, value: "12", version: 17}]}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+
+  /v1/reservations/{id}:
+    parameters:
+      - name: id
+        in: path
+        required: true
+        description: The `id` of a reservation.
+        schema: {type: string}
+        example: gICAgICAgICAAQEA
+    delete:
+      operationId: endReservation
+      tags: [transactions]
+      summary: End a reservation without a write
+      responses:
+        "204": {description: "The reservation has ended, now or before."}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
 
   /v1/locks/{name}:
     parameters:
@@ -2847,6 +2903,11 @@ components:
         A name that the client gives itself, for `/v1/cluster/hot` and the log of slow requests: up to 64 visible ASCII characters,
         without spaces. The node cuts a longer one, and shows other characters as `?`.
       schema: {type: string, example: checkout}
+    Reservation:
+      name: Ringkv-Reservation
+      in: header
+      description: The `id` of a reservation. The request may write the reserved keys, and ends the reservation whatever its outcome is.
+      schema: {type: string}
     IdempotencyKey:
       name: Idempotency-Key
       in: header
@@ -3452,6 +3513,35 @@ components:
       type: integer
       minimum: 1
       maximum: 9007199254740991
+    ReservationRequest:
+      type: object
+      required: [keys]
+      additionalProperties: false
+      properties:
+        keys:
+          type: array
+          minItems: 1
+          maxItems: 1024
+          items:
+            description: One key, or all keys with a prefix that contains a complete hash tag.
+            type: object
+            minProperties: 1
+            maxProperties: 1
+            additionalProperties: false
+            properties:
+              key: {type: string}
+              key_b64: {type: string, contentEncoding: base64}
+              prefix: {type: string}
+              prefix_b64: {type: string, contentEncoding: base64}
+        ttl: {type: string, description: "How long the reservation lasts, a Go duration of 1s to 4s. The default is 1s."}
+    Reservation:
+      type: object
+      properties:
+        id: {type: string}
+        items:
+          description: Some of the reserved keys. An absent key has version 0. They may be outdated, so give the write a condition on each.
+          type: array
+          items: {$ref: "#/components/schemas/Item"}
     Item:
       description: Keys and values are strings if they are valid UTF-8; otherwise the `_b64` member has them in standard base64.
       type: object

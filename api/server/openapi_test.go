@@ -160,6 +160,7 @@ func TestExamples(t *testing.T) {
 		"GET /v1/ring":                      func() any { return new(api.Ring) },
 		"GET /v1/ring/locate":               func() any { return new(api.Location) },
 		"POST /v1/txn":                      func() any { return new(api.TxnResult) },
+		"POST /v1/reservations":             func() any { return new(api.Reservation) },
 		"GET /v1/txn/{id}":                  func() any { return new(api.TxnStatus) },
 		"GET /v1/locks/{name}":              func() any { return new(api.Lock) }, "POST /v1/locks/{name}": func() any { return new(api.Lock) },
 		"PUT /v1/locks/{name}": func() any { return new(api.Lock) },

@@ -107,6 +107,7 @@ func rightsOfKeys() []rightsRow {
 		txn(readWrite, `"if":[{"key":"a/1","exists":true}],"then":[`+get+`],"else":[`+put+`]`),
 		txn(readers, `"then":[{"op":"list","prefix":"a/{t}","limit":1}]`),
 		txn(readWrite, `"then":[{"op":"delete","prefix":"a/{t}"}]`),
+		{may: readers, operation: "POST /v1/reservations", body: `{"keys":[{"key":"a/1"},{"prefix":"a/{t}"}]}`},
 		{may: appenders, operation: "POST /v1/batch/txn", body: txnBatchOf([]string{`{"then":[` + entry + `]}`}).body},
 		{may: mayExpire, operation: "POST /v1/batch/txn", body: txnBatchOf([]string{`{"then":[` + expiring + `]}`}).body},
 		txn(appenders, `"then":[`+entry+`]`),
@@ -128,7 +129,7 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 	for may, operations := range map[string][]string{
 		anyToken: {
 			"GET /healthz", "GET /readyz", "GET /openapi.yaml", "GET /v1/cluster", "GET /v1/ring", "GET /v1/ring/locate", "GET /v1/auth/self",
-			"GET /v1/txn/{id}", "GET /v1/indexes", "GET /ui/{file}", "GET /ui", "GET /",
+			"GET /v1/txn/{id}", "DELETE /v1/reservations/{id}", "GET /v1/indexes", "GET /ui/{file}", "GET /ui", "GET /",
 		},
 		monitors: {
 			"GET " + api.PathMoves, "GET " + api.PathProblems, "GET " + api.PathStats, "GET " + api.PathHot, "POST " + api.PathPlan, "GET /metrics",

@@ -44,8 +44,9 @@ type Op struct {
 
 	// AwaitSpan has a Read wait for the transactions that hold a part of Span exclusively, instead of listing their keys.
 	AwaitSpan bool
-	// Reserve is set in a Read that reserves its Keys. It needs no Term.
-	Reserve *Reservation
+	// Reserve is set in a Read that reserves its Keys, and all keys that begin with one of ReservePrefixes. It needs no Term.
+	Reserve         *Reservation
+	ReservePrefixes [][]byte
 
 	// Acquire is set in the acquisition of a client lock that may wait for the present holder.
 	Acquire *PendingAcquire

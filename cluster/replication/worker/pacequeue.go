@@ -106,11 +106,11 @@ func (l *leader) releasePaced() {
 		q.waiting[0] = nil
 		q.waiting = q.waiting[1:]
 		l.giveCredit(op)
-		l.readmit(op)
+		l.readmit(delayedOp{op: op})
 	}
 	for _, op := range take(&q.waiting, l.mayOvertake) {
 		l.charge(op, true)
-		l.readmit(op)
+		l.readmit(delayedOp{op: op})
 	}
 }
 
@@ -121,7 +121,7 @@ func (l *leader) tickPaced() {
 		op.finish(replica.ErrDropped)
 	}
 	for _, op := range take(&l.paced.waiting, l.hasWaitedEnough) {
-		l.readmit(op)
+		l.readmit(delayedOp{op: op})
 	}
 }
 

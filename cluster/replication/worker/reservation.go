@@ -1,6 +1,9 @@
 package worker
 
 import (
+	"bytes"
+	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -14,16 +17,45 @@ import (
 // transactions write that the node coordinates and that compare the version of a reserved key. After the first of these, all of that node's
 // transactions pass: its next one may overtake the release.
 //
+// A reservation can also belong to a client, whose commit may come through any node. Only writes that carry its ticket pass such a one.
+// They carry it as a version that a key must not have. No key ever has that version, so the condition changes no result.
+//
 // It ignores shared locks, which change no version. A delayed reader would keep its locks in other partitions, where the holder may need them.
 //
 // It serves progress only. To the commit protocol a delayed request is a slow message, and the read is not confirmed.
 
 // Reservation describes the reservation that a Read asks for.
 type Reservation struct {
-	Node   ring.NodeID
-	Ticket uint64        // tells the reservations of a node apart
+	Node   ring.NodeID   // 0 for a client's reservation
+	Ticket uint64        // tells the reservations of a node apart; that of a client is above all versions
 	Limit  time.Duration // of the wait for earlier writes, and again of the time until the release
+	Age    time.Duration // how long a client's request has waited in lower partitions
 }
+
+// is ignores the times, which the node that releases a client's reservation does not know.
+func (r Reservation) is(other Reservation) bool {
+	return r.Node == other.Node && r.Ticket == other.Ticket
+}
+
+// ReservedKeys is what a reservation covers.
+type ReservedKeys struct {
+	Keys     [][]byte
+	Prefixes [][]byte // all keys that begin with one of these, whether they exist or not
+}
+
+func (k ReservedKeys) hasPrefixOf(key []byte) bool {
+	return slices.ContainsFunc(k.Prefixes, func(prefix []byte) bool { return bytes.HasPrefix(key, prefix) })
+}
+
+func (k ReservedKeys) overlaps(other ReservedKeys) bool {
+	covers := func(key []byte) bool {
+		return k.hasPrefixOf(key) || slices.ContainsFunc(k.Keys, func(own []byte) bool { return bytes.Equal(own, key) })
+	}
+	return slices.ContainsFunc(other.Keys, covers) || slices.ContainsFunc(other.Prefixes, k.hasPrefixOf) ||
+		slices.ContainsFunc(k.Keys, other.hasPrefixOf) || slices.ContainsFunc(k.Prefixes, other.hasPrefixOf)
+}
+
+func (o *Op) reservedKeys() ReservedKeys { return ReservedKeys{o.Keys, o.ReservePrefixes} }
 
 // maxDelayed limits the requests behind one reservation. Further writes pass it, and further reservations are refused.
 const maxDelayed = 4096
@@ -34,32 +66,67 @@ const maxCanceled = 256
 // reservation is in force. No two have a key in common.
 type reservation struct {
 	Reservation
+	ReservedKeys
 
-	keys    [][]byte
 	read    *Op  // nil once the earlier writes are applied
 	used    bool // the holder's transaction has arrived
 	until   time.Duration
-	delayed []delayedOp // in the order of arrival
+	delayed []delayedOp // in the order in which they began to wait here
 }
+
+// writeFirst sorts the delayed writes before all reservations.
+const writeFirst time.Duration = math.MinInt64
 
 type delayedOp struct {
 	op      *Op
 	stuckAt time.Duration // ends the wait of a transaction that may hold locks elsewhere; otherwise 0
+	since   time.Duration // when a reservation began to wait, in any partition; writeFirst for a write
 }
 
 type reservations struct {
-	all   []*reservation
-	byKey map[string]*reservation
+	all      []*reservation
+	byKey    map[string]*reservation
+	prefixed []*reservation // those of all that have prefixes
 
 	// canceled were released while they were not in force. A release can overtake its request, which would then delay all writers until its
 	// limit. Those would give up and cancel further requests, so the key would never recover.
 	canceled []Reservation
 }
 
+// ofKey returns the reservation that covers key, or nil.
+func (s *reservations) ofKey(key []byte) *reservation {
+	for _, r := range s.prefixed {
+		if r.hasPrefixOf(key) {
+			return r
+		}
+	}
+	return s.byKey[string(key)]
+}
+
+// blocker returns a reservation whose end d must await, or nil. Either it overlaps d, or an earlier request that overlaps d waits for it.
+// Without the second rule, a request for two busy keys would never find both of them free.
+func (s *reservations) blocker(d delayedOp) *reservation {
+	wanted := d.op.reservedKeys()
+	for _, key := range wanted.Keys {
+		if r := s.ofKey(key); r != nil {
+			return r
+		}
+	}
+	isAhead := func(other delayedOp) bool {
+		return other.op.Reserve != nil && other.since < d.since && other.op.reservedKeys().overlaps(wanted)
+	}
+	for _, r := range s.all {
+		if r.overlaps(ReservedKeys{Prefixes: wanted.Prefixes}) || slices.ContainsFunc(r.delayed, isAhead) {
+			return r
+		}
+	}
+	return nil
+}
+
 // of returns a reservation of a key that a command locks exclusively, or nil. It skips those that passes accepts.
 func (s *reservations) of(data []byte, passes func(*reservation) bool) (found *reservation) {
 	_, _ = command.Inspect(data, func(space command.LockSpace, key []byte, exclusive bool) {
-		if r := s.byKey[string(key)]; found == nil && r != nil && exclusive && space == command.ItemSpace && !passes(r) {
+		if r := s.ofKey(key); found == nil && r != nil && exclusive && space == command.ItemSpace && !passes(r) {
 			found = r
 		}
 	})
@@ -69,28 +136,35 @@ func (s *reservations) of(data []byte, passes func(*reservation) bool) (found *r
 // reserve takes a Read with a Reservation.
 func (l *leader) reserve(op *Op) {
 	s := &l.reserved
-	if slices.Contains(s.canceled, *op.Reserve) {
+	if slices.ContainsFunc(s.canceled, op.Reserve.is) {
 		op.finish(ErrLocked)
 		return
 	}
-	for _, key := range op.Keys {
-		if r := s.byKey[string(key)]; r != nil {
-			// A node's next reservation may overtake the release of its last one. That is no contention.
-			waited := op.Waited || r.Node != op.Reserve.Node
-			if !l.delayBehind(r, delayedOp{op: op}) {
-				op.finish(ErrLocked)
-				return
-			}
-			op.Waited = waited
+	l.tryReservation(delayedOp{op: op, since: l.now - op.Reserve.Age})
+}
+
+// tryReservation puts a reservation in force, or lets it wait.
+func (l *leader) tryReservation(d delayedOp) {
+	s, op := &l.reserved, d.op
+	if r := s.blocker(d); r != nil {
+		// A node's next reservation may overtake the release of its last one. That is no contention.
+		waited := op.Waited || r.Node != op.Reserve.Node || r.Node == 0
+		if !l.delayBehind(r, d) {
+			op.finish(ErrLocked)
 			return
 		}
+		op.Waited = waited
+		return
 	}
-	r := &reservation{Reservation: *op.Reserve, keys: op.Keys, read: op, until: l.now + op.Reserve.Limit}
+	r := &reservation{Reservation: *op.Reserve, ReservedKeys: op.reservedKeys(), read: op, until: l.now + op.Reserve.Limit}
 	if s.byKey == nil {
 		s.byKey = make(map[string]*reservation)
 	}
-	for _, key := range r.keys {
+	for _, key := range r.Keys {
 		s.byKey[string(key)] = r
+	}
+	if len(r.Prefixes) > 0 {
+		s.prefixed = append(s.prefixed, r)
 	}
 	s.all = append(s.all, r)
 	l.grantReservation(r)
@@ -116,6 +190,9 @@ func (l *leader) delayReserved(op *Op, h *command.Header) bool {
 		return false
 	}
 	r := l.reserved.of(op.Data, func(r *reservation) bool {
+		if r.Node == 0 {
+			return carriesTicket(op, r.Ticket)
+		}
 		if r.read != nil || h.ID.Node != r.Node {
 			return false
 		}
@@ -130,9 +207,9 @@ func (l *leader) delayReserved(op *Op, h *command.Header) bool {
 		l.propose(op)
 		return true
 	case h.Kind == command.KindPrepare, h.LastAgent:
-		return l.delayBehind(r, delayedOp{op, l.now + l.stuckAfter(op, h, r)})
+		return l.delayBehind(r, delayedOp{op: op, stuckAt: l.now + l.stuckAfter(op, h, r), since: writeFirst})
 	}
-	return l.delayBehind(r, delayedOp{op: op})
+	return l.delayBehind(r, delayedOp{op: op, since: writeFirst})
 }
 
 // stuckAfter returns how long an ordered prepare or a last agent waits behind r.
@@ -153,8 +230,20 @@ func (l *leader) stuckAfter(op *Op, h *command.Header, r *reservation) time.Dura
 func (l *leader) comparesVersion(op *Op, r *reservation) bool {
 	c, err := command.Decode(op.Data)
 	return err == nil && c.Txn != nil && c.Txn.Prepare != nil && slices.ContainsFunc(c.Txn.Prepare.If, func(c command.TxnCondition) bool {
-		return c.Test.Traits().Pins && l.reserved.byKey[string(c.Key)] == r
+		return c.Test.Traits().Pins && l.reserved.ofKey(c.Key) == r
 	})
+}
+
+// carriesTicket reports whether op is the write of the client that holds the reservation with this ticket.
+func carriesTicket(op *Op, ticket uint64) bool {
+	c, err := command.Decode(op.Data)
+	switch {
+	case err != nil:
+		return false
+	case c.Txn != nil && c.Txn.Prepare != nil:
+		return slices.ContainsFunc(c.Txn.Prepare.If, func(c command.TxnCondition) bool { return slices.Contains(c.OneOf, command.Version(ticket)) })
+	}
+	return slices.Contains(c.Cond.IfNoneMatch, command.Version(ticket))
 }
 
 // grantReservations is called after entries were applied.
@@ -177,7 +266,7 @@ func (l *leader) grantReservation(r *reservation) {
 		h, _ := command.Inspect(op.Data, nil)
 		return h.RejectReason == command.ReasonNone
 	}
-	if slices.ContainsFunc(r.keys, queued) || l.g.rep.HasPending(proposed) {
+	if slices.ContainsFunc(r.Keys, queued) || l.g.rep.HasPending(proposed) {
 		r.read.Waited = true
 		return
 	}
@@ -193,42 +282,49 @@ func (w *Worker) EndReservation(p ring.PartitionID, which Reservation) {
 		return
 	}
 	s := &g.lead.reserved
-	if !slices.ContainsFunc(s.all, func(r *reservation) bool { return r.Reservation == which }) {
+	if !slices.ContainsFunc(s.all, func(r *reservation) bool { return r.is(which) }) {
 		s.canceled = append(s.canceled[max(len(s.canceled)+1-maxCanceled, 0):], which)
 	}
 	for _, r := range g.lead.reserved.all {
-		if r.Reservation == which {
+		if r.is(which) {
 			g.lead.endReservation(r)
 			return
 		}
-		for _, d := range take(&r.delayed, func(d delayedOp) bool { return d.op.Reserve != nil && *d.op.Reserve == which }) {
+		for _, d := range take(&r.delayed, func(d delayedOp) bool { return d.op.Reserve != nil && d.op.Reserve.is(which) }) {
 			d.op.finish(ErrLocked)
 		}
 	}
 }
 
-// endReservation admits the delayed requests in their order. If one is a reservation, the later ones wait behind that.
+// endReservation admits the delayed writes, and then the delayed reservations, the oldest first. So a write waits for only one
+// reservation of its key, however many are queued. And a request that holds keys in a lower partition does not begin at the end of a long
+// queue, while those keys are idle.
 func (l *leader) endReservation(r *reservation) {
-	l.reserved.all = slices.DeleteFunc(l.reserved.all, func(other *reservation) bool { return other == r })
-	for _, key := range r.keys {
+	isEnded := func(other *reservation) bool { return other == r }
+	l.reserved.all = slices.DeleteFunc(l.reserved.all, isEnded)
+	l.reserved.prefixed = slices.DeleteFunc(l.reserved.prefixed, isEnded)
+	for _, key := range r.Keys {
 		delete(l.reserved.byKey, string(key))
 	}
 	if r.read != nil {
 		r.read.finish(ErrLocked)
 	}
-	for _, d := range take(&r.delayed, func(delayedOp) bool { return true }) {
-		l.readmit(d.op)
+	delayed := r.delayed
+	r.delayed = nil
+	slices.SortStableFunc(delayed, func(a, b delayedOp) int { return cmp.Compare(a.since, b.since) })
+	for _, d := range delayed {
+		l.readmit(d)
 	}
 }
 
-func (l *leader) readmit(op *Op) {
+func (l *leader) readmit(d delayedOp) {
 	switch err := l.g.refusal(); {
 	case err != nil:
-		op.finish(err)
-	case op.Reserve != nil:
-		l.reserve(op)
+		d.op.finish(err)
+	case d.op.Reserve != nil:
+		l.tryReservation(d)
 	default:
-		l.admitNow(op)
+		l.admitNow(d.op)
 	}
 }
 
@@ -243,7 +339,7 @@ func (l *leader) expireReservations() {
 			default:
 				command.SetRejectReason(d.op.Data, command.ReasonConflict)
 			}
-			l.readmit(d.op)
+			l.readmit(d)
 		}
 		if l.now >= r.until {
 			l.endReservation(r)

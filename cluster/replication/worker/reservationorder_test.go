@@ -94,3 +94,48 @@ func TestPrepareWithLocksWaitsBrieflyForAReservation(t *testing.T) {
 		})
 	}
 }
+
+const someTicket = 1 << 63
+
+// reserveForClient asks for a client's reservation in partition 0.
+func reserveForClient(ticket uint64, age time.Duration, names ...string) *worker.Op {
+	op := &worker.Op{Kind: worker.Read, Reserve: &worker.Reservation{Ticket: someTicket + ticket, Limit: time.Second, Age: age}}
+	for _, name := range names {
+		op.Keys = append(op.Keys, []byte(keyIn(0, name)))
+	}
+	return op
+}
+
+func TestWriteWaitsForOnlyOneReservation(t *testing.T) {
+	m, first := ready(t), reserveForClient(1, 0, "x")
+	m.askAndSettle(first)
+	second := m.askAndWait(reserveForClient(2, 0, "x"))
+	write := m.askAndWait(put(0, keyIn(0, "x"), "1"))
+	m.worker.EndReservation(0, *first.Reserve)
+	m.settle()
+	write.want(t, nil)
+	second.want(t, nil)
+}
+
+func TestOldestReservationGoesFirst(t *testing.T) {
+	m, first := ready(t), reserveForClient(1, 0, "x")
+	m.askAndSettle(first)
+	young := m.askAndWait(reserveForClient(2, 0, "x"))
+	old := m.askAndWait(reserveForClient(3, time.Minute, "x"))
+	m.worker.EndReservation(0, *first.Reserve)
+	m.settle()
+	old.want(t, nil)
+	young.wantPending(t)
+}
+
+// If y were given away whenever it is free, x and y might never be free together.
+func TestReservationOfTwoKeysIsNotOvertaken(t *testing.T) {
+	m, first := ready(t), reserveForClient(1, 0, "x")
+	m.askAndSettle(first)
+	both := m.askAndWait(reserveForClient(2, time.Second, "x", "y"))
+	later := m.askAndWait(reserveForClient(3, 0, "y"))
+	m.worker.EndReservation(0, *first.Reserve)
+	m.settle()
+	both.want(t, nil)
+	later.wantPending(t)
+}

@@ -48,7 +48,7 @@ type Executor interface {
 	Locks(ctx context.Context, l *executor.Leaderships, start, end []byte) ([]executor.LockedPartition, error)
 	Clock(p ring.PartitionID) (command.Millis, bool)
 	View(ctx context.Context, p ring.PartitionID, keys, locks [][]byte) (engine.View, error)
-	Reserve(ctx context.Context, p ring.PartitionID, keys [][]byte, which worker.Reservation) (engine.View, error)
+	Reserve(ctx context.Context, p ring.PartitionID, what worker.ReservedKeys, which worker.Reservation) (engine.View, error)
 	FollowerView(ctx context.Context, p ring.PartitionID, keys ...[]byte) (engine.View, command.Millis, bool)
 	ReadLock(ctx context.Context, p ring.PartitionID, name []byte) (lease.Lease, error)
 	Damaged(p ring.PartitionID) bool

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -27,10 +28,10 @@ type Reservations struct {
 	reserve router.Method[reserveRequest, command.ReadSet]
 }
 
-// reserveRequest asks for a reservation. Without keys it releases it.
+// reserveRequest asks for a reservation. Without keys and prefixes it releases it.
 type reserveRequest struct {
 	which worker.Reservation
-	keys  [][]byte
+	what  worker.ReservedKeys
 }
 
 // NewReservations returns the Reservations of a node.
@@ -49,7 +50,7 @@ func (s *Reservations) Reserve(ctx context.Context, p ring.PartitionID, keys [][
 	release = func() { s.release(leader, p, which) }
 	err = r.Route(ctx, p, router.Options{Repeatable: true}, func(ctx context.Context, to ring.NodeID) (err error) {
 		leader, which.Ticket = to, rand.Uint64()
-		set, err = router.CallNode(ctx, r, to, &s.reserve, p, reserveRequest{which, keys})
+		set, err = router.CallNode(ctx, r, to, &s.reserve, p, reserveRequest{which, worker.ReservedKeys{Keys: keys}})
 		if err == nil && to != r.Self() {
 			err = budget.Of(ctx).Take(int64(setBytes(&set)))
 		}
@@ -67,15 +68,15 @@ func (s *Reservations) release(leader ring.NodeID, p ring.PartitionID, which wor
 		return
 	}
 	body := encodeReserve(p, reserveRequest{which: which})
-	s.cfg.Router.SendAsync(leader, router.NumberReserve, time.Now().Add(which.Limit), body, func([]byte, traffic.Waits, error) {})
+	s.cfg.Router.SendAsync(leader, router.NumberReserve, time.Now().Add(worker.MaxWait), body, func([]byte, traffic.Waits, error) {})
 }
 
 func (s *Reservations) reserveLocal(ctx context.Context, p ring.PartitionID, r reserveRequest) (command.ReadSet, error) {
-	if len(r.keys) == 0 {
+	if len(r.what.Keys)+len(r.what.Prefixes) == 0 {
 		s.release(s.cfg.Router.Self(), p, r.which)
 		return command.ReadSet{}, nil
 	}
-	v, err := s.cfg.Executor.Reserve(ctx, p, r.keys, r.which)
+	v, err := s.cfg.Executor.Reserve(ctx, p, r.what, r.which)
 	if err != nil {
 		return command.ReadSet{}, err
 	}
@@ -84,14 +85,26 @@ func (s *Reservations) reserveLocal(ctx context.Context, p ring.PartitionID, r r
 	if !leads {
 		clock = 0
 	}
-	return s.cfg.readSet(v, p, clock, r.keys, nil, budget.Of(ctx).Take)
+	if r.which.Node == 0 {
+		return smallReadSet(v, p, clock, r.what.Keys), nil
+	}
+	return s.cfg.readSet(v, p, clock, r.what.Keys, nil, budget.Of(ctx).Take)
 }
 
-// encodeReserve encodes the node, the ticket, the limit in nanoseconds, the number of keys, and the keys.
+// encodeReserve encodes the node, the ticket, the limit in nanoseconds, the number of keys, and the keys. In a client's reservation, the
+// prefixes follow in the same way, and then the age in nanoseconds.
 func encodeReserve(p ring.PartitionID, r reserveRequest) []byte {
-	b := codec.AppendUvarints(router.AppendPartition(nil, p), uint64(r.which.Node), r.which.Ticket, uint64(r.which.Limit), uint64(len(r.keys)))
-	for _, key := range r.keys {
-		b = codec.AppendBytes(b, key)
+	b := codec.AppendUvarints(router.AppendPartition(nil, p), uint64(r.which.Node), r.which.Ticket, uint64(r.which.Limit))
+	appendAll := func(names [][]byte) {
+		b = codec.AppendUvarints(b, uint64(len(names)))
+		for _, name := range names {
+			b = codec.AppendBytes(b, name)
+		}
+	}
+	appendAll(r.what.Keys)
+	if r.which.Node == 0 {
+		appendAll(r.what.Prefixes)
+		b = codec.AppendUvarints(b, uint64(r.which.Age))
 	}
 	return b
 }
@@ -101,8 +114,16 @@ func decodeReserve(b []byte) (r reserveRequest, err error) {
 	r.which.Node = ring.NodeID(d.Uvarint())
 	r.which.Ticket = d.Uvarint()
 	r.which.Limit = time.Duration(min(d.Uvarint(), uint64(worker.MaxWait)))
-	for range d.Count(1) {
-		r.keys = append(r.keys, d.Bytes())
+	decodeAll := func() (names [][]byte) {
+		for range d.Count(1) {
+			names = append(names, d.Bytes())
+		}
+		return names
+	}
+	r.what.Keys = decodeAll()
+	if r.which.Node == 0 {
+		r.what.Prefixes = decodeAll()
+		r.which.Age = time.Duration(d.UpTo(math.MaxInt64))
 	}
 	return Decoded(&d, r)
 }

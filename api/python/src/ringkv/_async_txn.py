@@ -6,16 +6,17 @@ import asyncio
 import contextlib
 import functools
 import inspect
-from typing import Any, Awaitable, Callable, Coroutine, Dict, Iterable, List, Optional, TypeVar, Union, cast
+from typing import Any, Awaitable, Callable, Coroutine, Dict, Iterable, List, Optional, Sequence, TypeVar, Union, cast
 
 from ._async_lock import AsyncLock
 from ._async_threads import _Threads
 from ._client import Client
-from ._encoding import Data, Seconds, T, _key_list
+from ._encoding import Data, Seconds, T, _bytes, _key_list
 from ._functions import _refuse_coroutine, _refuse_generator_over
 from ._hook import Call, _inside, _reported
 from ._lock import Lock
-from ._tx import Tx, _Runs, _Stale
+from ._runs import _Runs, _Stale
+from ._tx import Tx
 from ._txn import Txn, _Op, _Operations
 from ._values import Item, TxnResult
 
@@ -88,23 +89,23 @@ class AsyncTx(_AsyncOperations):
 
     def get(self, key: Data) -> Coroutine[Any, Any, Optional[Item]]:
         """See Tx.get."""
-        return self._read(lambda: self._blocking.get(key))
+        return self._read(lambda: self._blocking.get(key), [_bytes(key, "key")])
 
     def get_many(self, keys: Iterable[Data]) -> Coroutine[Any, Any, List[Optional[Item]]]:
         """See Tx.get_many."""
         names = _key_list(keys)
-        return self._read(lambda: self._blocking.get_many(names))
+        return self._read(lambda: self._blocking.get_many(names), names)
 
     def check(self) -> Coroutine[Any, Any, None]:
         """See Tx.check."""
-        return self._read(self._blocking.check)
+        return self._read(self._blocking.check, [])
 
     def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> Coroutine[Any, Any, List[Item]]:
         """See Tx.list."""
-        return self._read(lambda: self._blocking.list(prefix, start=start, end=end, limit=limit))
+        return self._read(lambda: self._blocking.list(prefix, start=start, end=end, limit=limit), [_bytes(prefix, "prefix")])
 
-    def _read(self, call: Callable[[], T]) -> Coroutine[Any, Any, T]:
-        read = self._request(call)
+    def _read(self, call: Callable[[], T], keys: Sequence[bytes]) -> Coroutine[Any, Any, T]:
+        read = self._request(call, keys)
         self._reads.append(read)
         return read
 
@@ -117,7 +118,10 @@ class AsyncTx(_AsyncOperations):
             raise TypeError("a read of the transaction was never awaited, so nothing is committed: write await tx.get(key)")
         _refuse_generator_over(self, result)
 
-    async def _request(self, call: Callable[[], T]) -> T:
+    async def _request(self, call: Callable[[], T], keys: Sequence[bytes] = ()) -> T:
+        """Runs a call in a thread. If it reads keys that have a queue, the task first waits there, without a thread."""
+        if self._blocking._runs.must_queue(keys):
+            await _await_slot(self._blocking._runs, keys)
         return await self._threads.request(lambda _: call(), self._blocking._left())  # the call knows the deadline of the transaction
 
     async def _attempt(self, fn: Callable[[AsyncTx], Awaitable[T]]) -> T:
@@ -136,6 +140,24 @@ class AsyncTx(_AsyncOperations):
         return result
 
 
+class _SlotWaiter:
+    """Wakes a task that waits for a slot. Any thread may call set."""
+
+    def __init__(self) -> None:
+        self.granted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    def set(self) -> None:
+        with contextlib.suppress(RuntimeError):  # The loop is closed. The queue stalls, and is abandoned.
+            self.granted.get_loop().call_soon_threadsafe(self.granted.set_result, None)
+
+
+async def _await_slot(runs: _Runs, keys: Sequence[bytes], *, create: bool = False) -> None:
+    """Is _Runs.await_slot for a task."""
+    waiter = _SlotWaiter()
+    for seconds in runs.slot_waits(keys, waiter, create=create):
+        await asyncio.wait([waiter.granted], timeout=seconds)
+
+
 async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], *args: object) -> T:
     """Runs a function of the program for an AsyncClient, be it plain or async def. Its calls reach the hook as calls of their own."""
     with _inside(None):
@@ -147,12 +169,28 @@ async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], 
 
 async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[[AsyncTx], Awaitable[T]], timeout: Optional[Seconds]) -> T:
     """See Client.run_transaction. It reports call to the hook, in the task."""
-    runs = _Runs(client._limit(timeout), client._commits)
+    runs = _Runs(client, client._limit(timeout))
     hook = client._hook
     with _reported(hook, call) if hook else contextlib.nullcontext(), _inside(call if hook else None):
-        while True:
-            try:
-                return await AsyncTx(runs.begin(client), threads)._attempt(fn)
-            except _Stale as e:
-                stale = str(e)
-            await asyncio.sleep(runs.pause_after(stale))
+        try:
+            return await _run_until_committed(client, threads, runs, fn)
+        finally:
+            runs.end()
+            if runs.reservation:  # The task was canceled, or its function has written nothing.
+                threads.start(runs.release)
+
+
+async def _run_until_committed(client: Client, threads: _Threads, runs: _Runs, fn: Callable[[AsyncTx], Awaitable[T]]) -> T:
+    while True:
+        runs.begin()
+        tx = Tx(client, runs)
+        try:
+            return await AsyncTx(tx, threads)._attempt(fn)
+        except _Stale as e:
+            stale = e
+        if runs.reservation:
+            await threads.finish(runs.release)
+        wanted = tx._keys_to_reserve(stale)
+        await asyncio.sleep(runs.pause_after(stale, wanted))
+        await _await_slot(runs, stale.lost, create=True)
+        await threads.start(functools.partial(runs.reserve_for_next_run, wanted), waits=True).result()

@@ -8,7 +8,6 @@ import inspect
 import itertools
 import re
 import threading
-import time
 import urllib.parse
 from datetime import datetime, timedelta
 from typing import Any, Callable, ContextManager, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Tuple, Union
@@ -16,6 +15,7 @@ from typing import Any, Callable, ContextManager, Dict, Iterable, Iterator, List
 from ._answer import _Answer
 from ._batches import _get_each, _many
 from ._cluster import _Cluster
+from ._contention import _Contention
 from ._credentials import _Credentials
 from ._deadlines import _PARTING
 from ._encoding import Data, Document, Seconds, T, _all, _bytes, _full, _integers, _key_list, _path, _quoted, _seconds, _text
@@ -35,7 +35,7 @@ from ._query import Operand, _Query
 from ._request import _Request
 from ._retention import _Retention
 from ._sender import _Sender
-from ._tx import Tx, _Commits, _Runs, _Stale
+from ._tx import Tx, _run_transaction
 from ._txn import Txn, _Op
 from ._values import DeleteJournalResult, Entry, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult
 from ._watch import Watch
@@ -94,7 +94,7 @@ class Client:
         self._workers: Set[_Worker] = set()  # of the calls of consume that run
         self._creations: Set[_Creation] = set()  # These calls of create_index are running.
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
-        self._commits = _Commits()  # shared with the clients of with_prefix
+        self._contention = _Contention()  # shared with the clients of with_prefix
         self._prefix = b""
 
     def __enter__(self) -> Client:
@@ -404,8 +404,8 @@ class Client:
         """Runs a function that reads, decides and writes, as one transaction, and returns what it returns.
 
         Its writes are committed when it returns, if nothing that it has read has changed meanwhile. Otherwise nothing is
-        written, and it runs again; so it must have no other effects. A ConflictError is raised if others were faster until
-        the time was over.
+        written, and it runs again; so it must have no other effects. Before that, its keys are reserved, so that other
+        writers wait until it has committed. A ConflictError is raised if its turn has not come until the time was over.
 
         If it raises, nothing is written. Its exception is passed on only if its reads were consistent; otherwise it runs again.
         If they cannot be checked, the Error of the check is raised, with the function's exception as its __cause__.
@@ -413,13 +413,7 @@ class Client:
         An async def function, or one with yield, is refused with a TypeError. AsyncClient takes the former.
         """
         _require_plain(fn, "the function of a transaction")
-        runs = _Runs(self._limit(timeout), self._commits)
-        while True:
-            try:
-                return runs.begin(self)._attempt(fn)
-            except _Stale as e:
-                stale = str(e)
-            time.sleep(runs.pause_after(stale))
+        return _run_transaction(self, fn, self._limit(timeout))
 
     @_hooked("update", "key")
     def update(

@@ -2,23 +2,16 @@
 
 from __future__ import annotations
 
-import random
 import time
-from dataclasses import dataclass
-from typing import Any, Callable, Dict, Iterable, List, Optional, Protocol, Sequence, Set
+from typing import Any, Callable, Dict, Iterable, List, Optional, Sequence, Set
 
-from ._deadlines import _reserve
 from ._encoding import Data, T, _OCTETS, _bytes, _entry_key, _entry_number, _has_tag, _key_list, _quoted, _text
 from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
 from ._functions import _refuse_coroutine, _refuse_generator_over
-from ._hook import _attempted, _batched, _hooked
-from ._protocols import _Reader
+from ._hook import _batched, _hooked
+from ._runs import _ReservedKey, _Runs, _Stale, _TxClient
 from ._txn import Txn, _Op, _Operations, _Range
 from ._values import Item, TxnResult
-
-
-class _TxClient(_Reader, Protocol):
-    _commits: _Commits
 
 
 class Tx(_Operations):
@@ -29,14 +22,15 @@ class Tx(_Operations):
 
     _client: _TxClient
 
-    def __init__(self, client: _TxClient, deadline: float, runs: Optional[_Runs] = None) -> None:
+    def __init__(self, client: _TxClient, runs: _Runs) -> None:
         super().__init__(client)
-        self._deadline = deadline
-        self._runs = runs or _Runs(max(deadline - time.monotonic(), 0.0), client._commits)
+        self._deadline = runs.deadline
+        self._runs = runs
         self._result: Optional[TxnResult] = None  # of its commit
-        self._stale = ""  # why check has failed: the function runs again, even if it has caught that error
+        self._stale: Optional[_Stale] = None  # why check has failed: the function runs again, even if it has caught that error
         self._read: Dict[bytes, Optional[Item]] = {}
         self._listed = Txn(client)  # has the conditions that list adds
+        self._prefixes: List[bytes] = []  # of the calls of list
         self._refused_read = False  # a read has come too late, even if the function has caught that error
         self._finished = False  # the function has returned or raised
 
@@ -54,6 +48,10 @@ class Tx(_Operations):
             if op.key == raw and op.kind != "touch":
                 return None if op.value is None else Item(_text(raw), op.value, 0)
         if raw not in self._read:
+            self._runs.before_get(raw)
+        if raw in self._runs.items:
+            self._read.setdefault(raw, self._runs.items[raw])
+        if raw not in self._read:
             # The tasks of an AsyncTx may read a key at the same time. All get the first result, which is the one that the commit checks.
             self._read.setdefault(raw, self._client.get(raw, timeout=self._left()))
         return self._read[raw]
@@ -63,9 +61,10 @@ class Tx(_Operations):
         """Returns the keys as get would, in their order, but without TTLs and content types. One request reads all that are not known yet."""
         names = _key_list(keys)
         _batched("txn get many", len(names))
-        known = {*self._read, *(op.key for op in self._then if op.kind != "touch")}
+        known = {*self._read, *self._runs.items, *(op.key for op in self._then if op.kind != "touch")}
         unknown = [name for name in dict.fromkeys(names) if name not in known]
         if unknown:
+            self._runs.before_read(unknown)
             for name, item in zip(unknown, self._client._snapshot(unknown, self._left())):
                 self._read.setdefault(name, item)
         return [self.get(name) for name in names]
@@ -79,7 +78,7 @@ class Tx(_Operations):
         try:
             self._send([], [])
         except _Stale as e:
-            self._stale = str(e)
+            self._stale = e
             raise
 
     @_hooked("txn list", "prefix")
@@ -101,6 +100,8 @@ class Tx(_Operations):
             raise self._read_too_late(head, "delete_range")
         written = {op.key: op for op in self._then if op.key and op.kind != "touch" and op.key in wanted}  # the last write of each key
         deleted = {key for key, op in written.items() if op.kind == "delete"}
+        self._runs.before_read([head])
+        self._prefixes.append(head)
         page = self._client.list(head, start=low, end=high, limit=limit + len(deleted), timeout=self._left())
         stored = {_bytes(item.key, "key"): item for item in page}
         keys = sorted({*stored, *written} - deleted)[:limit]
@@ -173,15 +174,25 @@ class Tx(_Operations):
             raise failed from raised
 
     def _commit(self) -> None:
-        self._result = self._send(self._if, self._then)
+        self._result = self._send(self._if, self._then, self._runs.reservation if self._then else "")
 
-    def _send(self, conditions: Sequence[Dict[str, Any]], writes: Sequence[_Op]) -> Optional[TxnResult]:
+    def _keys_to_reserve(self, stale: _Stale) -> List[_ReservedKey]:
+        """Returns what the next run should reserve.
+
+        That includes the keys that it only writes. Otherwise two holders could each wait for a key that the other has reserved. A key that
+        it only reads may be one that all transactions read, so that counts only if it has changed.
+        """
+        keys = [*stale.lost, *(op.key for op in self._then if op.key)]
+        return [_ReservedKey("prefix", prefix) for prefix in self._prefixes] + [_ReservedKey("key", key) for key in keys]
+
+    def _send(self, conditions: Sequence[Dict[str, Any]], writes: Sequence[_Op], reservation: str = "") -> Optional[TxnResult]:
         """Commits writes if nothing has changed that was read; otherwise it raises _Stale. Returns None if that needs no request."""
         if self._stale:
-            raise _Stale(self._stale)
-        if not writes and not conditions and not self._listed._if and len(self._read) <= 1:
+            raise self._stale
+        confirmed = not self._read or len(self._read) == 1 and not self._runs.items
+        if not writes and not conditions and not self._listed._if and confirmed:
             return None
-        txn = Tx(self._client, self._deadline, self._runs)
+        txn = Tx(self._client, self._runs)
         txn._if += self._listed._if
         for key, item in self._read.copy().items():  # the read of a canceled task may still add one
             txn.if_version(key, item.version if item else 0)
@@ -191,75 +202,35 @@ class Tx(_Operations):
         if not self._runs.before_commit() and writes:
             raise _Stale("others were faster")
         try:
-            result = txn._run("transaction", None, self._left(), self._runs.reserve)
+            result = txn._run("transaction", None, self._left(), self._runs.reserve, reservation)
         except ConflictError as e:
             raise _Stale(str(e)) from None
         except ConditionFailedError as e:
-            if e.failed and e.failed[0].section == "if" and e.failed[0].index < reads:
-                raise _Stale(str(e)) from None
+            self._runs.note_ended(reservation)
+            lost = [_bytes(failure.key, "key") for failure in e.failed if failure.section == "if" and failure.index < reads]
+            if lost:
+                raise _Stale(str(e), [key for key in lost if key]) from None
             raise
-        if writes:
-            self._runs.committed()
+        self._runs.note_ended(reservation)
         return result
 
 
-@dataclass
-class _Commits:
-    """What a client knows of the commits of run_transaction."""
-
-    fastest: float = 0.0  # the shortest time of one that has succeeded; 0 before the first
-
-
-class _Runs:
-    """Paces the runs of a transaction that loses against other writers, as the Go SDK does.
-
-    A key takes about one commit in the time of one run, so writers that met by chance need a pause of a run or two. But runs that lose
-    load the nodes, and enough of them bring the commits to a halt. That shows as a delay: the lost commit took longer than the client's
-    fastest one. So the pause has a window too, which is at least 16 times the delay, and grows fourfold with each loss.
-    """
-
-    def __init__(self, limit: float, commits: Optional[_Commits] = None) -> None:
-        self._started = self._committing = time.monotonic()  # of the current run, and of the last commit
-        self.limit, self.deadline, self.reserve = limit, self._started + limit, _reserve(limit)
-        self._late = self.deadline - self.reserve  # a later commit may be cut short, which leaves its outcome unknown
-        self._commits = commits or _Commits()
-        self._window = 0.0  # 0 until a run has lost
-        self._count = 0
-
-    def begin(self, client: _TxClient) -> Tx:
-        """Returns the transaction for the next run."""
-        self._count += 1
-        _attempted(self._count)
-        return Tx(client, self.deadline, self)
-
-    def before_commit(self) -> bool:
-        """Notes that a run sends its commit or check. Returns False if other writers have made the call too late for writes."""
-        self._committing = time.monotonic()
-        return not self._window or self._committing <= self._late
-
-    def committed(self) -> None:
-        took = time.monotonic() - self._committing
-        self._commits.fastest = min(self._commits.fastest or took, took)
-
-    def pause_after(self, stale: str) -> float:
-        """Returns the pause after a run that has lost for this reason. Raises a ConflictError if there is no time for another run."""
-        pause = self.next_pause()
-        if pause is None:
-            raise ConflictError(f"transaction: {stale.removeprefix('transaction: ')}, again and again until the time was over") from None
-        return pause
-
-    def next_pause(self) -> Optional[float]:
-        """Draws the pause before the next run; None if there is no time for one."""
-        now = time.monotonic()
-        run = max(now - self._started, 0.001)
-        if now + run > self._late:
-            return None
-        delay = min(now - self._committing, run) - self._commits.fastest
-        self._window = min(4 * max(self._window, 4 * delay, 0.0005), 1000 * run, 30.0)
-        pause = min(random.random() * min(2 * run + self._window, 30.0), 0.75 * (self._late - (now + run)))
-        self._started = now + pause
-        return pause
-
-
-class _Stale(Exception):
-    """Something has changed that a transaction has read."""
+def _run_transaction(client: _TxClient, fn: Callable[[Tx], T], limit: float) -> T:
+    """See Client.run_transaction."""
+    runs = _Runs(client, limit)
+    try:
+        while True:
+            runs.begin()
+            tx = Tx(client, runs)
+            try:
+                return tx._attempt(fn)
+            except _Stale as e:
+                stale = e
+            finally:
+                runs.release()
+            wanted = tx._keys_to_reserve(stale)
+            time.sleep(runs.pause_after(stale, wanted))
+            runs.await_slot(stale.lost, create=True)
+            runs.reserve_for_next_run(wanted)
+    finally:
+        runs.end()

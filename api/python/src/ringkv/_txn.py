@@ -240,12 +240,14 @@ class _Operations:
         (self._then if self._else is None else self._else).append(op)
         return self
 
-    def _run(self, op: str, idempotency_key: Optional[str], timeout: Optional[Seconds], reserve: float = 0.0) -> TxnResult:
+    def _run(self, op: str, idempotency_key: Optional[str], timeout: Optional[Seconds], reserve: float = 0.0, reservation: str = "") -> TxnResult:
         prefix = self._client._prefix
         body: Dict[str, Any] = {"if": self._if, "then": [o.json(prefix) for o in self._then]}
         if self._else is not None:
             body["else"] = [o.json(prefix) for o in self._else]
         headers = {"Content-Type": "application/json"}
+        if reservation:
+            headers["Ringkv-Reservation"] = reservation
         write = idempotency_key is not None or any(o.kind not in ("get", "list") for o in self._then + (self._else or []))
         if idempotency_key is None and write and self._client._exactly_once:
             idempotency_key = uuid.uuid4().hex
