@@ -49,9 +49,10 @@ type bulk struct {
 
 // bulkItem is an operation with the condition that it depends on.
 type bulkItem struct {
-	op    api.TxnOp
-	when  api.TxnCondition // none if Test is 0
-	leads bool             // no later operation is sent until it has ended, even in another partition
+	op      api.TxnOp        // only the key, if the item is a condition alone
+	version api.Version      // that the key had when an imported item was read
+	when    api.TxnCondition // none if Test is 0
+	leads   bool             // no later operation is sent until it has ended, even in another partition
 }
 
 // lane has the next batch of a partition.
@@ -111,10 +112,17 @@ func (b *bulk) addAll(items iter.Seq2[Item, error], convert func(*Item) (bulkIte
 }
 
 func (b *bulk) count(written, existed int) {
+	b.record(func(r *ImportResult) {
+		r.Written += written
+		r.Existed += existed
+	})
+}
+
+// record changes the result, and reports it.
+func (b *bulk) record(change func(*ImportResult)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.result.Written += written
-	b.result.Existed += existed
+	change(&b.result)
 	if b.progress != nil {
 		b.progress(b.result)
 	}
@@ -194,9 +202,11 @@ func (b *bulk) flush(p int) {
 // newKey, if not nil, returns the idempotency key for a batch with a given key. Each attempt takes a new one, since refusals are stored too.
 func (b *bulk) transact(ctx context.Context, batch []bulkItem, newKey func(of []byte) string) error {
 	t := NewTxn()
-	t.req.Then = make([]api.TxnOp, len(batch))
+	t.req.Then = make([]api.TxnOp, 0, len(batch))
 	for i := range batch {
-		t.req.Then[i] = batch[i].op
+		if batch[i].op.Kind != "" {
+			t.req.Then = append(t.req.Then, batch[i].op)
+		}
 		if batch[i].when.Test != 0 {
 			t.req.If = append(t.req.If, batch[i].when)
 		}

@@ -14,6 +14,12 @@ import (
 // ImportOptions are the options of Import. The zero value writes every item.
 type ImportOptions struct {
 	IfAbsent bool // write only keys that do not exist
+	// IfUnchanged protects the writes that were made after the items were read. An item with a Version is written only if its key is absent
+	// or still has that version. Otherwise the key keeps its value, TTL and content type. Each key must occur only once, because the write
+	// of an earlier item is a change too. IfUnchanged needs the permission to read, and has no effect beside IfAbsent.
+	IfUnchanged bool
+	// OnChanged, if set, is called with each key that counts as ImportResult.Changed, under the same rules as Progress.
+	OnChanged func(key string)
 	// Progress, if set, is called after every batch with the result so far, by one goroutine at a time. It must not block.
 	Progress func(ImportResult)
 }
@@ -22,6 +28,8 @@ type ImportOptions struct {
 type ImportResult struct {
 	Written int // items that were written
 	Existed int // items that IfAbsent left out
+	Changed int // items that IfUnchanged left out, whose keys have another version and another value
+	Equal   int // items that IfUnchanged left out, whose keys have another version but the same value, as after an earlier Import
 }
 
 // Import writes many items, much faster than Put. Of each item it takes Key, Value, TTL, ContentType and ContentEncoding, so the items of
@@ -43,9 +51,16 @@ func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts 
 	}
 	keys := partitionKeys{ring: b.ring, principal: c.principal(ctx)}
 	b.progress = opts.Progress
-	b.send = func(batch []bulkItem) error { return b.write(ctx, batch, keys, opts.IfAbsent) }
+	b.send = func(batch []bulkItem) error {
+		if opts.IfUnchanged && !opts.IfAbsent {
+			return b.writeUnchanged(ctx, batch, keys, opts.OnChanged)
+		}
+		return b.write(ctx, batch, keys, opts.IfAbsent)
+	}
 	return b.run(items, func(item *Item) (it bulkItem, err error) {
-		if it.op, err = importOp(item, c.space); opts.IfAbsent {
+		it.op, err = importOp(item, c.space)
+		it.version = item.Version
+		if opts.IfAbsent || opts.IfUnchanged && item.Version != 0 {
 			it.when = api.TxnCondition{Test: api.TestAbsent, Key: it.op.Key}
 		}
 		return it, err

@@ -123,6 +123,68 @@ func TestImportIfAbsent(t *testing.T) {
 	})
 }
 
+func TestImportIfUnchanged(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs()}).WithPrefix("p/")
+		large := strings.Repeat("x", api.DefaultMaxValueBytes)
+		var items []client.Item
+		for key, value := range map[string]string{"{a}kept": "new", "{a}changed": "new", "{a}equal": "", "{a}deleted": "new", "large": large} {
+			stored, err := c.Put(t.Context(), key, []byte("old"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			items = append(items, client.Item{Key: key, Value: []byte(value), Version: stored.Version})
+		}
+		items = append(items, client.Item{Key: "{a}plain", Value: []byte("new")})
+		for key, value := range map[string]string{"{a}changed": "newer", "{a}equal": "", "{a}plain": "old", "large": large} {
+			mustPut(t, c, key, value)
+		}
+		if err := c.Delete(t.Context(), "{a}deleted"); err != nil {
+			t.Fatal(err)
+		}
+
+		var changed []string
+		opts := client.ImportOptions{IfUnchanged: true, OnChanged: func(key string) { changed = append(changed, key) }}
+		r, err := c.Import(t.Context(), itemsOf(items...), opts)
+		if err != nil || r != (client.ImportResult{Written: 3, Changed: 1, Equal: 2}) || fmt.Sprint(changed) != "[{a}changed]" {
+			t.Errorf("%+v, %v, changed %q", r, err, changed)
+		}
+		for key, want := range map[string]string{"{a}kept": "new", "{a}changed": "newer", "{a}deleted": "new", "{a}plain": "new"} {
+			if it, err := c.Get(t.Context(), key); err != nil || string(it.Value) != want {
+				t.Errorf("%s: %q, %v", key, it.Value, err)
+			}
+		}
+	})
+}
+
+// The key is written after the import has learned that it is unchanged, and before the import writes it.
+func TestImportIfUnchangedIsAtomic(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs()})
+		stored, err := c.Put(t.Context(), "k", []byte("old"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var attempts atomic.Int32
+		cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path == api.PathTxn && attempts.Add(1) == 2 {
+				mustPut(t, c, "k", "newer")
+			}
+			return false
+		})
+		item := client.Item{Key: "k", Value: []byte("edited"), Version: stored.Version}
+		r, err := c.Import(t.Context(), itemsOf(item), client.ImportOptions{IfUnchanged: true})
+		if err != nil || r != (client.ImportResult{Changed: 1}) {
+			t.Errorf("%+v, %v", r, err)
+		}
+		if it, err := c.Get(t.Context(), "k"); err != nil || string(it.Value) != "newer" {
+			t.Errorf("%q, %v", it.Value, err)
+		}
+	})
+}
+
 // TestImportOutlivesItsNode loses the response to every second batch. Each batch must be written once all the same.
 func TestImportOutlivesItsNode(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
