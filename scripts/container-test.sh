@@ -359,7 +359,7 @@ test_secured() {
 	wait_nodes n1 n2 n3
 	check_confinement
 	[ "$(request n1 v1/kv/first/n1/1)" = 401 ] || die "n1 answers without a token: $(cat "$work/body")"
-	printf 'header = "Authorization: Bearer %s"\n' "$(inside n1 token create test --read '' --write '')" >"$work/token.conf"
+	printf 'header = "Authorization: Bearer %s"\n' "$(inside n1 token create test --read-all --write-all)" >"$work/token.conf"
 	access+=(-K "$work/token.conf")
 	read_all n1 n2 n3
 	put_some secured n1 n2 n3
@@ -462,7 +462,7 @@ step "containers recreated on their volumes, with new addresses: everything is t
 test_secured
 step "recreated with a secret: HTTPS with a token only, and everything is there"
 
-wait_for "$deadline" "a key at the Redis port" redis_reads "$(inside n1 token create redis --read '')"
+wait_for "$deadline" "a key at the Redis port" redis_reads "$(inside n1 token create redis --read-all)"
 step "the Redis port serves the same keys"
 
 test_archiver

@@ -347,7 +347,8 @@ class TestSecured(unittest.TestCase):
 
             def token(prefix: str) -> str:
                 access = ("--secret-file", secret, "--node", node.http, "--timeout", "100s")
-                return run("token", "create", "test", "--ttl", "5m", "--read", prefix, "--write", prefix, *access)
+                rights = ("--read", prefix, "--write", prefix) if prefix else ("--read-all", "--write-all")
+                return run("token", "create", "test", "--ttl", "5m", *rights, *access)
 
             write(path, token("shop/a/"))
             with ringkv.Client(node.http, ca=ca, token_file=path) as kv:

@@ -35,12 +35,11 @@ const (
 	demoFlagNames = "node clients duration count size keep json" + credentialFlags
 )
 
-// emptyFlags has every flag of every command. With an empty value, a flag is refused, or counts as absent, or stands for all keys, or
-// is a value. Each empty argument is refused, unless the command has emptyArgs.
+// emptyFlags has every flag of every command. With an empty value, a flag is refused, or counts as absent, or is a value.
+// Each empty argument is refused, unless the command has emptyArgs.
 var emptyFlags = map[string]struct {
 	args            string // a valid command line, after the command. ARCHIVE and CSV stand for files
 	refused, absent string
-	all             string // the empty prefix stands for all keys
 	value           string // the empty text is a value like any other
 	emptyArgs       []int  // the positions at which an empty argument is not wrong usage
 }{
@@ -51,12 +50,12 @@ var emptyFlags = map[string]struct {
 		args: "k v", emptyArgs: []int{1},
 		refused: "if-match if-exists if-absent ttl keep-ttl json" + clientFlags + credentialFlags, absent: "content-type content-encoding",
 	},
-	"delete": {args: "k", refused: "if-match if-exists prefix yes json" + clientFlags + credentialFlags},
+	"delete": {args: "k", refused: "if-match if-exists prefix yes dry-run json" + clientFlags + credentialFlags},
 	"touch":  {args: "k --no-ttl", refused: "ttl no-ttl json" + clientFlags + credentialFlags},
-	"txn":    {args: "--put=k=v", refused: "idempotency-key exactly-once json" + stepFlags + clientFlags + credentialFlags, absent: "protocol"},
+	"txn":    {args: "--put=k=v", refused: "idempotency-key exactly-once literal-keys json" + stepFlags + clientFlags + credentialFlags, absent: "protocol"},
 	"import": {
 		args:    "CSV",
-		refused: "prefix key-column value-column if-absent skip-bad allow-partial dry-run json node" + credentialFlags, absent: "encoding format",
+		refused: "prefix key-column value-column if-absent overwrite as-data skip-bad allow-partial dry-run json node" + credentialFlags, absent: "encoding format",
 	},
 	"lock": {args: "name --wait=0s -- true", emptyArgs: []int{3}, refused: "ttl wait owner json node" + credentialFlags},
 	"restore": {
@@ -87,8 +86,8 @@ var emptyFlags = map[string]struct {
 	"archive forget":  {args: "default", refused: clientFlags + credentialFlags},
 	"token":           {},
 	"token create": {
-		args: "shop --monitor", emptyArgs: []int{0},
-		refused: "monitor backup admin ttl max-work json" + clientFlags + credentialFlags, all: "read write append",
+		args:    "shop --monitor",
+		refused: "read write append read-all write-all append-all monitor backup admin ttl max-work json" + clientFlags + credentialFlags,
 	},
 	"token limit":    {args: "0000000000000001 --max-work=1", refused: "max-work" + clientFlags + credentialFlags},
 	"token revoke":   {args: "0000000000000001", refused: clientFlags + credentialFlags},
@@ -117,39 +116,39 @@ var emptyFlags = map[string]struct {
 	},
 
 	// Commands that read.
-	"get": {args: "k", refused: "stale json prefix" + clientFlags, absent: credentialFlags}, // --prefix= is a second argument here
+	"get": {args: "k", refused: "stale json prefix" + clientFlags + credentialFlags},
 	"list": {
-		refused: "limit reverse snapshot values json column" + clientFlags, absent: "prefix start end delimiter" + credentialFlags,
+		refused: "limit reverse snapshot values json column prefix start end delimiter" + clientFlags + credentialFlags,
 	},
-	"count":           {refused: "json" + clientFlags, absent: "prefix" + credentialFlags},
-	"du":              {refused: "limit json node", absent: "prefix" + credentialFlags},
-	"export":          {refused: "snapshot node", absent: "prefix" + credentialFlags},
-	"watch":           {refused: "limit key initial values json" + clientFlags, absent: "prefix cursor" + credentialFlags},
+	"count":           {refused: "json prefix" + clientFlags + credentialFlags},
+	"du":              {refused: "limit json node prefix" + credentialFlags},
+	"export":          {refused: "snapshot node prefix" + credentialFlags},
+	"watch":           {refused: "limit key initial values json prefix cursor" + clientFlags + credentialFlags},
 	"tail":            {args: "{j}", refused: "after last since stamp follow json node" + credentialFlags},
 	"journal list":    {args: "j/", refused: "positions problems prefix json" + clientFlags + credentialFlags},
-	"txn status":      {args: "id", refused: "json" + clientFlags, absent: credentialFlags},
-	"status":          {refused: "watch check json" + clientFlags, absent: credentialFlags},
-	"top":             {refused: "limit once json" + clientFlags, absent: credentialFlags},
-	"plan":            {args: "--drain=n1", refused: "replicas regroup json" + clientFlags, absent: "add drain remove" + credentialFlags},
-	"ring":            {refused: "json" + clientFlags, absent: credentialFlags},
-	"healthcheck":     {refused: "ready timeout", absent: "http" + credentialFlags},
-	"upgrade":         {refused: clientFlags, absent: credentialFlags},
-	"token list":      {refused: "json" + clientFlags, absent: credentialFlags},
-	"secret status":   {refused: "json" + clientFlags, absent: credentialFlags},
-	"ca":              {absent: "secret-file"},
-	"check":           {args: "missing", emptyArgs: []int{0}, absent: "temp-dir"},
-	"doctor":          {args: "missing/file", refused: "profile" + clientFlags, absent: credentialFlags},
-	"backup":          {args: "-", refused: "node", absent: "prefix" + credentialFlags},
-	"backup verify":   {args: "missing", emptyArgs: []int{0}},
+	"txn status":      {args: "id", refused: "json" + clientFlags + credentialFlags},
+	"status":          {refused: "watch check json" + clientFlags + credentialFlags},
+	"top":             {refused: "limit once json" + clientFlags + credentialFlags},
+	"plan":            {args: "--drain=n1", refused: "replicas regroup json add drain remove" + clientFlags + credentialFlags},
+	"ring":            {refused: "json" + clientFlags + credentialFlags},
+	"healthcheck":     {refused: "ready timeout http" + credentialFlags},
+	"upgrade":         {refused: clientFlags + credentialFlags},
+	"token list":      {refused: "json" + clientFlags + credentialFlags},
+	"secret status":   {refused: "json" + clientFlags + credentialFlags},
+	"ca":              {refused: "secret-file"},
+	"check":           {args: "missing", refused: "temp-dir"},
+	"doctor":          {args: "missing/file", refused: "profile" + clientFlags + credentialFlags},
+	"backup":          {args: "-", refused: "node prefix" + credentialFlags},
+	"backup verify":   {args: "missing"},
 	"archive status":  {args: "ARCHIVE", refused: "json key-file"},
 	"archive history": {args: "ARCHIVE shop/1", refused: "since until initial json key-file"},
 	"archive changes": {args: "ARCHIVE", refused: "prefix since after until initial follow key-file"},
 	"archive verify":  {args: "ARCHIVE", refused: "key-file"},
 	"version":         {refused: "json"},
-	"index list":      {refused: "json" + clientFlags, absent: credentialFlags},
+	"index list":      {refused: "json" + clientFlags + credentialFlags},
 	"query": {
 		args: "x", value: "equal",
-		refused: "equal-null start end misfits limit reverse values json column" + clientFlags, absent: credentialFlags,
+		refused: "equal-null start end misfits limit reverse values json column" + clientFlags + credentialFlags,
 	},
 
 	"serve": {
@@ -230,7 +229,7 @@ func TestEveryFlagIsTriedEmpty(t *testing.T) {
 		var flags []string
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { flags = append(flags, f.Name) })
 		slices.Sort(flags)
-		if listed := slices.Sorted(strings.FieldsSeq(c.refused + " " + c.absent + " " + c.all + " " + c.value)); !known || !slices.Equal(flags, listed) {
+		if listed := slices.Sorted(strings.FieldsSeq(c.refused + " " + c.absent + " " + c.value)); !known || !slices.Equal(flags, listed) {
 			t.Errorf("%q has the flags\n%v, but emptyFlags has\n%v\nDecide what an empty value does: see empty.go", name, flags, listed)
 		}
 		for _, sub := range cmd.Commands() {
@@ -265,11 +264,6 @@ func TestEmptyFlagsAndArguments(t *testing.T) {
 		for flag := range strings.FieldsSeq(c.absent) {
 			if got := with(flag); got.code != without.code || got.requests != without.requests {
 				t.Errorf("%s --%s= does\n%+v, and without the flag\n%+v", name, flag, got, without)
-			}
-		}
-		for flag := range strings.FieldsSeq(c.all) {
-			if got := with(flag); !strings.Contains(got.requests, `"`+flag+`":[""]`) || !strings.Contains(got.stderr, "every key") {
-				t.Errorf("%s --%s= does not stand for all keys, with a note: %+v", name, flag, got)
 			}
 		}
 		for flag := range strings.FieldsSeq(c.value) {
@@ -324,6 +318,22 @@ func TestEmptyPartsAndForgottenValues(t *testing.T) {
 		"salvage missing _":                               "DIR is empty",
 		"restore ARCHIVE --at latest --prefix _ --into a": "use --all-keys",
 
+		// An empty prefix or bound would select more keys.
+		"token create x --read _":             "use --read-all",
+		"token create x --write a/ --write _": "use --write-all",
+		"token create x --append _":           "use --append-all",
+		"token create x --read a/ --read-all": "--read would not limit the token",
+		"token create x --monitor --ttl 0s":   "without --ttl, the token does not expire",
+		"list _":                              "For all keys, leave it out",
+		"list --prefix _":                     "the prefix is empty",
+		"count _":                             "the prefix is empty",
+		"du _":                                "the prefix is empty",
+		"export _":                            "the prefix is empty",
+		"watch _":                             "the prefix is empty",
+		"watch --key _":                       "is empty",
+		"get --prefix _":                      `For all keys, use "ringkv list --values"`,
+		"list a/ --end _":                     "no upper bound",
+
 		// Without quotes, an empty variable leaves no argument.
 		"import CSV --prefix --dry-run":                             "--prefix has no value, but is followed by the flag --dry-run",
 		"put k v --content-encoding --if-absent":                    "the flag --if-absent",
@@ -333,6 +343,7 @@ func TestEmptyPartsAndForgottenValues(t *testing.T) {
 		"token create x --write --monitor":                          "the flag --monitor",
 		"query x --equal --column /total":                           "--equal has no value, but is followed by the flag --column",
 		"import CSV --prefix --encoding utf-8":                      "--prefix has no value, but is followed by the flag --encoding",
+		"list --start --reverse":                                    "the flag --reverse",
 		"delete k --if-match":                                       "--if-match",
 	} {
 		if got := n.runLine(line); got.code != cli.ExitUsage || got.requests != "" || !strings.Contains(got.stderr, want) {
@@ -341,13 +352,13 @@ func TestEmptyPartsAndForgottenValues(t *testing.T) {
 	}
 }
 
-func TestEmptyMeansAll(t *testing.T) {
+func TestFormsForAllKeys(t *testing.T) {
 	n := newRefusingNode(t)
 	for line, want := range map[string]string{
-		"token create x --read _ --write _": `"read":[""],"write":[""]`,
-		"token create x --append _":         `"append":[""]`,
-		"list _":                            "GET /v1/kv?limit=500 ",
-		"get --prefix _":                    "GET /v1/kv?limit=500 ",
+		"token create x --read-all --write-all": `"read":[""],"write":[""]`,
+		"token create x --read-all --write a/":  `"read":[""],"write":["a/"]`,
+		"token create x --append-all":           `"append":[""]`,
+		"list":                                  "GET /v1/kv?limit=500 ",
 	} {
 		if got := n.runLine(line); !strings.Contains(strings.ReplaceAll(got.requests, "keys_only=true&", ""), want) {
 			t.Errorf("%s: %+v, want %q", line, got, want)

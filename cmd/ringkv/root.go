@@ -26,8 +26,8 @@ serve) and 8081 to 8083 (the defaults of dev).
 Durations have a unit: 500ms, 30s, 1h30m, 7d. Sizes are bytes, or have a unit:
 512MiB, 2GB.
 
-An unset shell variable yields an empty flag or argument. A command that writes
-refuses it if the command would then affect more keys or files, or other ones.
+An unset shell variable yields an empty flag or argument. Commands refuse it, so
+that it never stands for all keys or for no condition. A value may be empty.
 
 With --json, errors are printed as JSON too, on standard error. They have the
 format of the HTTP API's problem documents.
@@ -39,10 +39,11 @@ Exit codes:
   3    key, journal, index, lock, transaction or node not found; archive
        history: no row
   4    condition failed (--if-match, --if-absent, conditions and bounds of txn);
-       archive changes: a gap in the archive; tail: a trimmed or changed
-       journal; journal: one that has stopped or was skipped; restore: a
-       journal that has started again; standby run and standby promote: the
-       standby was undone, or no longer matches its archive
+       import: a key has changed since the export; archive changes: a gap in the
+       archive; tail: a trimmed or changed journal; journal: one that has
+       stopped or was skipped; restore: a journal that has started again;
+       standby run and standby promote: the standby was undone, or no longer
+       matches its archive
   5    outcome unknown: the write may be applied now or later, or not at all
   6    conflict with other writers of the same keys; nothing was written, and a
        retry may succeed

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// An unset variable in a script becomes an empty argument, or without quotes no argument at all. Neither may make a command write,
-// delete or overwrite more, or elsewhere. So commands refuse every empty flag and argument, except those in mayBeEmpty. A new command or
+// An unset variable in a script becomes an empty argument, or without quotes no argument at all. Neither may make a command select,
+// grant or change more keys, or other ones. So commands refuse every empty flag and argument, except those in mayBeEmpty. A new command or
 // flag is safe without an entry.
 
 // anything is the entry of mayBeEmpty for a command that checks nothing.
@@ -21,18 +21,8 @@ const anything = "*"
 
 // mayBeEmpty has, by command, the flags and arguments for which an empty value is harmless. An argument has its name in the usage line.
 var mayBeEmpty = map[string]string{
-	// These commands only read.
-	"get": anything, "list": anything, "count": anything, "du": anything, "export": anything, "watch": anything, "txn status": anything,
-	"status": anything, "top": anything, "plan": anything, "ring": anything, "healthcheck": anything, "upgrade": anything,
-	"token list": anything, "secret status": anything, "ca": anything, "check": anything, "backup verify": anything,
-	"index list": anything,
-
-	// An empty text is a value like any other. An empty bound would select more records, for a script that then acts on them.
-	"query": "--equal --secret-file --token-file --ca",
-
-	// These read the cluster, and write a file.
-	"backup": "--prefix --secret-file --token-file --ca",
-	"doctor": "--secret-file --token-file --ca",
+	// An empty text is a value like any other.
+	"query": "--equal",
 
 	// An empty setting turns off what a variable or the configuration file has set. Config.validate has the exceptions.
 	"serve": anything,
@@ -40,7 +30,6 @@ var mayBeEmpty = map[string]string{
 	"put":           "VALUE --content-type --content-encoding",
 	"txn":           "--protocol",
 	"import":        "--encoding --format",
-	"token create":  "NAME --read --write --append",
 	"lock":          "COMMAND ARG --owner", // lockFlags.check refuses the owner
 	"bench":         "--protocol",
 	"demo bank":     "--protocol",
@@ -61,14 +50,19 @@ var emptyAdvice = map[string]string{
 	"--column":          "give a JSON Pointer, such as /total",
 	"--into":            "the keys would be written under their own names. Give another prefix, or leave the flag out",
 	"--workload":        "the workload put would run. Name a workload, or leave the flag out",
+	"--start":           "the range would have no lower bound. Give one, or leave the flag out",
+	"--end":             "the range would have no upper bound. Give one, or leave the flag out",
+	"--cursor":          "the changes before now would be skipped. Give a cursor, or leave the flag out",
+	"backup --prefix":   "the backup would have every key. Give a prefix, or leave the flag out",
 	"delete --prefix":   "it would delete every key. Give the prefix of the keys to delete",
 	"import --prefix":   "the keys would be written without a prefix. Give one, or leave the flag out",
 	"restore --prefix":  "it would restore every key. Give a prefix, or use --all-keys",
 
 	"index create --prefix": "it would index every key. Give a prefix, or use --all-keys",
 	"index create --field":  "give a JSON Pointer, such as /created:time",
-	"query --start":         "the range would have no lower bound. Give one, or leave the flag out",
-	"query --end":           "the range would have no upper bound. Give one, or leave the flag out",
+	"token create --read":   "the token could read every key. Give a prefix, or use --read-all",
+	"token create --write":  "the token could write every key. Give a prefix, or use --write-all",
+	"token create --append": "the token could append to every key. Give a prefix, or use --append-all",
 }
 
 // refuseEmpty applies the rule to cmd and its subcommands.

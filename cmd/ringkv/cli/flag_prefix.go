@@ -35,20 +35,35 @@ func (a *App) AcceptPrefix(cmd *cobra.Command, isDefault bool) {
 	}
 	var p prefixFlag
 	cmd.Flags().VarPF(&p, "prefix", "", usage).NoOptDefVal = "true"
+	hasPrefix := func(args []string) bool {
+		return len(args) == 1 && (p.given || isDefault && !cmd.Flags().Changed("key"))
+	}
 	check, run := cmd.Args, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if args = append(args, p.args...); p.given && len(args) != 1 {
 			return UsageError(cmd, errors.New("--prefix needs one prefix, as in --prefix acct/"))
 		}
+		if hasPrefix(args) && args[0] == "" {
+			return UsageError(cmd, emptyPrefixError(isDefault))
+		}
 		return check(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		args = append(args, p.args...)
-		if len(args) == 1 && (p.given || isDefault && !cmd.Flags().Changed("key")) {
+		if hasPrefix(args) {
 			a.NotePattern(args[0])
 		}
 		return run(cmd, args)
 	}
+}
+
+// emptyPrefixError returns the refusal of an empty prefix. isOptional says that the command reads all keys if it gets no prefix.
+func emptyPrefixError(isOptional bool) error {
+	const text = "the prefix is empty, so it would select every key: give one after --prefix or as the argument. For all keys, "
+	if isOptional {
+		return errors.New(text + "leave it out")
+	}
+	return errors.New(text + `use "ringkv list --values"`)
 }
 
 // NotePattern tells users of Redis and of shells that a prefix has no wildcards.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/importfile"
@@ -23,18 +24,14 @@ type importFlags struct {
 	format                 string
 	keyColumn, valueColumn string
 	prefix                 string
-	ifAbsent               bool
+	ifAbsent, overwrite    bool
+	asData                 bool
 	skipBad                bool
 	partial                bool
 	dryRun                 bool
 }
 
-func (a *app) importCommand() *cobra.Command {
-	var f importFlags
-	cmd := a.StreamCommand(&cobra.Command{
-		Use:   "import FILE|-|URL",
-		Short: "Import keys from a file or from a running Redis",
-		Long: `Import the keys and values of a file, or with - of standard input. The command
+const importLong = `Import the keys and values of a file, or with - of standard input. The command
 detects these formats:
 
   JSON lines   from "ringkv export", or objects such as {"key":"a","value":"1"}
@@ -51,8 +48,13 @@ If the key and the value have other names in a CSV or JSON file, give these with
 
 Values are stored as they are written: 01067 and 0,5 stay text.
 
-The output of "ringkv list --values" and of --column is not for import, which
-would store its escapes and apostrophes. To copy keys, use "ringkv export".
+A line of "ringkv export" has the version of its key. If the key now has another
+version and another value, the command leaves the key, names it, and exits with
+4 after it has imported the others. --overwrite replaces such keys. Rows without
+a version replace their keys, unless --if-absent is given.
+
+A file that looks like the output of "ringkv list" is refused, unless --as-data
+is given. To copy keys, use "ringkv export".
 
 The whole file is checked first. If a row cannot be imported, the command prints
 its line and writes nothing, unless --skip-bad is given. It also reports the
@@ -67,13 +69,23 @@ checked and copied to TMPDIR first. To import a dump.rdb, load it into a
 redis-server.
 
 The import is not atomic. If it fails midway, you can safely run it again. If a
-key occurs more than once, its last row wins, or with --if-absent its first.`,
+key occurs more than once, its last row wins, or with --if-absent its first.`
+
+func (a *app) importCommand() *cobra.Command {
+	var f importFlags
+	cmd := a.StreamCommand(&cobra.Command{
+		Use:   "import FILE|-|URL",
+		Short: "Import keys from a file or from a running Redis",
+		Long:  importLong,
 		Example: cli.Examples(
 			"ringkv import data.ndjson", "ringkv import prices.csv --prefix price/ --dry-run",
 			"ringkv import prices.csv --key-column article --value-column price", "consul kv export | ringkv import - --if-absent",
 			"ringkv import redis://127.0.0.1:6379 --dry-run"),
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if f.ifAbsent && f.overwrite {
+				return cli.UsageError(cmd, errors.New("--if-absent keeps existing keys, and --overwrite replaces them: leave one out"))
+			}
 			if redissource.IsURL(args[0]) {
 				return a.importRedis(cmd, &f, args[0])
 			}
@@ -95,6 +107,8 @@ key occurs more than once, its last row wins, or with --if-absent its first.`,
 	cmd.Flags().StringVar(&f.valueColumn, "value-column", "value", "name of the column, or of the JSON member, with the values")
 	cmd.Flags().StringVar(&f.prefix, "prefix", "", "prefix to add to every key")
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "skip keys that already exist")
+	cmd.Flags().BoolVar(&f.overwrite, "overwrite", false, "also replace keys that have changed since the export")
+	cmd.Flags().BoolVar(&f.asData, "as-data", false, "import the file as it is written, even if it looks like the output of list")
 	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "skip and report rows that cannot be imported")
 	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or values, one node of a Redis Cluster, or a Redis that clients write to")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file or the Redis server")
@@ -122,6 +136,7 @@ func (f *importFlags) check() error {
 func (f *importFlags) reader(file io.Reader) *importfile.Reader {
 	r := importfile.New(file, f.encoding)
 	r.KeyColumn, r.ValueColumn, r.Consul = f.keyColumn, f.valueColumn, f.format != ""
+	r.AsData = f.asData
 	return r
 }
 
@@ -140,21 +155,47 @@ func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *imp
 	if f.dryRun {
 		return a.printImported(f, "would import", client.ImportResult{Written: found.keys}, found)
 	}
-	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		if err := a.checkRights(ctx, c, f, f.items(in.again, found.keys)); err != nil {
+	items := f.items(in.again, found.keys)
+	if f.comparesVersions() && found.versioned && found.repeated > 0 {
+		// The write of an earlier row would look like a newer write to the key's last row.
+		if items, err = found.counter.lastOfEachKey(cmd.Context(), items); err != nil {
 			return err
 		}
-		p := a.NewKeyProgress("imported")
-		defer p.End()
-		result, err := c.Import(ctx, f.items(in.again, found.keys), client.ImportOptions{
-			IfAbsent: f.ifAbsent, Progress: func(r client.ImportResult) { p.Set(int64(r.Written+r.Existed), int64(found.keys)) },
-		})
-		p.End()
-		if err != nil {
-			return found.interrupted(result, err)
-		}
-		return a.printImported(f, "imported", result, found)
+		found.keys -= found.repeated
+		found.repeated = 0
+	}
+	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return a.writeImport(ctx, c, f, items, found) })
+}
+
+// comparesVersions reports whether a row with a version may replace only that version of its key.
+func (f *importFlags) comparesVersions() bool { return !f.overwrite && !f.ifAbsent }
+
+// writeImport writes the items of a file that has been checked.
+func (a *app) writeImport(ctx context.Context, c *client.Client, f *importFlags, items iter.Seq2[client.Item, error], found fileCheck) error {
+	if err := a.checkRights(ctx, c, f, items); err != nil {
+		return err
+	}
+	p := a.NewKeyProgress("imported")
+	defer p.End()
+	result, err := c.Import(ctx, items, client.ImportOptions{
+		IfAbsent:    f.ifAbsent,
+		IfUnchanged: f.comparesVersions(),
+		Progress:    func(r client.ImportResult) { p.Set(int64(r.Written+r.Existed+r.Changed+r.Equal), int64(found.keys)) },
+		OnChanged: func(key string) {
+			p.End()
+			a.Warn(fmt.Sprintf("the key %q was not imported, because it has another version and value", key))
+		},
 	})
+	p.End()
+	if err != nil {
+		return found.interrupted(result, err)
+	}
+	if err := a.printImported(f, "imported", result, found); err != nil || result.Changed == 0 {
+		return err
+	}
+	const text = "%w: the import has left %s with another version and value than in the file, so that no newer write is undone: " +
+		"export such keys again and repeat your change, or replace them with --overwrite"
+	return fmt.Errorf(text, client.ErrConditionFailed, cli.Counted(result.Changed, "key"))
 }
 
 // fileCheck is what the first reading of a file or a server has found.
@@ -165,6 +206,8 @@ type fileCheck struct {
 	repeated  int    // rows whose key an earlier row has
 	uncounted bool   // the file has too many rows to tell how many are repeated
 	expired   int    // of the keys, before they could be written
+	versioned bool   // some row has a version
+	counter   keyCounter
 }
 
 // interrupted returns the error of an import that has failed while it wrote.
@@ -182,7 +225,6 @@ const maxBadRows = 20
 // checkImport reads the whole file. It prints bad rows, which are an error without --skip-bad.
 func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (fileCheck, error) {
 	found := fileCheck{unit: "rows"}
-	var counter keyCounter
 	r := f.reader(file)
 	p := a.NewKeyProgress("checked")
 	defer p.End()
@@ -201,7 +243,8 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (
 		}
 		if err := f.prepare(&row); err == nil {
 			found.keys++
-			counter.add(row.Item.Key)
+			found.versioned = found.versioned || row.Item.Version != 0
+			found.counter.add(row.Item.Key)
 			p.Set(int64(found.keys), 0)
 			continue
 		} else if found.bad++; found.bad <= maxBadRows || f.skipBad {
@@ -213,7 +256,7 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (
 	for _, note := range r.Notes() {
 		_, _ = fmt.Fprintf(a.Stderr, "ringkv: %s\n", note)
 	}
-	repeated, known := counter.repeated()
+	repeated, known := found.counter.repeated()
 	found.format, found.repeated, found.uncounted = r.Format(), repeated, !known
 	switch {
 	case found.bad > 0 && !f.skipBad:
@@ -230,6 +273,9 @@ func (f *importFlags) prepare(row *importfile.Row) error {
 		return row.Err
 	}
 	row.Item.Key = f.prefix + row.Item.Key
+	if row.Item.Version != 0 {
+		row.Item.Version = api.MaxVersion // no key has it. The row's version is that of another key, and could match only by chance
+	}
 	return importfile.Check(&row.Item)
 }
 
@@ -274,6 +320,12 @@ func (a *app) printImported(f *importFlags, verb string, r client.ImportResult, 
 	if f.ifAbsent && !f.dryRun {
 		parts = append(parts, strconv.Itoa(r.Existed)+" existed")
 	}
+	if r.Equal > 0 {
+		parts = append(parts, strconv.Itoa(r.Equal)+" had the value already")
+	}
+	if r.Changed > 0 {
+		parts = append(parts, strconv.Itoa(r.Changed)+" changed since the export and left")
+	}
 	if found.bad > 0 {
 		parts = append(parts, strconv.Itoa(found.bad)+" bad "+found.unit+" skipped")
 	}
@@ -283,9 +335,11 @@ func (a *app) printImported(f *importFlags, verb string, r client.ImportResult, 
 	return a.PrintResult(struct {
 		Imported int    `json:"imported"`
 		Existed  int    `json:"existed"`
+		Equal    int    `json:"equal,omitempty"`
+		Changed  int    `json:"changed,omitempty"`
 		Skipped  int    `json:"skipped"`
 		Expired  int    `json:"expired,omitempty"`
 		Format   string `json:"format"`
 		DryRun   bool   `json:"dry_run,omitempty"`
-	}{r.Written, r.Existed, found.bad, found.expired, found.format, f.dryRun}, "%s (%s)\n", strings.Join(parts, ", "), found.format)
+	}{r.Written, r.Existed, r.Equal, r.Changed, found.bad, found.expired, found.format, f.dryRun}, "%s (%s)\n", strings.Join(parts, ", "), found.format)
 }

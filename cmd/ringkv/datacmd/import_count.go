@@ -1,8 +1,13 @@
 package datacmd
 
 import (
+	"cmp"
+	"context"
 	"hash/maphash"
+	"iter"
 	"slices"
+
+	"github.com/ringkv/ringkv/api/client"
 )
 
 // maxCountedRows bounds the hashes of a keyCounter to 32 MiB.
@@ -34,5 +39,44 @@ func (c *keyCounter) repeated() (rows int, known bool) {
 		return 0, !c.unsorted
 	}
 	slices.Sort(c.hashes)
-	return len(c.hashes) - len(slices.Compact(c.hashes)), true
+	for i := 1; i < len(c.hashes); i++ {
+		if c.hashes[i] == c.hashes[i-1] {
+			rows++
+		}
+	}
+	return rows, true
+}
+
+// mayRepeat reports whether the hash of a key was added more than once. Call repeated first, which sorts the hashes.
+func (c *keyCounter) mayRepeat(key string) bool {
+	hash := maphash.String(c.seed, key)
+	i, _ := slices.BinarySearch(c.hashes, hash)
+	return i+1 < len(c.hashes) && c.hashes[i+1] == hash
+}
+
+// lastOfEachKey returns the items that were counted, without those whose key occurs again later. It reads them once to find these.
+func (c *keyCounter) lastOfEachKey(ctx context.Context, items iter.Seq2[client.Item, error]) (iter.Seq2[client.Item, error], error) {
+	lastRow := make(map[string]int)
+	rows := 0
+	for item, err := range items {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		rows++
+		if c.mayRepeat(item.Key) {
+			lastRow[item.Key] = rows
+		}
+	}
+	return func(yield func(client.Item, error) bool) {
+		row := 0
+		for item, err := range items {
+			row++
+			if err == nil && row < lastRow[item.Key] {
+				continue
+			}
+			if !yield(item, err) {
+				return
+			}
+		}
+	}, nil
 }

@@ -24,8 +24,11 @@ func (a *app) checkRights(ctx context.Context, c *client.Client, f *importFlags,
 		return err
 	}
 	return checkItems(ctx, token, items, func(it *client.Item) (key, remedy string) {
-		if f.ifAbsent {
+		switch {
+		case f.ifAbsent:
 			return it.Key, "use another token, or leave out --if-absent"
+		case f.comparesVersions() && it.Version != 0:
+			return it.Key, "the import must check that the key has not changed since the export; use another token, or add --overwrite"
 		}
 		return "", ""
 	})

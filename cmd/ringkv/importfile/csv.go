@@ -16,8 +16,7 @@ type csvReader struct {
 	line int // of the next byte
 	left int // how many more bytes the record may have
 
-	// escaped says that a cell of the last record is quoted as in the output of "ringkv list --values".
-	escaped bool
+	written bytes.Buffer // the last record as the file has it, up to maxWritten bytes
 }
 
 // dialect is how a table is written.
@@ -48,7 +47,7 @@ func (c *csvReader) read() (cells []string, line int, err error) {
 		_, _ = c.in.Discard(len(mark))
 	}
 	c.left = maxLineBytes
-	c.escaped = false
+	c.written.Reset()
 	for len(cells) < maxCells {
 		cell, last, err := c.cell(c.padded || c.spaceAfter && len(cells) > 0)
 		if err != nil {
@@ -71,7 +70,6 @@ func (c *csvReader) cell(skipSpaces bool) (cell string, last bool, err error) {
 		if cell, err = c.quoted(); err != nil {
 			return "", true, err
 		}
-		c.escaped = c.escaped || c.comma == '\t' && hasGoEscapes(cell)
 		if b, err = c.nextAfter(c.spaceAfter); err != nil {
 			return cell, true, ignoreEOF(err)
 		}
@@ -115,6 +113,7 @@ func (c *csvReader) quoted() (string, error) {
 				return string(text), nil
 			}
 			_, _ = c.in.Discard(1)
+			c.keep(b)
 		}
 		text = append(text, b)
 	}
@@ -134,10 +133,23 @@ func (c *csvReader) next() (byte, error) {
 		return 0, errLongLine
 	}
 	b, err := c.in.ReadByte()
-	if b == '\n' && err == nil {
+	if err != nil {
+		return 0, err
+	}
+	if b == '\n' {
 		c.line++
 	}
-	return b, err
+	c.keep(b)
+	return b, nil
+}
+
+// maxWritten bounds csvReader.written. A longer line of a listing has a value that is too large to be imported.
+const maxWritten = 2 << 20
+
+func (c *csvReader) keep(b byte) {
+	if c.written.Len() < maxWritten {
+		c.written.WriteByte(b)
+	}
 }
 
 // endsRecord reports whether b is a line end, and reads the rest of it.

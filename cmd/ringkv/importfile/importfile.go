@@ -24,9 +24,9 @@ import (
 
 // Row is one key of a file, or what is wrong with it.
 type Row struct {
-	Line int // where it begins, from 1
-	Item client.Item
-	Err  error // if it cannot be imported; Item is then not valid
+	Line int         // where it begins, from 1
+	Item client.Item // with a Version only in an export of ringkv
+	Err  error       // if it cannot be imported; Item is then not valid
 }
 
 // LineError is why a file cannot be read on.
@@ -57,6 +57,8 @@ type Reader struct {
 	// value. Consul says that the file is an export of Consul, even without flags. Set them before Rows is called.
 	KeyColumn, ValueColumn string
 	Consul                 bool
+	// AsData says that the file means what it says, even if it looks like the output of "ringkv list".
+	AsData bool
 
 	in       io.Reader
 	encoding string

@@ -27,8 +27,8 @@ func (r *Reader) readObjects(text *bufio.Reader, yield func(Row) bool) error {
 		return err
 	}
 	o.noteBase64()
-	if o.exported {
-		yield(Row{Line: end, Err: errors.New(`the last line of the export is missing, {"end":true,…}: the file was cut off`)})
+	if o.exported && !r.AsData {
+		yield(Row{Line: end, Err: errors.New(missingEnd)})
 	}
 	return nil
 }

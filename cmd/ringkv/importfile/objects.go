@@ -51,7 +51,8 @@ func (o *objects) add(line int, object []byte) bool {
 		o.checkBase64(it)
 	}
 	o.count++
-	return o.yield(Row{line, client.Item{Key: string(it.Key), Value: it.Value, TTL: it.TTL, ContentType: it.ContentType}, err})
+	item := client.Item{Key: string(it.Key), Value: it.Value, Version: it.Version, TTL: it.TTL, ContentType: it.ContentType}
+	return o.yield(Row{line, item, err})
 }
 
 const entriesAdvice = `want objects such as {"key":"a","value":"1"}, which "jq to_entries" makes of {"a":"1"}`

@@ -81,12 +81,9 @@ var errNoHeader = errors.New("no header")
 
 // noHeader returns the error for a file that begins so, and has no header with the wanted columns.
 func noHeader(begin []byte, w wanted) error {
-	first := bytes.TrimLeft(begin, jsonSpace)
-	if end := bytes.IndexAny(first, "\r\n"); end >= 0 {
-		first = first[:end]
-	}
+	first := firstLine(bytes.TrimLeft(begin, jsonSpace))
 	const text = "this is no JSON, and as CSV it lacks a first line that names the columns %s and %s; it begins with %.80q. %s"
-	return fmt.Errorf(text, w.keyName, w.valueName, first, headerAdvice(string(first)))
+	return fmt.Errorf(text, w.keyName, w.valueName, first, headerAdvice(first))
 }
 
 // headerRows is how many records are searched for the header. Some tables have a title above it.
@@ -160,10 +157,14 @@ func (r *Reader) readTable(text *bufio.Reader, yield func(Row) bool) error {
 			records.dialect = t.dialect
 		}
 		cells, line, err := records.read()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if listed := t.checkListing(line, records.written.Bytes(), cells); listed != nil && !r.AsData {
+			return listed
+		}
 		row, malformed := Row{Line: line}, errors.As(err, new(errCell))
 		switch {
-		case errors.Is(err, io.EOF):
-			return nil
 		case err != nil && !malformed:
 			return atLine(line, err)
 		case line == t.line, !malformed && isEmptyRow(cells):
@@ -186,7 +187,6 @@ func (r *Reader) readTable(text *bufio.Reader, yield func(Row) bool) error {
 			} else if skip {
 				continue
 			}
-			r.noteListing(&row, &records)
 		}
 		if !yield(row) {
 			return errStopped
@@ -219,9 +219,6 @@ func (r *Reader) noteHeader(t *table) {
 	}
 	if len(ignored) > 0 {
 		r.note("not imported: the columns %s", strings.Join(ignored, ", "))
-	}
-	if isReportHeader(t.names) {
-		r.note("%s", reportNote)
 	}
 	if t.spaceAfter {
 		r.note("spaces next to separators are not imported, because the header has them too: to keep some, put the cell in quotes")

@@ -18,14 +18,6 @@ import (
 	"github.com/ringkv/ringkv/internal/jsondoc"
 )
 
-const (
-	// formulaStarts has the characters with which a text would be a formula in a spreadsheet.
-	formulaStarts = "=+-@\t\r"
-	// quotedCharacters has the characters that put a cell in quotes. RFC 4180 does not ask for the semicolon and the tab, but
-	// spreadsheets can split at them as well as at commas, and the rest of the text could then be a formula.
-	quotedCharacters = ",\"\r\n;\t"
-)
-
 // csvReport turns keys and the fields of their JSON values into CSV. It holds one row at a time. It does not use encoding/csv, which
 // changes the line breaks inside a cell if rows end in CRLF.
 type csvReport struct {
@@ -84,7 +76,7 @@ func incomplete(rows int, err error) error {
 func (r *csvReport) header() []byte {
 	row := []byte("key")
 	for _, pointer := range r.pointers {
-		row = appendTextCell(append(row, ','), pointer)
+		row = output.AppendTextCell(append(row, ','), pointer)
 	}
 	return append(row, r.lineEnd...)
 }
@@ -93,7 +85,7 @@ func (r *csvReport) appendRow(row []byte, item client.Item) ([]byte, error) {
 	if err := r.findFields(item); err != nil {
 		return nil, err
 	}
-	row = appendTextCell(row, r.keyText(item.Key))
+	row = output.AppendTextCell(row, r.keyText(item.Key))
 	for i, field := range r.found {
 		r.seen[i] = r.seen[i] || field.Token != nil
 		row = r.appendField(append(row, ','), item.Key, field.Token)
@@ -136,11 +128,11 @@ func (r *csvReport) appendField(row []byte, key string, token []byte) []byte {
 	case token == nil || string(token) == "null":
 		return row
 	case token[0] == '"':
-		return appendTextCell(row, r.fieldText(key, token))
+		return output.AppendFieldCell(row, r.fieldText(key, token))
 	case token[0] == '{' || token[0] == '[':
 		var compact bytes.Buffer
 		_ = json.Compact(&compact, token) // cannot fail for valid JSON
-		return appendTextCell(row, compact.String())
+		return output.AppendTextCell(row, compact.String())
 	}
 	return append(row, token...) // a number or a boolean
 }
@@ -155,21 +147,6 @@ func (r *csvReport) fieldText(key string, token []byte) string {
 		r.warnedOfText = true
 	}
 	return string(token)
-}
-
-// appendTextCell appends a text so that no spreadsheet runs it as a formula. An empty text is quoted, which tells it from null.
-func appendTextCell(row []byte, text string) []byte {
-	start := strings.TrimLeft(text, "\x00") // LibreOffice drops NULs before it looks for a formula
-	if start != "" && strings.IndexByte(formulaStarts, start[0]) >= 0 {
-		text = "'" + text
-	}
-	padded := strings.HasPrefix(start, " ") // without quotes, a reader may trim the spaces before a formula
-	if text != "" && !padded && !strings.ContainsAny(text, quotedCharacters) {
-		return append(row, text...)
-	}
-	row = append(row, '"')
-	row = append(row, strings.ReplaceAll(text, `"`, `""`)...)
-	return append(row, '"')
 }
 
 // warnOfEmptyColumns tells of pointers that are probably mistyped.

@@ -18,6 +18,7 @@ func (a *app) deleteCommand() *cobra.Command {
 		cond   conditions
 		prefix string
 		yes    bool
+		dryRun bool
 	)
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "delete KEY | --prefix PREFIX",
@@ -29,12 +30,13 @@ is printed on standard error.
 With --prefix, delete all keys that begin with PREFIX, and print their number.
 This is not atomic: a key that is written while the command runs may remain. On
 a terminal the command asks for confirmation, unless --yes is given. It has no
-time limit, unless --timeout is given.
+time limit, unless --timeout is given. With --dry-run, it only counts the keys.
 
 Exit code 4 if a condition fails, 5 if it is unknown whether the key was
 deleted.`,
-		Example: cli.Examples("ringkv delete greeting", "ringkv delete greeting --if-match 17", "ringkv delete --prefix session/"),
-		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
+		Example: cli.Examples("ringkv delete greeting", "ringkv delete greeting --if-match 17",
+			"ringkv delete --prefix session/ --dry-run", "ringkv delete --prefix session/"),
+		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			condition, err := cond.option()
 			if err != nil {
@@ -47,7 +49,14 @@ deleted.`,
 				return cli.UsageError(cmd, errors.New("--prefix excludes --if-match and --if-exists"))
 			case all:
 				a.NotePattern(prefix)
-				return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error { return a.deletePrefix(ctx, c, prefix, yes) })
+				return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error {
+					if dryRun {
+						return a.previewDelete(ctx, c, prefix)
+					}
+					return a.deletePrefix(ctx, c, prefix, yes)
+				})
+			case dryRun:
+				return cli.UsageError(cmd, errors.New(`--dry-run needs --prefix: to see whether one key exists, use "ringkv get"`))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return a.delete(ctx, c, args[0], condition)
@@ -57,8 +66,18 @@ deleted.`,
 	cond.flags(cmd)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "delete all keys that begin with this prefix")
 	cmd.Flags().BoolVar(&yes, "yes", false, "with --prefix: do not ask for confirmation")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --prefix: only print how many keys would be deleted")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	return cmd
+}
+
+// previewDelete prints how many keys deletePrefix would delete.
+func (a *app) previewDelete(ctx context.Context, c *client.Client, prefix string) error {
+	n, err := c.Count(ctx, prefix)
+	if err != nil {
+		return err
+	}
+	return a.PrintResult(map[string]any{"deleted": n, "dry_run": true}, "would delete %d keys\n", n)
 }
 
 // confirmDelete asks whether to delete the keys with a prefix, if somebody can answer and has not said yes already.

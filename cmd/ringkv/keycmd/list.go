@@ -47,7 +47,7 @@ reader, the snapshot is buffered in TMPDIR.`,
 		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.Prefix = strings.Join(args, "")
-			if err := cmp.Or(a.checkOutput(&wanted), a.checkList(&opts, &wanted)); err != nil {
+			if err := cmp.Or(a.checkOutput(&wanted), checkList(&opts, &wanted)); err != nil {
 				return cli.UsageError(cmd, err)
 			}
 			opts.KeysOnly = a.printsOnlyKeys(&wanted)
@@ -66,8 +66,8 @@ reader, the snapshot is buffered in TMPDIR.`,
 	return cmd
 }
 
-// checkList validates the flags of list. Bounds that are probably mistaken get only a note, since scripts rely on the exit code 0.
-func (a *app) checkList(o *client.ListOptions, wanted *listingOutput) error {
+// checkList validates the flags of list.
+func checkList(o *client.ListOptions, wanted *listingOutput) error {
 	switch {
 	case o.Limit < 0:
 		return fmt.Errorf("--limit %d: want 0 or more", o.Limit)
@@ -75,24 +75,25 @@ func (a *app) checkList(o *client.ListOptions, wanted *listingOutput) error {
 		return errors.New("want either --snapshot or --delimiter")
 	case wanted.isCSV() && o.Delimiter != "":
 		return errors.New("--column needs values, and the folders of --delimiter have none: leave one out")
-	case o.End != "" && o.Start > o.End:
-		a.Note("--start %q sorts after --end %q: the lower bound is --start, even with --reverse", o.Start, o.End)
 	}
-	a.noteBound("--start", o.Start, o.Prefix, o.Start > o.Prefix)
-	a.noteBound("--end", o.End, o.Prefix, o.End < o.Prefix)
+	if err := cmp.Or(checkBound("--start", o.Start, o.Prefix), checkBound("--end", o.End, o.Prefix)); err != nil {
+		return err
+	}
+	if o.End != "" && o.Start > o.End {
+		return errSwappedBounds
+	}
 	return nil
 }
 
-// noteBound tells of a bound that lacks the prefix: it is probably meant relative to the prefix.
-func (a *app) noteBound(flag, bound, prefix string, excludesAll bool) {
+// errSwappedBounds is returned when the bounds of list or query are in the wrong order.
+var errSwappedBounds = errors.New("--start sorts after --end, so nothing lies between them: the lower bound is --start, even with --reverse")
+
+// checkBound refuses a bound that lacks the prefix. It is probably meant relative to the prefix, and would exclude all keys or none.
+func checkBound(flag, bound, prefix string) error {
 	if bound == "" || strings.HasPrefix(bound, prefix) {
-		return
+		return nil
 	}
-	excluded := "no"
-	if excludesAll {
-		excluded = "every"
-	}
-	a.Note("%s %q excludes %s key with the prefix: a bound is a whole key, as in %[1]s %[4]q", flag, bound, excluded, prefix+bound)
+	return fmt.Errorf("%s %q does not begin with the prefix %q: a bound is a whole key, as in %[1]s %[4]q", flag, bound, prefix, prefix+bound)
 }
 
 func (a *app) list(cmd *cobra.Command, opts client.ListOptions, wanted *listingOutput) error {

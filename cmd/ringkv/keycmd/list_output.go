@@ -3,7 +3,6 @@ package keycmd
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,13 +11,14 @@ import (
 
 // outputHelp is the part of the help of list and query that describes the flags of listingOutput.
 const outputHelp = `With --values, the value follows after a tab, quoted like the key. That output
-is for reading: "ringkv import" does not undo its quoting. To copy keys, use
-"ringkv export". With --json, each line is a JSON object.
+is for reading. To copy keys, use "ringkv export". With --json, each line is a
+JSON object.
 
 With --column, the output is CSV for a spreadsheet: a header, and for each key a
 row with the key and the named fields of its JSON value. Text that would be a
-formula, such as =1+1, gets a leading apostrophe. A value that is not JSON ends
-the command with an error. The CSV is complete only if the exit code is 0.`
+formula, such as =1+1, gets a leading apostrophe, even after a semicolon, a tab
+or a line break. A value that is not JSON ends the command with an error. The
+CSV is complete only if the exit code is 0.`
 
 // listingOutput is the flags of list and query that select what is printed for each key. --json is in the app.
 type listingOutput struct {
@@ -49,9 +49,6 @@ func (a *app) checkOutput(wanted *listingOutput) error {
 		return errors.New("--column prints fields as CSV, and --values prints whole values: leave one out")
 	}
 	for _, pointer := range wanted.pointers {
-		if strings.HasPrefix(pointer, "--") {
-			return fmt.Errorf("--column has no value, but is followed by the flag %s: give a JSON Pointer, such as /total", plain(pointer))
-		}
 		path, err := jsondoc.ParsePath(pointer)
 		if err != nil {
 			return fmt.Errorf("--column: %w", err)

@@ -3,7 +3,6 @@ package keycmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,7 +10,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
-	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
 // putFlags are the flags of put.
@@ -29,20 +27,16 @@ func (a *app) putCommand() *cobra.Command {
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "put KEY [VALUE]",
 		Short: "Store a value under a key",
-		Long: `Store a value under a key. Without VALUE, or if VALUE is -, the value is read
-from standard input, without changes.
-
-In a script, quote variables. If $v is empty and not quoted, VALUE is missing,
-and the command reads standard input. It might then store the rest of the list
-that a loop is reading. To help you notice this, it prints a message on standard
-error. There is no message if VALUE is -, or if the input is a whole file, as in
-"put photo < photo.jpg". In all other cases, an empty input is refused.
+		Long: `Store a value under a key. If VALUE is -, the value is read from standard input,
+without changes. You can leave VALUE out only if standard input is a whole file,
+as in "put photo < photo.jpg".
 
 Exit code 4 if a condition fails, 5 if it is unknown whether the value was
 stored.`,
 		Example: cli.Examples(
 			"ringkv put greeting hello",
 			"ringkv put photo --content-type image/jpeg < photo.jpg",
+			"date | ringkv put started -",
 			"ringkv put lease me --if-absent --ttl 30s",
 			"ringkv put greeting goodbye --if-match 17"),
 		Args: cli.UsageArgs(cobra.RangeArgs(1, 2)),
@@ -53,9 +47,6 @@ stored.`,
 			opts, err := f.options()
 			if err != nil {
 				return cli.UsageError(cmd, err)
-			}
-			if len(args) == 1 && !a.AsJSON {
-				a.noteInput()
 			}
 			value, err := a.value(cmd.Context(), args[1:])
 			if cli.Interrupted(cmd.Context(), err) {
@@ -110,26 +101,16 @@ func (f *putFlags) options() ([]client.PutOption, error) {
 	return opts, nil
 }
 
-// noteInput prints that standard input will be read, unless that is a terminal or a whole file.
-func (a *app) noteInput() {
-	if !output.IsTerminal(a.Stdin) && !cli.IsWholeFile(a.Stdin) {
-		_, _ = fmt.Fprintln(a.Stderr, `ringkv: no VALUE given, reading it from standard input (to avoid this message, give - as VALUE)`)
-	}
-}
-
 // value returns the value to store, from the arguments or from standard input.
 func (a *app) value(ctx context.Context, args []string) ([]byte, error) {
 	if len(args) == 1 && args[0] != "-" {
 		return []byte(args[0]), nil
 	}
-	if len(args) == 0 && output.IsTerminal(a.Stdin) {
-		return nil, errors.New("no value: give one, or pipe it to standard input, or use - to type it")
+	// In a loop that reads a list, "put $key $unset" would store the rest of that list.
+	if len(args) == 0 && !cli.IsWholeFile(a.Stdin) {
+		return nil, errors.New(`VALUE is missing: give a value, or "" for an empty one, or - to read it from standard input`)
 	}
-	value, err := a.Input(ctx, api.DefaultMaxValueBytes) // no node takes more
-	if err == nil && len(value) == 0 && len(args) == 0 && !cli.IsWholeFile(a.Stdin) {
-		return nil, errors.New(`VALUE is missing, and standard input is empty: give a value. To store an empty one, give "" or - as VALUE`)
-	}
-	return value, err
+	return a.Input(ctx, api.DefaultMaxValueBytes) // no node takes more
 }
 
 func (a *app) put(ctx context.Context, c *client.Client, key string, value []byte, opts []client.PutOption) error {

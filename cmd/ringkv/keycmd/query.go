@@ -169,7 +169,7 @@ func (a *app) convertSelection(s *selection, definition *api.Index, opts *client
 	a.warnOfSkippedField(x.Fields[len(s.equal):], cmp.Or(s.start, s.end))
 	low, high, err := x.Bounds(q)
 	if err == nil && string(low) > string(high) {
-		a.Note("--start sorts after --end: the lower bound is --start, even with --reverse")
+		return errSwappedBounds
 	}
 	return nameFlag(err, flags)
 }

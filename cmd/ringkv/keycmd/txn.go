@@ -60,6 +60,8 @@ A FIELD is a member of a JSON value: KEY#POINTER, such as order/9#/status:
   --add-field FIELD=BY[,min=N][,max=N] the result is the member's new number
   --patch KEY=JSON                     apply a JSON Merge Patch (RFC 7396)
 
+Where a flag takes a KEY, one that contains "#/" needs --literal-keys.
+
 A journal is a counter KEY, which must contain a {tag}, and numbered entries.
 Use KEY for nothing else: an append adds 1 to any integer there, even a balance.
 The result of an append is the number of its entry. "ringkv tail" prints them:
@@ -140,8 +142,8 @@ func (a *app) transaction(cmd *cobra.Command, f *txnFlags, args []string) (*clie
 		if len(args) > 0 {
 			return nil, errors.New("give the transaction either in a file or as flags")
 		}
-		for _, note := range f.short.notes {
-			a.Note("%s", note)
+		if f.short.fieldAsKey != nil && !f.short.literalKeys {
+			return nil, f.short.fieldAsKey
 		}
 		t = f.short.txn(opts...)
 		f.timeout += slack

@@ -19,18 +19,35 @@ func parseField(text string) (key, field string, err error) {
 	return key, field, nil
 }
 
-// fieldFlags maps the flags that take a whole key to their counterparts for a field.
-var fieldFlags = map[string]string{
-	"if": "if-field", "add": "add-field", "put": "patch", "delete": "patch",
-	"else-add": "else-add-field", "else-put": "else-patch", "else-delete": "else-patch",
+// wholeKeyFlags has the flags that take a whole key, each with what to use for a field. The flags with else- follow the same rule.
+var wholeKeyFlags = map[string]string{
+	"if":          "use --if-field",
+	"add":         "use --add-field",
+	"put":         "use --patch KEY=JSON",
+	"delete":      "use --patch KEY=JSON with null as its value",
+	"patch":       "name it in the JSON of the patch",
+	"append":      "use --patch KEY=JSON",
+	"append-json": "use --patch KEY=JSON",
+	"get":         "read the key that contains it",
+	"touch":       "name the key that contains it",
+	"include":     "include the key that contains it",
 }
 
-// noteField adds a note if a flag that takes a whole key gets KEY#POINTER. That is a valid key, so it is no error.
-func (s *shortTxn) noteField(flag, text string) {
-	key, _, _ := strings.Cut(text, "=")
-	if meant, ok := fieldFlags[flag]; ok && strings.Contains(key, "#/") {
-		s.notes = append(s.notes, fmt.Sprintf("--%s %q names a whole key: for a field, use --%s", flag, key, meant))
+// checkWholeKey returns an error if a flag that takes a whole key gets KEY#POINTER. The transaction would use a new key of that name.
+func checkWholeKey(flag, text string) error {
+	base, isElse := strings.CutPrefix(flag, "else-")
+	key, after, _ := strings.Cut(text, "=")
+	if base == "include" {
+		key = after
 	}
+	advice, takesKey := wholeKeyFlags[base]
+	if !takesKey || !strings.Contains(key, "#/") {
+		return nil
+	}
+	if isElse {
+		advice = strings.Replace(advice, "--", "--else-", 1)
+	}
+	return fmt.Errorf("--%s takes a whole key, but %q looks like a field: for a field, %s. If it is a key, add --literal-keys", flag, key, advice)
 }
 
 // parseJSON checks the JSON text of a flag.

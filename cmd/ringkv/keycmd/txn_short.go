@@ -1,6 +1,7 @@
 package keycmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -18,7 +19,9 @@ import (
 // shortTxn is a transaction given as flags. The steps are in the order of the flags.
 type shortTxn struct {
 	steps []shortStep
-	notes []string // remarks for standard error
+	// fieldAsKey is the refusal of the first key that looks like a field. It waits for the last flag, which may be --literal-keys.
+	fieldAsKey  error
+	literalKeys bool
 }
 
 // shortStep is one condition or operation.
@@ -43,11 +46,11 @@ func (s *shortTxn) txn(opts ...client.TxnOption) *client.Txn {
 // flags adds the flags of all steps to cmd.
 func (s *shortTxn) flags(cmd *cobra.Command) {
 	step := func(name, form, usage string, set func(text string) error) {
-		noteAndSet := func(text string) error {
-			s.noteField(name, text)
+		checkAndSet := func(text string) error {
+			s.fieldAsKey = cmp.Or(s.fieldAsKey, checkWholeKey(name, text))
 			return set(text)
 		}
-		cmd.Flags().Var(&stepFlag{form: form, set: noteAndSet}, name, usage)
+		cmd.Flags().Var(&stepFlag{form: form, set: checkAndSet}, name, usage)
 	}
 	step("if", "CONDITION", "require KEY=VALUE, KEY@VERSION, KEY! (exists) or !KEY (does not exist); repeatable", s.condition)
 	step("if-lock", "NAME@TOKEN", "require that the lock is held with this fencing token", s.lock)
@@ -82,6 +85,7 @@ func (s *shortTxn) flags(cmd *cobra.Command) {
 	step("ttl", "DURATION", "TTL of the key of the preceding put or append, 1ms to 87600h", s.ttl)
 	step("keep-ttl", "", "keep the TTL of the key of the preceding put", s.keepTTL)
 	cmd.Flags().Lookup("keep-ttl").NoOptDefVal = "true"
+	cmd.Flags().BoolVar(&s.literalKeys, "literal-keys", false, "accept keys that contain #/, and so look like fields")
 	cmd.Flags().SortFlags = false
 }
 

@@ -3,6 +3,7 @@ package opscmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -36,11 +37,13 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 		r   api.TokenRequest
 		ttl time.Duration
 	)
+	permissions := []*keyPermission{{name: "read", prefixes: &r.Read}, {name: "write", prefixes: &r.Write}, {name: "append", prefixes: &r.Append}}
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "create NAME",
 		Short: "Create an access token and print it",
 		Long: `Create an access token and print it. The token is shown only once, because the
-cluster stores only its hash. A prefix of "" permits all keys.
+cluster stores only its hash. For all keys instead of a prefix, use --read-all,
+--write-all or --append-all.
 
 With --append and without --write, a token can add entries to journals, but
 cannot change, delete or expire them. An append adds 1 to whatever number its
@@ -52,17 +55,16 @@ cannot write or restore keys, but it can read all of them through a backup.`,
 			"ringkv token create till --append ledger/ > till.token", "ringkv token create archiver --backup > archive.token"),
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			for _, p := range permissions {
+				if err := p.applyAll(); err != nil {
+					return cli.UsageError(cmd, err)
+				}
+			}
 			if len(r.Read)+len(r.Write)+len(r.Append) == 0 && !r.Monitor && !r.Backup && !r.Admin {
 				return cli.UsageError(cmd, errors.New("the token would have no permission: add --read, --write, --append, --monitor, --backup or --admin"))
 			}
-			if slices.Contains(r.Read, "") {
-				a.Note("--read is empty, so the token may read every key")
-			}
-			if slices.Contains(r.Write, "") {
-				a.Note("--write is empty, so the token may write every key")
-			}
-			if slices.Contains(r.Append, "") {
-				a.Note("--append is empty, so the token may append to every key")
+			if cmd.Flags().Changed("ttl") && ttl == 0 {
+				return cli.UsageError(cmd, errors.New("--ttl 0: want more than 0; without --ttl, the token does not expire"))
 			}
 			r.Name = args[0]
 			if ttl != 0 {
@@ -80,6 +82,9 @@ cannot write or restore keys, but it can read all of them through a backup.`,
 	cmd.Flags().StringArrayVar(&r.Read, "read", nil, "prefix of keys and locks that the token may read; repeatable")
 	cmd.Flags().StringArrayVar(&r.Write, "write", nil, "prefix of keys and locks that the token may write; repeatable")
 	cmd.Flags().StringArrayVar(&r.Append, "append", nil, "prefix of journals to which the token may append; repeatable")
+	for _, p := range permissions {
+		cmd.Flags().BoolVar(&p.all, p.name+"-all", false, "like --"+p.name+", for all keys")
+	}
 	cmd.Flags().BoolVar(&r.Monitor, "monitor", false, "allow the token to read metrics and health")
 	cmd.Flags().BoolVar(&r.Backup, "backup", false, "allow the token to take backups of all data, and to run an archiver")
 	cmd.Flags().BoolVar(&r.Admin, "admin", false, "grant all permissions")
@@ -87,6 +92,25 @@ cannot write or restore keys, but it can read all of them through a backup.`,
 	cmd.Flags().Var((*maxWork)(&r.MaxWork), "max-work", "units of work a second that each node allows the token (default: no limit)")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON, with the token's id")
 	return cmd
+}
+
+// keyPermission is a permission that token create grants for some prefixes, or for all keys.
+type keyPermission struct {
+	name     string // of the flag for a prefix
+	prefixes *[]string
+	all      bool
+}
+
+// applyAll sets the prefixes of a permission for all keys.
+func (p *keyPermission) applyAll() error {
+	if !p.all {
+		return nil
+	}
+	if len(*p.prefixes) > 0 {
+		return fmt.Errorf("--%s-all covers every key, so --%[1]s would not limit the token: leave one out", p.name)
+	}
+	*p.prefixes = []string{""}
+	return nil
 }
 
 func (a *app) tokenListCommand() *cobra.Command {

@@ -1,5 +1,5 @@
-// Package output writes text for people: tables, progress, and the lines of several processes. A Queue keeps a process from
-// blocking on its standard streams.
+// Package output writes text for people: tables, cells of CSV, progress, and the lines of several processes. A Queue keeps a process
+// from blocking on its standard streams.
 package output
 
 import (
