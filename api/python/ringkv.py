@@ -33,6 +33,7 @@ import contextvars
 import copy
 import email.utils
 import functools
+import gc
 import hashlib
 import heapq
 import http.client
@@ -48,6 +49,7 @@ import random
 import re
 import socket
 import ssl
+import sys
 import threading
 import time
 import urllib.parse
@@ -56,6 +58,7 @@ import weakref
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from types import FrameType
 from typing import (
     Any, AsyncContextManager, AsyncGenerator, AsyncIterator, Awaitable, Callable, ClassVar, ContextManager, Coroutine, Counter, Deque, Dict,
     Generator, Generic, Iterable, Iterator, List, Literal, Mapping, NamedTuple, Optional, Protocol, Sequence, Set, Tuple, Type, TypeVar,
@@ -664,7 +667,8 @@ def _inside(call: Optional[Call]) -> Iterator[None]:
     try:
         yield
     finally:
-        _current.reset(token)
+        with contextlib.suppress(ValueError):  # Python destroys a task of a closed loop outside that task's context
+            _current.reset(token)
 
 
 def _background(target: Callable[..., None]) -> Callable[..., None]:
@@ -1472,6 +1476,192 @@ class _Reader(_Requester, Protocol):
     def _snapshot(self, keys: Sequence[Data], timeout: Optional[Seconds]) -> List[Optional[Item]]: ...
 
 
+# ------------------------------------------------------------------------------------------------------------------------------- _tenure.py
+# Decides whether a lock or an ephemeral key still has an owner. DESIGN.md has the reasons for its rules.
+
+
+_GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
+_COLLECTOR_REST = 50  # After a garbage collection, the next one waits for so many times its duration.
+
+
+def _running_loop() -> Optional[asyncio.AbstractEventLoop]:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
+
+
+def _callers() -> Iterator[FrameType]:
+    """Yields the frames of the calls that have led here, the innermost first."""
+    frame: Optional[FrameType] = sys._getframe(1)
+    while frame:
+        yield frame
+        frame = frame.f_back
+
+
+def _is_entering(frame: Optional[FrameType]) -> bool:
+    return frame is not None and frame.f_code.co_name in ("__enter__", "__aenter__")
+
+
+def _calling_generator() -> Optional[FrameType]:
+    """Returns the frame of the program's function that is calling the client, if that function is a generator.
+
+    It looks through context managers, including generators that contextlib has turned into one, to the function with the with statement.
+    """
+    skipped = (__name__.partition("._")[0], "contextlib")
+    for frame in _callers():
+        is_generator = frame.f_code.co_flags & _GENERATOR
+        module = str(frame.f_globals.get("__name__")).partition("._")[0]
+        if module not in skipped and not _is_entering(frame.f_back if is_generator else frame):
+            return frame if is_generator else None
+    return None
+
+
+def _is_awaiting_in(task: asyncio.Task[Any], frame_id: int) -> bool:
+    """Whether a task is suspended inside the asynchronous generator that has this frame."""
+    awaited: Any = task.get_coro()
+    while awaited is not None:
+        if inspect.iscoroutine(awaited):
+            awaited = awaited.cr_await
+        elif not inspect.isasyncgen(awaited):  # the result of __anext__ has no attribute for its generator
+            awaited = next(filter(inspect.isasyncgen, gc.get_referents(awaited)), None)
+        elif id(awaited.ag_frame) == frame_id:
+            return True
+        else:
+            awaited = awaited.ag_await
+    return False
+
+
+class _Collector:
+    """Runs Python's garbage collector on request. An idle process may never run it by itself."""
+
+    def __init__(self) -> None:
+        self._thread: Optional[threading.Thread] = None
+        self._rests_until = 0.0
+
+    def request(self) -> None:
+        """Returns at once, because the finalizers of the program may block, and must not delay a renewal."""
+        if self._thread and self._thread.is_alive():
+            return
+        self._thread = thread = threading.Thread(target=self._collect, name="ringkv collector", daemon=True)
+        with contextlib.suppress(RuntimeError):  # the process may have no further thread
+            thread.start()
+
+    def _collect(self) -> None:
+        time.sleep(max(0.0, self._rests_until - time.monotonic()))
+        began = time.thread_time()
+        gc.collect()
+        self._rests_until = time.monotonic() + _COLLECTOR_REST * (time.thread_time() - began)
+
+
+_collector = _Collector()
+
+
+class _ThreadMark:
+    """Only the local storage of one thread refers to it, so it is freed when that thread ends. That holds for gevent's greenlets too."""
+
+
+_thread_marks = threading.local()
+
+
+class _TaskFate:
+    """What has become of a task. It keeps neither the task nor its loop alive, because they may refer to the lock."""
+
+    def __init__(self, task: asyncio.Task[Any]) -> None:
+        self.finished = False
+        self.failed = False  # It was canceled, or has raised an exception.
+        self._task = weakref.ref(task)
+        self._loop = weakref.ref(task.get_loop())
+        task.add_done_callback(self._note)
+
+    def _note(self, task: asyncio.Task[Any]) -> None:
+        self.finished = True
+        self.failed = task.cancelled() or bool(task.get_stack(limit=1))  # task.exception() would keep asyncio from logging it
+
+    def is_running(self) -> bool:
+        task = self._task()
+        return task is not None and not task.done()
+
+    def is_loop_closed(self) -> bool:
+        loop = self._loop()
+        return loop is None or loop.is_closed()
+
+    def unfinished_tasks(self) -> Set[asyncio.Task[Any]]:
+        """Returns those of its loop."""
+        loop = self._loop()
+        return asyncio.all_tasks(loop) if loop else set()
+
+    def has_loop_left_tasks(self) -> bool:
+        """Whether its closed loop has unfinished tasks. This task may have been only a helper of one of them."""
+        was_collected = self._task() is None and not self.finished
+        return was_collected or bool(self.unfinished_tasks())
+
+
+# A task gets one callback, however many locks it takes.
+_task_fates: weakref.WeakKeyDictionary[asyncio.Task[Any], _TaskFate] = weakref.WeakKeyDictionary()
+
+
+def _current_fate() -> Optional[_TaskFate]:
+    task = asyncio.current_task() if _running_loop() else None
+    if task is None:
+        return None
+    return _task_fates.get(task) or _task_fates.setdefault(task, _TaskFate(task))
+
+
+class _Tenure:
+    """The claim of a program on one lock or ephemeral key. The thread or task that acquires it calls the constructor.
+
+    handle is the object through which the program would release it. None stands for the client, whose close deletes its ephemeral keys.
+    in_block says that a with statement acquires it.
+    """
+
+    def __init__(self, what: str, handle: Optional[object], *, in_block: bool) -> None:
+        self._what = what
+        self._handle = None if handle is None else weakref.ref(handle)
+        self._thread = weakref.ref(vars(_thread_marks).setdefault("mark", _ThreadMark()))
+        self._task = _current_fate()
+        generator = _calling_generator()
+        self._in_generator = generator is not None
+        # These two describe the generator whose with statement holds the lock. A reference to its frame could keep it alive.
+        self._block_id = id(generator) if generator and in_block else 0
+        self._needs_loop = bool(generator and in_block and generator.f_code.co_flags & inspect.CO_ASYNC_GENERATOR)
+        self._renewals_unattended = 0  # This counts the renewals since the thread or task has ended.
+
+    def note_use(self) -> None:
+        """Passes the claim of a generator on to the task that is running that generator now."""
+        if self._block_id and any(id(frame) == self._block_id for frame in _callers()):
+            self._task = _current_fate()
+
+    def why_ended(self) -> str:
+        """Returns why the owner is gone, or "" if the renewals must go on. The thread that renews calls this before each renewal."""
+        task = self._task
+        if task and task.is_loop_closed() and (self._needs_loop or task.has_loop_left_tasks()):
+            return "the event loop of its owner was closed"
+        if task and task.failed and self._block_id:
+            if not any(_is_awaiting_in(other, self._block_id) for other in task.unfinished_tasks()):
+                return "the task that ran its generator was canceled or has failed"
+            self._block_id = 0  # another task has taken the generator over
+        if self._handle and self._handle() is None and not self._is_attended():
+            why = "the thread or task that acquired it has ended, and the program no longer refers to it"
+            logging.getLogger("ringkv").warning("%s: it will expire, because %s", self._what, why)
+            return why
+        return ""
+
+    def note_renewal(self) -> None:
+        """Asks for a garbage collection if the owner may be garbage: for a generator always, and otherwise at doubling intervals."""
+        if self._in_generator:
+            _collector.request()
+        elif self._handle and not (self._is_attended() and self._thread()):
+            self._renewals_unattended += 1
+            if bin(self._renewals_unattended).count("1") == 1:
+                _collector.request()
+
+    def _is_attended(self) -> bool:
+        """Whether the task that acquired it is still running, or the thread if it was no task."""
+        task = self._task
+        return task.is_running() if task else self._thread() is not None
+
+
 # --------------------------------------------------------------------------------------------------------------------------------- _lock.py
 # Distributed locks.
 
@@ -1481,6 +1671,58 @@ _MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
 
 class _LockClient(_Requester, Protocol):
     _waits: Set[Lock]  # Closing the client ends the waits for these locks.
+
+
+class _Grant:
+    """One acquisition of a lock. The thread that renews it refers only to this, so that Python can free a Lock that the program drops."""
+
+    def __init__(self, client: _Requester, name: Data, ttl: float, token: int = 0, sent: float = 0.0) -> None:
+        self._client, self._name, self._ttl = client, name, ttl
+        self._target = f"{_path('/v1/locks/', client._prefix, name)}?token={token}"
+        self.expiry = self._until(sent)  # when others may have it, on this process's clock
+        self.why = "it could not be renewed in time"  # check gives this reason once the lock is lost.
+        self.abandoned = False  # Its owner is gone, and has not called release since.
+        self.lost, self.done, self.released = threading.Event(), threading.Event(), threading.Event()
+
+    def lose(self) -> None:
+        self.lost.set()
+        self.done.set()
+
+    def _until(self, sent: float) -> float:
+        """When others may have a lock whose ttl was started by a request of that time. 5 % are for differences of clocks."""
+        return sent + 0.95 * self._ttl
+
+    def renew(self, timeout: Optional[float]) -> None:
+        sent = time.monotonic()
+        self.send("renew lock", "PUT", timeout)
+        self.expiry = self._until(sent)
+
+    def keep(self, tenure: _Tenure) -> None:
+        """Renews the lock until it is released or lost, or its owner is gone."""
+        pause = self._ttl / 3
+        while not self.released.wait(max(0.0, min(pause, self.expiry - time.monotonic()))):
+            if why := tenure.why_ended():
+                self.why = f"it is no longer renewed, because {why}"
+                self.abandoned = True
+                self.lose()
+                return
+            left = self.expiry - time.monotonic()
+            try:
+                if left > 0:
+                    self.renew(left)
+                    tenure.note_renewal()
+                pause = self._ttl / 3
+            except LockLostError:
+                left = 0
+            except Error:
+                pause = self._ttl / 20
+            if left <= 0 or self.lost.is_set():  # check may have been faster, after the process was suspended
+                self.lose()
+                return
+
+    def send(self, op: str, method: str, timeout: Optional[float]) -> None:
+        body, headers = (b"{}", {"Content-Type": "application/json"}) if method == "PUT" else (None, {})
+        self._client._send(_Request(_quoted(op, self._name), method, self._target, body, headers, True), timeout)
 
 
 class Lock:
@@ -1493,6 +1735,9 @@ class Lock:
 
     A process that was suspended can lose the lock without knowing. if_lock makes its writes fail then. Send lock.token to
     other systems: later holders have larger ones.
+
+    The client renews the lock while the thread or task that acquired it runs, or the program still refers to this object. After that, the
+    lock expires.
 
     A forked process does not hold the lock of its parent: there lost is set, check raises, and release does nothing. It may
     acquire the lock for itself.
@@ -1510,11 +1755,12 @@ class Lock:
         self.name, self.token = name, 0
         self._client, self._ttl, self._wait, self._owner = client, _seconds(ttl), wait, owner
         self._target = _path("/v1/locks/", client._prefix, name)
-        self._expiry = 0.0  # when others may have it, on this process's clock
+        self._grant = _Grant(client, name, self._ttl)  # the latest acquisition, or a placeholder before the first
+        self._tenure: Optional[_Tenure] = None  # of the latest call that has tried to acquire it
+        self._task_tenure: Optional[_Tenure] = None  # AsyncLock sets it, because a thread acquires the lock on behalf of its task.
         self._closed = False
         self._parting = _PARTING  # After a wait has ended, it tries for so many seconds to release a lock that was granted meanwhile.
         self._process, self._inherited = os.getpid(), False  # token is that of a parent
-        self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
         self._waiting: Optional[threading.Event] = None  # while a thread is in acquire; set when it shall give up
         self._mutex = threading.RLock()  # makes acquire either give up or hold the lock; a signal handler may call release
 
@@ -1522,17 +1768,17 @@ class Lock:
     def lost(self) -> threading.Event:
         """Set when the lock is lost: wait for it, or ask lost.is_set()."""
         self._notice_fork()
-        return self._lost
+        return self._grant.lost
 
     @property
     def done(self) -> threading.Event:
         """Set with lost, and by release."""
         self._notice_fork()
-        return self._done
+        return self._grant.done
 
     @_hooked("lock", "self.name")
     def __enter__(self) -> Lock:
-        held = self._acquire(self._wait)
+        held = self._acquire(self._wait, in_block=True)
         if held:
             raise held
         return self
@@ -1554,16 +1800,17 @@ class Lock:
 
         Another thread ends the wait with release or close, or by closing the client.
         """
-        return self._acquire(self._wait if wait is None else wait) is None
+        return self._acquire(self._wait if wait is None else wait, in_block=False) is None
 
     @_hooked("unlock", "self.name")
     def release(self) -> None:
         """Releases the lock, or ends the wait for it. A LockLostError says that somebody else may have had it before this call."""
         if self._end_wait() or self._inherited:
             return
+        self._grant.abandoned = False
         self.check()
-        self._released.set()
-        self._done.set()
+        self._grant.released.set()
+        self._grant.done.set()
         self._send("unlock", "DELETE", None)
 
     def close(self) -> None:
@@ -1582,22 +1829,23 @@ class Lock:
         self._notice_fork()
         if self._inherited:
             raise LockLostError(f"{_quoted('lock', self.name)}: it was acquired before a fork, and stays with the parent process")
-        if not self.token or self._released.is_set():
+        grant = self._grant
+        if not self.token or grant.released.is_set():
             raise LockLostError(f"{_quoted('lock', self.name)}: it is not acquired")
-        if self._lost.is_set() or time.monotonic() >= self._expiry:
-            self._lost.set()
-            self._done.set()
-            raise LockLostError(f"{_quoted('lock', self.name)}: it could not be renewed in time; stop the work")
+        if grant.lost.is_set() or time.monotonic() >= grant.expiry:
+            grant.lose()
+            raise LockLostError(f"{_quoted('lock', self.name)}: {grant.why}; stop the work")
+        if self._tenure:
+            self._tenure.note_use()
 
     def _notice_fork(self) -> None:
         """Drops what belongs to a parent's threads. Not all servers run the hooks of os.register_at_fork, so it asks for the process id."""
         if self._process == os.getpid():
             return
         self._inherited, self._mutex, self._waiting = bool(self.token or self._waiting), threading.RLock(), None
-        self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
+        self._grant = _Grant(self._client, self.name, self._ttl)
         if self._inherited:
-            self._lost.set()
-            self._done.set()
+            self._grant.lose()
         self._process = os.getpid()
 
     def _end_wait(self) -> bool:
@@ -1608,15 +1856,21 @@ class Lock:
                 self._waiting.set()
             return self._waiting is not None
 
-    def _acquire(self, wait: Optional[Seconds]) -> Optional[LockHeldError]:
+    def _require_no_holder(self) -> None:
+        if self.token and not self._grant.done.is_set():
+            raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
+        if self._grant.abandoned:  # when Python collects that owner, its with statement would release the lock of the next one
+            raise RuntimeError(f"{_quoted('lock', self.name)}: an earlier owner has not released this object; ask the client for a new one")
+
+    def _acquire(self, wait: Optional[Seconds], *, in_block: bool) -> Optional[LockHeldError]:
         """Returns who holds the lock if it could not be had."""
         until = time.monotonic() + (float("inf") if wait is None else _seconds(wait))
         self._notice_fork()
         with self._mutex:
             if self._waiting:
                 raise RuntimeError(f"{_quoted('lock', self.name)}: another thread waits with this object; call Client.lock in each thread")
-            if self.token and not self._released.is_set() and not self._lost.is_set():
-                raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
+            self._require_no_holder()
+            self._tenure = self._task_tenure or _Tenure(_quoted("lock", self.name), self, in_block=in_block)
             self._waiting = stop = threading.Event()
         self._client._waits.add(self)
         try:
@@ -1673,11 +1927,11 @@ class Lock:
 
     def _hold(self, token: int, sent: float, stop: threading.Event) -> bool:
         """Starts to renew a lock that was requested at that time. Returns False if it is lost already, or not wanted any more."""
-        self.token, self._lost, self._done, self._released = token, threading.Event(), threading.Event(), threading.Event()
-        self._expiry, self._inherited = self._until(sent), False
+        self._grant = _Grant(self._client, self.name, self._ttl, token, sent)
+        self.token, self._inherited = token, False
         if time.monotonic() - sent > self._ttl / 3 and not stop.is_set():  # it may be anywhere in its ttl
             try:
-                self._renew(None)
+                self._grant.renew(None)
             except Error as e:
                 self.token = 0
                 if isinstance(e, LockLostError):
@@ -1687,8 +1941,7 @@ class Lock:
         try:
             with self._mutex:
                 if not stop.is_set():
-                    events = (self._lost, self._done, self._released)
-                    threading.Thread(target=_background(self._keep), args=events, name="ringkv lock", daemon=True).start()
+                    threading.Thread(target=_background(self._grant.keep), args=(self._tenure,), name="ringkv lock", daemon=True).start()
                     self._client._waits.discard(self)
                     self._waiting = None
                     kept = True
@@ -1704,36 +1957,8 @@ class Lock:
         self._parting = max(_PARTING, min(self._ttl, self._client._timeout))
         self.close()
 
-    def _until(self, sent: float) -> float:
-        """When others may have a lock whose ttl was started by a request of that time. 5 % are for differences of clocks."""
-        return sent + 0.95 * self._ttl
-
-    def _renew(self, timeout: Optional[float]) -> None:
-        sent = time.monotonic()
-        self._send("renew lock", "PUT", timeout)
-        self._expiry = self._until(sent)
-
-    def _keep(self, lost: threading.Event, done: threading.Event, released: threading.Event) -> None:
-        """Renews the lock until it is released or lost."""
-        pause = self._ttl / 3
-        while not released.wait(max(0.0, min(pause, self._expiry - time.monotonic()))):
-            left = self._expiry - time.monotonic()
-            try:
-                if left > 0:
-                    self._renew(left)
-                pause = self._ttl / 3
-            except LockLostError:
-                left = 0
-            except Error:
-                pause = self._ttl / 20
-            if left <= 0 or lost.is_set():  # check may have been faster, after the process was suspended
-                lost.set()
-                done.set()
-                return
-
     def _send(self, op: str, method: str, timeout: Optional[float]) -> None:
-        body, headers = (b"{}", {"Content-Type": "application/json"}) if method == "PUT" else (None, {})
-        self._client._send(_Request(_quoted(op, self.name), method, f"{self._target}?token={self.token}", body, headers, True), timeout)
+        self._grant.send(op, method, timeout)
 
 
 # ------------------------------------------------------------------------------------------------------------------------------- _stream.py
@@ -2088,10 +2313,16 @@ class Ephemeral:
         self._refusal = ""  # the last one since the last renewal, after a colon
         self._watch: Optional[Watch] = None
         self._process = os.getpid()
+        self._tenure = _Tenure(self._op, None, in_block=False)
         self._sent = self._create(time.monotonic() + timeout)  # of the request that has started the ttl
         client._ephemerals.add(self)
-        for target in (self._renew, self._expire, self._observe):
-            threading.Thread(target=_background(target), name="ringkv ephemeral key", daemon=True).start()
+        try:
+            for target in (self._renew, self._expire, self._observe):
+                threading.Thread(target=_background(target), name="ringkv ephemeral key", daemon=True).start()
+        except RuntimeError:  # the process may have no further thread, and the program gets nothing to close
+            with contextlib.suppress(Error):  # then the ttl ends it
+                self.close(timeout=_PARTING)
+            raise
 
     @property
     def done(self) -> threading.Event:
@@ -2103,6 +2334,7 @@ class Ephemeral:
         return inherited
 
     def __enter__(self) -> Ephemeral:
+        self._tenure = _Tenure(self._op, None, in_block=True)
         return self
 
     def __exit__(self, *exc: object) -> None:
@@ -2119,6 +2351,7 @@ class Ephemeral:
             self._end("it could not be renewed in time" + self._refusal)
         if self._why:
             raise KeyLostError(f"{self._op}: {self._why}")
+        self._tenure.note_use()
 
     @_hooked("close ephemeral", "self.key")
     def close(self, *, timeout: Optional[Seconds] = None) -> None:
@@ -2188,12 +2421,17 @@ class Ephemeral:
         return self._client._send(request, deadline - time.monotonic())
 
     def _renew(self) -> None:
-        """Renews the key until it ends."""
+        """Renews the key until it ends, or its owner is gone."""
         pause = 0.0
         while not self.done.wait(max(pause, self._sent + self._ttl / 3 - time.monotonic())):
+            if why := self._tenure.why_ended():
+                self._client._ephemerals.discard(self)
+                self._end(f"it is no longer renewed, because {why}")
+                return
             try:
                 self.check()
                 self._sent, self._refusal, pause = self._write(time.monotonic() + self._left()), "", 0.0
+                self._tenure.note_renewal()
             except ConditionFailedError:
                 self._end("it has expired, or somebody else has deleted or written it")
             except Error as e:
@@ -2217,6 +2455,8 @@ class Ephemeral:
                         self._end("it has expired, or somebody else has deleted or written it")
             except Error:
                 pass  # renewals find every loss too, only later
+            if self._watch:  # close would keep the socket for as long as anything refers to the key
+                self._watch._disconnect()
 
     def _taken(self, changes: Watch) -> bool:
         """Returns True as soon as the key is not ours, and False when the watch is closed."""
@@ -6401,6 +6641,28 @@ _cleanups: Set[concurrent.futures.Future[Any]] = set()
 atexit.register(lambda: _cleanups and concurrent.futures.wait(_cleanups.copy(), _PARTING))
 
 
+def _may_await() -> bool:
+    """Returns False in a coroutine that Python is destroying, as after its loop was closed. A generator may await while it is closed."""
+    if _running_loop() is None:
+        return False
+    _, error, trace = sys.exc_info()
+    if not isinstance(error, GeneratorExit) or trace is None:
+        return True
+    while trace.tb_next:  # the last frame is the one that is being closed
+        trace = trace.tb_next
+    return not trace.tb_frame.f_code.co_flags & inspect.CO_COROUTINE
+
+
+def _detach(cleanup: Callable[[], object]) -> None:
+    """Runs a cleanup that no task can wait for. It avoids the pool, whose mutex a thread may hold while it collects garbage."""
+    if sys.is_finalizing():  # Thread.start would never return
+        return
+    job = _Job(_Wakeups(), cleanup)
+    with contextlib.suppress(RuntimeError):  # the process may have no further thread; then the ttl ends a lock or key
+        threading.Thread(target=job.run, name="ringkv cleanup", daemon=True).start()
+        job.delay_exit()
+
+
 class _Wakeups:
     """Tells one event loop that jobs have ended. A wakeup costs several system calls, so one reports all that end before the loop runs."""
 
@@ -6443,10 +6705,20 @@ class _Job(Generic[T]):
             self.future.set_result(self._context.run(self._call))
         except BaseException as e:
             self.future.set_exception(e)
+        finally:
+            del self._call  # that of start_wait refers to this job, and the circle would keep the result until a garbage collection
 
-    def refuse(self) -> None:
-        reason = "the call was not sent, because the process cannot start another thread. Let fewer tasks wait, or raise its limit"
+    def refuse(self, error: RuntimeError) -> None:
+        """Fails the job with the error of Thread.start. Some releases of Python 3.12 start no thread once the main thread has ended."""
+        reason = f"the call was not sent, because the process cannot start another thread: {error}"
+        if "shutdown" not in str(error):
+            reason += ". Let fewer tasks wait, or raise its limit"
         self.future.set_exception(UnavailableError(reason))
+
+    def delay_exit(self) -> None:
+        """Makes the process wait briefly for the job before it exits."""
+        _cleanups.add(self.future)
+        self.future.add_done_callback(_cleanups.discard)
 
     async def result(self) -> T:
         """Waits until the job has ended. Canceling the task does not affect the job."""
@@ -6455,14 +6727,54 @@ class _Job(Generic[T]):
 
     async def wait_briefly(self) -> None:
         """Gives the cleanup of a canceled task _PARTING seconds. It goes on after that, and after a further cancellation."""
-        _cleanups.add(self.future)
-        self.future.add_done_callback(_cleanups.discard)
+        self.delay_exit()
         await asyncio.wait([self._ended()], timeout=_PARTING)
 
     def _ended(self) -> asyncio.Future[None]:
         ended, wakeups = asyncio.get_running_loop().create_future(), self._wakeups
         self.future.add_done_callback(lambda _: wakeups.add(ended))
         return ended
+
+
+class _LoopMonitor:
+    """Ends the waits of tasks whose event loop is closed. asyncio reports that to nobody, so a thread looks for it while any job waits."""
+
+    def __init__(self) -> None:
+        self._waits: Dict[Callable[[], object], asyncio.AbstractEventLoop] = {}  # Whoever removes a function may call it.
+        self._running = threading.Lock()  # The thread holds it.
+
+    @contextlib.contextmanager
+    def guarding(self, loop: asyncio.AbstractEventLoop, abandon: Callable[[], object]) -> Iterator[None]:
+        """Calls abandon in another thread if the loop is closed before the block has ended."""
+        self._waits[abandon] = loop
+        self._start()
+        try:
+            yield
+        finally:
+            self._abandon_if_closed(abandon, loop)
+            self._waits.pop(abandon, None)
+
+    def _abandon_if_closed(self, abandon: Callable[[], object], loop: asyncio.AbstractEventLoop) -> None:
+        if loop.is_closed() and self._waits.pop(abandon, None) is not None:
+            _detach(abandon)
+
+    def _start(self) -> None:
+        if self._waits and self._running.acquire(blocking=False):
+            try:
+                threading.Thread(target=self._run, name="ringkv loop monitor", daemon=True).start()
+            except RuntimeError:  # the process may have no further thread; the next wait tries again
+                self._running.release()
+
+    def _run(self) -> None:
+        while self._waits:
+            time.sleep(_GLANCE)
+            self._check_loops()
+        self._running.release()
+        self._start()  # a wait may have begun meanwhile
+
+    def _check_loops(self) -> None:
+        for abandon, loop in self._waits.copy().items():
+            self._abandon_if_closed(abandon, loop)
 
 
 class _Pool:
@@ -6476,6 +6788,7 @@ class _Pool:
         import queue  # not at the top, because a program that uses only Client may have a queue.py of its own
 
         self.turns = _Turns()
+        self.monitor = _LoopMonitor()
         self._wakeups: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Wakeups] = weakref.WeakKeyDictionary()
         self._close_connections = close_connections
         self._jobs: queue.SimpleQueue[Optional[_Job[Any]]] = queue.SimpleQueue()  # None asks a spare thread to end.
@@ -6494,10 +6807,10 @@ class _Pool:
             if self._spare:
                 return
             self._spare = 1
-        if not self._start_thread():
+        if error := self._start_thread():
             while not self._leave():
                 if refused := self._take(0):
-                    refused.refuse()
+                    refused.refuse(error)
 
     def set_closed(self, closed: bool) -> None:
         """A closed pool still runs jobs. But it keeps no spare thread, and no connection that a job has left."""
@@ -6505,13 +6818,13 @@ class _Pool:
         if closed and self._spare:
             self._jobs.put(None)
 
-    def _start_thread(self) -> bool:
-        """Returns False if the process may have no further thread."""
+    def _start_thread(self) -> Optional[RuntimeError]:
+        """Returns the error if the process may have no further thread."""
         try:
             threading.Thread(target=self._serve, name="ringkv asyncio", daemon=True).start()
-            return True
-        except RuntimeError:
-            return False
+            return None
+        except RuntimeError as e:
+            return e
 
     def _serve(self) -> None:
         while self._run_next() or not self._leave():
@@ -6538,8 +6851,8 @@ class _Pool:
             is_last = self._spare == 1
             if not is_last:  # otherwise its successor takes its place
                 self._spare -= 1
-        if is_last and not self._start_thread():
-            self._run_as_last(job)
+        if is_last and (error := self._start_thread()):
+            self._run_as_last(job, error)
             return True
         job.run()
         with self._mutex:
@@ -6556,10 +6869,10 @@ class _Pool:
             return False
 
     @staticmethod
-    def _run_as_last(job: _Job[Any]) -> None:
+    def _run_as_last(job: _Job[Any], error: RuntimeError) -> None:
         """The last thread that the process may have refuses waits, so that it can still run the calls that end them."""
         if job.waits:
-            job.refuse()
+            job.refuse(error)
         else:
             job.run()
 
@@ -6627,25 +6940,46 @@ class _Threads:
         self.closings += 1
         self.pool().set_closed(True)
 
-    def start(self, call: Callable[[], T], *, waits: bool = False) -> _Job[T]:
-        """Starts a call at once. This is for calls that wait, and for those that end waits."""
+    def start(self, call: Callable[[], T]) -> _Job[T]:
+        """Starts a call at once. This is for calls that end waits."""
         pool = self.pool()
-        job = _Job(pool.wakeups(asyncio.get_running_loop()), call, waits=waits)
+        job = _Job(pool.wakeups(asyncio.get_running_loop()), call)
         pool.submit(job)
         return job
 
-    async def finish(self, call: Callable[[], T]) -> T:
-        """Runs a call that releases something. It runs to its end even if the task is canceled."""
+    def start_wait(self, call: Callable[[], T], abandon: Callable[[_Job[T]], object]) -> _Job[T]:
+        """Starts a call that waits. If the event loop is closed meanwhile, abandon runs in a thread, and must end the call."""
+        pool, loop = self.pool(), asyncio.get_running_loop()
+
+        def guarded() -> T:
+            with pool.monitor.guarding(loop, lambda: abandon(job)):
+                return call()
+
+        job = _Job(pool.wakeups(loop), guarded, waits=True)
+        pool.submit(job)
+        return job
+
+    async def finish(self, call: Callable[[], object], *, briefly: bool = False) -> None:
+        """Runs a call that releases something. It runs to its end even if the task is canceled or destroyed.
+
+        With briefly, the task waits only as long as a canceled one does, and gets no error.
+        """
+        if not _may_await():
+            _detach(call)
+            return
         job = self.start(call)
+        if briefly:
+            await job.wait_briefly()
+            return
         try:
-            return await job.result()
+            await job.result()
         except asyncio.CancelledError:
             await job.wait_briefly()
             raise
 
     async def wait(self, call: Callable[[], T], undo: Callable[[_Job[T]], object]) -> T:
-        """Runs a call that acquires something. If the task is canceled, undo runs in a thread, to end the call and release its result."""
-        job = self.start(call, waits=True)
+        """Runs a call that acquires something. If the task is canceled or its loop is closed, undo ends it and releases its result."""
+        job = self.start_wait(call, undo)
         try:
             return await job.result()
         except asyncio.CancelledError:
@@ -6677,7 +7011,7 @@ class _AsyncEvent:
                 pass
 
         try:
-            await self._threads.start(wait, waits=True).result()
+            await self._threads.start_wait(wait, lambda _: abandoned.set()).result()
         finally:
             abandoned.set()
         return True
@@ -6686,10 +7020,7 @@ class _AsyncEvent:
 async def _exit(threads: _Threads, held: ContextManager[object], kind: Optional[Type[BaseException]]) -> None:
     """Leaves the with statement of a blocking lock or key. A task that was canceled does not wait for a slow cluster."""
     leave = functools.partial(held.__exit__, kind, None, None)
-    if kind and issubclass(kind, asyncio.CancelledError):
-        await threads.start(leave).wait_briefly()
-    else:
-        await threads.finish(leave)
+    await threads.finish(leave, briefly=kind is not None and issubclass(kind, asyncio.CancelledError))
 
 
 class _LockWaits:
@@ -6701,28 +7032,45 @@ class _LockWaits:
     def __init__(self, threads: _Threads) -> None:
         self._threads = threads
         self._admitted: Dict[Lock, asyncio.Future[None]] = {}  # Each future is done when its task shall call the blocking Lock.
-        self._queues: Dict[Tuple[asyncio.AbstractEventLoop, str], Deque[Lock]] = {}  # Only its event loop uses a queue.
+        self._queues: Dict[asyncio.AbstractEventLoop, Dict[str, Deque[Lock]]] = {}  # While a loop is open, only it uses its queues.
 
     def __contains__(self, lock: Lock) -> bool:
-        return lock in self._admitted
+        admitted = self._admitted.get(lock)
+        return admitted is not None and not admitted.get_loop().is_closed()
 
     @contextlib.contextmanager
     def queued(self, lock: Lock) -> Iterator[asyncio.Future[None]]:
         """Puts a lock into its queue for the block. Yields a future that is done when it is the first, or is abandoned."""
+        self._forget_closed_loops()
         loop = asyncio.get_running_loop()
-        waiting = self._queues.setdefault((loop, lock._target), collections.deque())
+        waiting = self._queues.setdefault(loop, {}).setdefault(lock._target, collections.deque())
         waiting.append(lock)
         self._admitted[lock] = loop.create_future()
         try:
             self._admit(lock if lock._closed else waiting[0])
             yield self._admitted[lock]
         finally:
-            waiting.remove(lock)
-            del self._admitted[lock]
-            if waiting:
-                self._admit(waiting[0])
-            else:
-                del self._queues[loop, lock._target]
+            if not loop.is_closed():
+                self._leave(loop, lock)
+
+    def _leave(self, loop: asyncio.AbstractEventLoop, lock: Lock) -> None:
+        queues = self._queues[loop]
+        waiting = queues[lock._target]
+        waiting.remove(lock)
+        del self._admitted[lock]
+        if waiting:
+            self._admit(waiting[0])
+        else:
+            del queues[lock._target]
+        if not queues:
+            del self._queues[loop]
+
+    def _forget_closed_loops(self) -> None:
+        """Drops the queues whose tasks never run again, so that Python can free those tasks."""
+        for loop in list(self._queues):
+            if loop.is_closed():
+                for lock in itertools.chain(*self._queues.pop(loop, {}).values()):
+                    del self._admitted[lock]
 
     def _admit(self, lock: Lock) -> None:
         if not self._admitted[lock].done():
@@ -6752,6 +7100,7 @@ class AsyncLock:
         await kv.txn().if_lock(lock).put("report", "done").commit()
 
     Canceling the task ends its wait, and async with then releases the lock. A thread renews the lock, even while the event loop is busy.
+    The lock expires if its loop is closed with unfinished tasks, or if async with is in a generator whose task is canceled or fails.
 
     The tasks of a client get a lock in their order. Only the first of them waits at the cluster, so other clients get turns in between.
     """
@@ -6784,7 +7133,7 @@ class AsyncLock:
         return _AsyncEvent(self._blocking.done, self._threads)
 
     async def __aenter__(self) -> AsyncLock:
-        if not await self._acquire(Lock.__enter__, None):
+        if not await self._acquire(None, in_block=True):
             raise LockHeldError(f"{_quoted('lock', self.name)}: the wait was canceled")
         return self
 
@@ -6792,8 +7141,8 @@ class AsyncLock:
         await _exit(self._threads, self._give_up(), kind)
 
     async def acquire(self, wait: Optional[Seconds] = None) -> bool:
-        """See Lock.acquire. After it has returned True, only release or close releases the lock, so prefer async with."""
-        return await self._acquire(Lock.acquire, wait)
+        """See Lock.acquire. After it has returned True, canceling the task does not release the lock, so prefer async with."""
+        return await self._acquire(wait, in_block=False)
 
     async def release(self) -> None:
         """See Lock.release."""
@@ -6820,17 +7169,21 @@ class AsyncLock:
         if not last._closed:
             if last in self._waits:
                 raise RuntimeError(f"{_quoted('lock', self.name)}: another task waits with this object; call AsyncClient.lock in each task")
-            if last.token and not last.done.is_set():
-                raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
+            last._require_no_holder()
         self._blocking = self._new_lock()
         self._blocking._closed = self._closed
         return self._blocking
 
-    async def _acquire(self, acquire: Callable[[Lock], object], wait: Optional[Seconds]) -> bool:
-        """Calls acquire when the task is the first in its queue. If wait is over before that, acquire tries once, and says who holds it."""
+    async def _acquire(self, wait: Optional[Seconds], *, in_block: bool) -> bool:
+        """Asks for the lock when the task is the first in its queue. If wait is over before that, it tries once, and says who holds it."""
         wait = self._wait if wait is None else wait
         until = time.monotonic() + (math.inf if wait is None else _seconds(wait))
         lock = self._begin_acquisition()
+        lock._task_tenure = _Tenure(_quoted("lock", self.name), self, in_block=in_block)
+
+        def acquire() -> object:
+            return lock.__enter__() if in_block else lock.acquire()
+
         with self._waits.queued(lock) as admitted:
             if not admitted.done():
                 await asyncio.wait([admitted], timeout=until - time.monotonic())
@@ -6838,7 +7191,7 @@ class AsyncLock:
                 return False
             lock._wait = max(until - time.monotonic(), 0.0)
             try:
-                acquired = await self._threads.wait(lambda: acquire(lock), functools.partial(_release_late, lock))
+                acquired = await self._threads.wait(acquire, functools.partial(_release_late, lock))
             except asyncio.CancelledError:
                 lock._closed = True
                 raise
@@ -6849,7 +7202,7 @@ class AsyncLock:
 
 
 def _release_late(lock: Lock, acquiring: _Job[Any]) -> None:
-    """Ends the wait of a canceled task. Returns when a lock that was granted meanwhile is released."""
+    """Ends the wait of a task that is canceled, or whose loop is closed. Returns when a lock that was granted meanwhile is released."""
     lock._close_patiently()
     concurrent.futures.wait([acquiring.future])
 
@@ -6874,6 +7227,7 @@ class AsyncEphemeral:
         return _AsyncEvent(self._blocking.done, self._threads)
 
     async def __aenter__(self) -> AsyncEphemeral:
+        self._blocking._tenure = _Tenure(self._blocking._op, self, in_block=True)
         return self
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], *exc: object) -> None:
@@ -6971,7 +7325,7 @@ class _AsyncFeed(Generic[T]):
             await asyncio.sleep(0)
         if result := self._feed._buffered():
             return result
-        self._job = self._threads.start(lambda: self._feed.poll(timeout), waits=True)
+        self._job = self._threads.start_wait(lambda: self._feed.poll(timeout), lambda _: self._close("canceled"))
         try:
             return await self._job.result()
         except Error:
@@ -7219,6 +7573,7 @@ class _LoopCalls:
         self._context = contextvars.copy_context()
         self._tasks: Set[asyncio.Task[Any]] = set()  # Only the event loop uses this and _canceled.
         self._canceled = False
+        self._abandoned: concurrent.futures.Future[object] = concurrent.futures.Future()  # It is done once the loop is closed.
 
     def handle(
         self, handle: Callable[[AsyncTx, GroupEntry], object], threads: _Threads, timeout: Optional[Seconds], tx: Tx, entry: GroupEntry,
@@ -7232,16 +7587,26 @@ class _LoopCalls:
             return result
 
         limit = math.inf if timeout is None else _seconds(timeout)
-        future = asyncio.run_coroutine_threadsafe(self._track(run), self._loop)
-        if not concurrent.futures.wait([future], min(limit, threading.TIMEOUT_MAX)).done:
-            future.cancel()
-            raise TimeoutError(f"handle was canceled, because consume has timeout={limit:g}")
-        return future.result()  # a CancelledError arrives as that of concurrent.futures, which is an ordinary Exception
+        return self._run_on_loop(run, limit)
 
     def report(self, on_problem: Callable[[JournalProblem], object], problem: JournalProblem) -> None:
         """Runs on_problem on the event loop, and waits for it."""
         run = functools.partial(_call_and_await, "on_problem", on_problem, problem)
-        asyncio.run_coroutine_threadsafe(self._track(run), self._loop).result()
+        self._run_on_loop(run, math.inf)
+
+    def _run_on_loop(self, run: Callable[[], Awaitable[object]], limit: float) -> object:
+        tracked = self._track(run)
+        try:
+            future = asyncio.run_coroutine_threadsafe(tracked, self._loop)
+        except RuntimeError:  # the loop is closed, and the worker is about to learn that
+            tracked.close()
+            return self._abandoned.result()
+        seconds = min(limit, threading.TIMEOUT_MAX)
+        done = concurrent.futures.wait([future, self._abandoned], seconds, concurrent.futures.FIRST_COMPLETED).done
+        if not done:
+            future.cancel()
+            raise TimeoutError(f"handle was canceled, because consume has timeout={limit:g}")
+        return done.pop().result()  # a CancelledError arrives as that of concurrent.futures, which is an ordinary Exception
 
     async def _track(self, run: Callable[[], Awaitable[object]]) -> object:
         # The task inherits the context of the worker's thread, such as the hook's span. It gets the other variables from the caller.
@@ -7264,15 +7629,26 @@ class _LoopCalls:
         for task in self._tasks:
             task.cancel()
 
+    def abandon(self) -> None:
+        """Fails all present and future calls, because the loop is closed."""
+        self._abandoned.set_exception(concurrent.futures.CancelledError())
+
 
 async def _work(worker: _Worker, threads: _Threads, calls: _LoopCalls, stop: Union[asyncio.Event, threading.Event, None]) -> None:
-    """Runs a worker until it ends. stop lets its running transactions finish, and canceling the task aborts them."""
+    """Runs a worker until it ends. stop lets its running transactions finish, and canceling the task or closing its loop aborts them."""
+
+    def abandon(job: _Job[None]) -> None:
+        worker.ended.set()
+        calls.abandon()
+        job.interruption.set(_CANCELED)
+
+    loop = asyncio.get_running_loop()
     stopping: Optional[asyncio.Future[None]] = None
     if stop and inspect.iscoroutinefunction(stop.wait):
         stopping = asyncio.ensure_future(_end_when(cast(asyncio.Event, stop), worker))
         stop = None
     worker.client._workers.add(worker)  # so that close finds it before its thread runs
-    job = threads.start(functools.partial(_background(worker.run), stop or worker.ended), waits=True)
+    job = threads.start_wait(functools.partial(_background(worker.run), stop or worker.ended), abandon)
     try:
         await job.result()
         if stopping and stopping.done():
@@ -7285,9 +7661,10 @@ async def _work(worker: _Worker, threads: _Threads, calls: _LoopCalls, stop: Uni
         raise
     finally:
         worker.client._workers.discard(worker)
-        calls.cancel()  # the worker may have given up a call that hangs
-        if stopping:
-            stopping.cancel()
+        if not loop.is_closed():  # otherwise its tasks cannot be canceled
+            calls.cancel()  # the worker may have given up a call that hangs
+            if stopping:
+                stopping.cancel()
 
 
 async def _end_when(stop: asyncio.Event, worker: _Worker) -> None:
@@ -7310,21 +7687,31 @@ async def _open(threads: _Threads, call: Callable[[], _Blocking], wrap: Callable
 
     def undo(job: _Job[_Blocking]) -> None:
         job.interruption.set(_CANCELED)
-        job.future.result().close()
+        opened = job.future.result()
+        opened.close()
+        if isinstance(opened, Watch):  # close would keep the socket for as long as a traceback refers to the job
+            opened._disconnect()
 
     return wrap(await threads.wait(call, undo), threads)
 
 
 async def _create_ephemeral(threads: _Threads, create: Callable[[], Ephemeral]) -> AsyncEphemeral:
     closings = threads.closings
-    key = await _open(threads, create, AsyncEphemeral)
+    tenure = _Tenure("ephemeral key", None, in_block=False)
+
+    def create_for_task() -> Ephemeral:
+        blocking = create()
+        blocking._tenure = tenure
+        return blocking
+
+    key = await _open(threads, create_for_task, AsyncEphemeral)
     if threads.closings != closings:  # the client was closed before it knew the key
         await key.close()
     return key
 
 
-class _Opening(Generic[_Opened]):
-    """Opens something: await it, or use it in async with, which also closes that."""
+class _Opening(Coroutine[Any, Any, _Opened]):
+    """Opens something: await it, or use it in async with, which also closes that. It is a coroutine, so it can be run as a task."""
 
     _opened: _Opened
 
@@ -7334,8 +7721,18 @@ class _Opening(Generic[_Opened]):
     def __await__(self) -> Generator[Any, None, _Opened]:
         return self._opening.__await__()
 
+    def send(self, value: Any) -> Any:
+        return self._opening.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._opening.throw(*error)
+
+    def close(self) -> None:
+        self._opening.close()
+
     async def __aenter__(self) -> _Opened:
         self._opened = await self._opening
+        await self._opened.__aenter__()
         return self._opened
 
     async def __aexit__(self, *exc: Any) -> None:

@@ -211,6 +211,19 @@ class TestCalls(AsyncTest):
         await key.done.wait()
         self.assertRaises(ringkv.KeyLostError, key.check)
 
+    async def test_openings_run_as_tasks(self):
+        for opening in (lambda: self.kv.put_ephemeral("e", ""), lambda: self.kv.watch("w/"), lambda: self.kv.follow("{j}")):
+            canceled = asyncio.create_task(opening())
+            self.assertIn("pending", repr(canceled))
+            canceled.cancel()
+            with self.assertRaises(asyncio.CancelledError):
+                await canceled
+            opened = await asyncio.create_task(opening())
+            await opened.close()
+        self.other.put("e", "")
+        with self.assertRaises(ringkv.ConditionFailedError):
+            await asyncio.create_task(self.kv.put_ephemeral("e", ""))
+
     async def test_watch(self):
         async with self.kv.watch("w/") as changes:
             self.assertIsNone(await changes.poll(0))

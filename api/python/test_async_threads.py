@@ -96,13 +96,13 @@ class TestWaits(AsyncTest):
 class TestThreadLimit(AsyncTest):
     """The process may start only so many threads of one kind."""
 
-    def limit(self, name, count):
+    def limit(self, name, count, message="can't start new thread"):
         start, started = threading.Thread.start, []
 
         def limited(thread):
             if thread.name == name:
                 if len(started) >= count:
-                    raise RuntimeError("can't start new thread")
+                    raise RuntimeError(message)
                 started.append(thread)
             start(thread)
 
@@ -117,7 +117,7 @@ class TestThreadLimit(AsyncTest):
         await asyncio.wait(polls, return_when=asyncio.FIRST_EXCEPTION)
         await self.kv.put("k", "v")
         for result in await asyncio.gather(*polls, return_exceptions=True):
-            self.assertRegex(repr(result), "^Event|^UnavailableError.*cannot start another thread")
+            self.assertRegex(repr(result), "^Event|^UnavailableError.*cannot start another thread.*raise its limit")
         for watch in watches:
             await watch.close()
 
@@ -126,6 +126,17 @@ class TestThreadLimit(AsyncTest):
         with self.assertRaisesRegex(RuntimeError, "start new thread"):
             await self.kv.lock("l", ttl=3600).acquire()
         self.assertIsNone(self.lock_state("l"))
+
+    async def test_key_that_cannot_be_watched_is_deleted(self):
+        self.limit("ringkv ephemeral key", 2)
+        with self.assertRaisesRegex(RuntimeError, "start new thread"):
+            await self.kv.put_ephemeral("e", "", ttl=3600)
+        self.assertFalse(self.other.exists("e"))
+
+    async def test_refusal_at_shutdown_has_the_words_of_python(self):
+        self.limit("ringkv asyncio", 0, "can't create new thread at interpreter shutdown")
+        with self.assertRaisesRegex(ringkv.UnavailableError, "not sent.*: can't create new thread at interpreter shutdown$"):
+            await self.kv.get("k")
 
     async def test_watch_loses_no_event(self):
         async with self.kv.watch(key="k") as changes:

@@ -2,6 +2,7 @@
 
 # mypy: ignore-errors
 
+import contextlib
 import json
 import os
 import pathlib
@@ -31,6 +32,35 @@ def app(request, respond):
     kv.put_ephemeral("web" + request["PATH_INFO"], "", ttl=10)
     respond("200 OK", [])
     return [b"{}"]
+"""
+
+DOWNLOADS = """
+import asyncio, gc
+from fastapi import FastAPI
+from fastapi.responses import StreamingResponse
+import ringkv
+
+gc.disable()  # as in an idle process
+app, kv, akv = FastAPI(), ringkv.Client(timeout=120), ringkv.AsyncClient(timeout=120)
+
+async def async_report(name):
+    async with akv.lock(name, ttl=3), akv.put_ephemeral(name, "", ttl=3):
+        while True:
+            yield bytes(1 << 20)
+            await asyncio.sleep(0)
+
+def blocking_report(name):
+    with kv.lock(name, ttl=3), kv.put_ephemeral(name, "", ttl=3):
+        while True:
+            yield bytes(1 << 20)
+
+@app.post("/keys")
+def keys():
+    return kv.count("download/")
+
+@app.get("/{kind}/{number}")
+async def download(kind: str, number: int):
+    return StreamingResponse(globals()[kind + "_report"](f"download/{kind}/{number}"))
 """
 
 
@@ -72,6 +102,22 @@ class TestWebServers(test_ringkv.NodesTest):
         answers = [self.post(url + "/buy/lamp", Idempotency_Key=self.at + key) for key in "aabc"]
         self.assertEqual(answers, [{"left": 1}, {"left": 1}, {"left": 0}, 409])
         self.assertEqual(self.post(url + "/buy/chair", Idempotency_Key=self.at + "a"), 422)
+
+    def test_abandoned_downloads_give_up_their_locks(self):
+        url = self.serve(DOWNLOADS, f"{DEBIAN_PYTHON} -m uvicorn --fd {{fd}} --log-level warning web:app")
+        paths = [f"/{kind}/{number}" for kind in ("async", "blocking") for number in range(5)]
+        with contextlib.ExitStack() as downloads:
+            for path in paths:
+                response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url + path, timeout=PATIENCE)
+                downloads.enter_context(response).read(1)
+            with self.kv.watch("download/") as renewals:
+                renewals.poll(PATIENCE)  # by then, the server waits for its slow readers
+        eventually("the keys of the tasks are gone", lambda: not self.kv.count("download/async/"))
+        # An idle thread of AnyIO still refers to its last generator. Further requests reuse that thread, or end it after 10 s.
+        eventually("all keys are gone", lambda: self.post(url + "/keys") == 0)
+        for path in paths:
+            with self.kv.lock("download" + path, wait=PATIENCE):
+                pass
 
     def test_uwsgi_renews_between_requests(self):
         [flag] = re.findall(r"uWSGI\*\* needs `(.*?)`", PAGE)

@@ -7,10 +7,11 @@ import collections
 import concurrent.futures
 import contextlib
 import functools
+import itertools
 import math
 import threading
 import time
-from typing import Any, Callable, ContextManager, Deque, Dict, Iterator, Optional, Protocol, Tuple, Type
+from typing import Any, ContextManager, Deque, Dict, Iterator, Optional, Protocol, Type
 
 from ._async_threads import _Job, _Threads
 from ._client import Client
@@ -19,6 +20,7 @@ from ._encoding import Data, Seconds, _quoted, _seconds
 from ._ephemeral import Ephemeral
 from ._errors import LockHeldError
 from ._lock import Lock
+from ._tenure import _Tenure
 
 
 class _AsyncEvent:
@@ -41,7 +43,7 @@ class _AsyncEvent:
                 pass
 
         try:
-            await self._threads.start(wait, waits=True).result()
+            await self._threads.start_wait(wait, lambda _: abandoned.set()).result()
         finally:
             abandoned.set()
         return True
@@ -50,10 +52,7 @@ class _AsyncEvent:
 async def _exit(threads: _Threads, held: ContextManager[object], kind: Optional[Type[BaseException]]) -> None:
     """Leaves the with statement of a blocking lock or key. A task that was canceled does not wait for a slow cluster."""
     leave = functools.partial(held.__exit__, kind, None, None)
-    if kind and issubclass(kind, asyncio.CancelledError):
-        await threads.start(leave).wait_briefly()
-    else:
-        await threads.finish(leave)
+    await threads.finish(leave, briefly=kind is not None and issubclass(kind, asyncio.CancelledError))
 
 
 class _LockWaits:
@@ -65,28 +64,45 @@ class _LockWaits:
     def __init__(self, threads: _Threads) -> None:
         self._threads = threads
         self._admitted: Dict[Lock, asyncio.Future[None]] = {}  # Each future is done when its task shall call the blocking Lock.
-        self._queues: Dict[Tuple[asyncio.AbstractEventLoop, str], Deque[Lock]] = {}  # Only its event loop uses a queue.
+        self._queues: Dict[asyncio.AbstractEventLoop, Dict[str, Deque[Lock]]] = {}  # While a loop is open, only it uses its queues.
 
     def __contains__(self, lock: Lock) -> bool:
-        return lock in self._admitted
+        admitted = self._admitted.get(lock)
+        return admitted is not None and not admitted.get_loop().is_closed()
 
     @contextlib.contextmanager
     def queued(self, lock: Lock) -> Iterator[asyncio.Future[None]]:
         """Puts a lock into its queue for the block. Yields a future that is done when it is the first, or is abandoned."""
+        self._forget_closed_loops()
         loop = asyncio.get_running_loop()
-        waiting = self._queues.setdefault((loop, lock._target), collections.deque())
+        waiting = self._queues.setdefault(loop, {}).setdefault(lock._target, collections.deque())
         waiting.append(lock)
         self._admitted[lock] = loop.create_future()
         try:
             self._admit(lock if lock._closed else waiting[0])
             yield self._admitted[lock]
         finally:
-            waiting.remove(lock)
-            del self._admitted[lock]
-            if waiting:
-                self._admit(waiting[0])
-            else:
-                del self._queues[loop, lock._target]
+            if not loop.is_closed():
+                self._leave(loop, lock)
+
+    def _leave(self, loop: asyncio.AbstractEventLoop, lock: Lock) -> None:
+        queues = self._queues[loop]
+        waiting = queues[lock._target]
+        waiting.remove(lock)
+        del self._admitted[lock]
+        if waiting:
+            self._admit(waiting[0])
+        else:
+            del queues[lock._target]
+        if not queues:
+            del self._queues[loop]
+
+    def _forget_closed_loops(self) -> None:
+        """Drops the queues whose tasks never run again, so that Python can free those tasks."""
+        for loop in list(self._queues):
+            if loop.is_closed():
+                for lock in itertools.chain(*self._queues.pop(loop, {}).values()):
+                    del self._admitted[lock]
 
     def _admit(self, lock: Lock) -> None:
         if not self._admitted[lock].done():
@@ -116,6 +132,7 @@ class AsyncLock:
         await kv.txn().if_lock(lock).put("report", "done").commit()
 
     Canceling the task ends its wait, and async with then releases the lock. A thread renews the lock, even while the event loop is busy.
+    The lock expires if its loop is closed with unfinished tasks, or if async with is in a generator whose task is canceled or fails.
 
     The tasks of a client get a lock in their order. Only the first of them waits at the cluster, so other clients get turns in between.
     """
@@ -148,7 +165,7 @@ class AsyncLock:
         return _AsyncEvent(self._blocking.done, self._threads)
 
     async def __aenter__(self) -> AsyncLock:
-        if not await self._acquire(Lock.__enter__, None):
+        if not await self._acquire(None, in_block=True):
             raise LockHeldError(f"{_quoted('lock', self.name)}: the wait was canceled")
         return self
 
@@ -156,8 +173,8 @@ class AsyncLock:
         await _exit(self._threads, self._give_up(), kind)
 
     async def acquire(self, wait: Optional[Seconds] = None) -> bool:
-        """See Lock.acquire. After it has returned True, only release or close releases the lock, so prefer async with."""
-        return await self._acquire(Lock.acquire, wait)
+        """See Lock.acquire. After it has returned True, canceling the task does not release the lock, so prefer async with."""
+        return await self._acquire(wait, in_block=False)
 
     async def release(self) -> None:
         """See Lock.release."""
@@ -184,17 +201,21 @@ class AsyncLock:
         if not last._closed:
             if last in self._waits:
                 raise RuntimeError(f"{_quoted('lock', self.name)}: another task waits with this object; call AsyncClient.lock in each task")
-            if last.token and not last.done.is_set():
-                raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
+            last._require_no_holder()
         self._blocking = self._new_lock()
         self._blocking._closed = self._closed
         return self._blocking
 
-    async def _acquire(self, acquire: Callable[[Lock], object], wait: Optional[Seconds]) -> bool:
-        """Calls acquire when the task is the first in its queue. If wait is over before that, acquire tries once, and says who holds it."""
+    async def _acquire(self, wait: Optional[Seconds], *, in_block: bool) -> bool:
+        """Asks for the lock when the task is the first in its queue. If wait is over before that, it tries once, and says who holds it."""
         wait = self._wait if wait is None else wait
         until = time.monotonic() + (math.inf if wait is None else _seconds(wait))
         lock = self._begin_acquisition()
+        lock._task_tenure = _Tenure(_quoted("lock", self.name), self, in_block=in_block)
+
+        def acquire() -> object:
+            return lock.__enter__() if in_block else lock.acquire()
+
         with self._waits.queued(lock) as admitted:
             if not admitted.done():
                 await asyncio.wait([admitted], timeout=until - time.monotonic())
@@ -202,7 +223,7 @@ class AsyncLock:
                 return False
             lock._wait = max(until - time.monotonic(), 0.0)
             try:
-                acquired = await self._threads.wait(lambda: acquire(lock), functools.partial(_release_late, lock))
+                acquired = await self._threads.wait(acquire, functools.partial(_release_late, lock))
             except asyncio.CancelledError:
                 lock._closed = True
                 raise
@@ -213,7 +234,7 @@ class AsyncLock:
 
 
 def _release_late(lock: Lock, acquiring: _Job[Any]) -> None:
-    """Ends the wait of a canceled task. Returns when a lock that was granted meanwhile is released."""
+    """Ends the wait of a task that is canceled, or whose loop is closed. Returns when a lock that was granted meanwhile is released."""
     lock._close_patiently()
     concurrent.futures.wait([acquiring.future])
 
@@ -238,6 +259,7 @@ class AsyncEphemeral:
         return _AsyncEvent(self._blocking.done, self._threads)
 
     async def __aenter__(self) -> AsyncEphemeral:
+        self._blocking._tenure = _Tenure(self._blocking._op, self, in_block=True)
         return self
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], *exc: object) -> None:

@@ -15,16 +15,19 @@ import collections
 import concurrent.futures
 import contextlib
 import contextvars
+import inspect
 import os
+import sys
 import threading
 import time
 import weakref
-from typing import Any, Awaitable, Callable, Deque, Dict, Generic, Optional, Set
+from typing import Any, Awaitable, Callable, Deque, Dict, Generic, Iterator, Optional, Set
 
 from ._client import Client
-from ._deadlines import _Interruption, _PARTING, _interruption
+from ._deadlines import _GLANCE, _Interruption, _PARTING, _interruption
 from ._encoding import Seconds, T
 from ._errors import UnavailableError
+from ._tenure import _running_loop
 from ._turns import _Turns, _WRITERS
 
 _IDLE_SECONDS = 5.0  # A thread ends when it has had no job for so long.
@@ -37,6 +40,28 @@ _QUEUED_TOO_LONG = (
 # These jobs clean up after canceled tasks. Their threads are daemons, so the process waits briefly for them before it exits.
 _cleanups: Set[concurrent.futures.Future[Any]] = set()
 atexit.register(lambda: _cleanups and concurrent.futures.wait(_cleanups.copy(), _PARTING))
+
+
+def _may_await() -> bool:
+    """Returns False in a coroutine that Python is destroying, as after its loop was closed. A generator may await while it is closed."""
+    if _running_loop() is None:
+        return False
+    _, error, trace = sys.exc_info()
+    if not isinstance(error, GeneratorExit) or trace is None:
+        return True
+    while trace.tb_next:  # the last frame is the one that is being closed
+        trace = trace.tb_next
+    return not trace.tb_frame.f_code.co_flags & inspect.CO_COROUTINE
+
+
+def _detach(cleanup: Callable[[], object]) -> None:
+    """Runs a cleanup that no task can wait for. It avoids the pool, whose mutex a thread may hold while it collects garbage."""
+    if sys.is_finalizing():  # Thread.start would never return
+        return
+    job = _Job(_Wakeups(), cleanup)
+    with contextlib.suppress(RuntimeError):  # the process may have no further thread; then the ttl ends a lock or key
+        threading.Thread(target=job.run, name="ringkv cleanup", daemon=True).start()
+        job.delay_exit()
 
 
 class _Wakeups:
@@ -81,10 +106,20 @@ class _Job(Generic[T]):
             self.future.set_result(self._context.run(self._call))
         except BaseException as e:
             self.future.set_exception(e)
+        finally:
+            del self._call  # that of start_wait refers to this job, and the circle would keep the result until a garbage collection
 
-    def refuse(self) -> None:
-        reason = "the call was not sent, because the process cannot start another thread. Let fewer tasks wait, or raise its limit"
+    def refuse(self, error: RuntimeError) -> None:
+        """Fails the job with the error of Thread.start. Some releases of Python 3.12 start no thread once the main thread has ended."""
+        reason = f"the call was not sent, because the process cannot start another thread: {error}"
+        if "shutdown" not in str(error):
+            reason += ". Let fewer tasks wait, or raise its limit"
         self.future.set_exception(UnavailableError(reason))
+
+    def delay_exit(self) -> None:
+        """Makes the process wait briefly for the job before it exits."""
+        _cleanups.add(self.future)
+        self.future.add_done_callback(_cleanups.discard)
 
     async def result(self) -> T:
         """Waits until the job has ended. Canceling the task does not affect the job."""
@@ -93,14 +128,54 @@ class _Job(Generic[T]):
 
     async def wait_briefly(self) -> None:
         """Gives the cleanup of a canceled task _PARTING seconds. It goes on after that, and after a further cancellation."""
-        _cleanups.add(self.future)
-        self.future.add_done_callback(_cleanups.discard)
+        self.delay_exit()
         await asyncio.wait([self._ended()], timeout=_PARTING)
 
     def _ended(self) -> asyncio.Future[None]:
         ended, wakeups = asyncio.get_running_loop().create_future(), self._wakeups
         self.future.add_done_callback(lambda _: wakeups.add(ended))
         return ended
+
+
+class _LoopMonitor:
+    """Ends the waits of tasks whose event loop is closed. asyncio reports that to nobody, so a thread looks for it while any job waits."""
+
+    def __init__(self) -> None:
+        self._waits: Dict[Callable[[], object], asyncio.AbstractEventLoop] = {}  # Whoever removes a function may call it.
+        self._running = threading.Lock()  # The thread holds it.
+
+    @contextlib.contextmanager
+    def guarding(self, loop: asyncio.AbstractEventLoop, abandon: Callable[[], object]) -> Iterator[None]:
+        """Calls abandon in another thread if the loop is closed before the block has ended."""
+        self._waits[abandon] = loop
+        self._start()
+        try:
+            yield
+        finally:
+            self._abandon_if_closed(abandon, loop)
+            self._waits.pop(abandon, None)
+
+    def _abandon_if_closed(self, abandon: Callable[[], object], loop: asyncio.AbstractEventLoop) -> None:
+        if loop.is_closed() and self._waits.pop(abandon, None) is not None:
+            _detach(abandon)
+
+    def _start(self) -> None:
+        if self._waits and self._running.acquire(blocking=False):
+            try:
+                threading.Thread(target=self._run, name="ringkv loop monitor", daemon=True).start()
+            except RuntimeError:  # the process may have no further thread; the next wait tries again
+                self._running.release()
+
+    def _run(self) -> None:
+        while self._waits:
+            time.sleep(_GLANCE)
+            self._check_loops()
+        self._running.release()
+        self._start()  # a wait may have begun meanwhile
+
+    def _check_loops(self) -> None:
+        for abandon, loop in self._waits.copy().items():
+            self._abandon_if_closed(abandon, loop)
 
 
 class _Pool:
@@ -114,6 +189,7 @@ class _Pool:
         import queue  # not at the top, because a program that uses only Client may have a queue.py of its own
 
         self.turns = _Turns()
+        self.monitor = _LoopMonitor()
         self._wakeups: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Wakeups] = weakref.WeakKeyDictionary()
         self._close_connections = close_connections
         self._jobs: queue.SimpleQueue[Optional[_Job[Any]]] = queue.SimpleQueue()  # None asks a spare thread to end.
@@ -132,10 +208,10 @@ class _Pool:
             if self._spare:
                 return
             self._spare = 1
-        if not self._start_thread():
+        if error := self._start_thread():
             while not self._leave():
                 if refused := self._take(0):
-                    refused.refuse()
+                    refused.refuse(error)
 
     def set_closed(self, closed: bool) -> None:
         """A closed pool still runs jobs. But it keeps no spare thread, and no connection that a job has left."""
@@ -143,13 +219,13 @@ class _Pool:
         if closed and self._spare:
             self._jobs.put(None)
 
-    def _start_thread(self) -> bool:
-        """Returns False if the process may have no further thread."""
+    def _start_thread(self) -> Optional[RuntimeError]:
+        """Returns the error if the process may have no further thread."""
         try:
             threading.Thread(target=self._serve, name="ringkv asyncio", daemon=True).start()
-            return True
-        except RuntimeError:
-            return False
+            return None
+        except RuntimeError as e:
+            return e
 
     def _serve(self) -> None:
         while self._run_next() or not self._leave():
@@ -176,8 +252,8 @@ class _Pool:
             is_last = self._spare == 1
             if not is_last:  # otherwise its successor takes its place
                 self._spare -= 1
-        if is_last and not self._start_thread():
-            self._run_as_last(job)
+        if is_last and (error := self._start_thread()):
+            self._run_as_last(job, error)
             return True
         job.run()
         with self._mutex:
@@ -194,10 +270,10 @@ class _Pool:
             return False
 
     @staticmethod
-    def _run_as_last(job: _Job[Any]) -> None:
+    def _run_as_last(job: _Job[Any], error: RuntimeError) -> None:
         """The last thread that the process may have refuses waits, so that it can still run the calls that end them."""
         if job.waits:
-            job.refuse()
+            job.refuse(error)
         else:
             job.run()
 
@@ -265,25 +341,46 @@ class _Threads:
         self.closings += 1
         self.pool().set_closed(True)
 
-    def start(self, call: Callable[[], T], *, waits: bool = False) -> _Job[T]:
-        """Starts a call at once. This is for calls that wait, and for those that end waits."""
+    def start(self, call: Callable[[], T]) -> _Job[T]:
+        """Starts a call at once. This is for calls that end waits."""
         pool = self.pool()
-        job = _Job(pool.wakeups(asyncio.get_running_loop()), call, waits=waits)
+        job = _Job(pool.wakeups(asyncio.get_running_loop()), call)
         pool.submit(job)
         return job
 
-    async def finish(self, call: Callable[[], T]) -> T:
-        """Runs a call that releases something. It runs to its end even if the task is canceled."""
+    def start_wait(self, call: Callable[[], T], abandon: Callable[[_Job[T]], object]) -> _Job[T]:
+        """Starts a call that waits. If the event loop is closed meanwhile, abandon runs in a thread, and must end the call."""
+        pool, loop = self.pool(), asyncio.get_running_loop()
+
+        def guarded() -> T:
+            with pool.monitor.guarding(loop, lambda: abandon(job)):
+                return call()
+
+        job = _Job(pool.wakeups(loop), guarded, waits=True)
+        pool.submit(job)
+        return job
+
+    async def finish(self, call: Callable[[], object], *, briefly: bool = False) -> None:
+        """Runs a call that releases something. It runs to its end even if the task is canceled or destroyed.
+
+        With briefly, the task waits only as long as a canceled one does, and gets no error.
+        """
+        if not _may_await():
+            _detach(call)
+            return
         job = self.start(call)
+        if briefly:
+            await job.wait_briefly()
+            return
         try:
-            return await job.result()
+            await job.result()
         except asyncio.CancelledError:
             await job.wait_briefly()
             raise
 
     async def wait(self, call: Callable[[], T], undo: Callable[[_Job[T]], object]) -> T:
-        """Runs a call that acquires something. If the task is canceled, undo runs in a thread, to end the call and release its result."""
-        job = self.start(call, waits=True)
+        """Runs a call that acquires something. If the task is canceled or its loop is closed, undo ends it and releases its result."""
+        job = self.start_wait(call, undo)
         try:
             return await job.result()
         except asyncio.CancelledError:

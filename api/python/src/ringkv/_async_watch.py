@@ -92,7 +92,7 @@ class _AsyncFeed(Generic[T]):
             await asyncio.sleep(0)
         if result := self._feed._buffered():
             return result
-        self._job = self._threads.start(lambda: self._feed.poll(timeout), waits=True)
+        self._job = self._threads.start_wait(lambda: self._feed.poll(timeout), lambda _: self._close("canceled"))
         try:
             return await self._job.result()
         except Error:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import threading
 import time
@@ -9,11 +10,13 @@ import uuid
 from typing import Dict, Optional, Protocol, Set
 
 from ._answer import _Answer
+from ._deadlines import _PARTING
 from ._encoding import Data, Seconds, _HOLDER, _OCTETS, _bytes, _go_duration, _path, _quoted, _text, _ttl
 from ._errors import ConditionFailedError, Error, InvalidRequestError, KeyLostError, OutcomeUnknownError, UnavailableError
 from ._hook import _background, _hooked
 from ._protocols import _Reader
 from ._request import _Request
+from ._tenure import _Tenure
 from ._watch import Watch
 
 
@@ -53,10 +56,16 @@ class Ephemeral:
         self._refusal = ""  # the last one since the last renewal, after a colon
         self._watch: Optional[Watch] = None
         self._process = os.getpid()
+        self._tenure = _Tenure(self._op, None, in_block=False)
         self._sent = self._create(time.monotonic() + timeout)  # of the request that has started the ttl
         client._ephemerals.add(self)
-        for target in (self._renew, self._expire, self._observe):
-            threading.Thread(target=_background(target), name="ringkv ephemeral key", daemon=True).start()
+        try:
+            for target in (self._renew, self._expire, self._observe):
+                threading.Thread(target=_background(target), name="ringkv ephemeral key", daemon=True).start()
+        except RuntimeError:  # the process may have no further thread, and the program gets nothing to close
+            with contextlib.suppress(Error):  # then the ttl ends it
+                self.close(timeout=_PARTING)
+            raise
 
     @property
     def done(self) -> threading.Event:
@@ -68,6 +77,7 @@ class Ephemeral:
         return inherited
 
     def __enter__(self) -> Ephemeral:
+        self._tenure = _Tenure(self._op, None, in_block=True)
         return self
 
     def __exit__(self, *exc: object) -> None:
@@ -84,6 +94,7 @@ class Ephemeral:
             self._end("it could not be renewed in time" + self._refusal)
         if self._why:
             raise KeyLostError(f"{self._op}: {self._why}")
+        self._tenure.note_use()
 
     @_hooked("close ephemeral", "self.key")
     def close(self, *, timeout: Optional[Seconds] = None) -> None:
@@ -153,12 +164,17 @@ class Ephemeral:
         return self._client._send(request, deadline - time.monotonic())
 
     def _renew(self) -> None:
-        """Renews the key until it ends."""
+        """Renews the key until it ends, or its owner is gone."""
         pause = 0.0
         while not self.done.wait(max(pause, self._sent + self._ttl / 3 - time.monotonic())):
+            if why := self._tenure.why_ended():
+                self._client._ephemerals.discard(self)
+                self._end(f"it is no longer renewed, because {why}")
+                return
             try:
                 self.check()
                 self._sent, self._refusal, pause = self._write(time.monotonic() + self._left()), "", 0.0
+                self._tenure.note_renewal()
             except ConditionFailedError:
                 self._end("it has expired, or somebody else has deleted or written it")
             except Error as e:
@@ -182,6 +198,8 @@ class Ephemeral:
                         self._end("it has expired, or somebody else has deleted or written it")
             except Error:
                 pass  # renewals find every loss too, only later
+            if self._watch:  # close would keep the socket for as long as anything refers to the key
+                self._watch._disconnect()
 
     def _taken(self, changes: Watch) -> bool:
         """Returns True as soon as the key is not ours, and False when the watch is closed."""

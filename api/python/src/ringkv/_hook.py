@@ -49,7 +49,8 @@ def _inside(call: Optional[Call]) -> Iterator[None]:
     try:
         yield
     finally:
-        _current.reset(token)
+        with contextlib.suppress(ValueError):  # Python destroys a task of a closed loop outside that task's context
+            _current.reset(token)
 
 
 def _background(target: Callable[..., None]) -> Callable[..., None]:
