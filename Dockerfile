@@ -7,6 +7,7 @@
 # Inside a container the node has to listen on all addresses to be reached at all. ringkv refuses that until it is told
 # how others reach it (RINGKV_ADVERTISE) and that the network is private (RINGKV_INSECURE): publish its ports on loopback
 # or on a private network only. In a cluster, each container needs a RINGKV_ADVERTISE of its own that the others reach.
+# Clients may use that name, localhost or an IP address. List any other name in RINGKV_ALLOW_HOST.
 #
 # The node runs as user id 65532, which must own a folder of the host that is mounted on /data. It keeps its name there, so a new
 # container can use the same volume.

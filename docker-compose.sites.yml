@@ -26,7 +26,6 @@ x-container: &container
 
 x-node: &node
   RINGKV_INSECURE: "true"
-  RINGKV_ALLOW_HOST: localhost
 
 services:
   a:

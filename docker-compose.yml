@@ -4,6 +4,7 @@
 #   curl http://127.0.0.1:8082/v1/kv/greeting
 #
 # The nodes have no secret file, so only loopback is published; nodes talk to each other on the network that compose makes.
+# A node answers requests for its service's name, localhost and IP addresses. List any other name in RINGKV_ALLOW_HOST.
 # A node taken off that network by hand needs its name back: docker network connect --alias n3 <network> <container>.
 
 x-node: &node
@@ -22,8 +23,6 @@ x-forming: &forming
   RINGKV_JOIN: n1:7946,n2:7946,n3:7946
   RINGKV_EXPECT: "3"
   RINGKV_INSECURE: "true"
-  # A web page could point its own name to the published ports. So a node answers only to these names, its own and IP addresses.
-  RINGKV_ALLOW_HOST: localhost
 
 services:
   n1:

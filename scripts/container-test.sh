@@ -232,6 +232,8 @@ test_example() {
 	local written=$work/example # the cluster does not have these keys
 	start_example
 	put_some example example
+	[[ $(curl -s -m 10 -H 'Host: other.example' "http://${at[example]}/v1/kv?limit=1") == *RINGKV_ALLOW_HOST* ]] ||
+		die "the Dockerfile's example answers a request for an unknown host name"
 	docker stop "$example" >/dev/null
 	docker rm "$example" >/dev/null
 	start_example

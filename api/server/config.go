@@ -30,9 +30,9 @@ type Config struct {
 	MaxHeaderBytes    int           // default 32 KiB: three escaped keys and a cursor
 	MaxConns          int           // open connections of clients, beside up to 1,024 of strangers; default: half of the process's file limit, or what memory allows
 
-	// Local says that the node serves only programs of this machine or of a private network. Requests for a host name
-	// other than localhost and AllowedHosts are then refused, because a web page could point its own host name to
-	// this address.
+	// Local says that only programs of this machine or of a private network may send requests that need no credential. Such a request
+	// is then refused unless it is for an IP address, localhost or one of AllowedHosts, because a web page could point its own host name
+	// to this address.
 	Local        bool
 	AllowedHosts []string
 	// AllowedOrigins are the origins (scheme://host[:port]) whose web pages may read responses and change data. Pages

@@ -33,7 +33,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, c *conns.Open) {
 	if cluster != nil {
 		w.Header()[api.HeaderCluster] = cluster
 	}
-	if err := s.origins.check(r); err != nil {
+	if err := s.origins.check(r, s.access.needsCredential(r)); err != nil {
 		s.refuse(w, r, err)
 		return
 	}

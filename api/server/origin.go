@@ -30,26 +30,29 @@ func newOrigins(cfg *Config) (*origins, error) {
 	return o, nil
 }
 
-// check refuses requests that change data and come from a web page of another origin. If the API is local, it also
-// refuses requests for an unknown host name, which a web page could have pointed to this address. The error is an
-// api.ErrForbidden.
-func (o *origins) check(r *http.Request) error {
+// check refuses requests that change data and come from a web page of another origin. If the API is local and r needs no credential, it
+// also refuses a request for an unknown host name, which a web page could have pointed to this address. The error is an api.ErrForbidden.
+func (o *origins) check(r *http.Request, needsCredential bool) error {
 	if err := o.protection.Check(r); err != nil {
 		return fmt.Errorf("%w: web pages of %s may not change data; permit an origin with --allow-origin",
 			api.ErrForbidden, cmp.Or(r.Header.Get("Origin"), "another site"))
 	}
-	if o.local && !o.isAllowedHost(r.Host) {
-		return fmt.Errorf("%w: this node does not serve host name %q; permit a name with --allow-host",
-			api.ErrForbidden, r.Host)
+	if !o.local || needsCredential {
+		return nil
+	}
+	host := r.Host
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	if !o.isAllowedHost(host) {
+		return fmt.Errorf("%w: this node does not serve host name %q; use its IP address, or add the name to its --allow-host (RINGKV_ALLOW_HOST)",
+			api.ErrForbidden, host)
 	}
 	return nil
 }
 
-// isAllowedHost reports whether host is an IP address, localhost or an allowed name, with or without a port.
+// isAllowedHost reports whether host is an IP address, localhost or an allowed name.
 func (o *origins) isAllowedHost(host string) bool {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
 	if strings.EqualFold(host, "localhost") || host == "" { // HTTP/1.0 clients may omit the host; browsers never do
 		return true
 	}

@@ -76,6 +76,23 @@ func TestLoopbackAnswersToItsOwnNamesOnly(t *testing.T) {
 	}
 }
 
+func TestRefusalOfAHostNamesTheRemedy(t *testing.T) {
+	s := newServer(t, server.Config{Local: true}, newFakeStore())
+	body := fromPage(t, s, "GET", "/v1/kv/absent", "db.test:8080").Body.String()
+	if !strings.Contains(body, `\"db.test\"`) || !strings.Contains(body, "--allow-host") { // the flag takes no port
+		t.Errorf("got %s", body)
+	}
+}
+
+func TestRequestWithATokenMayUseAnyHostName(t *testing.T) {
+	cfg := knowsOperator()
+	cfg.Local = true
+	s := newServer(t, cfg, newFakeStore())
+	if w := fromPage(t, s, "GET", "/v1/kv/absent", "db.test", "Authorization", "Bearer operator"); w.Code != http.StatusNotFound {
+		t.Errorf("got %d %s, want 404", w.Code, w.Body)
+	}
+}
+
 // Pages of any site can send the origin "null".
 func TestOnlyAnOriginCanBeAllowed(t *testing.T) {
 	if _, err := server.New(server.Config{AllowedOrigins: []string{"null"}}, newFakeStore()); err == nil {

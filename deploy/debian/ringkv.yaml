@@ -35,3 +35,5 @@ data-dir: /var/lib/ringkv
 # these two lines turn TLS and tokens off, on all nodes:
 #secret-file: ""
 #insecure: true
+# Such a node refuses requests for host names other than its own and these:
+#allow-host: ["db.example.com"]

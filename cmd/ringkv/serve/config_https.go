@@ -29,7 +29,7 @@ func (c *httpsConfig) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.AuditLog, "audit-log", "", "file to which a JSON line is appended for each admin action and refused request; - is standard error, the default with --secret-file")
 	fs.DurationVar(&c.IdleTimeout, "idle-timeout", defaultIdleTimeout, "close client connections that are idle for this long; applies to the Redis port only if given; must exceed the idle timeout of your load balancer")
 	fs.StringSliceVar(&c.AllowOrigin, "allow-origin", nil, "scheme://host[:port] of web pages that may use the API; repeatable")
-	fs.StringSliceVar(&c.AllowHost, "allow-host", nil, "host name to accept in requests, besides localhost and the node's own; others are refused if this is set or --http is a loopback address, unless all requests need a token; repeatable")
+	fs.StringSliceVar(&c.AllowHost, "allow-host", nil, "host name to accept in requests that need no token, besides localhost, IP addresses and the names in --advertise and --http; repeatable")
 }
 
 // check requires origins in the form that browsers send, and hosts without a port.

@@ -20,7 +20,7 @@ import (
 // and HTTPS with credentials for clients. Without credentials, it limits the host names that requests may be for.
 // It returns nil without a secret.
 func secureNode(cfg Config, c *cluster.Config, s *server.Config) (*secret.Keys, error) {
-	s.Local, s.AllowedHosts = isLocal(cfg.HTTP) || len(cfg.AllowHost) > 0, cfg.hostNames()
+	s.Local, s.AllowedHosts = true, cfg.hostNames()
 	if cfg.SecretFile == "" {
 		c.Security = func() string { return SecurityOff }
 		return nil, nil //nolint:nilnil // no secret is no error
@@ -36,7 +36,6 @@ func secureNode(cfg Config, c *cluster.Config, s *server.Config) (*secret.Keys, 
 	c.PeerTLS, c.GossipKeys = keys.Peers, gossipKeys(secrets)
 	s.TLS, s.Authenticate, s.ShouldEnd = keys.HTTPS(), keys.IsOperator, keys.ShouldEnd
 	if cfg.Transition == "" {
-		s.Local = false // a credential protects from host names that a web page points to this address
 		return keys, nil
 	}
 	c.AcceptPlain, c.SendPlain, s.AcceptPlain = true, cfg.Transition == TransitionAccept, true
