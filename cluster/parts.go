@@ -61,7 +61,7 @@ func (n *Node) buildParts() (err error) {
 	n.txns = keys.NewTxns(data, n.answerTxn)
 	n.ports = keys.NewPorts(data)
 	n.reserved = keys.NewReservations(data)
-	n.tokens = tokens.New(data, n.store, n.lister, n.txns)
+	n.tokens = tokens.New(data, n.store, n.lister, n.txns, n.peers.ClusterLevel)
 	n.consumers = reports.NewGroups(data, n.store, n.lister, n.proc.IsMember, n.disk.Full)
 	n.liveness = membership.NewLiveness(n.proc, n.router, n.peers, n.gossip)
 	n.buildIndexes()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 const (
@@ -77,7 +78,7 @@ type attempts struct {
 func (c *Client) begin(ctx context.Context, cl *call) attempts {
 	a := attempts{c: c, cl: cl, route: c.route(cl), key: cl.req.header.Get(api.HeaderIdempotencyKey), observer: c.observerOf(ctx)}
 	cl.req.traceParent = a.observer.header()
-	if cl.req.token, cl.keepsToken = c.auth.inDoubt(a.key); cl.keepsToken {
+	if cl.req.token, cl.keyInDoubt = c.auth.inDoubt(a.key); cl.keyInDoubt {
 		a.pending.since = time.Now()
 	}
 	return a
@@ -87,7 +88,7 @@ func (c *Client) begin(ctx context.Context, cl *call) attempts {
 func (a *attempts) send(ctx context.Context, e *endpoint) attemptResult {
 	for {
 		v := a.c.attempt(ctx, a.cl, e, a.route.hasUntried())
-		if !v.newToken || a.cl.keepsToken || a.cl.waits {
+		if !v.newToken || !a.cl.mayUse(a.c.auth.token()) || a.cl.waits {
 			return v
 		}
 	}
@@ -111,7 +112,7 @@ func (a *attempts) note(ctx context.Context, e *endpoint, v *attemptResult) {
 	}
 	if cl.replayable {
 		a.pending.record(v, time.Now())
-		cl.keepsToken = a.pending.open() && a.key != "" && a.c.auth.secretFile == "" // all secrets share their idempotency keys
+		cl.keyInDoubt = a.pending.open() && a.key != ""
 	}
 	switch {
 	case a.lastErr != nil && v.ended != nil && v.outcome == api.Aborted && isAnswer(a.lastErr.Err): // the refusal says more
@@ -180,6 +181,11 @@ func (c *Client) check(cl *call) error {
 	return c.space.permits(cl.req.target)
 }
 
+// mayUse reports whether the next attempt of cl may have this access token. Nodes recognize a retry only under the same principal.
+func (cl *call) mayUse(token string) bool {
+	return !cl.keyInDoubt || keyformat.Principal(token) == keyformat.Principal(cl.req.token)
+}
+
 // failed returns the error of cl if e answered last.
 func (cl *call) failed(e *endpoint, v attemptResult) *Error {
 	failed := &Error{Op: cl.op, Key: cl.key, Node: e.addr, Outcome: v.outcome, Replayed: v.replayed, Err: v.err}
@@ -194,8 +200,8 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 	if ctx.Err() != nil {
 		return attemptResult{err: endOf(ctx), outcome: cl.notSentOutcome(), ended: endOf(ctx)}
 	}
-	if !cl.keepsToken {
-		cl.req.token = c.auth.token()
+	if token := c.auth.token(); cl.mayUse(token) {
+		cl.req.token = token
 	}
 	if cl.isTxn {
 		began := e.txns.begin()

@@ -139,8 +139,8 @@ func (c *credential) replaced(sent string, status int) bool {
 	return c.token() != sent
 }
 
-// inDoubt returns the token of an earlier call with this idempotency key, if its outcome is unknown. Nodes keep the keys of each token
-// apart, so under another one the write could happen twice.
+// inDoubt returns the token of an earlier call with this idempotency key, if its outcome is unknown. Under a token with another
+// principal, the write could happen twice.
 func (c *credential) inDoubt(key string) (token string, ok bool) {
 	if key == "" || c.tokenFile == "" {
 		return "", false

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,11 +19,17 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // replacedToken returns a client that has read the token "old" from a file that has "new" by now.
 func replacedToken(t *testing.T, cfg client.Config) *client.Client {
+	t.Helper()
+	return replacedBy(t, cfg, "old", "new")
+}
+
+func replacedBy(t *testing.T, cfg client.Config, old, replacement string) *client.Client {
 	t.Helper()
 	cfg.TokenFile, cfg.Direct = filepath.Join(t.TempDir(), "token"), true
 	write := func(token string) {
@@ -30,8 +37,8 @@ func replacedToken(t *testing.T, cfg client.Config) *client.Client {
 			t.Fatal(err)
 		}
 	}
-	write("old")
-	defer write("new")
+	write(old)
+	defer write(replacement)
 	return newClient(t, cfg)
 }
 
@@ -101,7 +108,7 @@ func TestManyCallsTakeANewToken(t *testing.T) {
 	})
 }
 
-// TestWriteInDoubtKeepsItsToken shows that a payment is not repeated under a new token: each token has idempotency keys of its own.
+// TestWriteInDoubtKeepsItsToken shows that a payment is not repeated under a token with another principal, and so other idempotency keys.
 func TestWriteInDoubtKeepsItsToken(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		node := liveNode(t)
@@ -126,6 +133,35 @@ func TestWriteInDoubtKeepsItsToken(t *testing.T) {
 			t.Errorf("the next call: %v, after %d requests with the old token", err, old.Load())
 		}
 	})
+}
+
+// The payment commits, its response is lost, and the token is revoked. The client learns the outcome with the token's successor.
+func TestWriteInDoubtContinuesUnderTheSamePrincipal(t *testing.T) {
+	for name, old := range map[string]string{
+		"token of an older release": keyformat.NewToken([32]byte{1}, ""),
+		"token with a principal":    keyformat.NewToken([32]byte{1}, "0123456789abcdef"),
+	} {
+		testnet.Run(t, name, func(t *testing.T) {
+			node := liveNode(t)
+			var revoked atomic.Bool
+			node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+				if !hasToken(r, old) {
+					return false
+				}
+				if !revoked.Swap(true) {
+					node.Answer(httptest.NewRecorder(), r)
+					panic(http.ErrAbortHandler)
+				}
+				clienttest.WriteProblem(w, r, api.ErrUnauthorized)
+				return true
+			})
+			c := replacedBy(t, client.Config{Nodes: []string{node.Addr()}}, old, keyformat.NewToken([32]byte{2}, keyformat.Principal(old)))
+			r, err := c.Transact(t.Context(), client.NewTxn(client.ExactlyOnce()).Add("acct", 1))
+			if err != nil || !r.Replayed || string(r.Results[0].Value) != "1" {
+				t.Errorf("got %+v, %v", r, err)
+			}
+		})
+	}
 }
 
 // In this test a program repeats a payment of unknown outcome with its idempotency key, and the token has ended meanwhile.

@@ -49,7 +49,7 @@ func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts 
 	if err != nil {
 		return ImportResult{}, err
 	}
-	keys := partitionKeys{ring: b.ring, principal: c.principal(ctx)}
+	keys := partitionKeys{ring: b.ring, principal: keyformat.Principal(c.auth.token())}
 	b.progress = opts.Progress
 	b.send = func(batch []bulkItem) error {
 		if opts.IfUnchanged && !opts.IfAbsent {

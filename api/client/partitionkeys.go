@@ -1,12 +1,9 @@
 package client
 
 import (
-	"context"
 	"crypto/rand"
-	"encoding/json"
 	"strconv"
 
-	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -28,26 +25,4 @@ func (k partitionKeys) next(of []byte) string {
 		}
 	}
 	return random // one time in 9 million
-}
-
-// principal returns what separates the idempotency keys of this client from those of others. It asks nodes until it reaches one, and returns
-// "" if that has no access control.
-func (c *Client) principal(ctx context.Context) string {
-	if c.auth.token() == "" {
-		return ""
-	}
-	cl := getCall("import", api.PathSelf)
-	r := c.route(cl)
-	for range r.nodes {
-		v := c.attempt(ctx, cl, r.next(), r.hasUntried())
-		if v.unsent || v.newToken {
-			continue
-		}
-		var self api.Token
-		if v.err != nil || json.Unmarshal(v.resp.body, &self) != nil || self.ID == keyformat.OperatorPrincipal {
-			return ""
-		}
-		return self.ID
-	}
-	return ""
 }

@@ -1,7 +1,6 @@
 package client_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"testing"
@@ -15,24 +14,21 @@ import (
 
 // TestImportUsesOnePartition checks that each batch of an import has its idempotency record in the partition of its keys.
 func TestImportUsesOnePartition(t *testing.T) {
-	for _, c := range []struct{ name, token, id, principal string }{
+	for _, c := range []struct{ name, token, principal string }{
 		{name: "without access control"},
-		{name: "access token", token: "rkv-shop", id: "t1", principal: "t1"},
-		{name: "operator", token: "rkv-operator-x", id: "operator"},
+		{name: "token of an older release", token: "rkv-shop", principal: "55efe887dc2632e7"},
+		{name: "token", token: keyformat.NewToken([32]byte{1}, "0123456789abcdef"), principal: "0123456789abcdef"},
+		{name: "operator", token: "rkv-operator-x"},
 	} {
-		testnet.Run(t, c.name, func(t *testing.T) { checkOnePartition(t, c.token, c.id, c.principal) })
+		testnet.Run(t, c.name, func(t *testing.T) { checkOnePartition(t, c.token, c.principal) })
 	}
 }
 
-func checkOnePartition(t *testing.T, token, id, principal string) {
+func checkOnePartition(t *testing.T, token, principal string) {
 	sent := make(chan string, 10) // idempotency keys
 	cluster := newCluster(t, 1)
-	cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		switch r.URL.Path {
-		case api.PathSelf:
-			_ = json.NewEncoder(w).Encode(api.Token{ID: id})
-			return true
-		case api.PathTxn:
+	cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path == api.PathTxn {
 			sent <- r.Header.Get(api.HeaderIdempotencyKey)
 		}
 		return false

@@ -141,7 +141,7 @@ func TestUpdateTakesNoFailedReadForAnAbsentKey(t *testing.T) {
 	})
 }
 
-// Nodes keep the idempotency keys of each token apart, so under the new token a payment would happen again.
+// Nodes keep the idempotency keys of each principal apart, so under the new token a payment would happen again.
 func TestAllWritesInDoubtKeepTheirToken(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		node := liveNode(t)

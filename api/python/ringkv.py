@@ -927,6 +927,12 @@ def _checked_token(text: str, source: str) -> str:
     return token
 
 
+def _principal(token: str) -> str:
+    """Returns a text that is the same for two access tokens only if they share their idempotency keys."""
+    match = re.fullmatch("rkv-.{43}-([0-9a-f]{16})", token)
+    return match[1] if match else hashlib.sha256(token.encode()).hexdigest()[:16]  # the token's ID
+
+
 class _Credentials:
     """The token and the authorities of a client. The defaults come from the environment."""
 
@@ -3818,9 +3824,9 @@ class _Call:
         left = min(self.deadline - time.monotonic(), _WRITE)
         return max(int(1000 * (left - min(max(self._reserve, self.request.reserve), left / 2))), 0)
 
-    def keeps_token(self) -> bool:
-        """Whether an attempt with an idempotency key is in doubt. Under another access token the key would be a new one."""
-        return self._doubt and bool(self.request.idempotency_key)
+    def may_use(self, token: str) -> bool:
+        """Whether the next attempt may have this access token. Nodes recognize a retry only under the same principal."""
+        return not self._doubt or not self.request.idempotency_key or _principal(token) == _principal(self.token)
 
     def not_reached(self, node: _Node, cause: Exception) -> None:
         """Notes that a node did not get the request. What another one has answered says more."""
@@ -3887,7 +3893,7 @@ class _Call:
     def _given_up(self, nodes: List[str], met: bool = True) -> Error:
         op = self.request.op
         if self._doubt:
-            advice = ". Another token cannot find that out: read the keys" if self.failure.code == "unauthorized" else ""
+            advice = ". Only a token with the same name can find that out. Otherwise read the keys" if self.failure.code == "unauthorized" else ""
             unknown = OutcomeUnknownError(f"{op}: it may have happened, or may still happen. {self.failure}{advice}")
             unknown.idempotency_key = self.request.idempotency_key
             unknown.code, unknown.node = self.failure.code, self.failure.node
@@ -6006,7 +6012,8 @@ class _Sender:
             call.tried.add(node)
             call.attempts += 1
             _attempted(call.attempts, node.address)
-            token = call.token = call.token if call.keeps_token() else self._credentials.token
+            newest = self._credentials.token
+            token = call.token = newest if call.may_use(newest) else call.token
             own = self._cluster.headers(node, token)
             headers = {**request.headers, **own}
             try:
@@ -6014,7 +6021,7 @@ class _Sender:
                 if request.wait or not request.repeat and time.monotonic() - connection.used > 1:
                     connection.ping(_share(call.deadline, 4, _CONNECT))  # a frozen node would leave us in doubt
             except OSError as e:
-                if isinstance(e, _Unnamed) and self._credentials.replaced(token, e.status) and not call.keeps_token():
+                if isinstance(e, _Unnamed) and self._credentials.replaced(token, e.status) and call.may_use(self._credentials.token):
                     continue
                 node.failed(e)
                 if isinstance(e, _WrongCluster) and node.cluster:
@@ -6054,7 +6061,7 @@ class _Sender:
                         continue
                     node.answered()
                     self._cluster.met, answer.node, answer.token = True, node.address, token
-                    if self._credentials.replaced(token, answer.status) and not call.keeps_token():
+                    if self._credentials.replaced(token, answer.status) and call.may_use(self._credentials.token):
                         if request.wait:
                             raise _NewToken()
                         continue

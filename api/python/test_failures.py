@@ -1,5 +1,6 @@
 """Tests of the client against small servers that fail on purpose."""
 
+import hashlib
 import http.server
 import itertools
 import json
@@ -375,16 +376,16 @@ class TestFailures(unittest.TestCase):
             self.assertEqual(kv.put("a", "1").version, 7)
         self.assertEqual((ping.call_count, len(server.requests)), (1, 2))
 
-    def replaced_token(self, server: Fake) -> ringkv.Client:
-        """A client that has read the token "old" from a file that has "new" by now."""
+    def replaced_token(self, server: Fake, old: str = "old", new: str = "new") -> ringkv.Client:
+        """A client that has read the old token from a file that has the new one by now."""
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
         file = pathlib.Path(directory.name, "token")
-        file.write_text("old")
+        file.write_text(old)
         with mock.patch.object(ringkv, "_TLS", return_value=None):
             kv = ringkv.Client(server.address, token_file=str(file))
         self.addCleanup(kv.close)
-        file.write_text("new")
+        file.write_text(new)
         return kv
 
     def test_token_file_is_found_after_chdir(self) -> None:
@@ -472,13 +473,22 @@ class TestFailures(unittest.TestCase):
         self.assertEqual(len(gateway.requests), 1)
 
     def test_write_in_doubt_keeps_its_token(self) -> None:
-        """Each token has idempotency keys of its own, so the write would happen twice."""
+        """The new token has another principal, and so other idempotency keys. With it, the write would happen twice."""
         server = Fake(self, cut, problem(401, "unauthorized", "aborted"), COMMITTED)
         kv = self.replaced_token(server)
         with self.assertRaises(ringkv.OutcomeUnknownError):
             kv.put("a", "1")
         kv.put("b", "1")
         self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer old", "Bearer old", "Bearer new"])
+
+    def test_write_in_doubt_continues_under_the_same_principal(self) -> None:
+        older = "rkv-" + 43 * "A"  # its principal is its ID
+        new = f"rkv-{43 * 'B'}-{hashlib.sha256(older.encode()).hexdigest()[:16]}"
+        for old in (older, new.replace("B", "C")):
+            server = Fake(self, cut, problem(401, "unauthorized", "aborted"), COMMITTED)
+            self.replaced_token(server, old, new).put("a", "1")
+            self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer " + token for token in (old, old, new)])
+            self.assertEqual(len({r[2]["Idempotency-Key"] for r in server.requests}), 1)
 
     def test_repeated_call_keeps_its_token(self) -> None:
         """The program repeats a payment of unknown outcome as the error advises, and the token has ended meanwhile."""

@@ -29,7 +29,7 @@ type access struct {
 }
 
 // operator is the ID and name of the sender that knows the cluster's secret.
-const operator = keyformat.OperatorPrincipal
+const operator = "operator"
 
 // authenticate returns the rights of a credential. Errors: api.ErrUnauthorized; others if this node cannot tell.
 func (a *access) authenticate(ctx context.Context, credential string) (*api.Token, error) {
@@ -145,10 +145,11 @@ func mayRange(sender *api.Token, right string, low, high []byte) error {
 	return fmt.Errorf("%w for all keys of the range that begins at %q", missingRight(sender, right), low)
 }
 
-// principal separates the idempotency keys of different tokens. It is "" for the operator and without access control.
+// principal separates the idempotency keys of different programs. It is "" for the operator and without access control. Tokens
+// with one principal may differ in their permissions, so a handler checks those before it looks for a stored response.
 func principal(r *http.Request) string {
 	if sender := senderOf(r); sender != nil && sender.ID != operator {
-		return sender.ID
+		return keyformat.Principal(credentialOf(r))
 	}
 	return ""
 }

@@ -72,7 +72,9 @@ type memoryTokens struct {
 	byKey map[[32]byte]api.Token
 }
 
-func (m *memoryTokens) CreateToken(_ context.Context, hash [32]byte, t api.Token, ttl time.Duration) (api.Token, error) {
+func (*memoryTokens) NextPrincipal(context.Context, string) (string, error) { return "", nil }
+
+func (m *memoryTokens) CreateToken(_ context.Context, hash [32]byte, _ string, t api.Token, ttl time.Duration) (api.Token, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t.ID, t.ExpiresInMs = hex.EncodeToString(hash[:8]), ttl.Milliseconds()

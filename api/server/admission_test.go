@@ -23,8 +23,9 @@ import (
 
 // securedNode is a node with tokens. The credential "operator" permits everything.
 type securedNode struct {
-	t *testing.T
-	s *server.Server
+	t    *testing.T
+	s    *server.Server
+	node *cluster.Node
 }
 
 func startSecuredNode(t *testing.T, cfg server.Config) securedNode {
@@ -35,7 +36,7 @@ func startSecuredNodeWith(t *testing.T, cfg server.Config, memory int64) secured
 	n := startNode(t, cluster.Config{MemoryBytes: memory})
 	txns := wholenode.StartTxns(n, slog.New(slog.DiscardHandler))
 	t.Cleanup(txns.Close)
-	return securedNode{t, nodeServer(t, cfg, n, txns)}
+	return securedNode{t, nodeServer(t, cfg, n, txns), n}
 }
 
 func withOperator() server.Config {

@@ -2765,7 +2765,7 @@ paths:
               example:
                 id: 3f1c9a6b2d7e8054
                 name: shop
-                token: rkv-dGhpcyBpcyBhbiBleGFtcGxlIG9mIGEgdG9rZW4gMTIz
+                token: rkv-dGhpcyBpcyBhbiBleGFtcGxlIG9mIGEgdG9rZW4gMTI-7c04e1b95a3d26f8
                 read: [shop/]
                 write: [shop/]
                 monitor: false
@@ -2917,7 +2917,7 @@ components:
         success and 412 are stored, so a refusal is replayed as well: use a new key for a new attempt. The stored response says what
         was true then; read again to learn what is true now. Results of transactions over 2 MiB are not stored, see
         `results_truncated`. Another request with the key gets 422. While the first request is running, the status is 409
-        with `Retry-After`. A key belongs to one access token: under another token the same request runs again.
+        with `Retry-After`. Access tokens with the same name share their keys. Under another name the same request runs again.
       schema: {type: string, minLength: 1, maxLength: 256}
       example: 3b2c7f0e-order-17
     ReadIfMatch:

@@ -235,7 +235,7 @@ func TestTokensShareNoIdempotencyKeys(t *testing.T) {
 // failingTokens stores no token.
 type failingTokens struct{ *memoryTokens }
 
-func (failingTokens) CreateToken(context.Context, [32]byte, api.Token, time.Duration) (api.Token, error) {
+func (failingTokens) CreateToken(context.Context, [32]byte, string, api.Token, time.Duration) (api.Token, error) {
 	return api.Token{}, api.ErrUnavailable
 }
 

@@ -8,11 +8,8 @@ import (
 // This file hashes idempotency keys. Nodes store the outcome of a request under the hash, in the partition that the hash belongs
 // to as if it were a key. A client that computes it can choose an idempotency key for a partition.
 
-// OperatorPrincipal is the ID of the sender that knows the cluster's secret. Its principal is "".
-const OperatorPrincipal = "operator"
-
-// IdempotencyHash returns the hash of an idempotency key. The principal separates the keys of different users: it is the ID of their access
-// token, and "" for the operator and without access control. Stored data depends on the result.
+// IdempotencyHash returns the hash of an idempotency key. The principal separates the keys of different users: see Principal. Stored data
+// depends on the result.
 func IdempotencyHash(principal, key string) [16]byte {
 	text := binary.AppendUvarint(make([]byte, 0, len(principal)+len(key)+1), uint64(len(principal)))
 	text = append(append(text, principal...), key...)

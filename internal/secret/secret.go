@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/userfile"
 )
 
@@ -62,7 +63,7 @@ func (s Secret) GossipKey() []byte { return s.derive("gossip", 32) }
 
 // Operator returns the credential that has all rights.
 func (s Secret) Operator() string {
-	return "rkv-operator-" + base64.RawURLEncoding.EncodeToString(s.derive("operator", 32))
+	return keyformat.OperatorPrefix + base64.RawURLEncoding.EncodeToString(s.derive("operator", 32))
 }
 
 // derive returns n bytes for one purpose. A purpose has the same bytes in every later build.

@@ -7,9 +7,9 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 )
 
-// A standby at level 17 must follow a source at level 18, because that level adds nothing to backups.
+// A standby at level 17 must refuse a source at level 18, because it might not know the principals of that source's tokens.
 func TestHeaderHasTheLevelOfItsContent(t *testing.T) {
-	for cluster, want := range map[feature.Level]uint32{0: 0, 11: 0, 12: 12, 16: 16, 17: 17, 18: 17} {
+	for cluster, want := range map[feature.Level]uint32{0: 0, 11: 0, 12: 12, 16: 16, 17: 17, 18: 18, 19: 18} {
 		if got := backupfile.HeaderLevel(cluster); got != want {
 			t.Errorf("a cluster at level %d writes %d, want %d", cluster, got, want)
 		}

@@ -14,4 +14,8 @@ type Token struct {
 	Admin   bool     `json:"admin,omitempty"`
 	MaxWork int64    `json:"max_work,omitempty"` // units of work a second at each node, 0 for no limit
 	Backup  bool     `json:"backup,omitempty"`
+
+	// Principal repeats the principal that the token itself contains, so that its successors can inherit it. It is "" if the token contains
+	// none; then its ID is its principal. See keyformat.Principal.
+	Principal string `json:"principal,omitempty"`
 }

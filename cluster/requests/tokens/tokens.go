@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -44,21 +45,22 @@ type Tokens struct {
 	store  *keys.Store
 	lister *listing.Lister
 	txns   *keys.Txns
+	level  func() feature.Level // of the cluster
 	lag    metadataLag
 
 	trusted atomic.Bool // requests may use the replica: a refresh has succeeded, or one has failed after startGrace
 }
 
 // New returns the Tokens of a node. KeepCurrent must run once the node is a member.
-func New(cfg keys.Config, store *keys.Store, lister *listing.Lister, txns *keys.Txns) *Tokens {
-	return &Tokens{cfg: cfg, store: store, lister: lister, txns: txns}
+func New(cfg keys.Config, store *keys.Store, lister *listing.Lister, txns *keys.Txns, level func() feature.Level) *Tokens {
+	return &Tokens{cfg: cfg, store: store, lister: lister, txns: txns, level: level}
 }
 
 // storedToken is the record of a token. The TTL of its key needs a leader, and stands still while the cluster is down. So the record also
 // has the end of the token by the wall clock, which every node can check alone. The earlier end counts.
 type storedToken struct {
 	meta.Token
-	ExpiresAt int64 `json:"expires_at_ms,omitempty"` // since 1970; builds up to 0.2.0 did not store it: see KeepDated
+	ExpiresAt int64 `json:"expires_at_ms,omitempty"` // since 1970; builds up to 0.2.0 did not store it: see UpdateOldTokens
 
 	item keys.Item
 }
@@ -237,6 +239,9 @@ func (t *Tokens) Revoke(ctx context.Context, id string) error {
 	item, err := t.withID(ctx, id)
 	if err != nil {
 		return err
+	}
+	if all, err := t.current(ctx); err == nil { // UpdateOldTokens may not have seen this token yet
+		_ = t.recordNames(ctx, all) // a full disk must not prevent a revocation
 	}
 	res, err := t.store.WriteMeta(ctx, keys.Write{Delete: true, Key: item.Key})
 	if err == nil && res.Status == command.StatusAbsent {

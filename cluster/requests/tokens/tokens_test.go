@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fakenode"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -31,7 +32,7 @@ func nodeWithToken(t *testing.T, record string) (*fakenode.Node, *Tokens) {
 		AdmitWrite: func(ring.PartitionID, []byte) error { return diskspace.ErrFull }, Corrupt: func(ring.PartitionID, error) {},
 	}
 	store := keys.NewStore(cfg)
-	tokens := New(cfg, store, listing.New(listing.Config{Config: cfg}, store), nil)
+	tokens := New(cfg, store, listing.New(listing.Config{Config: cfg}, store), nil, func() feature.Level { return feature.Oldest })
 	tokens.trusted.Store(true)
 	return n, tokens
 }
@@ -44,6 +45,21 @@ func TestNewerCopyOfTheTokensWins(t *testing.T) {
 	tokens.lag.keep(&tokenCopy{revision: tokens.localRevision() + 1})
 	if token, err := tokens.Find(t.Context(), tokenHash, time.Now()); !errors.Is(err, engine.ErrNotFound) {
 		t.Errorf("a revoked token is found: %+v, %v", token, err)
+	}
+}
+
+// A node of the previous release would take the ID of a new token for its principal.
+func TestNoPrincipalIsInheritedBelowItsLevel(t *testing.T) {
+	_, tokens := nodeWithToken(t, `{"name":"shop"}`)
+	if principal, err := tokens.Principal(t.Context(), "shop"); principal != "" || err != nil {
+		t.Errorf("a new token gets the principal %q: %v", principal, err)
+	}
+	if err := tokens.update(t.Context()); err != nil { // the node refuses every write
+		t.Errorf("a name record was written: %v", err)
+	}
+	tokens.level = func() feature.Level { return feature.SharedPrincipals }
+	if principal, err := tokens.Principal(t.Context(), "shop"); principal != tokenID(tokenKey()) || err != nil {
+		t.Errorf("after the level has risen, a new token gets the principal %q: %v", principal, err)
 	}
 }
 

@@ -22,7 +22,10 @@ func (a *app) tokenCommand() *cobra.Command {
 		Long: `Create, list, limit and revoke the access tokens of a cluster that runs with
 --secret-file. Give each program its own token, with only the permissions that
 it needs. These commands need --secret-file, or a token with the permission
-"admin".`,
+"admin".
+
+To replace a token, create one with the same name. Tokens with the same name
+share their idempotency keys.`,
 		Example: cli.Examples("ringkv token create shop --read shop/ --write shop/ > shop.token",
 			"ringkv token create prometheus --monitor > prometheus.token", "ringkv token list", "ringkv token revoke 3f1c9a6b2d7e8054"),
 		Args: cli.UsageArgs(cobra.NoArgs),

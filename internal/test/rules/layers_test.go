@@ -11,8 +11,8 @@ type floor struct {
 // Its test files may import any.
 var floors = []floor{
 	{"internal", []string{
-		"codec", "feature", "routine", "userfile", "secret", "sched", "metric", "load/hotkeys", "load/admission", "load/traffic",
-		"load/budget", "network", "jsondoc", "keyformat", "fieldindex", "units",
+		"codec", "feature", "routine", "userfile", "keyformat", "secret", "sched", "metric", "load/hotkeys", "load/admission", "load/traffic",
+		"load/budget", "network", "jsondoc", "fieldindex", "units",
 	}},
 	{"ring", []string{"."}},
 	{"storage", []string{

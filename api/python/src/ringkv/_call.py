@@ -10,6 +10,7 @@ from typing import Any, Dict, List, Optional, Set, Type
 
 from ._answer import _Answer, _NotRingkv
 from ._connection import _Node
+from ._credentials import _principal
 from ._deadlines import _WRITE, _interruption, _reserve
 from ._encoding import _from_json, _quoted, _short, _text
 from ._errors import (
@@ -88,9 +89,9 @@ class _Call:
         left = min(self.deadline - time.monotonic(), _WRITE)
         return max(int(1000 * (left - min(max(self._reserve, self.request.reserve), left / 2))), 0)
 
-    def keeps_token(self) -> bool:
-        """Whether an attempt with an idempotency key is in doubt. Under another access token the key would be a new one."""
-        return self._doubt and bool(self.request.idempotency_key)
+    def may_use(self, token: str) -> bool:
+        """Whether the next attempt may have this access token. Nodes recognize a retry only under the same principal."""
+        return not self._doubt or not self.request.idempotency_key or _principal(token) == _principal(self.token)
 
     def not_reached(self, node: _Node, cause: Exception) -> None:
         """Notes that a node did not get the request. What another one has answered says more."""
@@ -157,7 +158,7 @@ class _Call:
     def _given_up(self, nodes: List[str], met: bool = True) -> Error:
         op = self.request.op
         if self._doubt:
-            advice = ". Another token cannot find that out: read the keys" if self.failure.code == "unauthorized" else ""
+            advice = ". Only a token with the same name can find that out. Otherwise read the keys" if self.failure.code == "unauthorized" else ""
             unknown = OutcomeUnknownError(f"{op}: it may have happened, or may still happen. {self.failure}{advice}")
             unknown.idempotency_key = self.request.idempotency_key
             unknown.code, unknown.node = self.failure.code, self.failure.node

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import re
 import socket
@@ -56,6 +57,12 @@ def _checked_token(text: str, source: str) -> str:
     if not re.fullmatch("[!-~]*", token):
         raise ValueError(f"{source} contains a character that is not allowed in a header")
     return token
+
+
+def _principal(token: str) -> str:
+    """Returns a text that is the same for two access tokens only if they share their idempotency keys."""
+    match = re.fullmatch("rkv-.{43}-([0-9a-f]{16})", token)
+    return match[1] if match else hashlib.sha256(token.encode()).hexdigest()[:16]  # the token's ID
 
 
 class _Credentials:

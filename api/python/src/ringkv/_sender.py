@@ -95,7 +95,8 @@ class _Sender:
             call.tried.add(node)
             call.attempts += 1
             _attempted(call.attempts, node.address)
-            token = call.token = call.token if call.keeps_token() else self._credentials.token
+            newest = self._credentials.token
+            token = call.token = newest if call.may_use(newest) else call.token
             own = self._cluster.headers(node, token)
             headers = {**request.headers, **own}
             try:
@@ -103,7 +104,7 @@ class _Sender:
                 if request.wait or not request.repeat and time.monotonic() - connection.used > 1:
                     connection.ping(_share(call.deadline, 4, _CONNECT))  # a frozen node would leave us in doubt
             except OSError as e:
-                if isinstance(e, _Unnamed) and self._credentials.replaced(token, e.status) and not call.keeps_token():
+                if isinstance(e, _Unnamed) and self._credentials.replaced(token, e.status) and call.may_use(self._credentials.token):
                     continue
                 node.failed(e)
                 if isinstance(e, _WrongCluster) and node.cluster:
@@ -143,7 +144,7 @@ class _Sender:
                         continue
                     node.answered()
                     self._cluster.met, answer.node, answer.token = True, node.address, token
-                    if self._credentials.replaced(token, answer.status) and not call.keeps_token():
+                    if self._credentials.replaced(token, answer.status) and call.may_use(self._credentials.token):
                         if request.wait:
                             raise _NewToken()
                         continue
