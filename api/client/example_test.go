@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
@@ -85,33 +84,44 @@ func ExampleClient_List() {
 	// user/2: value of user/2
 }
 
-// This transaction does not read. It moves money if the account has enough, and an idempotency key ensures that it is applied
-// only once.
+// This transaction does not read. It moves money if the account has enough, and the key of the payment ensures that it is applied only
+// once. A refusal is stored in that key before it is reported, so that a delayed earlier attempt cannot take the money afterwards.
 func ExampleClient_Transact() {
 	cluster := clienttest.New(3)
 	defer cluster.Close()
 	c, _ := client.New(client.Config{Nodes: cluster.Addrs()})
 	defer func() { _ = c.Close() }()
 	ctx := context.Background()
-	_, _ = c.Put(ctx, "acct/1", []byte("150"))
 
-	pay := client.NewTxn(client.ExactlyOnce()).
-		IfAbsent("tx/9").
-		Add("acct/1", -100, client.AtLeast(0)).
-		Add("acct/2", 100).
-		Put("tx/9", []byte("paid"), client.TTL(24*time.Hour))
-
-	res, err := c.Transact(ctx, pay)
-	fmt.Printf("%s is left, %v\n", res.Results[0].Value, err)
-
-	_, err = c.Transact(ctx, pay)
-	var refused *client.TxnFailedError
-	if errors.As(err, &refused) {
-		fmt.Println(refused)
+	pay := func(payment string) (string, error) {
+		_, err := c.Transact(ctx, client.NewTxn(client.ExactlyOnce()).
+			IfAbsent(payment).
+			Add("acct/1", -100, client.AtLeast(0)).
+			Add("acct/2", 100).
+			Put(payment, []byte("paid")))
+		if errors.Is(err, client.ErrConditionFailed) {
+			_, err = c.Transact(ctx, client.NewTxn(client.ExactlyOnce()).IfAbsent(payment).Put(payment, []byte("declined")).Else())
+		}
+		if err != nil {
+			return "pending", err
+		}
+		outcome, err := c.Get(ctx, payment)
+		return string(outcome.Value), err
 	}
+
+	fmt.Println(pay("tx/8"))
+	_, _ = c.Put(ctx, "acct/1", []byte("250"))
+	for _, payment := range []string{"tx/8", "tx/9", "tx/9"} {
+		fmt.Println(pay(payment))
+	}
+	balance, _ := c.Get(ctx, "acct/1")
+	fmt.Printf("%s is left\n", balance.Value)
 	// Output:
-	// 50 is left, <nil>
-	// /if/0: the condition on key "tx/9" does not hold; it has version 2
+	// declined <nil>
+	// declined <nil>
+	// paid <nil>
+	// paid <nil>
+	// 150 is left
 }
 
 // This transaction reads, computes and writes. The client runs the function again if another client has changed what it read.

@@ -2741,7 +2741,7 @@ def _checked(idempotency_key: str) -> str:
 class Txn(_Operations):
     """A transaction whose conditions and operations are known in advance. Nothing happens before commit.
 
-    kv.txn().if_absent("tx/9").add("acct/1", -100, min=0).add("acct/2", 100).put("tx/9", "paid").commit()
+    kv.txn().if_exists("acct/2").add("acct/1", -100, min=0).add("acct/2", 100).commit()
     """
 
     def get(self, key: Data) -> Txn:

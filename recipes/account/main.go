@@ -1,7 +1,7 @@
 // A bank account with a statement, and its balance at any time in the past.
 //
 //	go run ./recipes/account book 7 salary-may 100          # books an amount once for each reference
-//	go run ./recipes/account book 7 rent-may -60            # is refused if the balance would be below 0
+//	go run ./recipes/account book 7 rent-may -60            # is refused for good if the balance would be below 0
 //	go run ./recipes/account statement 7
 //	go run ./recipes/account balance 7 2027-03-01T12:00:00Z
 //
@@ -18,6 +18,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 )
 
@@ -79,7 +80,7 @@ func run(ctx context.Context, c *client.Client, args []string) error {
 }
 
 // book books b unless the account lacks the money. A guard key records the reference, so a duplicate books nothing, however late it comes
-// and whatever else differs. A refusal writes no guard key, so the same reference can succeed later. After an error, call book again.
+// and whatever else differs. A refused reference stays refused. After an error, call book again.
 func book(ctx context.Context, c *client.Client, account string, b booking) error {
 	if b.Reference == "" {
 		return errors.New("a booking needs a reference, by which duplicates are found")
@@ -92,16 +93,30 @@ func book(ctx context.Context, c *client.Client, account string, b booking) erro
 		Put(guard, nil))
 	failed, refused := errors.AsType[*client.TxnFailedError](err)
 	switch {
-	case refused && failed.Failed[0].In == "if":
-		fmt.Println(b.Reference, "is already booked")
-		return nil
-	case refused && failed.Failed[0].Index == 0:
-		fmt.Println(b.Reference, "is refused:", failed)
-		return nil
+	case refused && (failed.Failed[0].In == "if" || failed.Failed[0].Index == 0):
+		return refuse(ctx, c, guard, b.Reference, failed.Error())
 	case err != nil:
 		return err
 	}
 	fmt.Printf("%s is entry %s, and leaves %s\n", b.Reference, r.Results[1].Value, r.Results[0].Value)
+	return nil
+}
+
+// refuse stores the reason for a refusal in the guard key, so that a delayed earlier attempt cannot book the reference when money arrives.
+// If the guard key exists, it reports what that says. The guard key of a booked reference is empty.
+func refuse(ctx context.Context, c *client.Client, guard, reference, reason string) error {
+	r, err := c.Transact(ctx, client.NewTxn(client.ExactlyOnce()).IfAbsent(guard).Put(guard, []byte(reason)).ElseGet(guard))
+	if err != nil {
+		return err
+	}
+	if r.Branch == api.SectionElse {
+		reason = string(r.Results[0].Value)
+	}
+	if reason == "" {
+		fmt.Println(reference, "is already booked")
+	} else {
+		fmt.Println(reference, "is refused:", reason)
+	}
 	return nil
 }
 

@@ -60,6 +60,19 @@ func TestReferenceIsBookedOnce(t *testing.T) {
 	}
 }
 
+func TestRefusedReferenceStaysRefused(t *testing.T) {
+	_, c := newClient(t)
+	rent := booking{Reference: "rent", Amount: -60}
+	for _, b := range []booking{rent, {Reference: "salary", Amount: 100}, rent} {
+		if err := book(t.Context(), c, "7", b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if balance, err := c.Get(t.Context(), balanceKey("7")); string(balance.Value) != "100" || err != nil {
+		t.Errorf("the balance is %s: %v", balance.Value, err)
+	}
+}
+
 func TestBalanceWithStampsOutOfOrder(t *testing.T) {
 	_, c := newClient(t)
 	start := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)

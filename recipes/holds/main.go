@@ -13,8 +13,8 @@
 // hold settled. A wrong clock can change which one wins, but no sum. A settled hold stays, so that a late retry has no effect.
 // A capture after the deadline expires the hold, as a sweeper would, and is then refused.
 //
-// A command exits with 3 if it is refused. After any other error, run it again. An authorization that is refused for lack of money leaves no
-// record, so an earlier attempt that is still under way can open the hold if money arrives meanwhile. Void that hold, or let it expire.
+// A command exits with 3 if it is refused. After any other error, run it again. An authorization that lacks the money is stored as declined,
+// so that an earlier attempt that is still under way cannot open the hold if money arrives. The payer's next authorization needs a new id.
 package main
 
 import (
@@ -48,6 +48,7 @@ const (
 	captured state = "captured"
 	voided   state = "voided"
 	expired  state = "expired"
+	declined state = "declined" // it was never open
 )
 
 // hold is the value of holds/ID. While it is open, its amount is in held/PAYER instead of available/PAYER.
@@ -117,25 +118,38 @@ func authorize(ctx context.Context, c *client.Client, id string, h hold) error {
 		return fmt.Errorf("%w: write the payer and the payee in UTF-8", errRefused)
 	}
 	h.State = open
-	err := c.Txn(ctx, func(tx *client.Tx) error {
-		switch old, err := read(ctx, tx, id); {
-		case err != nil:
+	stored, err := create(ctx, c, id, h)
+	if failed, ok := errors.AsType[*client.TxnFailedError](err); ok && failed.Failed[0].Code == "bound" {
+		h.State = declined
+		stored, err = create(ctx, c, id, h) // an earlier attempt may have opened the hold meanwhile
+	}
+	switch {
+	case err != nil:
+		return err
+	case stored.Payer != h.Payer || stored.Payee != h.Payee || stored.Amount != h.Amount:
+		return fmt.Errorf("%w: hold %s exists with other terms: use another id", errRefused, id)
+	case stored.State == declined:
+		return fmt.Errorf("%w: hold %s is declined, because %s had less than %d: use another id", errRefused, id, h.Payer, h.Amount)
+	}
+	return nil
+}
+
+// create stores an open or declined hold, unless the id has one. It returns the hold that the id has then.
+func create(ctx context.Context, c *client.Client, id string, h hold) (stored *hold, err error) {
+	err = c.Txn(ctx, func(tx *client.Tx) (err error) {
+		if stored, err = read(ctx, tx, id); stored != nil || err != nil {
 			return err
-		case old != nil && (old.Payer != h.Payer || old.Payee != h.Payee || old.Amount != h.Amount):
-			return fmt.Errorf("%w: hold %s exists with other terms: use another id", errRefused, id)
-		case old != nil:
-			return nil
 		}
-		tx.Add("available/"+h.Payer, -h.Amount, client.AtLeast(0))
-		tx.Add("held/"+h.Payer, h.Amount)
+		stored = &h
+		if h.State == open {
+			tx.Add("available/"+h.Payer, -h.Amount, client.AtLeast(0))
+			tx.Add("held/"+h.Payer, h.Amount)
+			tx.Put(deadlineKey(h.Deadline, id), []byte(id))
+		}
 		tx.PutJSON("holds/"+id, h)
-		tx.Put(deadlineKey(h.Deadline, id), []byte(id))
 		return nil
 	}, client.ExactlyOnce())
-	if failed, ok := errors.AsType[*client.TxnFailedError](err); ok && failed.Failed[0].Code == "bound" {
-		return fmt.Errorf("%w: %s has less than %d", errRefused, h.Payer, h.Amount)
-	}
-	return err
+	return stored, err
 }
 
 // capture pays amount from a hold. It expires an overdue hold before it refuses. Otherwise an earlier attempt that was sent in time, perhaps

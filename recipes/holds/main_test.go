@@ -107,13 +107,13 @@ func TestCommands(t *testing.T) {
 		"only due ones":   {"authorize b ada shop 40 1m, sweep 2m", held},
 		"first deadline":  {"authorize a ada shop 60 9h, sweep 2h", returned},
 		"overdue":         {"void a, authorize b ada shop 60 1ns, !capture b 45", returned},
-		"too little":      {"!authorize b ada shop 41 1h, !authorize b bob shop 1 1h, !void b", held},
+		"too little":      {"!authorize b ada shop 41 1h, !authorize c bob shop 1 1h, !void b, !capture b 1, !void d", held},
 		"other terms":     {"!authorize a ada shop 10 1h, !authorize a ada bob 60 1h, !authorize a bob shop 60 1h", held},
 		"bad capture":     {"!capture a 61, !capture a 0, !capture a -1, !capture a 1.5, !capture a, !capture b 1", held},
 		"bad hold":        {"!authorize b ada shop -1 1h, !authorize b ada shop 0 1h, !authorize b ada shop 1 0s, !authorize b ada  1 1h", held},
 		"not UTF-8":       {"!authorize b ada caf\xe9 1 1h, !capture b 1", held},
 		"pay the payer":   {"authorize b ada ada 10 1h, capture b 4", held},
-		"after a refusal": {"!authorize b ada shop 60 1h, void a, authorize b ada shop 60 1h", held},
+		"after a refusal": {"!authorize b ada shop 60 1h, void a, !authorize b ada shop 60 1h, authorize c ada shop 60 1h", held},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBank(t)

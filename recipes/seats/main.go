@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 )
 
@@ -50,37 +51,50 @@ func buy(ctx context.Context, c *client.Client, customer string, count int) erro
 			return err
 		}
 		taken := strings.Replace(seat.Key, "seats/", "taken/", 1)
-		if !hold(ctx, c, taken, customer) {
+		version := hold(ctx, c, taken, customer)
+		if version == 0 {
 			continue
 		}
-		var refused *client.TxnFailedError
-		switch err := pay(ctx, c, taken, customer); {
-		case err == nil:
+		err = pay(ctx, c, taken, customer, version)
+		sold := err == nil
+		refused, isRefused := errors.AsType[*client.TxnFailedError](err)
+		if isRefused {
+			sold, err = release(ctx, c, taken, customer, version)
+		}
+		switch {
+		case err != nil:
+			return err
+		case sold:
 			fmt.Println("seat", strings.TrimPrefix(seat.Key, "seats/"), "is sold to", customer)
 			count--
-		case !errors.As(err, &refused):
-			return err
 		case refused.Failed[0].Code == "bound": // no money; otherwise the hold has ended
-			_, err = c.Transact(ctx, client.NewTxn().IfValue(taken, []byte("held for "+customer)).Delete(taken).Else())
-			return err
+			return nil
 		}
 	}
 	return nil
 }
 
-// hold takes a free seat for two minutes. It reports whether the customer has it now, perhaps since before a restart.
-func hold(ctx context.Context, c *client.Client, taken, customer string) bool {
-	if _, err := c.Put(ctx, taken, []byte("held for "+customer), client.IfAbsent(), client.TTL(2*time.Minute)); err == nil {
-		return true
+// hold takes a free seat for two minutes. It returns the version of the customer's hold, which may be from before a restart, or 0 for none.
+func hold(ctx context.Context, c *client.Client, taken, customer string) api.Version {
+	if r, err := c.Put(ctx, taken, []byte("held for "+customer), client.IfAbsent(), client.TTL(2*time.Minute)); err == nil {
+		return r.Version
 	}
-	item, err := c.Get(ctx, taken)
-	return err == nil && string(item.Value) == "held for "+customer
+	if item, err := c.Get(ctx, taken); err == nil && string(item.Value) == "held for "+customer {
+		return item.Version
+	}
+	return 0
 }
 
-// pay sells a held seat.
-func pay(ctx context.Context, c *client.Client, taken, customer string) error {
-	_, err := c.Transact(ctx, client.NewTxn(client.ExactlyOnce()).IfValue(taken, []byte("held for "+customer)).
+// pay sells a held seat. The version keeps a delayed payment from using a later hold of the same customer.
+func pay(ctx context.Context, c *client.Client, taken, customer string, version api.Version) error {
+	_, err := c.Transact(ctx, client.NewTxn(client.ExactlyOnce()).IfVersion(taken, version).
 		Put(taken, []byte("sold to "+customer)).
 		Add("money/"+customer, -price, client.AtLeast(0)).Add("till", price))
 	return err
+}
+
+// release ends a hold whose payment was refused, so that no delayed payment can succeed. It reports whether one has succeeded already.
+func release(ctx context.Context, c *client.Client, taken, customer string, version api.Version) (sold bool, err error) {
+	r, err := c.Transact(ctx, client.NewTxn(client.ExactlyOnce()).IfVersion(taken, version).Delete(taken).ElseGet(taken))
+	return err == nil && string(r.Results[0].Value) == "sold to "+customer, err
 }

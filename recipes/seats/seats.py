@@ -13,21 +13,27 @@ import ringkv
 PRICE = 10
 
 
-def hold(kv: ringkv.Client, seat: str, customer: str) -> bool:
-    """Takes a free seat for two minutes. Returns whether the customer has it now."""
+def hold(kv: ringkv.Client, seat: str, customer: str) -> int:
+    """Takes a free seat for two minutes. Returns the version of the customer's hold, or 0 for none."""
     try:
-        kv.put("taken/" + seat, "held for " + customer, ttl=120, if_absent=True)
-        return True
+        return kv.put("taken/" + seat, "held for " + customer, ttl=120, if_absent=True).version
     except ringkv.ConditionFailedError:
         taken = kv.get("taken/" + seat)
-        return taken is not None and taken.text == "held for " + customer  # before this program was restarted
+        return taken.version if taken and taken.text == "held for " + customer else 0  # before this program was restarted
 
 
-def pay(kv: ringkv.Client, seat: str, customer: str) -> None:
+def pay(kv: ringkv.Client, seat: str, customer: str, version: int) -> None:
     """Sells a held seat. A ConditionFailedError says that the hold has ended, or that the money is missing."""
-    sale = kv.txn().if_value("taken/" + seat, "held for " + customer)
+    sale = kv.txn().if_version("taken/" + seat, version)  # so a delayed payment cannot use a later hold of the same customer
     sale.put("taken/" + seat, "sold to " + customer)
     sale.add("money/" + customer, -PRICE, min=0).add("till", PRICE).commit()
+
+
+def release(kv: ringkv.Client, seat: str, customer: str, version: int) -> bool:
+    """Ends a hold whose payment was refused, so that no delayed payment can succeed. Returns whether one has succeeded already."""
+    kv.txn().if_version("taken/" + seat, version).delete("taken/" + seat).otherwise().commit()
+    taken = kv.get("taken/" + seat)
+    return taken is not None and taken.text == "sold to " + customer
 
 
 def buy(kv: ringkv.Client, customer: str, count: int) -> int:
@@ -36,16 +42,18 @@ def buy(kv: ringkv.Client, customer: str, count: int) -> int:
     for seat in [s.key.replace("seats/", "", 1) for s in kv.list("seats/", keys_only=True)]:
         if bought == count:
             break
-        if hold(kv, seat, customer):
-            try:
-                pay(kv, seat, customer)
-            except ringkv.ConditionFailedError as e:
+        version = hold(kv, seat, customer)
+        if not version:
+            continue
+        try:
+            pay(kv, seat, customer, version)
+        except ringkv.ConditionFailedError as e:
+            if not release(kv, seat, customer, version):
                 if e.failed[0].section == "if":
                     continue  # the hold has ended
-                kv.txn().if_value("taken/" + seat, "held for " + customer).delete("taken/" + seat).otherwise().commit()
                 break  # no money
-            print(f"seat {seat} is sold to {customer}", flush=True)
-            bought += 1
+        print(f"seat {seat} is sold to {customer}", flush=True)
+        bought += 1
     return bought
 
 

@@ -80,6 +80,9 @@ transaction if acct/1 is less than 100. A key that contains "=" needs the JSON
 form. So does a key with "#" in a FIELD or --if-number, and in a condition a key
 that begins or ends with "!". In the shell, quote "!", as in --if '!tx/9'.
 
+If a key such as tx/9 guards a payment, store a refusal in that key before you
+report it, as in the examples. Otherwise a delayed attempt can still pay.
+
 If the response is lost, the command asks a node for the outcome. With
 --exactly-once or --idempotency-key it learns the outcome and the results even
 if that node dies. This usually adds one more partition to the transaction.
@@ -97,6 +100,7 @@ func (a *app) txnCommand() *cobra.Command {
 		Example: cli.Examples(
 			"ringkv txn --add acct/1=-100,min=0 --add acct/2=100",
 			"ringkv txn --if '!tx/9' --add acct/1=-100,min=0 --add acct/2=100 --put tx/9=paid --ttl 24h --get acct/2",
+			"ringkv txn --if '!tx/9' --put tx/9=declined --ttl 24h --else-get tx/9",
 			"ringkv txn --if sku/7@17 --put sku/7=red --else-get sku/7 --json",
 			"ringkv txn --list '{jobs}/,limit=1' --delete-range '{jobs}/,limit=1'",
 			`ringkv txn --if-field 'order/9#/status="new"' --patch 'order/9={"status":"paid"}'`,
