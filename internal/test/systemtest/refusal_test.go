@@ -118,15 +118,15 @@ func main() {
 ` + statements + "\n}\n\n" + declarations
 }
 
-// slowBalancer passes requests to one node, and can hold a transaction back.
+// slowBalancer passes requests to one node, and can hold a payment back.
 type slowBalancer struct {
 	c          *client.Client // of the node itself
 	node, addr string
 	dir, bin   string // have the payers, and ringkv
 
-	holding      atomic.Bool // the next transaction goes to held, and gets no response
+	holding      atomic.Bool // the next payment goes to held, and gets no response
 	held         chan heldRequest
-	afterRefusal atomic.Pointer[func()] // runs once, before the next response 412 to a transaction is passed on
+	afterRefusal atomic.Pointer[func()] // runs once, before the next response 412 to a payment is passed on
 }
 
 type heldRequest struct {
@@ -150,7 +150,8 @@ func (b *slowBalancer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	request := heldRequest{r.Method, r.RequestURI, r.Header.Clone(), body}
-	if r.URL.Path == api.PathTxn && b.holding.Swap(false) {
+	isPayment := r.URL.Path == api.PathTxn && bytes.Contains(body, []byte(`"add"`))
+	if isPayment && b.holding.Swap(false) {
 		b.held <- request
 		<-r.Context().Done()
 		return
@@ -159,7 +160,7 @@ func (b *slowBalancer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
-	if r.URL.Path == api.PathTxn && status == http.StatusPreconditionFailed {
+	if isPayment && status == http.StatusPreconditionFailed {
 		if then := b.afterRefusal.Swap(nil); then != nil {
 			(*then)()
 		}
