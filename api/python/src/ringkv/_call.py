@@ -158,7 +158,8 @@ class _Call:
     def _given_up(self, nodes: List[str], met: bool = True) -> Error:
         op = self.request.op
         if self._doubt:
-            advice = ". Only a token with the same name can find that out. Otherwise read the keys" if self.failure.code == "unauthorized" else ""
+            refused = self.failure.code == "unauthorized"
+            advice = ". Only a token with the same name can find that out. Otherwise read the keys" if refused else ""
             unknown = OutcomeUnknownError(f"{op}: it may have happened, or may still happen. {self.failure}{advice}")
             unknown.idempotency_key = self.request.idempotency_key
             unknown.code, unknown.node = self.failure.code, self.failure.node
