@@ -16,8 +16,8 @@ import (
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
-// The connection is open before its token gets a limit. A pipeline then ends within its budget, and what was refused has not happened.
-func TestLimitEndsAPipelineWithinItsBudget(t *testing.T) {
+// The connection is open before its token gets a limit. A pipeline then ends by its deadline, and what was refused has not happened.
+func TestLimitEndsAPipelineByItsDeadline(t *testing.T) {
 	s, clientTLS := secured(t)
 	inCluster(t, s, func(c *testCluster) {
 		token, r := c.newToken(`{"name":"reports","read":[""],"write":[""]}`), c.dialTLS(clientTLS)
@@ -106,7 +106,7 @@ func firstAborted(replies []reply) int {
 	return slices.IndexFunc(replies, func(r reply) bool { return strings.HasPrefix(r.text, "ABORTED") })
 }
 
-// The limit makes each long pipeline wait for more than its budget. All use one connection, so none may inherit from the one before it.
+// The limit makes each long pipeline wait beyond the deadline. All use one connection, so none may inherit from the one before it.
 func TestAdmissionSparesExportsAndImports(t *testing.T) {
 	tier.Long(t)
 	tier.NoRace(t)

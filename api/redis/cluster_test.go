@@ -46,6 +46,8 @@ type settings struct {
 	flush bool
 	free  *atomic.Int64 // bytes on each disk; nil means plenty
 
+	deadline time.Duration // of pipelines; 0 means the default
+
 	replicas   int // 0 means the default
 	partitions int // 0 means 4
 }
@@ -116,7 +118,7 @@ func (c *testCluster) start(s settings, ip netip.Addr, join []string) *testNode 
 	node, err := wholenode.Start(cfg)
 	c.must(err)
 	n := &testNode{Node: node, ip: ip}
-	n.server, err = node.NewServer(s.cfg, server.WithRedis(server.RedisConfig{Flush: s.flush}))
+	n.server, err = node.NewServer(s.cfg, server.WithRedis(server.RedisConfig{Flush: s.flush, PipelineDeadline: s.deadline}))
 	c.must(err)
 	ln, err := host.Listen(ip.String() + ":6379")
 	c.must(err)

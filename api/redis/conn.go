@@ -20,6 +20,10 @@ const (
 	maxGaps     = 50 * time.Millisecond
 )
 
+// windowGap is the pause after a large burst that shows its end. The rest of a pipeline may wait a round trip for the window of TCP.
+// The pause may come on top of the pipeline's deadline, so it covers only round trips of about 100 ms.
+const windowGap = 150 * time.Millisecond
+
 // conn is a connection. One goroutine at a time serves it: it reads commands, executes them, and writes their replies. If a write blocks,
 // that goroutine stays with the replies and a new one goes on serving.
 type conn struct {
@@ -49,7 +53,7 @@ func newConn(p *Port, sock net.Conn) *conn {
 	c.client = p.cfg.Open(sock, c.end)
 	ctx, cancel := context.WithCancel(p.ctx)
 	c.ctx, c.cancel = budget.NewContext(ctx, p.cfg.Memory), cancel
-	c.in.init(c.ctx, sock, c.client)
+	c.in.init(c.ctx, sock, c.client, &p.stalls)
 	c.out.init(p.cfg.Memory, sock, c.client, c.serve)
 	c.session = p.commands.NewSession(c.client, c.out.add)
 	c.mu.Lock()
@@ -66,6 +70,7 @@ func (c *conn) open() {
 		c.closing = secured.HandshakeContext(ctx) != nil
 		cancel()
 	}
+	c.in.arrival.accept()
 	c.serve()
 }
 
@@ -111,6 +116,9 @@ func (c *conn) flush(draining bool) (serving bool) {
 
 // await waits for the next command, and reads what has arrived.
 func (c *conn) await() {
+	if c.in.arrival.isStale() { // sending the replies may have taken long
+		c.in.catchUp()
+	}
 	var err error
 	if (c.session.InTransaction() || !c.client.ShouldEnd()) && c.beginIdle() {
 		err = c.in.await()
@@ -125,7 +133,7 @@ func (c *conn) await() {
 // drain reads what has arrived behind a failure. The reply to that is not sent before, so that what the client sends after it is executed.
 func (c *conn) drain() {
 	began := time.Now()
-	err := c.in.awaitFor(max(pipelineGap, c.session.HoldTime()))
+	err := c.in.awaitFor(max(pipelineGap, c.session.HoldTime(), windowGap-time.Since(c.in.heardLarge)))
 	if c.waited += min(time.Since(began), pipelineGap); err == nil && c.waited < maxGaps {
 		c.closing = !c.read()
 		return
@@ -133,6 +141,7 @@ func (c *conn) drain() {
 	c.waited, c.closing = 0, err != nil && !isTimeout(err)
 	if c.ending.Load() == nil { // otherwise the reply is still held back
 		c.session.Resume()
+		c.in.arrival.renew(time.Now())
 	}
 }
 

@@ -42,7 +42,7 @@ func TestFullPool(t *testing.T) {
 }
 
 // The pool has room for two more commands every half second, so no single wait fails.
-func TestWaitsForArgumentsAreLostTime(t *testing.T) {
+func TestDeadlineCountsWaitsForArguments(t *testing.T) {
 	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
 		r := c.dial(0)
 		r.run("PING → +PONG")
@@ -54,8 +54,8 @@ func TestWaitsForArgumentsAreLostTime(t *testing.T) {
 			taken -= 2500
 		})
 		began := time.Now()
-		replies := r.doAll(numbered(100, 100, "SET k# "+strings.Repeat("x", 1000)))
-		if took := time.Since(began); took > 2500*time.Millisecond || !strings.HasPrefix(replies[0].text, "ABORTED the pipeline has waited") {
+		replies := r.doAll(numbered(100, 100, "SETNX k# "+strings.Repeat("x", 1000)))
+		if took := time.Since(began); took > 2600*time.Millisecond || firstAborted(replies) != 0 {
 			c.t.Errorf("after %v: %s", took, runsOf(replies))
 		}
 		stop()

@@ -23,12 +23,13 @@ func (c *conn) writes() int { return c.session.Writes() - c.pipeline.writesBefor
 // pipeline has probably read these.
 func (c *conn) read() bool {
 	answered := c.pipeline.ended && len(c.out.gathered) == 0 && !c.out.isWriting()
-	c.session.Arrive()
-	c.in.deep = c.session.ChargesPending()
 	c.in.refusing = c.session.Halted()
-	starved := c.in.starved
+	c.in.deadline = time.Time{}
+	if c.session.IsBound() {
+		c.in.deadline = c.deadline()
+	}
 	more := c.in.read()
-	c.session.Lose(c.in.starved - starved)
+	c.session.SetDeadline(c.deadline())
 	if len(c.in.arrived) == 0 {
 		return more
 	}
@@ -36,17 +37,16 @@ func (c *conn) read() bool {
 		c.pipeline.writesBefore = c.session.Writes()
 	}
 	c.pipeline.ended = false
-	if more && c.session.ChargesPending() && !c.in.isPending() {
-		c.session.NonePending()
-	}
 	return more
 }
+
+func (c *conn) deadline() time.Time { return c.in.arrival.at.Add(c.port.cfg.PipelineDeadline) }
 
 // notePipelineEnd is called when all commands that were read are executed. Their last reply must not be sent yet: otherwise the client's
 // next pipeline may be pending.
 func (c *conn) notePipelineEnd() {
-	matters := c.writes() > 0 || c.session.HasTriedWrites() || c.session.ChargesPending()
-	if matters && !c.session.InMulti() && !c.in.isPending() {
+	matters := c.writes() > 0 || c.session.IsBound() || c.in.arrival.isStale()
+	if matters && c.in.catchUp() && !c.session.InMulti() {
 		c.pipeline.ended = true
 		c.session.EndPipeline()
 	}

@@ -19,6 +19,9 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
+// DefaultPipelineDeadline lets the replies reach a client before the timeout of go-redis, which is 3 s before its version 9.22.
+const DefaultPipelineDeadline = 2500 * time.Millisecond
+
 // Config configures a Port. All fields are required.
 type Config struct {
 	Cluster keyspace.Cluster
@@ -33,6 +36,8 @@ type Config struct {
 	Panicked func(reason any)
 	// Flush allows FLUSHDB.
 	Flush bool
+	// PipelineDeadline is the time from the arrival of a pipeline to its last reply, if executing it twice would do harm.
+	PipelineDeadline time.Duration
 	// HandshakeTimeout limits the handshake of TLS, and WriteTimeout the last replies of a connection.
 	HandshakeTimeout, WriteTimeout time.Duration
 	// IdleTimeout ends a connection without commands and replies, unless MULTI or WATCH is open: its client might go on without them.
@@ -78,6 +83,9 @@ type Port struct {
 	serving  sync.WaitGroup // calls of Serve
 	unready  atomic.Bool    // for maxUnready or longer
 
+	stalls     stalls
+	stopStalls func() // called by Close, because connections outlast Serve
+
 	mu        sync.Mutex // guards the fields below
 	listeners []net.Listener
 	conns     map[*conn]struct{}
@@ -88,6 +96,7 @@ type Port struct {
 func New(ctx context.Context, cfg Config) *Port {
 	p := &Port{cfg: cfg, ctx: ctx, catalog: catalog.New(cfg.Peers, cfg.Memory), conns: make(map[*conn]struct{})}
 	p.commands = session.NewCommands(keyspace.New(keyspace.NewStore(cfg.Cluster)), p.catalog, cfg.Flush)
+	p.stopStalls = routine.Start(ctx, p.stalls.follow)
 	return p
 }
 
@@ -169,7 +178,10 @@ func (p *Port) Stop(ctx context.Context) {
 }
 
 // Close gives back the memory of scripts and cursors. All connections must have ended.
-func (p *Port) Close() { p.catalog.Clear() }
+func (p *Port) Close() {
+	p.stopStalls()
+	p.catalog.Clear()
+}
 
 // minIdle is how long a connection must have been idle before it makes room for another.
 const minIdle = time.Second

@@ -5,12 +5,12 @@ package redis_test
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -55,8 +55,6 @@ var (
 // drawnPipeline has the commands of a pipeline, and for each the counter that its reply acknowledges.
 type drawnPipeline struct {
 	commands, counters []string
-	hasSlowPattern     bool
-	readsUndeclared    bool
 	timeout            time.Duration // 0 means the default of go-redis
 }
 
@@ -67,6 +65,7 @@ type load struct {
 	keys            int     // that the workers share
 	ownShare        float64 // of the commands, which have keys of their worker instead
 	patterns        []pattern
+	timeout         time.Duration // 0 means the default of go-redis
 }
 
 func (l *load) draw(rng *rand.Rand, worker int) (p drawnPipeline) {
@@ -76,14 +75,13 @@ func (l *load) draw(rng *rand.Rand, worker int) (p drawnPipeline) {
 		}
 		return strconv.Itoa(rng.IntN(l.keys))
 	}
+	p.timeout = l.timeout
 	for len(p.commands) < l.commands {
 		pattern := l.patterns[rng.IntN(len(l.patterns))]
 		numbers := strings.NewReplacer("#", number(), "@", number())
 		p.commands = append(p.commands, strings.Split(numbers.Replace(pattern.commands), ";")...)
 		p.counters = append(p.counters, make([]string, len(p.commands)-len(p.counters))...)
 		p.counters[len(p.counters)-1] = numbers.Replace(pattern.counter)
-		p.hasSlowPattern = p.hasSlowPattern || slices.Contains(slowPatterns, pattern)
-		p.readsUndeclared = p.readsUndeclared || pattern == undeclared
 	}
 	return p
 }
@@ -99,22 +97,8 @@ func (l *load) drawAll(rng *rand.Rand) [][]drawnPipeline {
 	return workers
 }
 
-// leastTimeout is the shortest timeout that the manual prescribes, and the default of go-redis.
-const leastTimeout = 5 * time.Second
-
-// prescribedTimeout runs a pipeline alone, and returns the timeout that docs/redis-reference.md prescribes for it. It is stricter in
-// one case: the budget must answer a pipeline that alone takes under 2 s within the least timeout, unless that reads undeclared keys.
-func (c *testCluster) prescribedTimeout(node int, p drawnPipeline) time.Duration {
-	r := c.dial(node)
-	defer r.Close()
-	began := time.Now()
-	r.doAll(p.commands)
-	took := time.Since(began)
-	if p.readsUndeclared || p.hasSlowPattern && took >= 2*time.Second {
-		took *= 3
-	}
-	return max(took+3*time.Second, leastTimeout)
-}
+// olderTimeout is the default of go-redis before its version 9.22.
+const olderTimeout = 3 * time.Second
 
 // outcome is what the workers of a load have seen.
 type outcome struct {
@@ -141,13 +125,9 @@ func (c timeoutConn) Read(b []byte) (int, error) {
 }
 
 func (c *testCluster) runLoad(rng *rand.Rand, l *load) *outcome {
-	return c.runWorkers(l.drawAll(rng))
-}
-
-func (c *testCluster) runWorkers(workers [][]drawnPipeline) *outcome {
 	o := &outcome{acknowledged: make(map[string]int)}
 	var running sync.WaitGroup
-	for i, pipelines := range workers {
+	for i, pipelines := range l.drawAll(rng) {
 		running.Go(func() { c.work(i%len(c.nodes), pipelines, o) })
 	}
 	running.Wait()
@@ -210,9 +190,12 @@ func (o *outcome) add(t *testing.T, p drawnPipeline, results []goredis.Cmder, ti
 	}
 }
 
-// wantAppliedOnce compares each counter with its acknowledged increments. Pipelines that were sent again may have added to them.
+// wantAppliedOnce compares each counter with its acknowledged increments.
 func (c *testCluster) wantAppliedOnce(o *outcome) {
 	c.t.Helper()
+	if o.timeouts > 0 {
+		c.t.Errorf("go-redis has sent pipelines again after %d timeouts", o.timeouts)
+	}
 	var reads []string
 	for counter := range o.acknowledged {
 		reads = append(reads, counter)
@@ -220,7 +203,7 @@ func (c *testCluster) wantAppliedOnce(o *outcome) {
 	wrong := 0
 	for i, r := range c.dial(0).doAll(reads) {
 		stored, _ := strconv.Atoi(r.text)
-		if want := o.acknowledged[reads[i]]; stored < want || stored > want && o.timeouts == 0 {
+		if want := o.acknowledged[reads[i]]; stored != want {
 			if wrong++; wrong <= 3 {
 				c.t.Errorf("%s is %v after %d acknowledged increments", reads[i], r, want)
 			}
@@ -241,92 +224,89 @@ func (c *client) doAll(commands []string) (replies []reply) {
 
 func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
 
-// TestRandomPipelinesAreAppliedOnce: with the timeout that the manual prescribes, go-redis never sends a pipeline again.
+var pipelinesFor = flag.Duration("pipelines-for", 0, "have TestRandomPipelinesAreAppliedOnce draw new loads for so long")
+
+// TestRandomPipelinesAreAppliedOnce: go-redis sends no pipeline again that changes a counter, with its defaults or with its older timeout.
 func TestRandomPipelinesAreAppliedOnce(t *testing.T) {
 	tier.Long(t)
 	tier.NoRace(t)
-	const crowdCommands = 25_600 // in a round of all workers, which bounds the time of a case
-	cases := 4
+	loads := uint64(2)
 	if tier.IsSearch() {
-		cases = 60
+		loads = 30
 	}
-	for n := range seed.Series(t, cases) {
+	base := seed.Base(t)
+	if *pipelinesFor > 0 {
+		base = seed.NewBase(t)
+		loads = 1
+		t.Logf("the seeds begin at %d", base)
+	}
+	end := time.Now().Add(*pipelinesFor)
+	for n := base; n < base+loads || time.Now().Before(end); n++ {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			rng := seed.New(n, "pipelines")
-			l := &load{
-				workers: 1 + rng.IntN(12), rounds: 1 + rng.IntN(2), commands: 1 + rng.IntN(pick(rng, 30, 300, 2995, 2995)),
-				keys: pick(rng, 1, 10, 200, 2000, 50_000), ownShare: pick(rng, 0, 0, 0.5, 0.99),
-			}
-			for range 1 + rng.IntN(3) {
-				l.patterns = append(l.patterns, pick(rng, sharingPatterns...))
-			}
-			s := settings{nodes: 3, partitions: pick(rng, 4, 4, 16, 64)}
-			roundTrip := time.Duration(pick(rng, 1, 2, 10, 30, 100)) * time.Millisecond
-			clientTrip := pick(rng, 0, roundTrip)
-			if rng.IntN(3) == 0 { // alone, many of these take 1 to 3 s
-				l.patterns = append(l.patterns, pick(rng, slowPatterns...))
-				l.commands = min(int((time.Second+seed.N(rng, 3*time.Second))/roundTrip), 2995)
-			}
-			if rng.IntN(3) == 0 { // these meet each other only in the nodes' queues
-				l.workers = 1 + rng.IntN(400)
-				l.ownShare = 1
-				l.commands = min(l.commands, 1+crowdCommands/l.workers)
-			}
-			t.Logf("%+v; %d partitions; round trips of %v, and %v to the clients", *l, s.partitions, roundTrip, clientTrip)
-			wantNoResends(t, l.drawAll(rng), func(test func(c *testCluster)) {
-				inCluster(t, s, func(c *testCluster) {
-					c.delay(roundTrip / 2)
-					c.moveClientsAway(clientTrip)
-					time.Sleep(5 * time.Second)
-					test(c)
-				})
-			})
+			t.Run("defaults", func(t *testing.T) { runRandomLoad(t, n, 0) })
+			t.Run("older timeout", func(t *testing.T) { runRandomLoad(t, n, olderTimeout) })
 		})
 	}
 }
 
-// wantNoResends checks that no pipeline exceeds its prescribed timeout. Measuring all pipelines alone takes twice as long as the load.
-// So the load first runs with the least timeout. Only if that expires does it run again, with the timeout of each pipeline.
-func wantNoResends(t *testing.T, workers [][]drawnPipeline, inNewCluster func(test func(c *testCluster))) {
-	var o *outcome
-	run := func(c *testCluster) {
-		o = c.runWorkers(workers)
-		c.wantAppliedOnce(o)
-		if reported := c.hangUps(); reported != o.timeouts {
-			c.t.Errorf("the nodes report %d hang-ups after %d timeouts", reported, o.timeouts)
-		}
+func runRandomLoad(t *testing.T, n uint64, timeout time.Duration) {
+	const crowdCommands = 25_600 // in a round of all workers, which bounds the time of a case
+	rng := seed.New(n, "pipelines")
+	l := &load{
+		workers: 1 + rng.IntN(12), rounds: 1 + rng.IntN(2), commands: 1 + rng.IntN(pick(rng, 30, 300, 2995, 2995)),
+		keys: pick(rng, 1, 10, 200, 2000, 50_000), ownShare: pick(rng, 0, 0, 0.5, 0.99), timeout: timeout,
 	}
-	inNewCluster(run)
-	if o.timeouts == 0 {
-		return
+	for range 1 + rng.IntN(3) {
+		l.patterns = append(l.patterns, pick(rng, sharingPatterns...))
 	}
-	inNewCluster(func(c *testCluster) {
-		for _, p := range o.resent {
-			if c.prescribedTimeout(0, p) == leastTimeout {
-				c.t.Errorf("a pipeline was sent again for which %v must be enough", leastTimeout)
-			}
-		}
-		for i, pipelines := range workers {
-			for j, p := range pipelines {
-				pipelines[j].timeout = c.prescribedTimeout(i%len(c.nodes), p)
-			}
+	s := settings{nodes: 3, partitions: pick(rng, 4, 4, 16, 64)}
+	roundTrip := time.Duration(pick(rng, 1, 2, 10, 30, 100)) * time.Millisecond
+	clientTrip := pick(rng, 0, roundTrip)
+	if rng.IntN(3) == 0 { // without a deadline, many of these would outlast either timeout
+		l.patterns = append(l.patterns, pick(rng, slowPatterns...))
+		l.commands = min(int((time.Second+seed.N(rng, 20*time.Second))/roundTrip), 6000)
+	}
+	if rng.IntN(3) == 0 { // these meet each other only in the nodes' queues
+		l.workers = 1 + rng.IntN(400)
+		l.ownShare = 1
+		l.commands = min(l.commands, 1+crowdCommands/l.workers)
+	}
+	t.Logf("%+v; %d partitions; round trips of %v, and %v to the clients", *l, s.partitions, roundTrip, clientTrip)
+	inCluster(t, s, func(c *testCluster) {
+		c.delay(roundTrip / 2)
+		c.moveClientsAway(clientTrip)
+		time.Sleep(5 * time.Second)
+		c.wantAppliedOnce(c.runLoad(rng, l))
+		if reported := c.hangUps(); reported > 0 {
+			c.t.Errorf("the nodes report %d hang-ups", reported)
 		}
 	})
-	inNewCluster(run)
-	for _, p := range o.resent {
-		t.Errorf("a pipeline was sent again after its prescribed timeout of %v", p.timeout)
-	}
 }
 
-// A pipeline without rivals has no limit, so go-redis sends this one four times.
-func TestResentPipelineIsReported(t *testing.T) {
+// Without a deadline, each pipeline would take over 20 s.
+func TestSlowPipelineIsSentOnce(t *testing.T) {
 	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(50 * time.Millisecond)
+		for _, timeout := range []time.Duration{0, olderTimeout} {
+			l := &load{workers: 1, rounds: 1, commands: 300, keys: 1, patterns: slowPatterns[:1], timeout: timeout}
+			o := c.runLoad(seed.Rand(t), l)
+			c.wantAppliedOnce(o)
+			if o.aborted == 0 || o.acknowledged["GET c0"] == 0 {
+				c.t.Errorf("%d commands got ABORTED, and these increments were acknowledged: %v", o.aborted, o.acknowledged)
+			}
+			c.dial(0).run("DEL c0 → :1")
+		}
+	})
+}
+
+// The node's deadline is too long for this client, so go-redis sends its pipeline four times.
+func TestResentPipelineIsReported(t *testing.T) {
+	inCluster(t, settings{nodes: 3, deadline: time.Minute}, func(c *testCluster) {
 		c.delay(50 * time.Millisecond)
 		o := c.runLoad(seed.Rand(t), &load{workers: 1, rounds: 1, commands: 300, keys: 1, patterns: slowPatterns[:1]})
 		if reported, problem := c.hangUps(), c.hangUpProblem(); o.timeouts != 4 || reported != 4 || !strings.Contains(problem, "10.0.1.1") {
 			c.t.Errorf("the nodes report %d hang-ups after %d timeouts, and health says %q", reported, o.timeouts, problem)
 		}
-		c.wantSlowAlone(o.resent[0])
 	})
 }
 
@@ -339,7 +319,7 @@ func TestManualsSettingsSendOnce(t *testing.T) {
 	}
 	retries, _ := strconv.Atoi(match[1])
 	seconds, _ := strconv.Atoi(match[2])
-	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+	inCluster(t, settings{nodes: 3, deadline: time.Minute}, func(c *testCluster) {
 		c.delay(50 * time.Millisecond)
 		for _, tc := range []struct {
 			key     string
@@ -365,18 +345,6 @@ func TestManualsSettingsSendOnce(t *testing.T) {
 			c.dial(1).run("GET " + tc.key + " → " + tc.want)
 		}
 	})
-}
-
-// wantSlowAlone checks that a pipeline without rivals takes 2 s or more.
-func (c *testCluster) wantSlowAlone(p drawnPipeline) {
-	c.t.Helper()
-	r, began := c.dial(0), time.Now()
-	c.must(r.SetReadDeadline(began.Add(2 * time.Second)))
-	if replies := r.doAll(p.commands); replies[len(replies)-1].kind != '!' {
-		c.t.Errorf("a pipeline was sent again that alone takes %v", time.Since(began))
-	}
-	_ = r.Close()
-	time.Sleep(5 * time.Second)
 }
 
 // TestSharedKeysAbortNothing has the loads of TestPipelinesOnSharedKeysAreAppliedOnce with more partitions, workers and kinds of commands.

@@ -54,7 +54,7 @@ func inputWithFullPool(t *testing.T) (*input, *pipeClient, net.Conn) {
 	ctx := budget.NewContext(t.Context(), budget.NewPool(1<<20))
 	ctx.Claim.Set(1 << 20)
 	in, client := new(input), &pipeClient{sock: sock}
-	in.init(ctx, sock, client)
+	in.init(ctx, sock, client, new(stalls))
 	return in, client, peer
 }
 

@@ -83,7 +83,7 @@ func redisResult(status int) string {
 	return "error"
 }
 
-// isAbortedByLimit reports whether a command of a token with a limit was aborted for no fault of the cluster: by the limit, by the budget
+// isAbortedByLimit reports whether a command of a token with a limit was aborted for no fault of the cluster: by the limit, by the deadline
 // of its pipeline, or behind another failure.
 func isAbortedByLimit(r *session.Report) bool {
 	return r.IsCutOff() || r.Err != nil && errors.Is(r.Err.Cause, api.ErrTooManyRequests)

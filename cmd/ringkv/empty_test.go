@@ -153,7 +153,7 @@ var emptyFlags = map[string]struct {
 
 	"serve": {
 		refused: "name data-dir http peer gossip expect partitions replicas weight max-value-bytes dead-after memory-bytes min-free-bytes " +
-			"raft-log-bytes copy-bytes-per-second scrub-interval log-level log-format insecure idle-timeout redis-flush migrate",
+			"raft-log-bytes copy-bytes-per-second scrub-interval log-level log-format insecure idle-timeout redis-flush redis-pipeline-deadline migrate",
 		absent: "advertise join force-replace zone secret-file transition tls-name tls-cert tls-key audit-log allow-origin allow-host redis config",
 	},
 }

@@ -24,8 +24,6 @@ const (
 	outcomeTime = 400 * time.Millisecond
 	// attemptTime is the least time with which another attempt begins.
 	attemptTime = 2 * outcomeTime
-	// MaxLost is the lost time after which no further attempt fits into Timeout.
-	MaxLost = Timeout - attemptTime
 
 	// MaxKeys limits the keys of a command, a transaction or a script. Each may need a condition and an operation.
 	MaxKeys = api.MaxTxnItems / 2
@@ -109,7 +107,7 @@ func (db *DB) transact(ctx context.Context, r *txn.Request, bytes int) (*txn.Out
 	}
 	out, err := db.store.Transact(ctx, r)
 	if out != nil && out.Attempts > 1 {
-		MetRival(ctx)
+		metRival(ctx)
 	}
 	return out, ErrorOf(err, len(r.Then) > 0)
 }
@@ -147,8 +145,8 @@ func AwaitMemory(ctx context.Context, n int64, timeout time.Duration) error {
 	return claim.WaitWithin(ctx, n, timeout)
 }
 
-// MetRival notes that other writers have cost the commands of ctx time. Waits in queues and for locks note that by themselves.
-func MetRival(ctx context.Context) { traffic.Of(ctx).Waited(traffic.Lock) }
+// metRival notes that other writers have cost the commands of ctx time. Waits in queues and for locks note that by themselves.
+func metRival(ctx context.Context) { traffic.Of(ctx).Waited(traffic.Lock) }
 
 // HasTime reports whether ctx has the time for another attempt.
 func HasTime(ctx context.Context) bool { return timeLeft(ctx) >= attemptTime }

@@ -146,7 +146,7 @@ func (db *DB) ReadMany(ctx context.Context, keys [][]byte, values bool, body fun
 		case same:
 			return db.replyOf(ctx, append(pieces, &again), body)
 		}
-		MetRival(ctx)
+		metRival(ctx)
 		again.keys = unsteadyKeys(pieces)
 	}
 	return resp.Value{}, errKeptChanging

@@ -132,9 +132,7 @@ func (db *DB) reserve(t *task) (*reservation, bool) {
 		r = db.newReservation(t.ctx, keys, db.reserveKeys)
 	}
 	if !t.isWide() {
-		request, began := traffic.Of(t.ctx), time.Now()
-		request.Release()
-		defer func() { request.Lose(time.Since(began)) }()
+		traffic.Of(t.ctx).Release()
 	}
 	select {
 	case <-r.ready:

@@ -152,9 +152,9 @@ func (r *round) read(ctx context.Context) {
 			return
 		}
 		if ctx.Err() != nil { // a read that is given up does not report the lock for which it has waited
-			MetRival(ctx)
+			metRival(ctx)
 		}
-		r.separate(err)
+		r.separate()
 		r.jobs = r.jobs[:1]
 	}
 	v.prefetch(v.missing(r.jobs[0].Reads), r.apart)
@@ -180,7 +180,7 @@ func (r *round) finish(ctx context.Context) {
 	case IsUnknown(err), r.alone():
 		r.answer(err)
 	default: // one job may have caused it, and the others must not suffer
-		r.separate(err)
+		r.separate()
 		if !HasTime(r.first.ctx) {
 			r.first.fail(Abort(AsError(err, false).Reason))
 		}
@@ -265,7 +265,7 @@ func failAll(results []Result, err error) {
 // since the next round reserves what they update.
 func (r *round) lose(failed []txn.Failure) {
 	t := r.first
-	MetRival(t.ctx)
+	metRival(t.ctx)
 	known := len(t.lost)
 	for i := range failed {
 		key := failed[i].Key
@@ -291,8 +291,9 @@ func (r *round) lose(failed []txn.Failure) {
 }
 
 // separate follows an error that any job may have caused. The first runs alone, and the followers try with half as many.
-func (r *round) separate(err error) {
-	r.first.limit, r.first.separated = 1, err
+func (r *round) separate() {
+	r.first.limit = 1
+	r.first.separated = true
 	for _, t := range r.followers {
 		t.limit = max(len(r.jobs)/2, 1)
 	}

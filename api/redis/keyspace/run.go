@@ -33,8 +33,8 @@ type Result struct {
 	Wrote bool // the job has writes that are committed, or may be
 
 	// Only the first result of a call has these.
-	Separated error // has ended the sharing, and any of the remaining jobs may cause it again
-	Large     bool  // the values are so large that more jobs would be read in vain
+	Separated bool // an error has ended the sharing, and any of the remaining jobs may cause it again
+	Large     bool // the values are so large that more jobs would be read in vain
 }
 
 // task is one call of Run.
@@ -44,7 +44,7 @@ type task struct {
 	ctx       context.Context //nolint:containedctx // of the call
 	jobs      []Job
 	explored  bool
-	separated error // see Result
+	separated bool // see Result
 	mayWrite  bool
 	hasLost   bool
 	turns     [][]byte // the keys of its queues
@@ -86,7 +86,6 @@ func (db *DB) Run(ctx context.Context, jobs ...Job) []Result {
 			traffic.Of(ctx).Release()
 			db.queues.await(t, before)
 			traffic.Of(ctx).Queued([]byte(t.queuedAt), time.Since(began))
-			MetRival(ctx) // the round of another task may have had room for only some of the jobs
 		}
 		if t.results != nil {
 			return t.results

@@ -82,6 +82,9 @@ func (r *Reader) Await() error {
 // Partial reports whether a Reader that is not Ready has the beginning of a command, and room for more.
 func (r *Reader) Partial() bool { return r.in.Buffered() > 0 && r.in.Buffered() < r.in.Size() }
 
+// Full reports whether a Reader that is not Ready has the beginning of a command that is larger than its buffer.
+func (r *Reader) Full() bool { return r.in.Buffered() == r.in.Size() }
+
 // Fill reads from the source once. It drops an error: a timeout does no harm, and the next Read meets any other again.
 func (r *Reader) Fill() { _, _ = r.in.Peek(r.in.Buffered() + 1) }
 

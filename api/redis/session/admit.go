@@ -12,27 +12,14 @@ import (
 	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
-// admitClient is Client.Admit that charges the wait for a place among the node's connections.
-func (s *Session) admitClient(ctx context.Context) error {
-	if s.placed {
-		return s.client.Admit(ctx)
+// enter prepares the running step to use keys for these commands. It returns their context, which ends with the pipeline's deadline if
+// one of them is unrepeatable. A refusal halts the session, so that no later command overtakes the refused ones.
+func (s *Session) enter(ctx context.Context, commands []resp.Command, unrepeatable bool) (context.Context, error) {
+	if !s.pipeline.allows(s.step.began, unrepeatable) {
+		s.halted = errLate
+		return ctx, errLate
 	}
-	began := time.Now()
-	err := s.client.Admit(ctx)
-	traffic.Of(ctx).Lose(time.Since(began))
-	s.placed = err == nil
-	return err
-}
-
-// enter prepares the running step to use keys for these commands, which have this risk. It returns their context, which ends with the
-// pipeline's budget. A refusal halts the session, so that no later command overtakes the refused ones.
-func (s *Session) enter(ctx context.Context, commands []resp.Command, r risk) (context.Context, error) {
-	if !s.lost.allows(r) {
-		s.halted = errLostTime
-		return ctx, errLostTime
-	}
-	s.lost.risk = max(s.lost.risk, r)
-	deadline := s.step.began.Add(keyspace.Timeout - s.lost.spent(r))
+	deadline := s.pipeline.endOfStep(s.step.began, unrepeatable)
 	if own, _ := ctx.Deadline(); deadline.Before(own) {
 		ctx, s.step.cancel = context.WithDeadline(ctx, deadline)
 	}
@@ -49,8 +36,7 @@ func (s *Session) awaitAdmission(ctx context.Context, commands []resp.Command) e
 		known.Stored += commands[i].Bytes
 	}
 	deadline, _ := ctx.Deadline()
-	waited, err := traffic.Of(ctx).Admit(ctx, admission.Redis, known, time.Until(deadline))
-	s.step.queued = waited
+	_, err := traffic.Of(ctx).Admit(ctx, admission.Redis, known, time.Until(deadline))
 	if err == nil {
 		s.step.entered = true
 		return nil

@@ -32,7 +32,7 @@ func (s *Session) login(ctx context.Context, password []byte) error {
 	case err != nil:
 		return err
 	}
-	return s.admitClient(ctx)
+	return s.client.Admit(ctx)
 }
 
 func (s *Session) hello(ctx context.Context, c *call) (resp.Value, error) {
@@ -55,7 +55,7 @@ func (s *Session) hello(ctx context.Context, c *call) (resp.Value, error) {
 	if password != nil {
 		err = s.login(ctx, password)
 	} else {
-		err = s.admitClient(ctx)
+		err = s.client.Admit(ctx)
 	}
 	if err != nil {
 		return resp.Value{}, err

@@ -3,7 +3,6 @@ package session
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/ringkv/ringkv/api/redis/command"
 	"github.com/ringkv/ringkv/api/redis/keyspace"
@@ -11,7 +10,6 @@ import (
 	"github.com/ringkv/ringkv/api/redis/script"
 	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/budget"
-	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
 const (
@@ -122,7 +120,7 @@ func (s *Session) compile(ctx context.Context, digest string, source []byte) (co
 
 // asScript calls run once the node has a place for a script.
 func (s *Session) asScript(ctx context.Context, run func() error) error {
-	if !s.takeScriptPlace(traffic.Of(ctx), ctx.Done()) {
+	if !s.takeScriptPlace(ctx.Done()) {
 		return ctx.Err()
 	}
 	defer func() { <-s.scripts }()
@@ -133,15 +131,8 @@ func (s *Session) asScript(ctx context.Context, run func() error) error {
 	return err
 }
 
-// takeScriptPlace waits for a place for a script, and charges the wait to request. It reports false if canceled is closed first.
-func (c *Commands) takeScriptPlace(request *traffic.Request, canceled <-chan struct{}) bool {
-	select {
-	case c.scripts <- struct{}{}:
-		return true
-	default:
-	}
-	began := time.Now()
-	defer func() { request.Lose(time.Since(began)) }()
+// takeScriptPlace waits for a place for a script. It reports false if canceled is closed first.
+func (c *Commands) takeScriptPlace(canceled <-chan struct{}) bool {
 	select {
 	case c.scripts <- struct{}{}:
 		return true
@@ -173,7 +164,7 @@ func (s *Session) callFromScript(v *keyspace.View, from *script.Script, selected
 	}
 	if !v.Has(c.inspected()) { // a script that waits for a read leaves its place to another
 		<-s.scripts
-		defer s.takeScriptPlace(traffic.Of(v.Context()), nil)
+		defer s.takeScriptPlace(nil)
 	}
 	v.Prefetch(c.inspected())
 	reply := c.data.Run(v, c.Args)

@@ -24,9 +24,9 @@ type hold struct {
 // errBehindFailure is short, because an overloaded node sends it for most commands.
 var errBehindFailure = keyspace.Abort("an earlier command failed")
 
-// IsCutOff reports whether the command was aborted because its pipeline has ended: by its budget, or by an earlier failure.
+// IsCutOff reports whether the command was aborted because its pipeline has ended: by its deadline, or by an earlier failure.
 func (r *Report) IsCutOff() bool {
-	return r.Err != nil && (errors.Is(r.Err, errLostTime) || errors.Is(r.Err, errBehindFailure))
+	return r.Err != nil && (errors.Is(r.Err, errLate) || errors.Is(r.Err, errBehindFailure))
 }
 
 // Halt makes commands on keys fail until Resume. The first of them gets reason, and so does each EXEC. A session halts itself after a
@@ -39,7 +39,7 @@ func (s *Session) Halt(reason error) {
 // Resume undoes Halt. The next commands begin a new pipeline.
 func (s *Session) Resume() {
 	s.Halt(nil)
-	s.lost = lostTime{}
+	s.EndPipeline()
 	s.hold = hold{}
 	s.singly = 0
 	s.window = keyspace.MaxShared

@@ -33,20 +33,17 @@ func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.
 	}
 	units := s.mergeable(ctx, arrived)
 	if len(arrived) < longPipeline {
-		units = s.equallyHot(ctx, units)
+		units = s.equallyHot(units)
 	}
 	if len(units) < 2 {
 		return 0
 	}
-	var r risk
-	for i := 0; i < len(units) && r < anyWrites; i++ {
-		r = max(r, s.highestRisk(units[i]))
-	}
-	ctx, err := s.enter(ctx, arrived[:countCommands(units)], r)
+	ctx, err := s.enter(ctx, arrived[:countCommands(units)], slices.ContainsFunc(units, s.hasUnrepeatable))
 	if err != nil {
 		return 0
 	}
 	results := s.runMerged(ctx, units, began.Before(s.bulkUntil))
+	s.pipeline.bound = s.pipeline.bound || slices.ContainsFunc(units[:len(results)], s.hasUnrepeatable)
 	s.adaptWindow(len(units), results)
 	for i, r := range results {
 		s.finishUnit(units[i], r, began)
@@ -65,14 +62,14 @@ func (s *Session) adaptWindow(tried int, results []keyspace.Result) {
 	}
 }
 
-// mergeable returns the first units that have arrived whole, are permitted, and fit the budget. It admits the client once for all: scripts
+// mergeable returns the first units that have arrived whole, are permitted, and are in time. It admits the client once for all: scripts
 // check their rights later, which is not valid after Admit has failed.
 func (s *Session) mergeable(ctx context.Context, arrived []resp.Command) (units []unit) {
 	var calls []call
 	start := 0 // of the next unit
 	for i := 0; i < len(arrived) && len(units) < s.window; i++ {
 		c, err := s.find(&arrived[i], s.database, false)
-		if err != nil || !s.canMerge(&c, i > start) || !s.lost.allows(s.riskOf(&c)) {
+		if err != nil || !s.canMerge(&c, i > start) || !s.pipeline.allows(s.step.began, s.isUnrepeatable(&c)) {
 			break
 		}
 		if i == 0 && s.permit(ctx, &c) != nil || i > 0 && s.permitKeys(&c) != nil {
@@ -106,12 +103,11 @@ func (s *Session) canMerge(c *call, inMulti bool) bool {
 }
 
 // equallyHot returns the first units that all have a hot key, or all have none.
-func (s *Session) equallyHot(ctx context.Context, units []unit) []unit {
+func (s *Session) equallyHot(units []unit) []unit {
 	isHot := func(u unit) bool { return s.noteHot(new(keyspace.HotPartition), u) }
 	first := len(units) > 0 && isHot(units[0])
 	for i := 1; i < len(units); i++ {
 		if isHot(units[i]) != first {
-			keyspace.MetRival(ctx)
 			return units[:i]
 		}
 	}
@@ -120,7 +116,7 @@ func (s *Session) equallyHot(ctx context.Context, units []unit) []unit {
 
 // runMerged runs the first units as blind writes or as jobs. Without results, the first command must run alone.
 func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keyspace.Result {
-	batch := s.batchOf(ctx, units, bulk)
+	batch := s.batchOf(units, bulk)
 	if batch.Len() < min(len(units), longBatch) && !batch.Full() {
 		if jobs := s.jobsOf(ctx, units, bulk); len(jobs) > max(batch.Len(), 1) {
 			return s.runJobs(ctx, units, jobs)
@@ -129,7 +125,6 @@ func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keys
 	if batch.Len() < 2 {
 		return nil
 	}
-	s.step.tried = countCommands(units[:batch.Len()])
 	replies, err := s.write(ctx, batch)
 	switch {
 	case err == nil && replies == nil: // an operation has failed
@@ -139,7 +134,7 @@ func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keys
 		s.singly = countCommands(units[:batch.Len()]) - 1
 		return nil
 	case err != nil && !keyspace.IsUnknown(err) && (keyspace.HasTime(ctx) || !keyspace.IsFailure(err)):
-		s.separate(countCommands(units[:batch.Len()])-1, err)
+		s.singly = countCommands(units[:batch.Len()]) - 1 // one of them may have caused it, and the others must not suffer
 		return nil
 	}
 	results := make([]keyspace.Result, batch.Len())
@@ -153,28 +148,19 @@ func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keys
 
 // runJobs runs the jobs of the first units.
 func (s *Session) runJobs(ctx context.Context, units []unit, jobs []keyspace.Job) []keyspace.Result {
-	s.step.tried = countCommands(units[:len(jobs)])
 	results := s.run(ctx, jobs...)
-	if err := results[0].Separated; err != nil {
-		s.separate(countCommands(units[len(results):len(jobs)]), err)
+	if results[0].Separated {
+		s.singly = countCommands(units[len(results):len(jobs)])
 	}
 	return results
 }
 
-// separate has the next n commands run singly: one of them may have caused err, and the others must not suffer. After a failure their
-// steps are lost time, because on an idle node they would have shared one commit.
-func (s *Session) separate(n int, err error) {
-	s.singly = n
-	s.step.metRival = s.step.metRival || keyspace.IsFailure(err)
-}
-
 // batchOf returns the first units that can be one transaction of blind writes.
-func (s *Session) batchOf(ctx context.Context, units []unit, bulk bool) *keyspace.Batch {
+func (s *Session) batchOf(units []unit, bulk bool) *keyspace.Batch {
 	batch := keyspace.NewPipelineBatch()
 	var hot keyspace.HotPartition
 	for _, u := range units {
 		if !bulk && s.noteHot(&hot, u) && hot.Several() {
-			keyspace.MetRival(ctx)
 			break
 		}
 		if !s.addUnit(batch, u) {
@@ -213,7 +199,6 @@ func (s *Session) jobsOf(ctx context.Context, units []unit, bulk bool) (jobs []k
 		writes = writes || job.MayWrite
 		locksSeveral := hot.Several() && len(units) < longPipeline
 		if writes && readsHot || !bulk && (locksSeveral || hasHot && s.addUnit(new(keyspace.Batch), u)) {
-			keyspace.MetRival(ctx)
 			break
 		}
 		jobs = append(jobs, job)

@@ -27,7 +27,6 @@ func (s *Session) runAlone(ctx context.Context, c *call) (resp.Value, error) {
 		return c.data.Run(nil, c.Args), nil
 	}
 	if len(c.keys) > keyspace.MaxKeys {
-		s.step.inPieces = true
 		reply, err := c.data.Many(ctx, s.db, c.Args)
 		if c.writes() {
 			s.countWrites(1, err)

@@ -63,21 +63,17 @@ type Session struct {
 	watchErr  error // a WATCH has failed, so the next EXEC does
 
 	bulkUntil time.Time // see bulkPipeline
-	lost      lostTime
+	pipeline  pipeline
 	hold      hold
 	step      stepState
-	placed    bool // Client.Admit has succeeded, so it waits for no other client again
-	writes    int  // see Writes
+	writes    int // see Writes
 }
 
 // stepState belongs to the running call of Execute.
 type stepState struct {
-	stepReport
-
-	began    time.Time
-	entered  bool               // the node has admitted it
-	inPieces bool               // it has more keys than a transaction, and its pieces may wait for each other's memory
-	cancel   context.CancelFunc // of the deadline that its risk has set; may be nil
+	began   time.Time
+	entered bool               // the node has admitted it
+	cancel  context.CancelFunc // of the deadline that an unrepeatable command has set; may be nil
 }
 
 // NewSession returns the session of a new connection. send gets each reply.
@@ -106,7 +102,7 @@ func (s *Session) Memory() int64 {
 }
 
 // Execute executes the first of the commands that have arrived, perhaps together with some behind it, and sends their replies. It returns
-// how many it has executed. It takes memory from the claim of ctx; the caller gives that back.
+// how many it has executed. It takes memory from the claim of ctx; the caller gives that back. SetDeadline must have been called.
 func (s *Session) Execute(ctx context.Context, arrived []resp.Command) int {
 	if s.explained {
 		if n := s.refuseBehind(arrived); n > 0 {
@@ -117,28 +113,20 @@ func (s *Session) Execute(ctx context.Context, arrived []resp.Command) int {
 	deadline := began.Add(keyspace.Timeout)
 	switch {
 	case s.halted != nil:
-	case !s.lost.allows(onlyReads):
-		s.halted = errLostTime
+	case !s.pipeline.allows(began, false):
+		s.halted = errLate
 	default:
-		deadline = deadline.Add(-s.lost.spent(onlyReads))
+		deadline = s.pipeline.endOfStep(began, false)
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	s.step = stepState{began: began}
 	defer s.endStep(traffic.Of(ctx))
-	s.step.executed = s.execute(ctx, arrived, began)
-	return s.step.executed
+	return s.execute(ctx, arrived, began)
 }
 
-// endStep gives back what the step holds, and charges its losses.
+// endStep gives back what the step holds.
 func (s *Session) endStep(request *traffic.Request) {
-	report := s.step.stepReport
-	lost, unmeasured := request.LostTime()
-	report.took = time.Since(s.step.began) - report.queued
-	report.lost = lost
-	starved := request.Waits()&traffic.Memory != 0 && !s.step.inPieces
-	report.metRival = report.metRival || unmeasured || starved
-	s.lost.charge(report)
 	request.End() // before the context ends, which would mean that the client has left
 	if s.step.cancel != nil {
 		s.step.cancel()
@@ -158,7 +146,9 @@ func (s *Session) execute(ctx context.Context, arrived []resp.Command, began tim
 		err = s.permit(ctx, &c)
 	}
 	if err == nil && c.usesKeys && !queued {
-		ctx, err = s.enter(ctx, arrived[:1], s.riskOf(&c))
+		unrepeatable := s.isUnrepeatable(&c)
+		ctx, err = s.enter(ctx, arrived[:1], unrepeatable)
+		s.pipeline.bound = s.pipeline.bound || unrepeatable && err == nil
 	}
 	switch {
 	case err != nil:
@@ -200,7 +190,7 @@ func (s *Session) permit(ctx context.Context, c *call) error {
 		return s.halted
 	}
 	if !c.forStrangers {
-		if err := s.admitClient(ctx); err != nil {
+		if err := s.client.Admit(ctx); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/ringkv/ringkv/api/redis"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/members/local"
@@ -30,6 +31,8 @@ const (
 	maxPartitions      = cluster.MaxPartitions
 	maxReplicas        = membership.MaxReplicas
 	defaultIdleTimeout = server.DefaultIdleTimeout
+
+	defaultPipelineDeadline = redis.DefaultPipelineDeadline
 )
 
 // CheckPlatform returns an error if this system cannot run nodes.
@@ -156,7 +159,7 @@ func listenForRedis(cfg redisConfig) (ln net.Listener, options []server.Option, 
 	if ln, err = net.Listen("tcp", cfg.Redis); err != nil {
 		return nil, nil, fmt.Errorf("listen for Redis clients (--redis): %w", err)
 	}
-	return ln, []server.Option{server.WithRedis(server.RedisConfig{Flush: cfg.RedisFlush})}, nil
+	return ln, []server.Option{server.WithRedis(server.RedisConfig{Flush: cfg.RedisFlush, PipelineDeadline: cfg.RedisPipelineDeadline})}, nil
 }
 
 // serve serves a listener in a goroutine, for which Stop waits.

@@ -10,7 +10,7 @@ import (
 )
 
 // These limits are not used: CheckPlatform fails before.
-const maxNameBytes, maxPartitions, maxReplicas, defaultIdleTimeout = 0, 0, 0, 0
+const maxNameBytes, maxPartitions, maxReplicas, defaultIdleTimeout, defaultPipelineDeadline = 0, 0, 0, 0, 0
 
 // CheckPlatform returns an error if this system cannot run nodes.
 func CheckPlatform() error { return cli.ErrPlatform }

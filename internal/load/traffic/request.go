@@ -1,5 +1,5 @@
 // Package traffic follows the requests of clients through a node: who causes how much work, and what a request has waited for. It serves
-// operators, admission, and the Redis port's budget for a pipeline. So it may delay or refuse a request, but never changes what one does.
+// operators and admission. So it may delay or refuse a request, but never changes what one does.
 //
 // A port puts a Request into the context of each request. The code that reads, writes or waits on its behalf reports to that Request.
 // Work is added to the node's Board at once, so a long stream shows while it runs.
@@ -79,9 +79,6 @@ type Request struct {
 	waits atomic.Uint32
 	work  atomic.Int64                    // since the last End, times workScale
 	share atomic.Pointer[admission.Share] // between Admit and End
-
-	lost       atomic.Int64 // see LostTime
-	unmeasured atomic.Bool  // it has waited for a Lock, and lost lacks that time
 }
 
 type requestKey struct{}
@@ -113,9 +110,6 @@ func (r *Request) Waited(w Waits) {
 	if r != nil && w != 0 {
 		r.waits.Or(uint32(w))
 	}
-	if r != nil && w&Lock != 0 {
-		r.unmeasured.Store(true)
-	}
 }
 
 // Waits returns what the request has waited for so far.
@@ -132,23 +126,7 @@ func (r *Request) Queued(key []byte, wait time.Duration) {
 		return
 	}
 	r.waits.Or(uint32(Lock))
-	r.Lose(wait)
 	if r.Board != nil {
 		r.Board.queued.Add(key, time.Since(r.Board.start), wait)
 	}
-}
-
-// Lose adds to the time that other writers have cost the request, or precautions against them.
-func (r *Request) Lose(d time.Duration) {
-	if r != nil {
-		r.lost.Add(int64(d))
-	}
-}
-
-// LostTime returns the time that Lose and Queued have reported. unmeasured says that the request has also waited for a Lock elsewhere.
-func (r *Request) LostTime() (lost time.Duration, unmeasured bool) {
-	if r == nil {
-		return 0, false
-	}
-	return time.Duration(r.lost.Load()), r.unmeasured.Load()
 }

@@ -25,8 +25,7 @@ import (
 type slowStore struct {
 	uniformStore
 
-	waits  traffic.Waits // that each reports
-	shared error         // of each commit with several operations
+	shared error // of each commit with several operations
 }
 
 func (*slowStore) CheckValue(int) error                             { return nil }
@@ -34,14 +33,12 @@ func (*slowStore) WriteMemory(int64) int64                          { return 0 }
 func (*slowStore) Expire(context.Context, [][]byte) map[string]bool { return nil }
 func (*slowStore) ReadStale(context.Context, [][]byte) []txn.Item   { return nil }
 
-func (s *slowStore) Read(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
-	traffic.Of(ctx).Waited(s.waits)
+func (*slowStore) Read(_ context.Context, keys [][]byte) ([]txn.Item, error) {
 	time.Sleep(100 * time.Millisecond)
 	return make([]txn.Item, len(keys)), nil
 }
 
-func (s *slowStore) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
-	traffic.Of(ctx).Waited(s.waits)
+func (s *slowStore) Transact(_ context.Context, r *txn.Request) (*txn.Outcome, error) {
 	time.Sleep(100 * time.Millisecond)
 	if s.shared != nil && len(r.Then) > 1 {
 		return nil, s.shared
@@ -94,7 +91,12 @@ func newConnection(t *testing.T, store keyspace.Store) *connection {
 	return c
 }
 
+// deadline is the time of a pipeline.
+const deadline = 2500 * time.Millisecond
+
+// execute executes commands that arrive now.
 func (c *connection) execute(commands ...string) {
+	c.SetDeadline(time.Now().Add(deadline))
 	var arrived []resp.Command
 	for _, line := range commands {
 		arrived = append(arrived, resp.Command{Args: bytes.Fields([]byte(line))})
@@ -127,26 +129,33 @@ func repeated(n int, commands string) (all []string) {
 	return all
 }
 
-// No attempt begins after more than 1.6 s are lost, which here are 17 reads or commits.
-func TestWhatTheBudgetCounts(t *testing.T) {
+// A step begins only in the first 2 s, which here are 21 reads or commits.
+func TestWhatTheDeadlineEnds(t *testing.T) {
 	reads := repeated(30, "GET a;PING")
-	writes := repeated(30, "SET a 1;PING")
+	stores := repeated(30, "SET a 1;PING")
+	once := func(commands string) []string { return repeated(1, commands) }
 	for name, tc := range map[string]struct {
 		store    slowStore
 		commands []string
 		served   int
 	}{
-		"no rival":                    {slowStore{}, writes, 60},
-		"locks":                       {slowStore{waits: traffic.Lock}, writes, 34},
-		"memory":                      {slowStore{waits: traffic.Memory}, writes, 34},
-		"only reads":                  {slowStore{waits: traffic.Lock}, reads, 60},
-		"reads after a write":         {slowStore{waits: traffic.Lock}, slices.Concat(writes[:2], reads), 34},
-		"a write after reads":         {slowStore{waits: traffic.Lock}, slices.Concat(reads, repeated(1, "GET a;GET b;SET a 1")), 62},
-		"a transaction that reads":    {slowStore{waits: traffic.Lock}, slices.Concat(reads, repeated(1, "MULTI;GET a;EXEC")), 63},
-		"a transaction that writes":   {slowStore{waits: traffic.Lock}, slices.Concat(reads, repeated(1, "MULTI;SET a 1;EXEC")), 62},
-		"writes after a failed merge": {slowStore{shared: api.ErrOverloaded}, repeated(30, "SET k# 1"), 16},
-		"jobs after a failed merge":   {slowStore{shared: api.ErrOverloaded}, repeated(30, "HSET k# f 1"), 8},
-		"writes of too large a merge": {slowStore{shared: api.ErrTooLarge}, repeated(30, "SET k# 1"), 30},
+		"only reads":                       {slowStore{}, reads, 60},
+		"only stores":                      {slowStore{}, stores, 60},
+		"transactions of stores":           {slowStore{}, repeated(30, "MULTI;SET a 1;EXEC;PING"), 120},
+		"deletions":                        {slowStore{}, repeated(30, "DEL a;PING"), 42},
+		"reads after a deletion":           {slowStore{}, slices.Concat(once("DEL a;PING"), reads), 42},
+		"stores after a merged deletion":   {slowStore{}, slices.Concat(once("SET b 1;DEL c;PING"), stores), 43},
+		"stores after a transaction":       {slowStore{}, slices.Concat(once("MULTI;SET b 1;DEL c;EXEC;PING"), stores), 45},
+		"stores after a queued deletion":   {slowStore{}, slices.Concat(once("MULTI;SELECT 0;DEL c;EXEC"), stores), 44},
+		"stores after a discarded one":     {slowStore{}, slices.Concat(once("MULTI;DEL c;DISCARD"), stores), 63},
+		"stores after a script":            {slowStore{}, slices.Concat(once("EVAL return(1) 0;PING"), stores), 44},
+		"a store after reads":              {slowStore{}, slices.Concat(reads, once("SET a 1")), 61},
+		"a deletion after reads":           {slowStore{}, slices.Concat(reads, once("GET a;GET b;DEL a")), 62},
+		"a deletion after unmerged stores": {slowStore{}, slices.Concat(repeated(30, "SET a #"), once("DEL b")), 30},
+		"a script after stores":            {slowStore{}, slices.Concat(stores, once("EVAL return(1) 0")), 60},
+		"a late transaction that reads":    {slowStore{}, slices.Concat(reads, once("MULTI;GET a;EXEC")), 63},
+		"a late transaction that deletes":  {slowStore{}, slices.Concat(reads, once("MULTI;SET a 1;DEL b;EXEC")), 63},
+		"stores after a failed merge":      {slowStore{shared: api.ErrOverloaded}, repeated(30, "SET k# 1"), 30},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -158,24 +167,12 @@ func TestWhatTheBudgetCounts(t *testing.T) {
 	}
 }
 
-func TestWaitForAPlaceIsLostTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newConnection(t, &slowStore{waits: traffic.Lock})
-		c.client.placeWait = time.Second
-		c.execute(repeated(30, "PING;SET a 1")...)
-		c.wantServed(15)
-	})
-}
-
-func TestWaitForAScriptIsLostTime(t *testing.T) {
+func TestDeadlineCountsTheWaitForAPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConnection(t, new(slowStore))
-		for range 3 {
-			time.AfterFunc(time.Second, c.OccupyScripts())
-			c.execute("EVAL return(1) 0")
-			time.Sleep(2 * time.Second)
-		}
-		c.wantServed(2)
+		c.client.placeWait = time.Second
+		c.execute(repeated(30, "PING;DEL a")...)
+		c.wantServed(23)
 	})
 }
 
@@ -187,12 +184,12 @@ func (*silentStore) Transact(_ context.Context, r *txn.Request) (*txn.Outcome, e
 	return nil, api.ErrUnknownOutcome
 }
 
-func TestFirstWriteHasTheRestOfTheBudget(t *testing.T) {
+func TestLateWriteEndsByTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConnection(t, &silentStore{slowStore{waits: traffic.Lock}})
+		c := newConnection(t, new(silentStore))
 		began := time.Now()
-		c.execute(append(repeated(10, "GET a;PING"), "SET a 1")...)
-		if took := time.Since(began); took > keyspace.Timeout || !strings.HasPrefix(c.replies[20], "-UNKNOWN") {
+		c.execute(append(repeated(10, "GET a;PING"), "DEL a")...)
+		if took := time.Since(began); took > deadline || !strings.HasPrefix(c.replies[20], "-UNKNOWN") {
 			t.Errorf("the write got %s after %v", c.replies[20], took)
 		}
 	})
