@@ -19,8 +19,9 @@ import (
 )
 
 // startRedisNodes starts three nodes, and returns a client with the defaults of go-redis for each.
-func startRedisNodes(t *testing.T) (clients []*redis.Client) {
+func startRedisNodes(t *testing.T, flags ...string) (clients []*redis.Client) {
 	f := fleet.New(t, 3)
+	f.Extra = flags
 	f.OpenRedisPorts()
 	f.StartAll()
 	for _, n := range f.Nodes {
@@ -35,10 +36,10 @@ func startRedisNodes(t *testing.T) (clients []*redis.Client) {
 	return clients
 }
 
-// TestRedisImportHasNoLimit: each commit meets the locks of the one before it, in whatever order real nodes handle the messages.
-func TestRedisImportHasNoLimit(t *testing.T) {
+// TestRedisPipelineWithALongerDeadline: a client that waits for its replies may send far more than fits into the default deadline.
+func TestRedisPipelineWithALongerDeadline(t *testing.T) {
 	tier.Search(t)
-	c := startRedisNodes(t)[0].WithTimeout(10 * time.Minute)
+	c := startRedisNodes(t, "--redis-pipeline-deadline", "9m")[0].WithTimeout(10 * time.Minute)
 	pipeline := c.Pipeline()
 	for n := range 200_000 {
 		pipeline.HIncrBy(t.Context(), fmt.Sprint("account:", n%500), "balance", 1)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -96,21 +97,37 @@ func (cfg *config) measurePipelines(ctx context.Context, t *table, shops []shop)
 	return nil
 }
 
+// incrementInPipeline sends pipelineCommands increments of a hash. If the pipeline reaches its deadline, it sends the rest again.
+func incrementInPipeline(ctx context.Context, port *redis.Client, key string) error {
+	for left := pipelineCommands; left > 0; {
+		pipeline := port.Pipeline()
+		for range left {
+			pipeline.HIncrBy(ctx, key, "count", 1)
+		}
+		replies, err := pipeline.Exec(ctx)
+		if err == nil {
+			break
+		}
+		executed := slices.IndexFunc(replies, func(reply redis.Cmder) bool { return reply.Err() != nil })
+		if executed <= 0 || !redis.HasErrorPrefix(err, "ABORTED") {
+			return err
+		}
+		left -= executed
+	}
+	return nil
+}
+
 // sendLongPipeline increments a field of the new hash key, and fails unless each command was applied once. It has the defaults of
 // go-redis, which sends a pipeline again if its replies are late.
 func sendLongPipeline(ctx context.Context, c *cluster, key string) (*result, error) {
 	port := redis.NewClient(&redis.Options{Addr: c.nodes[0].redis})
 	defer port.Close()
-	pipeline := port.Pipeline()
-	for range pipelineCommands {
-		pipeline.HIncrBy(ctx, key, "count", 1)
-	}
 	before, err := c.cpu()
 	if err != nil {
 		return nil, err
 	}
 	start := time.Now()
-	if _, err := pipeline.Exec(ctx); err != nil {
+	if err := incrementInPipeline(ctx, port, key); err != nil {
 		return nil, err
 	}
 	took := time.Since(start)
