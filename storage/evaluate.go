@@ -68,6 +68,7 @@ type evaluation struct {
 	lastRead     *rangeRead                // nil before the first range
 	deferralCost int                       // upper bound of what ending the deferral of its keys adds to a batch
 	tooLarge     bool                      // the vote exceeds the limit and is incomplete
+	arrayMember  uint32                    // FailedOp.Member of the last operation that has failed with OpReplacesArray
 }
 
 // evalConditions evaluates all conditions, also after a false one (R6).
@@ -202,6 +203,9 @@ func (e *evaluation) evalBranch(ws *pendingWrites, ops []command.TxnOp, vote *co
 		}
 		if failure != 0 {
 			vote.Failed = &command.FailedOp{Index: ops[i].Index, Key: ops[i].Key, Failure: failure, Version: version}
+			if failure == command.OpReplacesArray {
+				vote.Failed.Member = e.arrayMember
+			}
 			vote.Results = nil
 			e.skip(ops[i+1:])
 			return nil
@@ -269,7 +273,7 @@ func (e *evaluation) execute(w *pendingWrite, op *command.TxnOp, res *command.Op
 		if failure := e.add(w, op, res); failure != 0 {
 			return failure, nil
 		}
-	case command.OpPatch, command.OpAddField:
+	case command.OpPatch, command.OpGuardedPatch, command.OpAddField:
 		if failure, err := e.edit(w, op, res); failure != 0 || err != nil {
 			return failure, err
 		}

@@ -55,16 +55,28 @@ func (e *evaluation) edit(w *pendingWrite, op *command.TxnOp, res *command.OpRes
 		return 0, err
 	}
 	var failure command.OpFailure
-	if op.Kind == command.OpPatch {
-		doc, err = jsondoc.Merge(doc, op.Value)
-		failure = editFailure(op, doc, err)
-	} else {
+	if op.Kind == command.OpAddField {
 		doc, failure = e.addToField(doc, op, res)
+	} else {
+		doc, failure = e.patch(doc, op)
 	}
 	if failure == 0 {
 		w.set(doc)
 	}
 	return failure, nil
+}
+
+func (e *evaluation) patch(doc []byte, op *command.TxnOp) ([]byte, command.OpFailure) {
+	merge := jsondoc.Merge
+	if op.Kind == command.OpGuardedPatch {
+		merge = jsondoc.MergeKeepingArrays
+	}
+	doc, err := merge(doc, op.Value)
+	if array, ok := errors.AsType[*jsondoc.ArrayError](err); ok {
+		e.arrayMember = array.Member
+		return nil, command.OpReplacesArray
+	}
+	return doc, editFailure(op, doc, err)
 }
 
 func (e *evaluation) addToField(doc []byte, op *command.TxnOp, res *command.OpResult) ([]byte, command.OpFailure) {

@@ -100,3 +100,19 @@ func TestLedgerVotesKeepTheirBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestVoteOnAGuardedPatchKeepsItsBytes(t *testing.T) {
+	const want = "\x01\x00" + "\x00\x01" + "\x00\x0d\x01\x07\x01k" + "\x01\x01\x09\x06\x01k\x05\x00"
+	key := []byte("k")
+	v := &command.Vote{
+		HasElse: true,
+		Then:    command.BranchVote{Results: []command.OpResult{{Kind: command.OpGuardedPatch, Key: key, Exists: true, Version: 7}}},
+		Else:    command.BranchVote{Failed: &command.FailedOp{Index: 1, Key: key, Failure: command.OpReplacesArray, Version: 6, Member: 5}},
+	}
+	if got := command.AppendVote(nil, v); string(got) != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got, err := command.DecodeVote([]byte(want)); err != nil || !reflect.DeepEqual(got, v) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}

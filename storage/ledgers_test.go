@@ -281,3 +281,29 @@ func benchmarkRefusal(b *testing.B, r *replica, c *command.Command) {
 	}
 	b.ReportMetric(1000*applying/float64(b.N), "apply-ms/op")
 }
+
+// An entry that was logged below level 18 replaces the array for ever, even if a replica applies it after the level has risen.
+func TestOnlyAGuardedPatchKeepsAnArray(t *testing.T) {
+	const before, after = `{"n":0,"lines":[1,2]}`, `{"n":1,"lines":{"0":3}}`
+	r := newReplica(t, 0)
+	r.putValue(documentKey, []byte(before))
+	wantDocument := func(want string) {
+		t.Helper()
+		if it, err := r.get(documentKey); err != nil || string(it.Value) != want {
+			t.Errorf("the document is %s, %v; want %s", it.Value, err, want)
+		}
+	}
+	old := patchOp(documentKey, `{"n":1,"lines":{"0":3}}`)
+	guarded := old
+	guarded.Kind = command.OpGuardedPatch
+	c := ledgerTxn(command.KindSingle, 1, guarded)
+	c.Level = feature.CheckedArguments
+	if f := r.finish(c).Vote.Then.Failed; f == nil || f.Failure != command.OpReplacesArray || f.Member != 2 {
+		t.Errorf("the guarded patch has failed with %+v", f)
+	}
+	wantDocument(before)
+	if f := r.finish(ledgerTxn(command.KindSingle, 2, old)).Vote.Then.Failed; f != nil {
+		t.Errorf("the old patch has failed with %+v", f)
+	}
+	wantDocument(after)
+}

@@ -32,6 +32,7 @@ type Failure struct {
 	Range   bool              // the condition or operation was about a range
 	Version command.Version   // found: of the key, 0 if absent; of a client lock, its fencing token, 0 if free; see Count
 	Op      command.OpFailure // 0 for a condition
+	Member  uint32            // as in command.FailedOp
 }
 
 // Section is a part of a request.
@@ -147,7 +148,7 @@ func failures(votes []*command.Vote) []Failure {
 	if first == nil {
 		return nil
 	}
-	return []Failure{{In: section, Index: first.Index, Version: first.Version, Op: first.Failure}}
+	return []Failure{{In: section, Index: first.Index, Version: first.Version, Op: first.Failure, Member: first.Member}}
 }
 
 func falseConditions(votes []*command.Vote) []Failure {

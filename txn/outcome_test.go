@@ -27,7 +27,7 @@ func anyOutcome(t *rapid.T) *txn.Outcome {
 	for range rapid.IntRange(0, 4).Draw(t, "results") {
 		r := command.OpResult{
 			Index:   rapid.Uint32().Draw(t, "index"),
-			Kind:    command.OpKind(rapid.IntRange(1, int(command.OpAddField)).Draw(t, "kind")),
+			Kind:    command.OpKind(rapid.IntRange(1, int(command.OpGuardedPatch)).Draw(t, "kind")),
 			Exists:  rapid.Bool().Draw(t, "exists"),
 			Version: command.Version(rapid.Uint64().Draw(t, "version")),
 		}
@@ -46,12 +46,16 @@ func anyOutcome(t *rapid.T) *txn.Outcome {
 		o.Results = append(o.Results, r)
 	}
 	for range rapid.IntRange(0, 4).Draw(t, "failures") {
-		o.Failed = append(o.Failed, txn.Failure{
+		f := txn.Failure{
 			In:      txn.Section(rapid.IntRange(1, 3).Draw(t, "in")),
 			Index:   rapid.Uint32().Draw(t, "index"),
 			Version: command.Version(rapid.Uint64().Draw(t, "version")),
-			Op:      command.OpFailure(rapid.IntRange(0, int(command.OpTooLarge)).Draw(t, "op")),
-		})
+			Op:      command.OpFailure(rapid.IntRange(0, int(command.OpReplacesArray)).Draw(t, "op")),
+		}
+		if f.Op == command.OpReplacesArray {
+			f.Member = rapid.Uint32().Draw(t, "member")
+		}
+		o.Failed = append(o.Failed, f)
 	}
 	return o
 }

@@ -62,6 +62,9 @@ func appendOutcome(dst []byte, o *Outcome) []byte {
 		dst = append(dst, byte(f.In), byte(f.Op))
 		dst = binary.AppendUvarint(dst, uint64(f.Index))
 		dst = binary.AppendUvarint(dst, uint64(f.Version))
+		if f.Op == command.OpReplacesArray {
+			dst = binary.AppendUvarint(dst, uint64(f.Member))
+		}
 	}
 	return dst
 }
@@ -108,7 +111,7 @@ func DecodeOutcome(b []byte) (*Outcome, error) {
 }
 
 func decodeOpResult(d *command.Decoder) command.OpResult {
-	kind, flags := d.Enum(byte(command.OpAddField)), d.Enum(resultExists)
+	kind, flags := d.Enum(byte(command.OpGuardedPatch)), d.Enum(resultExists)
 	r := command.OpResult{Kind: command.OpKind(kind), Exists: flags&resultExists != 0}
 	r.Index = uint32(d.UpTo(1<<32 - 1))
 	r.Version = command.Version(d.Uvarint())
@@ -120,12 +123,15 @@ func decodeOpResult(d *command.Decoder) command.OpResult {
 }
 
 func decodeFailure(d *command.Decoder) Failure {
-	in, op := d.Enum(byte(InElse)), d.Enum(byte(command.OpTooLarge))
+	in, op := d.Enum(byte(InElse)), d.Enum(byte(command.OpReplacesArray))
 	if in == 0 {
 		d.Fail(errZero)
 	}
 	f := Failure{In: Section(in), Op: command.OpFailure(op)}
 	f.Index = uint32(d.UpTo(1<<32 - 1))
 	f.Version = command.Version(d.Uvarint())
+	if f.Op == command.OpReplacesArray {
+		f.Member = d.Uint32()
+	}
 	return f
 }

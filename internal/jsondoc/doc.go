@@ -14,7 +14,7 @@
 //   - A new name from a patch keeps the patch's spelling. In one from a pointer or a Member, only these are escaped: \" \\ \b \f \n \r \t,
 //     and the other characters below U+0020 as \u00xx in lower case.
 //   - An invalid pointer, scalar or patch is reported first, with the error of its Check function. ErrNotJSON comes next, and takes
-//     precedence over ErrAbsent and ErrTooDeep.
+//     precedence over ErrAbsent and ErrTooDeep. An *ArrayError comes last.
 //
 // The texts of errors are for users, and may change. No result aliases an input, except that of Lookup.
 package jsondoc

@@ -13,3 +13,14 @@ var (
 	// ErrTooDeep is returned when the result would have more than MaxDepth levels.
 	ErrTooDeep = errors.New("the result would have more than 128 levels of objects and arrays")
 )
+
+// ArrayError is returned by MergeKeepingArrays when the patch would replace an array by an object with only numeric names.
+type ArrayError struct {
+	// Member is the member of the patch that names the array. Members count from 1 in the order of the text, at all levels, but not
+	// inside arrays. It is shorter than a pointer, and MemberPointer converts it.
+	Member uint32
+}
+
+func (*ArrayError) Error() string {
+	return "the patch would replace an array by an object with only numeric names"
+}

@@ -1,12 +1,14 @@
 package jsondoc
 
 // Merge returns the compact result of applying a JSON Merge Patch (RFC 7396) to doc, which must be an object.
-func Merge(doc, patch []byte) ([]byte, error) {
+func Merge(doc, patch []byte) ([]byte, error) { return merge(doc, patch, false) }
+
+func merge(doc, patch []byte, keepArrays bool) ([]byte, error) {
 	p, err := parsePatch(patch)
 	if err != nil {
 		return nil, err
 	}
-	m := merger{scanner: scanner{text: doc}, patch: p}
+	m := merger{scanner: scanner{text: doc}, patch: p, keepArrays: keepArrays}
 	if m.peek() != '{' {
 		return nil, ErrNotJSON
 	}
@@ -19,6 +21,9 @@ func Merge(doc, patch []byte) ([]byte, error) {
 	if p.deepest > MaxDepth {
 		return nil, ErrTooDeep
 	}
+	if m.lostArray != 0 {
+		return nil, &ArrayError{Member: uint32(m.lostArray)}
+	}
 	return m.out, nil
 }
 
@@ -28,6 +33,9 @@ type merger struct {
 	unquoter
 	patch *parsedPatch
 	out   []byte
+
+	keepArrays bool
+	lostArray  int // with keepArrays, the first edit that has replaced an array by an object with only numeric names; otherwise 0
 }
 
 // object consumes an object of the document, and writes it merged with the value of the edit parent.
@@ -62,6 +70,9 @@ func (m *merger) apply(i int, quoted []byte) {
 		m.writeName(quoted)
 		m.object(i)
 	default:
+		if m.keepArrays && m.lostArray == 0 && m.peek() == '[' && m.patch.isNumericObject(i) {
+			m.lostArray = i
+		}
 		m.value()
 		m.writeMember(quoted, i)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// Edit has the arguments of the operations that compute a JSON value: OpAppend, OpPatch and OpAddField.
+// Edit has the arguments of the operations that compute a JSON value: OpAppend, OpPatch, OpGuardedPatch and OpAddField.
 type Edit struct {
 	// MaxBytes limits the computed value. It travels in the command, because nodes may be configured with different limits.
 	// MaxValueBytes applies too.

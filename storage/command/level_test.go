@@ -19,6 +19,7 @@ func TestLevelsOfParts(t *testing.T) {
 	kinds := map[command.OpKind]feature.Level{
 		command.OpGet: 0, command.OpPut: 0, command.OpDelete: 0, command.OpAdd: 0, command.OpTouch: 2, command.OpStat: 2,
 		command.OpList: 7, command.OpDeleteRange: 7, command.OpInspect: 9, command.OpAppend: 14, command.OpPatch: 14, command.OpAddField: 14,
+		command.OpGuardedPatch: 18,
 	}
 	for n := range 256 {
 		p := command.Prepare{Protocol: command.Auto, Participants: []ring.PartitionID{1, 2}, If: []command.TxnCondition{{Test: command.Test(n), Key: []byte("k"), OneOf: []command.Version{1}, Range: &command.Range{}, Field: []byte("/a")}}}

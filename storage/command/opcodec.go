@@ -107,7 +107,7 @@ func appendTxnOp(dst []byte, op *TxnOp) []byte {
 		return appendRangeOp(dst, op)
 	case OpAppend:
 		return appendEdit(appendPutOp(dst, op), op.Edit)
-	case OpPatch:
+	case OpPatch, OpGuardedPatch:
 		return appendEdit(codec.AppendBytes(dst, op.Value), op.Edit)
 	case OpAddField:
 		return appendEdit(appendAddOp(dst, op), op.Edit)
@@ -134,7 +134,7 @@ func (d *Decoder) txnOp(op *TxnOp) {
 		if op.Edit.Number == 0 {
 			op.Range = JournalRange(op.Key)
 		}
-	case OpPatch:
+	case OpPatch, OpGuardedPatch:
 		op.Value, op.Edit = d.Bytes(), d.edit()
 	case OpAddField:
 		d.addOp(op)

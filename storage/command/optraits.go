@@ -38,6 +38,8 @@ var opTraits = [...]OpTraits{
 	OpAppend:      {Level: feature.Ledgers, Exclusive: true, Returns: CountedValue, Stores: CountedValue},
 	OpPatch:       {Level: feature.Ledgers, Exclusive: true, Stores: EditedValue},
 	OpAddField:    {Level: feature.Ledgers, Exclusive: true, Returns: CountedValue, Stores: EditedValue},
+
+	OpGuardedPatch: {Level: feature.CheckedArguments, Exclusive: true, Stores: EditedValue},
 }
 
 // Traits returns the properties of k. An unknown kind counts as a write of the newest level.

@@ -156,6 +156,8 @@ const (
 	OpAppend   OpKind = 10 // adds 1 to the counter Key, and puts the entry with that number
 	OpPatch    OpKind = 11 // applies Value as a JSON Merge Patch
 	OpAddField OpKind = 12 // an add to a field of a JSON value
+
+	OpGuardedPatch OpKind = 13 // an OpPatch that can fail with OpReplacesArray; since level 18
 )
 
 // TxnOp is one operation of a branch. It sees the effects of those before it.
@@ -283,6 +285,8 @@ const (
 	OpExists   OpFailure = 6 // append: the entry with the next number exists
 	OpNotJSON  OpFailure = 7 // the value is not the JSON that the operation needs
 	OpTooLarge OpFailure = 8 // the computed value is longer than Edit.MaxBytes, or nested too deeply
+
+	OpReplacesArray OpFailure = 9 // OpGuardedPatch would replace an array by an object with only numeric names; since level 18
 )
 
 // FailedOp is the operation that makes a branch impossible.
@@ -291,6 +295,7 @@ type FailedOp struct {
 	Key     []byte
 	Failure OpFailure
 	Version Version // of the key before the operation, 0 if absent
+	Member  uint32  // OpReplacesArray: the member of the patch that names the array, as in jsondoc.ArrayError
 }
 
 // BranchVote is the vote about a branch: its results, or the first operation that cannot be executed.

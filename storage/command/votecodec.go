@@ -55,6 +55,9 @@ func appendBranch(dst []byte, b *BranchVote) []byte {
 		dst = binary.AppendUvarint(dst, uint64(f.Index))
 		dst = binary.AppendUvarint(append(dst, byte(f.Failure)), uint64(f.Version))
 		dst = codec.AppendBytes(dst, f.Key)
+		if f.Failure == OpReplacesArray {
+			dst = binary.AppendUvarint(dst, uint64(f.Member))
+		}
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(b.Results)))
 	for i := range b.Results {
@@ -66,7 +69,10 @@ func appendBranch(dst []byte, b *BranchVote) []byte {
 func (d *Decoder) branch(b *BranchVote) {
 	if d.Bool() {
 		b.Failed = &FailedOp{
-			Index: d.Uint32(), Failure: OpFailure(d.Enum(byte(OpTooLarge))), Version: Version(d.Uvarint()), Key: d.Bytes(),
+			Index: d.Uint32(), Failure: OpFailure(d.Enum(byte(OpReplacesArray))), Version: Version(d.Uvarint()), Key: d.Bytes(),
+		}
+		if b.Failed.Failure == OpReplacesArray {
+			b.Failed.Member = d.Uint32()
 		}
 	}
 	if n := d.items(); n > 0 {
