@@ -105,7 +105,7 @@ func TestCodesKeepTheirMeaning(t *testing.T) {
 		"change_under_way": 409,
 		"node_not_found":   404, "last_node": 409, "name_taken": 409, "forbidden": 403, "unauthorized": 401, "old_builds": 409, "upgrade_pending": 409, "not_empty": 409, "restoring": 503, "cursor_too_old": 410, "too_many_requests": 429,
 		"suspended":     503,
-		"wrong_cluster": 421, "not_json": 409, "unsupported_media_type": 415,
+		"wrong_cluster": 421, "not_json": 409, "replaces_array": 409, "unsupported_media_type": 415,
 		"index_not_found": 404, "index_exists": 409, "index_building": 503,
 	}
 	for code, status := range released {

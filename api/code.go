@@ -32,8 +32,9 @@ const (
 	CodeIdempotencyInFlight  Code = "idempotency_in_flight"
 	CodeIdempotencyKeyReused Code = "idempotency_key_reused"
 
-	CodeNotJSON   Code = "not_json"
-	CodeMediaType Code = "unsupported_media_type"
+	CodeNotJSON       Code = "not_json"
+	CodeReplacesArray Code = "replaces_array"
+	CodeMediaType     Code = "unsupported_media_type"
 
 	CodeLockHeld     Code = "lock_held"
 	CodeLockLost     Code = "lock_lost"
@@ -123,6 +124,7 @@ var codeTable = [...]codeInfo{
 	{CodeNotFound, http.StatusNotFound, "Key not found", false, Aborted, ErrNotFound},
 	{CodeConditionFailed, http.StatusPreconditionFailed, "Condition failed", false, Aborted, ErrConditionFailed},
 	{CodeNotJSON, http.StatusConflict, "Value is not JSON", false, Aborted, ErrNotJSON},
+	{CodeReplacesArray, http.StatusConflict, "Patch would replace an array", false, Aborted, ErrReplacesArray},
 	{CodeMediaType, http.StatusUnsupportedMediaType, "Unsupported media type", false, Aborted, ErrMediaType},
 	{CodeInvalid, http.StatusBadRequest, "Malformed request", false, Aborted, ErrInvalid},
 	{CodeTooLarge, http.StatusRequestEntityTooLarge, "Over a limit", false, Aborted, ErrTooLarge},

@@ -28,6 +28,8 @@ var (
 	ErrConditionFailed = errors.New("condition failed")
 	// ErrNotJSON is returned for a PATCH of a value that is not a JSON object.
 	ErrNotJSON = errors.New("the stored value is not JSON that can be patched: " + usableJSON)
+	// ErrReplacesArray is returned for a PATCH that would replace an array by an object with only numeric names.
+	ErrReplacesArray = errors.New("the patch would replace an array by an object with only numeric names")
 	// ErrMediaType is returned if the body of a request is in a format that the route does not support.
 	ErrMediaType = errors.New("unsupported media type")
 	// ErrTxnNotFound is returned for a transaction id that does not exist, belongs to a read-only transaction, or is

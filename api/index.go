@@ -17,14 +17,28 @@ const (
 )
 
 // Index is the definition of an index. It orders the keys below a prefix, its records, by fields of their JSON values. In JSON it has
-// name, prefix or prefix_b64, and fields.
+// name, prefix or prefix_b64, all_keys if that is true, and fields.
 type Index struct {
 	// Name has 1 to 64 letters, digits, "-", "_" or ".", and begins with a letter.
 	Name string
-	// Prefix may contain any bytes. An empty one covers all keys.
+	// Prefix may contain any bytes. It is empty only with AllKeys, so that a forgotten one does not cover all keys.
 	Prefix string
+	// AllKeys makes every key of the cluster a record. It excludes a Prefix.
+	AllKeys bool
 	// Fields has 1 to 4 elements. Records sort by the first field, then by the next, and last by key.
 	Fields []IndexField
+}
+
+// CheckPrefix returns an *InvalidError unless x has either a Prefix or AllKeys.
+func (x Index) CheckPrefix() error {
+	switch {
+	case x.Prefix == "" && !x.AllKeys:
+		const detail = `is empty or missing: give the prefix of the records, such as "orders/". To index every key, set all_keys (in Go, AllKeys)`
+		return &InvalidError{Where: "/prefix", Detail: detail}
+	case x.Prefix != "" && x.AllKeys:
+		return &InvalidError{Where: "/all_keys", Detail: "cannot be combined with a prefix: give only one of them"}
+	}
+	return nil
 }
 
 // IndexField is a field by which an index orders its records.
@@ -54,6 +68,7 @@ type wireIndex struct {
 	Name      string       `json:"name,omitempty"`
 	Prefix    *string      `json:"prefix,omitempty"`
 	PrefixB64 *string      `json:"prefix_b64,omitempty"`
+	AllKeys   bool         `json:"all_keys,omitempty"`
 	Fields    []IndexField `json:"fields"`
 }
 
@@ -66,7 +81,7 @@ type wireIndexStatus struct {
 }
 
 func (x *Index) wire() wireIndex {
-	w := wireIndex{Name: x.Name, Fields: append([]IndexField{}, x.Fields...)}
+	w := wireIndex{Name: x.Name, AllKeys: x.AllKeys, Fields: append([]IndexField{}, x.Fields...)}
 	w.Prefix, w.PrefixB64 = forms([]byte(x.Prefix))
 	return w
 }
@@ -99,25 +114,32 @@ func (s *IndexStatus) UnmarshalJSON(b []byte) error {
 	}
 	var t texts
 	prefix := t.decode("prefix", w.Prefix, w.PrefixB64)
-	*s = IndexStatus{Index{w.Name, string(prefix), w.Fields}, w.Bytes, w.Building, w.Misfits}
+	*s = IndexStatus{Index{w.Name, string(prefix), w.AllKeys, w.Fields}, w.Bytes, w.Building, w.Misfits}
 	return t.err
 }
 
 var (
-	indexMembers      = [...]string{"name", "prefix", "prefix_b64", "fields"}
+	indexMembers      = [...]string{"name", "prefix", "prefix_b64", "all_keys", "fields"}
 	indexFieldMembers = [...]string{"field", "type"}
 	indexQueryMembers = [...]string{"equal", "start", "end", "misfits", "reverse", "limit", "keys_only", "cursor", "timeout"}
 )
 
 // DecodeIndex decodes the body of PUT /v1/indexes/NAME as strictly as DecodeTxn. The body may leave the name out. It does not check the
-// name and the fields. Errors: *InvalidError, *LimitError.
+// name and the fields, or call CheckPrefix. Errors: *InvalidError, *LimitError.
 func DecodeIndex(body []byte) (Index, error) {
 	var x Index
 	d := newDecoder(body)
 	err := d.request(indexMembers[:], func(name string) error { return d.indexMember(name, &x) }, func(seen strictjson.Members) error {
-		return cmp.Or(d.exactlyOne(seen, "prefix", "prefix_b64"), d.require(seen, "fields"))
+		return cmp.Or(d.exclude(seen, "prefix_b64", "prefix"), d.require(seen, "fields"), d.requirePrefix(&x, seen))
 	})
 	return x, err
+}
+
+func (d *decoder) requirePrefix(x *Index, seen strictjson.Members) error {
+	if x.AllKeys || seen.Has("prefix", "prefix_b64") {
+		return nil
+	}
+	return x.CheckPrefix()
 }
 
 func (d *decoder) indexMember(name string, x *Index) (err error) {
@@ -128,6 +150,8 @@ func (d *decoder) indexMember(name string, x *Index) (err error) {
 		var prefix []byte
 		prefix, err = d.binary(MaxKeyBytes)
 		x.Prefix = string(prefix)
+	case "all_keys":
+		x.AllKeys, err = d.Bool()
 	case "fields":
 		err = d.Array(func(int) error {
 			f, err := d.indexField()

@@ -17,6 +17,7 @@ func TestJSONOfIndexes(t *testing.T) {
 	for text, x := range map[string]api.Index{
 		`{"name":"due","prefix":"orders/",` + fields + `}`: {Name: "due", Prefix: "orders/", Fields: due},
 		`{"prefix":"",` + fields + `}`:                     {Fields: due},
+		`{"prefix":"","all_keys":true,` + fields + `}`:     {AllKeys: true, Fields: due},
 		`{"prefix_b64":"/wA=",` + fields + `}`:             {Prefix: "\xff\x00", Fields: due},
 	} {
 		if got, err := json.Marshal(x); string(got) != text || err != nil {
@@ -56,7 +57,7 @@ var (
 	badIndexes = map[string]string{
 		``:                            "body",
 		`[]`:                          "body",
-		`{"fields":[]}`:               "body",
+		`{"fields":[]}`:               "/prefix",
 		`{"prefix":"","fields":[]} x`: "body",
 		`{"prefix":""}`:               "/fields",
 		`{"prefix":"","prefix_b64":"","fields":[]}`:        "/prefix_b64",

@@ -1,5 +1,10 @@
 package api
 
+import (
+	"fmt"
+	"slices"
+)
+
 // Token is an access token: what its bearer may do.
 type Token struct {
 	ID    string `json:"id"`
@@ -22,7 +27,7 @@ type Token struct {
 	Backup bool `json:"backup,omitempty"`
 }
 
-// TokenRequest is the body of POST /v1/auth/tokens.
+// TokenRequest is the body of POST /v1/auth/tokens. No prefix may be empty, so that a variable without a value grants nothing.
 type TokenRequest struct {
 	Name    string   `json:"name"`
 	Read    []string `json:"read,omitempty"`
@@ -33,6 +38,51 @@ type TokenRequest struct {
 	MaxWork int64    `json:"max_work,omitempty"` // as in Token
 	Append  []string `json:"append,omitempty"`   // as in Token
 	Backup  bool     `json:"backup,omitempty"`   // as in Token
+
+	// These grant a permission for all keys. The Token then has the prefix "" for it.
+	ReadAll   bool `json:"read_all,omitempty"`
+	WriteAll  bool `json:"write_all,omitempty"`
+	AppendAll bool `json:"append_all,omitempty"`
+}
+
+// tokenGrant is one permission of a TokenRequest.
+type tokenGrant struct {
+	member, allField string
+	prefixes         *[]string
+	all              *bool
+}
+
+func (r *TokenRequest) grants() []tokenGrant {
+	return []tokenGrant{
+		{"read", "ReadAll", &r.Read, &r.ReadAll},
+		{"write", "WriteAll", &r.Write, &r.WriteAll},
+		{"append", "AppendAll", &r.Append, &r.AppendAll},
+	}
+}
+
+// CheckPrefixes returns an *InvalidError if a prefix of r is empty, or stands beside the same permission for all keys.
+func (r TokenRequest) CheckPrefixes() error {
+	for _, g := range r.grants() {
+		if i := slices.Index(*g.prefixes, ""); i >= 0 {
+			const detail = `is empty: give a prefix, such as "shop/". To permit all keys, set %s_all (in Go, %s)`
+			return &InvalidError{Where: fmt.Sprintf("/%s/%d", g.member, i), Detail: fmt.Sprintf(detail, g.member, g.allField)}
+		}
+		if *g.all && len(*g.prefixes) > 0 {
+			return &InvalidError{Where: "/" + g.member, Detail: "would not limit the token, because " + g.member + "_all is set: leave one out"}
+		}
+	}
+	return nil
+}
+
+// AsPrefixes returns r with the prefix "" in place of ReadAll, WriteAll and AppendAll, as a Token has it.
+func (r TokenRequest) AsPrefixes() TokenRequest {
+	for _, g := range r.grants() {
+		if *g.all {
+			*g.prefixes = append(slices.Clip(*g.prefixes), "")
+			*g.all = false
+		}
+	}
+	return r
 }
 
 // TokenLimitPath follows PathTokens and the id of a token in the path of its limit.

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+
+	"github.com/ringkv/ringkv/internal/jsondoc"
 )
 
 // TxnResult is the body of a 200 response to POST /v1/txn.
@@ -131,7 +133,7 @@ func (r *TxnResult) AppendJSON(dst []byte) []byte {
 
 // TxnFailure is a reason why a transaction had no effect: a false condition or a failed operation. In JSON it has in
 // and index; then key or key_b64 and version, or lock or lock_b64 and token, or prefix or prefix_b64 and, for a
-// condition, count; and code for an operation.
+// condition, count; and code for an operation, with field if that code has one.
 type TxnFailure struct {
 	In      TxnSection
 	Index   int            // in that section, from 0
@@ -142,6 +144,7 @@ type TxnFailure struct {
 	Code    TxnFailureCode // for an operation; "" for a condition
 	Prefix  []byte         // of the range; nil for a key or a lock
 	Count   int            // keys in the range of a condition; counting stops at its max plus 1
+	Field   string         // with FailedReplacesArray: the JSON Pointer of the array
 }
 
 // TxnFailureCode is the reason why an operation failed.
@@ -157,6 +160,8 @@ const (
 	FailedExists     TxnFailureCode = "exists"       // the entry that an append would write exists
 	FailedNotJSON    TxnFailureCode = "not_json"     // the value to change or include is not JSON, or that to patch is no object
 	FailedTooLarge   TxnFailureCode = "too_large"    // the new value would exceed the size of a value, or 128 levels
+
+	FailedReplacesArray TxnFailureCode = "replaces_array" // a patch would replace an array by an object with only numeric names
 )
 
 // AppendJSON appends the failure as a JSON object.
@@ -181,6 +186,9 @@ func (f *TxnFailure) AppendJSON(dst []byte) []byte {
 	if f.Code != "" {
 		dst = appendString(append(dst, `,"code":`...), string(f.Code))
 	}
+	if f.Field != "" {
+		dst = appendString(append(dst, `,"field":`...), f.Field)
+	}
 	return append(dst, '}')
 }
 
@@ -199,6 +207,7 @@ func (f *TxnFailure) UnmarshalJSON(b []byte) error {
 		LockB64 *string        `json:"lock_b64"`
 		Token   FencingToken   `json:"token"`
 		Code    TxnFailureCode `json:"code"`
+		Field   string         `json:"field"`
 
 		Prefix    *string `json:"prefix"`
 		PrefixB64 *string `json:"prefix_b64"`
@@ -206,7 +215,7 @@ func (f *TxnFailure) UnmarshalJSON(b []byte) error {
 	}
 	t := texts{json.Unmarshal(b, &w)}
 	key, lock := t.decode("key", w.Key, w.KeyB64), t.decode("lock", w.Lock, w.LockB64)
-	*f = TxnFailure{In: w.In, Index: w.Index, Key: key, Version: w.Version, Lock: lock, Token: w.Token, Code: w.Code}
+	*f = TxnFailure{In: w.In, Index: w.Index, Key: key, Version: w.Version, Lock: lock, Token: w.Token, Code: w.Code, Field: w.Field}
 	f.Prefix, f.Count = t.decode("prefix", w.Prefix, w.PrefixB64), w.Count
 	return t.err
 }
@@ -241,6 +250,8 @@ func (f *TxnFailure) String() string {
 	case f.Code == FailedNotJSON:
 		return fmt.Sprintf("%s: the value of key %s, or of a key that it includes, is not JSON that the operation can use: %s",
 			position, shorten(f.Key), usableJSON)
+	case f.Code == FailedReplacesArray:
+		return fmt.Sprintf("%s: key %s: %s", position, shorten(f.Key), jsondoc.ArrayAdvice(f.Field))
 	case f.Code == FailedTooLarge:
 		return fmt.Sprintf("%s: the new value for key %s would exceed the size of a value, or 128 levels", position, shorten(f.Key))
 	case f.Code != "":

@@ -117,7 +117,7 @@ func (d *decoder) condition() (c TxnCondition, err error) {
 	case err != nil:
 		return c, err
 	case c.Range != nil:
-		return c, d.checkCount(seen)
+		return c, cmp.Or(d.checkCount(seen), d.checkGivenBounds(c.Range, seen))
 	}
 	return c, d.checkCondition(&c, seen)
 }

@@ -165,7 +165,7 @@ func (d *decoder) op() (op TxnOp, err error) {
 	}
 	op.Kind = syntax.kind
 	if syntax.needsRange || syntax.rangeMembers != nil && op.Range != nil {
-		return op, d.checkRangeOp(syntax, seen)
+		return op, d.checkRangeOp(&op, syntax, seen)
 	}
 	return op, d.checkOp(&op, syntax, seen)
 }
@@ -226,7 +226,7 @@ func (d *decoder) checkPut(seen strictjson.Members, keepTTL bool) error {
 }
 
 // checkRangeOp is checkOp for an operation on a range.
-func (d *decoder) checkRangeOp(syntax *opSyntax, seen strictjson.Members) error {
+func (d *decoder) checkRangeOp(op *TxnOp, syntax *opSyntax, seen strictjson.Members) error {
 	if err := d.checkBounds(seen); err != nil {
 		return err
 	}
@@ -236,5 +236,8 @@ func (d *decoder) checkRangeOp(syntax *opSyntax, seen strictjson.Members) error 
 	if foreign != "" {
 		return d.ErrorAt(fmt.Sprintf("does not apply to op %q", syntax.kind), foreign)
 	}
-	return nil
+	if op.Kind == OpList {
+		return nil
+	}
+	return d.checkGivenBounds(op.Range, seen)
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"strconv"
+	"strings"
 
 	"github.com/ringkv/ringkv/api/internal/strictjson"
 )
@@ -115,4 +116,15 @@ var boundMembers = [...]string{"prefix", "prefix_b64", "start", "start_b64", "en
 func (d *decoder) checkBounds(seen strictjson.Members) error {
 	return cmp.Or(d.exclude(seen, "key", "prefix", "prefix_b64"), d.exclude(seen, "key_b64", "prefix", "prefix_b64"),
 		d.exactlyOne(seen, "prefix", "prefix_b64"), d.exclude(seen, "start_b64", "start"), d.exclude(seen, "end_b64", "end"))
+}
+
+// checkGivenBounds refuses a bound that is given but empty. It would widen a condition or a delete to the end of the prefix.
+func (d *decoder) checkGivenBounds(r *TxnRange, seen strictjson.Members) error {
+	empty := seen.First(func(name string) bool {
+		return strings.HasPrefix(name, "start") && r.Start == nil || strings.HasPrefix(name, "end") && r.End == nil
+	})
+	if empty != "" {
+		return d.ErrorAt("is empty: give a whole key, or leave the bound out if the range is open on that side", empty)
+	}
+	return nil
 }

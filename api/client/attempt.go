@@ -172,7 +172,7 @@ func (c *Client) check(cl *call) error {
 	if cl.onKey {
 		invalid = c.space.check(cl.key)
 	}
-	if invalid = cmp.Or(invalid, checkHeader(cl.req.header)); invalid != nil {
+	if invalid = cmp.Or(c.spaceErr, invalid, checkHeader(cl.req.header)); invalid != nil {
 		return invalid
 	}
 	if c.lifetime.Err() != nil && !cl.parting {

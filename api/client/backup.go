@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -112,7 +113,7 @@ func changesCluster(method, target string) bool {
 func (c *Client) stream(ctx context.Context, op, method, target string, body io.Reader) (_ *http.Response, err error) {
 	ctx, o := c.observe(ctx, op, "")
 	defer o.end(&err)
-	if err := c.space.permits(target); err != nil {
+	if err := cmp.Or(c.spaceErr, c.space.permits(target)); err != nil {
 		return nil, &Error{Op: op, Err: err}
 	}
 	route := c.route(&call{op: op})

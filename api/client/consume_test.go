@@ -21,7 +21,7 @@ func TestGroupFindsOldAndNewJournals(t *testing.T) {
 	for _, prefix := range []string{"", "team/"} {
 		testnet.Run(t, "prefix "+prefix, func(t *testing.T) {
 			m := newMarket(t)
-			m.c = m.c.WithPrefix(prefix)
+			m.c = withOptionalPrefix(m.c, prefix)
 			m.append("{1}", 1100) // several pages
 			m.append("{1}-old", 2)
 			m.start(m.c, pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {

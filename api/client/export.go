@@ -55,6 +55,9 @@ type export struct {
 // run writes all lines but the one at the end.
 func (e *export) run(ctx context.Context) error {
 	c := e.c
+	if c.spaceErr != nil {
+		return &Error{Op: e.op, Err: c.spaceErr}
+	}
 	route := c.route(&call{op: e.op})
 	for failures := 0; ; {
 		node, before := route.next(), e.count

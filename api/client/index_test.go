@@ -178,7 +178,7 @@ func callsOfIndexes(ctx context.Context, c *client.Client, name string) map[stri
 	_, _, err := c.QueryPage(ctx, name, client.QueryOptions{})
 	return map[string]error{
 		"QueryPage":   err,
-		"CreateIndex": c.CreateIndex(ctx, api.Index{Name: name, Fields: bySeller.Fields}),
+		"CreateIndex": c.CreateIndex(ctx, api.Index{Name: name, Prefix: "orders/", Fields: bySeller.Fields}),
 		"DropIndex":   c.DropIndex(ctx, name),
 	}
 }
@@ -193,7 +193,7 @@ func TestBadNamesOfIndexesAreNotSent(t *testing.T) {
 				}
 			}
 		}
-		binary := api.Index{Name: "x", Fields: []api.IndexField{{Field: "/\xff"}}}
+		binary := api.Index{Name: "x", Prefix: "a/", Fields: []api.IndexField{{Field: "/\xff"}}}
 		if err := c.CreateIndex(t.Context(), binary); !errors.Is(err, client.ErrInvalid) {
 			t.Errorf("a field that is not UTF-8: %v", err)
 		}

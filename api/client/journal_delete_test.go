@@ -175,7 +175,7 @@ func TestGroupConsumesOneFolder(t *testing.T) {
 		testnet.Run(t, "prefix "+prefix, func(t *testing.T) {
 			m := newMarket(t)
 			whole := m.c
-			m.c = whole.WithPrefix(prefix)
+			m.c = withOptionalPrefix(whole, prefix)
 			m.commit(client.NewTxn().Append("ledger/{7}", nil).Append("invoices/{7}", nil))
 			m.start(m.c, pointsGroup, countEntry)
 			m.wantPoints(time.Second, map[string]int64{"{7}": 1})

@@ -18,9 +18,21 @@ import (
 // indexes. It can query the indexes within its prefix. It guards against mistakes; only an access token for the prefix guards against the
 // program itself.
 //
+// An empty prefix would confine nothing, so every call of that client fails with ErrInvalid. If a prefix is optional, use c itself
+// when there is none.
+//
 // The call is cheap. Both clients share their connections, and Close of either closes both.
 func (c *Client) WithPrefix(prefix string) *Client {
-	return &Client{shared: c.shared, space: c.space + keySpace(prefix)}
+	confined := &Client{shared: c.shared, space: c.space + keySpace(prefix), spaceErr: c.spaceErr}
+	if prefix == "" {
+		confined.spaceErr = errEmptyPrefix
+	}
+	return confined
+}
+
+var errEmptyPrefix = &api.InvalidError{
+	Where:  "the prefix of WithPrefix",
+	Detail: `is empty: give one such as "shop/", or use the client itself for all its keys`,
 }
 
 // keySpace is the prefix of a client. It translates between the names that the caller uses and the full ones that nodes know. The key that
@@ -148,6 +160,13 @@ func (s keySpace) shortenProblem(p *api.Problem) {
 	case len(p.Failed) > 0:
 		p.Detail = (&api.TxnFailedError{Failed: p.Failed}).Error()
 	case p.Code == api.CodeForbidden:
-		p.Detail = strings.Replace(p.Detail, " for "+strings.TrimSuffix(strconv.Quote(string(s)), `"`), ` for "`, 1)
+		p.Detail = s.shortenAfter(p.Detail, " for ")
+	case p.Code == api.CodeInvalid:
+		p.Detail = s.shortenAfter(p.Detail, " did you mean ")
 	}
+}
+
+// shortenAfter shortens the quoted name that follows these words in the text of a node.
+func (s keySpace) shortenAfter(text, words string) string {
+	return strings.Replace(text, words+strings.TrimSuffix(strconv.Quote(string(s)), `"`), words+`"`, 1)
 }

@@ -18,8 +18,8 @@ import (
 // ListOptions selects the items that List returns. The zero value selects all keys.
 type ListOptions struct {
 	Prefix   string // only keys with this prefix
-	Start    string // first key, inclusive; "" for no bound
-	End      string // last key, exclusive; "" for no bound
+	Start    string // first key, inclusive; a whole key, with Prefix; "" for no bound
+	End      string // last key, exclusive; a whole key too; "" for no bound
 	Limit    int    // maximum number of items; 0 for no limit
 	PageSize int    // items for each request, 1 to 1000; default 500
 	KeysOnly bool   // omit values
@@ -39,13 +39,17 @@ type ListOptions struct {
 // defaultPageSize is the number of items for each request of a listing or a query.
 const defaultPageSize = 500
 
+var errNegativeLimit = &api.InvalidError{Where: "Limit", Detail: "is negative: give 0 for no limit"}
+
 // errFolded is returned for an item that stands for several keys where a key is needed.
 var errFolded = &api.InvalidError{Where: "item", Detail: "stands for all keys that begin so: list them without Delimiter"}
 
 // List returns the selected items of all partitions, in byte order of their keys, or in reverse. It reads page by page. Each page
 // contains every write acknowledged before its request, but without Snapshot even one page may show half of a transaction.
 // An error is the last element; to continue after it, call List with Start behind the last key, or, in reverse, with End at the last
-// key. Errors: *Error.
+// key.
+//
+// Errors: *Error; ErrInvalid for a bound that lacks the prefix, or a Start above End.
 func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		left, cursor, full := opts.Limit, "", opts
@@ -82,6 +86,9 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 func (c *Client) listPage(ctx context.Context, opts *ListOptions, target string) (_ []Item, next string, err error) {
 	ctx, o := c.observe(ctx, "list", opts.Prefix)
 	defer o.end(&err)
+	if opts.Limit < 0 {
+		return nil, "", &Error{Op: "list", Err: errNegativeLimit}
+	}
 	cl := getCall("list", target)
 	if opts.Snapshot { // the node may look for a moment until its own timeout, and another node would begin anew
 		cl.minTimeout = c.cfg.WriteTimeout

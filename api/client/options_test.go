@@ -89,7 +89,7 @@ func TestTxnFromJSONTakesOptionsAndAdditions(t *testing.T) {
 	for _, prefix := range []string{"", "app/"} {
 		testnet.Run(t, "prefix "+prefix, func(t *testing.T) {
 			cluster := newCluster(t, 1)
-			c := newClient(t, client.Config{Nodes: cluster.Addrs()}).WithPrefix(prefix)
+			c := withOptionalPrefix(newClient(t, client.Config{Nodes: cluster.Addrs()}), prefix)
 			sent := recordTxns(cluster.Nodes[0])
 			if _, err := c.Transact(t.Context(), client.TxnFromJSON([]byte(body)).IfExists("a")); !errors.Is(err, client.ErrConditionFailed) {
 				t.Errorf("with a false condition: %v", err)

@@ -28,14 +28,17 @@ type PatchResult struct {
 // Patch applies a JSON Merge Patch (RFC 7396) to the object in key, and returns the new document. patch is encoded by encoding/json; use
 // json.RawMessage for JSON text. A member that is null in the patch is removed. The key keeps its TTL and media type.
 //
-// Errors: *Error; ErrNotFound, since a patch creates no key; ErrNotJSON; ErrConditionFailed; ErrTooLarge;
+// A struct is refused with ErrInvalid if it has a zero field that would be encoded, since that would overwrite the stored member. Tag such
+// fields omitzero. To store a zero, use a pointer to it, or a map.
+//
+// Errors: *Error; ErrNotFound, since a patch creates no key; ErrNotJSON; ErrReplacesArray; ErrConditionFailed; ErrTooLarge;
 // ErrUnknownOutcome if the patch may have been applied, or may be later. IdempotencyKey makes it safe to retry. The cluster
 // then stores the whole new document with that key for 24 hours; for Txn.Patch it stores only the version.
 func (c *Client) Patch(ctx context.Context, key string, patch any, opts ...PatchOption) (_ PatchResult, err error) {
 	const op = "patch"
 	ctx, o := c.observe(ctx, op, key)
 	defer o.end(&err)
-	body, err := encodeJSON(patch)
+	body, err := encodePatch(patch)
 	if err != nil {
 		return PatchResult{}, &Error{Op: op, Key: key, Outcome: api.Aborted, Err: err}
 	}
@@ -63,5 +66,5 @@ func (c *Client) Patch(ctx context.Context, key string, patch any, opts ...Patch
 // key, as it does a failed condition. So no other attempt with that key has taken effect, or will.
 func (cl *call) patchFailed(v *attemptResult) bool {
 	return cl.req.method == http.MethodPatch && v.outcome == api.Aborted &&
-		(v.replayed || errors.Is(v.err, ErrNotFound) || errors.Is(v.err, ErrNotJSON))
+		(v.replayed || errors.Is(v.err, ErrNotFound) || errors.Is(v.err, ErrNotJSON) || errors.Is(v.err, ErrReplacesArray))
 }

@@ -13,6 +13,9 @@ var (
 	ErrConditionFailed = api.ErrConditionFailed
 	// ErrNotJSON is returned by Patch when the stored value is not a JSON object. In a transaction, api.FailedNotJSON says so.
 	ErrNotJSON = api.ErrNotJSON
+	// ErrReplacesArray is returned by Patch when it would replace an array by an object with only numeric names. In a transaction,
+	// api.FailedReplacesArray says so.
+	ErrReplacesArray = api.ErrReplacesArray
 	// ErrUpgradePending is returned for a request that older builds do not understand, while the cluster may still have such members.
 	ErrUpgradePending = api.ErrUpgradePending
 	// ErrRestoring is returned for keys and locks while a backup is restored into the cluster.

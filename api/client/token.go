@@ -10,9 +10,21 @@ import (
 )
 
 // CreateToken creates an access token; only the returned value contains the token itself. It needs the right admin. After
-// ErrUnknownOutcome there may be a token that nobody knows: find it with Tokens and revoke it. Errors: *Error.
-func (c *Client) CreateToken(ctx context.Context, r api.TokenRequest) (api.Token, error) {
-	return post[api.Token](ctx, c, &call{op: "create token", write: true}, api.PathTokens, &r)
+// ErrUnknownOutcome there may be a token that nobody knows: find it with Tokens and revoke it.
+//
+// Errors: *Error; ErrInvalid, such as for an empty prefix. ReadAll, WriteAll and AppendAll permit all keys.
+func (c *Client) CreateToken(ctx context.Context, r api.TokenRequest) (_ api.Token, err error) {
+	const op = "create token"
+	ctx, o := c.observe(ctx, op, "")
+	defer o.end(&err)
+	if err := r.CheckPrefixes(); err != nil {
+		return api.Token{}, &Error{Op: op, Outcome: api.Aborted, Err: err}
+	}
+	token, err := post[api.Token](ctx, c, &call{op: op, write: true}, api.PathTokens, &r)
+	if (r.ReadAll || r.WriteAll || r.AppendAll) && isRefusedAt(err, "body") { // a node of 0.9.0 does not know these members
+		return post[api.Token](ctx, c, &call{op: op, write: true}, api.PathTokens, r.AsPrefixes())
+	}
+	return token, err
 }
 
 // Tokens lists the access tokens, without the tokens themselves. It needs the right admin. Errors: *Error.

@@ -181,8 +181,11 @@ func (t *Txn) otherwise(op api.TxnOp) *Txn {
 // IdempotencyKey sets a key of 1 to 256 visible ASCII characters that identifies the transaction for 24 hours. If any
 // client sends the same transaction again under this key, it gets the first response, and nothing is written again. A
 // different transaction under the same key fails with api.ErrKeyReused. It costs as much as ExactlyOnce.
-// The empty string sets no key.
+// With an empty key, Transact fails with ErrInvalid.
 func (t *Txn) IdempotencyKey(key string) *Txn {
+	if key == "" {
+		t.err = cmp.Or(t.err, error(&api.InvalidError{Where: "the idempotency key", Detail: "is empty: give one, or leave IdempotencyKey out"}))
+	}
 	t.key = key
 	return t
 }

@@ -14,7 +14,7 @@ func (t *Txn) Append(key string, value []byte, opts ...AppendOption) *Txn {
 
 // AppendJSON is Append of v, encoded by encoding/json, with the media type application/json. Use json.RawMessage for JSON text.
 func (t *Txn) AppendJSON(key string, v any, opts ...AppendOption) *Txn {
-	return t.then(t.appendOp(key, api.TypeJSON, t.encode(key, v), opts))
+	return t.then(t.appendOp(key, api.TypeJSON, t.encode(key, v, encodeJSON), opts))
 }
 
 // ElseAppend is Append in the else branch.
@@ -24,7 +24,7 @@ func (t *Txn) ElseAppend(key string, value []byte, opts ...AppendOption) *Txn {
 
 // ElseAppendJSON is AppendJSON in the else branch.
 func (t *Txn) ElseAppendJSON(key string, v any, opts ...AppendOption) *Txn {
-	return t.otherwise(t.appendOp(key, api.TypeJSON, t.encode(key, v), opts))
+	return t.otherwise(t.appendOp(key, api.TypeJSON, t.encode(key, v, encodeJSON), opts))
 }
 
 func (t *Txn) appendOp(key, mediaType string, value []byte, opts []AppendOption) api.TxnOp {

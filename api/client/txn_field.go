@@ -13,7 +13,7 @@ import (
 // IfField requires that a member of the JSON value of key equals v, which is a string, a 64-bit integer, a boolean or nil. field is a JSON
 // Pointer (RFC 6901), such as "/status". Every condition on a field is false if the value is not JSON.
 func (t *Txn) IfField(key, field string, v any) *Txn {
-	return t.whenField(api.TxnCondition{Test: api.TestJSON, Key: []byte(key), Field: field, Value: t.encode(key, v)})
+	return t.whenField(api.TxnCondition{Test: api.TestJSON, Key: []byte(key), Field: field, Value: t.encode(key, v, encodeJSON)})
 }
 
 // IfFieldExists requires that the JSON value of key has this member, even if it is null.
@@ -44,7 +44,8 @@ func (t *Txn) AddField(key, field string, by int64, bounds ...Bound) *Txn {
 
 // Patch applies a JSON Merge Patch (RFC 7396) to the object in key. patch is encoded by encoding/json; use json.RawMessage for JSON text.
 // A member that is null in the patch is removed. The key keeps its TTL and media type. The whole transaction fails with api.FailedAbsent
-// if the key is absent, and with api.FailedNotJSON if it has no object.
+// if the key is absent, with api.FailedNotJSON if it has no object, and with api.FailedReplacesArray if an object with only numeric names
+// would replace an array. A struct must have no zero field that would be encoded, as in Client.Patch.
 func (t *Txn) Patch(key string, patch any) *Txn { return t.then(t.patchOp(key, patch)) }
 
 // ElseAddField is AddField in the else branch.
@@ -82,7 +83,7 @@ func (t *Txn) addFieldOp(key, field string, by int64, bounds []Bound) api.TxnOp 
 }
 
 func (t *Txn) patchOp(key string, patch any) api.TxnOp {
-	return api.TxnOp{Kind: api.OpPatch, Key: []byte(key), Value: t.encode(key, patch)}
+	return api.TxnOp{Kind: api.OpPatch, Key: []byte(key), Value: t.encode(key, patch, encodePatch)}
 }
 
 // checkField rejects the fields that a node cannot reject: a request without a field means the whole value.
@@ -101,8 +102,8 @@ func (t *Txn) reject(what, key, detail string) {
 }
 
 // encode returns the JSON of v. If there is none, Transact fails.
-func (t *Txn) encode(key string, v any) []byte {
-	text, err := encodeJSON(v)
+func (t *Txn) encode(key string, v any, encode func(any) ([]byte, error)) []byte {
+	text, err := encode(v)
 	if err != nil {
 		t.err = cmp.Or(t.err, fmt.Errorf("key %s: %w", shorten(key), err))
 	}

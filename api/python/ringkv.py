@@ -32,6 +32,7 @@ import contextlib
 import contextvars
 import copy
 import email.utils
+import enum
 import functools
 import gc
 import hashlib
@@ -72,7 +73,8 @@ __all__ = [
     "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral", "Error", "Event",
     "Failure", "Follower", "GroupEntry", "IndexExistsError", "IndexNotFoundError", "IndexStatus", "InvalidRequestError", "Item",
     "JournalChangedError", "JournalProblem", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError",
-    "OutcomeUnknownError", "Position", "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "OMITTED", "OutcomeUnknownError", "Position", "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch",
+    "Written",
 ]
 
 
@@ -96,8 +98,9 @@ class Failure:
     index: int  # of the condition or operation in its section
     key: str  # of a range: its prefix
     version: int  # the key's current version, 0 if it is absent
-    code: str  # of an operation: "bound", "overflow", "not_a_number", "absent", "too_many", "exists", "not_json" or "too_large"
+    code: str  # of an operation, such as "bound", "absent" or "replaces_array"; api/PROBLEMS.md lists all under condition_failed
     count: int = 0  # of if_count: the keys in the range; counting stops at max + 1
+    field: str = ""  # with "replaces_array": the JSON Pointer of the array
 
 
 # ------------------------------------------------------------------------------------------------------------------------------- _errors.py
@@ -204,6 +207,20 @@ Document = Mapping[str, Any]  # a JSON object
 Seconds = Union[int, float, timedelta]
 T = TypeVar("T")
 
+
+class _Omitted(enum.Enum):
+    """The type of OMITTED."""
+
+    OMITTED = "OMITTED"
+
+    def __repr__(self) -> str:
+        return "OMITTED"
+
+
+# The default of arguments that restrict a call. These refuse None, because a value that is missing by mistake would lift the restriction.
+OMITTED = _Omitted.OMITTED
+_Omissible = Union[T, _Omitted]
+
 _OCTETS = "application/octet-stream"  # the media type of a value without one
 _HOLDER = "; ringkv-holder="  # with a random text, it ends the media type of an ephemeral key
 _MAX_INT = 2**63 - 1  # nodes count with 64 bits
@@ -218,6 +235,14 @@ def _bytes(data: Data, what: str) -> bytes:
     if isinstance(data, (bytes, bytearray, memoryview)):
         return bytes(data)
     raise TypeError(f"{what} is of type {type(data).__name__}: pass str or bytes")
+
+
+def _given(**arguments: Any) -> Dict[str, Any]:
+    """Returns those of these restricting arguments that are not OMITTED."""
+    for name, value in arguments.items():
+        if value is None:
+            raise InvalidRequestError(f"{name} is None: pass a value. To do without {name}, leave it out, or pass ringkv.OMITTED")
+    return {name: value for name, value in arguments.items() if value is not OMITTED}
 
 
 def _key_list(keys: Iterable[Data]) -> List[bytes]:
@@ -357,6 +382,15 @@ def _short(prefix: bytes, fields: Mapping[str, Any], name: str = "key") -> str:
     """The key in an answer as a client with this prefix names it; "" if it has no name there."""
     full = _from_json(fields, name) or b""
     return _text(full[len(prefix) :]) if full.startswith(prefix) else ""
+
+
+def _strict_bounds(start: _Omissible[Data], end: _Omissible[Data]) -> Tuple[Data, Data]:
+    """The bounds of a condition or a delete, with "" for one that is omitted. It refuses an empty one, which would widen the range."""
+    given = _given(start=start, end=end)
+    for name, bound in given.items():
+        if not _bytes(bound, name):
+            raise InvalidRequestError(f"{name} is empty: pass a whole key. To do without {name}, leave it out, or pass ringkv.OMITTED")
+    return given.get("start", ""), given.get("end", "")
 
 
 def _bounds(own: bytes, prefix: Data, start: Data, end: Data) -> Dict[str, Any]:
@@ -2542,13 +2576,13 @@ class _Operations:
         return self._require("key", key, **_json_field("value", value, "value"))
 
     def if_number(
-        self: Ops, key: Data, *, field: Optional[str] = None, min: Optional[int] = None, max: Optional[int] = None,
+        self: Ops, key: Data, *, field: _Omissible[str] = OMITTED, min: _Omissible[int] = OMITTED, max: _Omissible[int] = OMITTED,
     ) -> Ops:
         """Requires that the value, or a field of it (see if_field), is an integer within inclusive bounds. What is absent counts as 0."""
-        bounds = _integers(min=min, max=max)
+        bounds = _integers(**_given(min=min, max=max))
         if not bounds:
             raise InvalidRequestError(f"{_quoted('if_number', key)}: pass min, max or both")
-        return self._require("key", key, **bounds, **({} if field is None else {"field": _pointer(field)}))
+        return self._require("key", key, **bounds, **_field_member(field))
 
     def if_field(self: Ops, key: Data, field: str, value: Union[str, int, bool, None]) -> Ops:
         """Requires that a member of the key's JSON value equals value; None stands for null.
@@ -2572,15 +2606,16 @@ class _Operations:
         return self._require("key", key, field=_pointer(field), exists=False)
 
     def if_count(
-        self: Ops, prefix: Data, *, start: Data = "", end: Data = "", min: Optional[int] = None, max: Optional[int] = None,
+        self: Ops, prefix: Data, *, start: _Omissible[Data] = OMITTED, end: _Omissible[Data] = OMITTED, min: _Omissible[int] = OMITTED,
+        max: _Omissible[int] = OMITTED,
     ) -> Ops:
         """Requires that a range has at least min keys, at most max, or both; each is 0 to 1,000.
 
         A range is the keys with a prefix, from start (inclusive) to end (exclusive). Both are whole keys, which begin with the
         prefix. The prefix, or that of the client, must contain a complete {tag}. A transaction may have 16 ranges.
         """
-        count = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
-        return self._add_condition({**_bounds(self._client._prefix, prefix, start, end), "count": count})
+        bounds = _bounds(self._client._prefix, prefix, *_strict_bounds(start, end))
+        return self._add_condition({**bounds, "count": _given(min=min, max=max)})
 
     def if_lock(self: Ops, lock: Lock) -> Ops:
         """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
@@ -2615,18 +2650,20 @@ class _Operations:
         """Deletes a key. It succeeds even if the key is absent."""
         return self._do("delete", key, None, {})
 
-    def delete_range(self: Ops, prefix: Data, *, start: Data = "", end: Data = "", limit: Optional[int] = None) -> Ops:
+    def delete_range(
+        self: Ops, prefix: Data, *, start: _Omissible[Data] = OMITTED, end: _Omissible[Data] = OMITTED, limit: _Omissible[int] = OMITTED,
+    ) -> Ops:
         """Deletes the first keys of a range (see if_count), or all. Without limit, more than 1,000 fail the transaction.
 
         It cannot follow a write in the range. In a Tx, later reads in the range fail, except those of keys that were written since.
         """
-        bounds = _bounds(self._client._prefix, prefix, start, end)
-        fields = bounds if limit is None else {**bounds, "limit": limit}
+        start, end = _strict_bounds(start, end)
+        fields = {**_bounds(self._client._prefix, prefix, start, end), **_given(limit=limit)}
         return self._append(_Op("delete", None, None, fields, _Range(prefix, start, end)))
 
     def add(
-        self: Ops, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
-        ttl: Optional[Seconds] = None, field: Optional[str] = None,
+        self: Ops, key: Data, by: int = 1, *, min: _Omissible[int] = OMITTED, max: _Omissible[int] = OMITTED,
+        ttl: Optional[Seconds] = None, field: _Omissible[str] = OMITTED,
     ) -> Ops:
         """Adds to the number in a key; an absent key counts as 0, and gets the ttl.
 
@@ -2635,9 +2672,7 @@ class _Operations:
         With field, a JSON Pointer such as "/stock", it adds to that member of a JSON value, and takes no ttl. An absent member counts
         as 0, but the key and the object that holds the member must exist.
         """
-        fields: Dict[str, Any] = _integers(by=by, min=min, max=max)
-        if field is not None:
-            fields["field"] = _pointer(field)
+        fields: Dict[str, Any] = {**_integers(by=by, **_given(min=min, max=max)), **_field_member(field)}
         if ttl is not None:
             fields["ttl"] = _ttl(ttl)
         return self._do("add", key, None, fields)
@@ -2646,6 +2681,8 @@ class _Operations:
         """Applies a JSON Merge Patch (RFC 7396): None removes a member, a dict is merged, and any other value replaces the member.
 
         If the key is absent or is not a JSON object, the whole transaction fails. It keeps its TTL and its content type.
+
+        It fails too if a dict with only numeric keys would replace a list, since a patch cannot change one element: send the whole list.
         """
         return self._do("patch", key, None, {"json": _document(patch, "patch")})
 
@@ -2732,6 +2769,10 @@ class _Operations:
         return TxnResult(succeeded, answer.replayed, items, bool(result.get("results_truncated")), listed, deleted)
 
 
+def _field_member(field: _Omissible[str]) -> Dict[str, str]:
+    return {name: _pointer(pointer) for name, pointer in _given(field=field).items()}
+
+
 def _checked(idempotency_key: str) -> str:
     if 1 <= len(idempotency_key) <= 256 and idempotency_key.isascii() and idempotency_key.isprintable():
         return idempotency_key
@@ -2766,6 +2807,18 @@ class Txn(_Operations):
         ConditionFailedError is replayed too. So take a new key for each attempt that a person makes.
         """
         return self._run("transaction", idempotency_key, timeout)
+
+
+def _conditional(client: _Requester, key: Data, version: _Omissible[int], absent: bool, exists: bool) -> Txn:
+    """Returns a transaction with the conditions of a write of one key."""
+    txn = Txn(client)
+    if given := _given(if_version=version):
+        txn.if_version(key, given["if_version"])
+    if absent:
+        txn.if_absent(key)
+    if exists:
+        txn.if_exists(key)
+    return txn
 
 
 # ---------------------------------------------------------------------------------------------------------------------------- _functions.py
@@ -3301,7 +3354,7 @@ class Tx(_Operations):
             if first is None or first.version != item.version:
                 self._listed.if_version(key, item.version)  # beside the condition of the first read, so the commit fails
         # Versions are never reused, so they show that each key is unchanged, and the count then shows that there is no other.
-        self._listed.if_count(head, start=low, end=high, min=len(stored), max=len(stored))
+        self._listed.if_count(head, start=low or OMITTED, end=high or OMITTED, min=len(stored), max=len(stored))
         return [item for item in items if item]
 
     def _replace(self, key: Data, old: Optional[Item], new: Optional[Data]) -> None:
@@ -3775,6 +3828,9 @@ _ERRORS: Dict[str, Type[Error]] = {
 # Even from a proxy, these statuses mean that another attempt may succeed.
 _TRY_AGAIN = {408: "request_timeout", 429: "too_many_requests"}
 
+# In the text of a problem with one of these codes, the full name of a key follows these words.
+_BEFORE_A_NAME = {"forbidden": " for ", "invalid_request": " did you mean "}
+
 
 class _Call:
     """What is known about one request while it is sent to one node after the other."""
@@ -3938,7 +3994,7 @@ class _Call:
             error.failed = [
                 Failure(
                     f["in"], f["index"], _short(self._prefix, f) or _short(self._prefix, f, "prefix"), f.get("version", 0),
-                    f.get("code", ""), f.get("count", 0),
+                    f.get("code", ""), f.get("count", 0), f.get("field", ""),
                 )
                 for f in failed
             ]
@@ -3946,8 +4002,8 @@ class _Call:
 
     def _without_prefix(self, detail: str, code: str, failed: List[Dict[str, Any]]) -> str:
         """The text of a problem, with the keys as the client names them."""
-        if code == "forbidden":
-            return detail.replace(" for " + json.dumps(_text(self._prefix), ensure_ascii=False)[:-1], ' for "', 1)
+        if words := _BEFORE_A_NAME.get(code):
+            return detail.replace(words + json.dumps(_text(self._prefix), ensure_ascii=False)[:-1], words + '"', 1)
         if not failed:
             return detail
         first, more = failed[0], f" (and {len(failed) - 1} more)" if len(failed) > 1 else ""
@@ -3957,6 +4013,8 @@ class _Call:
         if _from_json(first, "prefix") is not None:
             subject = _quoted("the range with prefix", _short(self._prefix, first, "prefix"))
             return f"{place}: {subject} has {'too many keys to delete' if first.get('code') else 'another number of keys'}{more}"
+        if first.get("code") == "replaces_array":  # only the node's text has the remedy
+            return f"{place}: {_quoted('key', key)}: {detail[detail.rfind('the patch would replace the array'):]}"
         state = f"has version {first['version']}" if first.get("version") else "does not exist"
         if first.get("code") == "exists":
             state = ("is behind its journal. Appends may have used numbers again, and consumers skip entries below their positions: "
@@ -3976,8 +4034,6 @@ _Batcher = TypeVar("_Batcher", bound="_BatchClient")
 
 class _BatchClient(_Reader, Protocol):
     _refusing: Optional[Set[str]]  # _many sets it in a copy of the client, which then asks these nodes last.
-
-    def with_prefix(self: _Batcher, prefix: Data) -> _Batcher: ...
 
 
 def _get_each(
@@ -4012,7 +4068,7 @@ def _many(
     """
     deadline, pause = time.monotonic() + client._limit(timeout), 0.025
     results: List[Union[T, Error]] = [UnavailableError(f"{name}: the time was over before all keys were sent")] * len(ops)
-    sender, todo = client.with_prefix(""), list(range(len(ops)))
+    sender, todo = copy.copy(client), list(range(len(ops)))
     refusing: Set[str] = set()
     sender._refusing = refusing
     rounds = itertools.count(1)
@@ -5492,21 +5548,36 @@ class _Creation:
         self._deadline = math.inf if timeout is None else time.monotonic() + _seconds(timeout)
         self.closed = threading.Event()  # Client.close sets it.
 
-    def run(self, prefix: Data, fields: Sequence[str]) -> IndexStatus:
+    def run(self, prefix: Data, fields: Sequence[str], all_keys: bool) -> IndexStatus:
         _require_no_prefix(self._client, self._op)
+        if not _bytes(prefix, "prefix") and not all_keys:
+            raise InvalidRequestError(f'{self._op}: the prefix is empty: pass one such as "orders/", or all_keys=True to index every key')
+        if prefix and all_keys:
+            raise InvalidRequestError(f"{self._op}: all_keys=True needs the empty prefix: pass only one of them")
         if not isinstance(fields, (list, tuple)):
             raise TypeError(f'fields is of type {type(fields).__name__}: pass a list, such as ["/seller", "/created:time"]')
-        body = json.dumps({**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]})
+        definition: Dict[str, Any] = {**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]}
         for short in fields:
             if ":" in short and _parse_field(short)["field"] == short:
                 warning = "%s: %r is a text field with a colon in its name. The types are %s. If you mean that name, add :text"
                 logging.getLogger("ringkv").warning(warning, self._op, short, ", ".join(_FIELD_TYPES))
-        request = _Request(self._op, "PUT", self._target, body.encode(), {"Content-Type": "application/json"}, write=True)
         self._client._creations.add(self)
         try:
-            return self._wait_until_ready(_index_status(_send_to_indexes(self._client, request, self._left()).json()))
+            return self._wait_until_ready(self._put_for_all_keys(definition) if all_keys else self._put(definition))
         finally:
             self._client._creations.discard(self)
+
+    def _put(self, definition: Dict[str, Any]) -> IndexStatus:
+        request = _Request(self._op, "PUT", self._target, json.dumps(definition).encode(), {"Content-Type": "application/json"}, write=True)
+        return _index_status(_send_to_indexes(self._client, request, self._left()).json())
+
+    def _put_for_all_keys(self, definition: Dict[str, Any]) -> IndexStatus:
+        try:
+            return self._put({**definition, "all_keys": True})
+        except InvalidRequestError as e:
+            if e._where != "/all_keys":
+                raise
+        return self._put(definition)  # A node of 0.9.0 does not know that member, and takes the empty prefix instead.
 
     def _left(self) -> Optional[float]:
         """Returns the timeout of the next request. None stands for that of the client."""
@@ -5578,6 +5649,8 @@ class _Listing:
         self, client: _Requester, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool,
         snapshot: bool, delimiter: Data,
     ) -> None:
+        if limit is not None and limit < 0:
+            raise InvalidRequestError(f"limit is {limit}: pass an int that is not negative, or None for no limit")
         params = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}
         for name, bound in (("start", start), ("end", end)):
             if key := _bytes(bound, name):
@@ -5676,8 +5749,8 @@ class _Query:
     """One call of Client.query or Client.query_page, which document the arguments. It sends requests only for next_page."""
 
     def __init__(
-        self, client: _Requester, name: str, equal: Sequence[Operand], start: Operand, end: Operand, misfits: bool, reverse: bool,
-        limit: Optional[int], keys_only: bool, cursor: Optional[str],
+        self, client: _Requester, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand], misfits: bool,
+        reverse: bool, limit: Optional[int], keys_only: bool, cursor: Optional[str],
     ) -> None:
         _index_target(name)
         self._client, self._name, self._op = client, name, _quoted("query", name)
@@ -5688,12 +5761,12 @@ class _Query:
         if limit is not None and (isinstance(limit, bool) or not isinstance(limit, int) or limit < 0):
             raise InvalidRequestError(f"limit is {limit!r:.80}: pass an int that is not negative, or None for no limit")
         values = [_operand(value, f"equal[{i}]") for i, value in enumerate(equal)]
-        bounds = {"start": start, "end": end}
+        bounds = _given(start=start, end=end)
         flags = {"misfits": misfits, "reverse": reverse, "keys_only": keys_only}
 
         # The first request has these members. Later ones need only the cursor, which remembers them.
         self._selection = {"equal": f"[{','.join(values)}]"} if values else {}
-        self._selection.update({member: _operand(bound, member) for member, bound in bounds.items() if bound is not None})
+        self._selection.update({member: _operand(bound, member) for member, bound in bounds.items()})
         self._selection.update({member: "true" for member, is_set in flags.items() if is_set})
         self._equal_times = {i: values[i] for i, value in enumerate(equal) if isinstance(value, datetime)}
         self._time_bounds = {f"/{member}": member for member, bound in bounds.items() if isinstance(bound, datetime)}
@@ -6162,7 +6235,11 @@ class Client:
         That holds for calls, listings, watches, transactions and errors. Its idempotency keys are its own too. It guards
         against mistakes; only an access token for the prefix guards against the program itself. Both clients share their
         connections, and close of either closes both.
+
+        The prefix must not be empty, since that would confine nothing. If a prefix is optional, use this client when there is none.
         """
+        if not _bytes(prefix, "prefix"):
+            raise InvalidRequestError('with_prefix: the prefix is empty: pass one such as "shop/", or use this client for all its keys')
         confined = copy.copy(self)
         confined._prefix = self._prefix + _bytes(prefix, "prefix")
         return confined
@@ -6229,7 +6306,7 @@ class Client:
     @_hooked("put", "key")
     def put(
         self, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
-        content_type: Optional[str] = None, if_version: Optional[int] = None, if_absent: bool = False,
+        content_type: Optional[str] = None, if_version: _Omissible[int] = OMITTED, if_absent: bool = False,
         if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
         """Stores a value. Without ttl or keep_ttl the key does not expire.
@@ -6237,18 +6314,18 @@ class Client:
         if_version, if_absent and if_exists are conditions: if one does not hold, a ConditionFailedError is raised. Calls
         with the same idempotency_key and arguments store the value once in 24 hours.
         """
-        txn = self._conditions(key, if_version, if_absent, if_exists)
+        txn = _conditional(self, key, if_version, if_absent, if_exists)
         txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
         result = txn._run(_quoted("put", key), idempotency_key, timeout)
         return Written(result[0].version, result.replayed)
 
     @_hooked("delete", "key")
     def delete(
-        self, key: Data, *, if_version: Optional[int] = None, if_exists: bool = False,
+        self, key: Data, *, if_version: _Omissible[int] = OMITTED, if_exists: bool = False,
         idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
         """Deletes a key. Without a condition, it succeeds even if the key is absent."""
-        txn = self._conditions(key, if_version, False, if_exists).delete(key)
+        txn = _conditional(self, key, if_version, False, if_exists).delete(key)
         return Written(0, txn._run(_quoted("delete", key), idempotency_key, timeout).replayed)
 
     @_hooked("delete prefix", "prefix")
@@ -6292,8 +6369,8 @@ class Client:
 
     @_hooked("add", "key")
     def add(
-        self, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
-        ttl: Optional[Seconds] = None, field: Optional[str] = None, idempotency_key: Optional[str] = None,
+        self, key: Data, by: int = 1, *, min: _Omissible[int] = OMITTED, max: _Omissible[int] = OMITTED,
+        ttl: Optional[Seconds] = None, field: _Omissible[str] = OMITTED, idempotency_key: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> int:
         """Adds to the number in a key, or in a field of its JSON value, and returns the sum. Arguments as for Txn.add."""
@@ -6302,7 +6379,7 @@ class Client:
 
     @_hooked("patch", "key")
     def patch(
-        self, key: Data, patch: Document, *, if_version: Optional[int] = None, idempotency_key: Optional[str] = None,
+        self, key: Data, patch: Document, *, if_version: _Omissible[int] = OMITTED, idempotency_key: Optional[str] = None,
         version_only: bool = False, timeout: Optional[Seconds] = None,
     ) -> Item:
         """Changes members of a JSON object as Txn.patch does, and returns the new document.
@@ -6312,7 +6389,7 @@ class Client:
 
         If the key is absent, a ConditionFailedError with the version 0 is raised.
         """
-        txn = self._conditions(key, if_version, False, False).patch(key, patch)
+        txn = _conditional(self, key, if_version, False, False).patch(key, patch)
         if not version_only:
             txn.get(key)
         return txn._run(_quoted("patch", key), idempotency_key, timeout)[-1]
@@ -6338,21 +6415,13 @@ class Client:
         """
         return Ephemeral(self, key, value, _seconds(ttl), self._limit(timeout))
 
-    def _conditions(self, key: Data, version: Optional[int], absent: bool, exists: bool) -> Txn:
-        txn = self.txn()
-        if version is not None:
-            txn.if_version(key, version)
-        if absent:
-            txn.if_absent(key)
-        if exists:
-            txn.if_exists(key)
-        return txn
-
     def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
         reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
     ) -> Iterator[Item]:
         """Yields the keys with a prefix in byte order, from start (inclusive) to end (exclusive), at most limit.
+
+        start and end are whole keys. A bound that lacks the prefix is refused, and so is a start above end.
 
         It asks for them page by page; timeout is for each. Even one page may show half of a transaction. With snapshot all keys are
         as of one point in time: it reads the whole range into memory unless one page contains them, and may delay writes to it
@@ -6373,13 +6442,17 @@ class Client:
     # Indexes
 
     @_hooked("create index")
-    def create_index(self, name: str, prefix: Data, fields: Sequence[str], *, timeout: Optional[Seconds] = None) -> IndexStatus:
+    def create_index(
+        self, name: str, prefix: Data, fields: Sequence[str], *, all_keys: bool = False, timeout: Optional[Seconds] = None,
+    ) -> IndexStatus:
         """Creates an index of the keys with a prefix, unless it exists, and returns it when it is ready. It needs the permission admin.
 
         fields has 1 to 4 JSON Pointers. Each may end with its type: ":text", which is the default, ":number", ":time" or ":boolean".
         Only a timeout that is given here limits the wait. If the call ends early, the build goes on, and another call resumes the wait.
+
+        The prefix must not be empty. To index every key of the cluster, pass the empty prefix and all_keys=True.
         """
-        return _Creation(self, name, timeout).run(prefix, fields)
+        return _Creation(self, name, timeout).run(prefix, fields, all_keys)
 
     @_hooked("drop index")
     def drop_index(self, name: str, *, timeout: Optional[Seconds] = None) -> None:
@@ -6392,14 +6465,14 @@ class Client:
         return _list_indexes(self, "indexes", timeout)
 
     def query(
-        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
-        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
+        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> Iterator[Item]:
         """Yields records in the order of an index, at most limit. A client with a prefix can query only the indexes within that prefix.
 
         equal has values for the leading fields; None there selects an absent or null field. start (inclusive) and end (exclusive) bound
-        the next field; None there is no bound. A value has the type of its field, and a datetime needs a time zone. misfits selects only
+        the next field, and must not be None. A value has the type of its field, and a datetime needs a time zone. misfits selects only
         the records with a field that does not fit its type. cursor continues after a page of query_page.
 
         It asks page by page; timeout is for each, and includes waiting for a build. Even one page may show half of a transaction. A record
@@ -6410,8 +6483,8 @@ class Client:
             yield from query.next_page(timeout)
 
     def query_page(
-        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
-        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
+        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> Tuple[List[Item], Optional[str]]:
         """Returns one page of query, and the cursor for the next. A page may be short or empty: only the cursor None marks the end.
@@ -6483,7 +6556,7 @@ class Client:
         self,
         prefix: Data = "",
         *,
-        key: Optional[Data] = None,
+        key: _Omissible[Data] = OMITTED,
         initial: bool = False,
         cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
@@ -6501,7 +6574,7 @@ class Client:
         """
         if cursor is not None and not isinstance(cursor, str):
             raise TypeError(f"cursor is of type {type(cursor).__name__}: pass the cursor of an event or of a watch, a str")
-        if key is None:
+        if key is OMITTED:
             return Watch(self, prefix, cursor, timeout, initial=initial)
         if prefix or not key:
             raise InvalidRequestError("watch: pass either a prefix, or a key that is not empty")
@@ -7835,7 +7908,7 @@ class AsyncClient:
 
     async def put(
         self, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
-        content_type: Optional[str] = None, if_version: Optional[int] = None, if_absent: bool = False,
+        content_type: Optional[str] = None, if_version: _Omissible[int] = OMITTED, if_absent: bool = False,
         if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
         """See Client.put."""
@@ -7846,7 +7919,7 @@ class AsyncClient:
         return await self._threads.request(lambda left: put(timeout=left), timeout)
 
     async def delete(
-        self, key: Data, *, if_version: Optional[int] = None, if_exists: bool = False,
+        self, key: Data, *, if_version: _Omissible[int] = OMITTED, if_exists: bool = False,
         idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
         """See Client.delete."""
@@ -7865,8 +7938,8 @@ class AsyncClient:
         return await self._threads.request(lambda left: touch(timeout=left), timeout)
 
     async def add(
-        self, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
-        ttl: Optional[Seconds] = None, field: Optional[str] = None, idempotency_key: Optional[str] = None,
+        self, key: Data, by: int = 1, *, min: _Omissible[int] = OMITTED, max: _Omissible[int] = OMITTED,
+        ttl: Optional[Seconds] = None, field: _Omissible[str] = OMITTED, idempotency_key: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> int:
         """See Client.add."""
@@ -7874,7 +7947,7 @@ class AsyncClient:
         return await self._threads.request(lambda left: add(timeout=left), timeout)
 
     async def patch(
-        self, key: Data, patch: Document, *, if_version: Optional[int] = None, idempotency_key: Optional[str] = None,
+        self, key: Data, patch: Document, *, if_version: _Omissible[int] = OMITTED, idempotency_key: Optional[str] = None,
         version_only: bool = False, timeout: Optional[Seconds] = None,
     ) -> Item:
         """See Client.patch."""
@@ -7916,9 +7989,11 @@ class AsyncClient:
 
     # Indexes
 
-    async def create_index(self, name: str, prefix: Data, fields: Sequence[str], *, timeout: Optional[Seconds] = None) -> IndexStatus:
+    async def create_index(
+        self, name: str, prefix: Data, fields: Sequence[str], *, all_keys: bool = False, timeout: Optional[Seconds] = None,
+    ) -> IndexStatus:
         """See Client.create_index. Canceling the task ends the wait, but not the build."""
-        create = functools.partial(self._blocking.create_index, name, prefix, fields)
+        create = functools.partial(self._blocking.create_index, name, prefix, fields, all_keys=all_keys)
         return await self._threads.request(lambda left: create(timeout=None if timeout is None else left), timeout)
 
     async def drop_index(self, name: str, *, timeout: Optional[Seconds] = None) -> None:
@@ -7930,8 +8005,8 @@ class AsyncClient:
         return await self._threads.request(lambda left: self._blocking.indexes(timeout=left), timeout)
 
     async def query(
-        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
-        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
+        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> AsyncGenerator[Item, None]:
         """See Client.query, for async for."""
@@ -7941,8 +8016,8 @@ class AsyncClient:
                 yield item
 
     async def query_page(
-        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
-        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
+        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> Tuple[List[Item], Optional[str]]:
         """See Client.query_page."""
@@ -7990,7 +8065,7 @@ class AsyncClient:
         return AsyncLock(self, name, ttl, wait, owner)
 
     def watch(
-        self, prefix: Data = "", *, key: Optional[Data] = None, initial: bool = False, cursor: Optional[str] = None,
+        self, prefix: Data = "", *, key: _Omissible[Data] = OMITTED, initial: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> _OpeningFeed[AsyncWatch, Event]:
         """See Client.watch. The watch begins when you use the result in async with or async for, or await it."""

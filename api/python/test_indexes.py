@@ -79,7 +79,7 @@ class TestQueries(IndexTest):
             ("by-seller", {"limit": 3}, "7 6 5"),
             ("by-seller", {"limit": 0}, ""),
             ("by-seller", {"equal": ("a",)}, "5 3 2 4"),
-            ("by-seller", {"equal": ["a"], "start": None, "end": None}, "5 3 2 4"),
+            ("by-seller", {"equal": ["a"], "start": ringkv.OMITTED, "end": ringkv.OMITTED}, "5 3 2 4"),
             ("by-seller", {"equal": [None]}, "7"),
             ("by-seller", {"equal": [""]}, "6"),
             ("by-seller", {"start": ""}, "6 5 3 2 4 1"),
@@ -411,7 +411,7 @@ class TestAsync(test_async.LoopTest):
         kv = self.client("127.0.0.1:1")
         with mock.patch.object(ringkv.Client, "create_index") as blocking:
             await kv.create_index("x", "p/", ["/n"])
-        blocking.assert_called_once_with("x", "p/", ["/n"], timeout=None)
+        blocking.assert_called_once_with("x", "p/", ["/n"], all_keys=False, timeout=None)
 
     async def test_iterator_reads_no_page_ahead(self):
         node = Fake(self, page("1", cursor="a"))

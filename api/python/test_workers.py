@@ -112,6 +112,7 @@ class TestRefusals(NodesTest):
         kv.put(key, "kept")
         calls: Dict[str, Callable[[], object]] = {
             "version 0": lambda: kv.delete(key, if_version=0),
+            "version None": lambda: kv.delete(key, if_version=None),  # type: ignore[arg-type]
             "empty version": lambda: kv.put(key, "", if_version=""),  # type: ignore[arg-type]
             "no version": lambda: kv.txn().if_version(key, None).delete(key).commit(),  # type: ignore[arg-type]
             "idempotency key": lambda: kv.delete(key, idempotency_key=""),

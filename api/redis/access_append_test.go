@@ -86,7 +86,7 @@ func TestTokenThatMayOnlyAppendCannotChangeAJournal(t *testing.T) {
 			t.Fatalf("want a counter and two entries: %s", before)
 		}
 
-		for _, token := range []string{till, c.newToken(`{"name":"shop","append":["ledger/"],"read":[""],"write":["cart/"]}`).Token} {
+		for _, token := range []string{till, c.newToken(`{"name":"shop","append":["ledger/"],"read_all":true,"write":["cart/"]}`).Token} {
 			r := c.dialTLS(clientTLS)
 			r.run("AUTH " + token + " → +OK")
 			for _, key := range []string{journalKey, numberEntry, documentEntry} {

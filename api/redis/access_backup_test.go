@@ -37,7 +37,7 @@ func TestTokenThatMayOnlyBackUpChangesNoKey(t *testing.T) {
 func TestRefusedBackupNamesTheRemedy(t *testing.T) {
 	s, _ := secured(t)
 	inCluster(t, s, func(c *testCluster) {
-		w := c.send(0, c.newToken(`{"name":"reader","read":[""]}`).Token, "POST", api.PathBackup, "")
+		w := c.send(0, c.newToken(`{"name":"reader","read_all":true}`).Token, "POST", api.PathBackup, "")
 		const want = `lacks the permission \"backup\": use a token from ringkv token create NAME --backup`
 		if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%d %s", w.Code, w.Body)

@@ -20,7 +20,7 @@ import (
 func TestLimitEndsAPipelineByItsDeadline(t *testing.T) {
 	s, clientTLS := secured(t)
 	inCluster(t, s, func(c *testCluster) {
-		token, r := c.newToken(`{"name":"reports","read":[""],"write":[""]}`), c.dialTLS(clientTLS)
+		token, r := c.newToken(`{"name":"reports","read_all":true,"write_all":true}`), c.dialTLS(clientTLS)
 		r.run("AUTH " + token.Token + " → +OK")
 		limit := func(work int) {
 			c.http("PUT", "/v1/auth/tokens/"+token.ID+"/limit", fmt.Sprintf(`{"max_work":%d}`, work))
@@ -56,7 +56,7 @@ func TestLimitEndsAPipelineByItsDeadline(t *testing.T) {
 func TestArgumentsThatWaitForALimitLeaveMemoryToOthers(t *testing.T) {
 	s, clientTLS := secured(t)
 	inCluster(t, s, func(c *testCluster) {
-		token := c.newToken(`{"name":"reports","read":[""],"write":[""],"max_work":1}`)
+		token := c.newToken(`{"name":"reports","read_all":true,"write_all":true,"max_work":1}`)
 		pool, set := c.nodes[0].Memory().Clients, "SET large "+strings.Repeat("x", 1<<20)
 		upload := func(want string) {
 			r := c.dialTLS(clientTLS)
@@ -80,7 +80,7 @@ func withLimit(t *testing.T, work int, test func(c *testCluster, r *client)) {
 	t.Helper()
 	s, clientTLS := secured(t)
 	inCluster(t, s, func(c *testCluster) {
-		token := c.newToken(`{"name":"batch","read":[""],"write":[""]}`)
+		token := c.newToken(`{"name":"batch","read_all":true,"write_all":true}`)
 		r := c.dialTLS(clientTLS)
 		r.run("AUTH " + token.Token + " → +OK")
 		c.http("PUT", "/v1/auth/tokens/"+token.ID+"/limit", fmt.Sprintf(`{"max_work":%d}`, work))
@@ -93,7 +93,7 @@ func TestTimeoutOfALimitedTokenCountsAsRefusedWrite(t *testing.T) {
 	s, clientTLS := secured(t)
 	s.nodes = 2
 	inCluster(t, s, func(c *testCluster) {
-		token, r := c.newToken(`{"name":"batch","read":[""],"write":[""],"max_work":1000000}`), c.dialTLS(clientTLS)
+		token, r := c.newToken(`{"name":"batch","read_all":true,"write_all":true,"max_work":1000000}`), c.dialTLS(clientTLS)
 		time.Sleep(2 * time.Second)
 		r.run("AUTH " + token.Token + " → +OK")
 		c.delay(47 * time.Millisecond)

@@ -115,7 +115,7 @@ func TestBusyConnectionsEnd(t *testing.T) {
 			s, clientTLS := secured(t)
 			s.cfg.ShouldEnd = func(string) bool { return outdated.Load() }
 			inCluster(t, s, func(c *testCluster) {
-				token := c.newToken(`{"name":"app","read":[""],"write":[""]}`)
+				token := c.newToken(`{"name":"app","read_all":true,"write_all":true}`)
 				c.http("PUT", "/v1/kv/large", large)
 				latest := time.Now().Add(3 * time.Second)
 				var clients sync.WaitGroup
@@ -184,7 +184,7 @@ func TestStopRefusesAnEndlessPipeline(t *testing.T) {
 func TestEndedTokenClosesConnections(t *testing.T) {
 	s, clientTLS := secured(t)
 	inCluster(t, s, func(c *testCluster) {
-		token := c.newToken(`{"name":"app","read":[""],"write":[""]}`)
+		token := c.newToken(`{"name":"app","read_all":true,"write_all":true}`)
 		login := func() *client {
 			r := c.dialTLS(clientTLS)
 			r.run("AUTH " + token.Token + " → +OK")
@@ -271,7 +271,7 @@ func TestLateInputCausesNoReset(t *testing.T) {
 func TestEndingDoesNotProlongAToken(t *testing.T) {
 	s, clientTLS := secured(t)
 	inCluster(t, s, func(c *testCluster) {
-		token := c.newToken(`{"name":"app","read":[""]}`)
+		token := c.newToken(`{"name":"app","read_all":true}`)
 		var clients []*client
 		for range 10 { // their checks fall at different times
 			time.Sleep(110 * time.Millisecond)
@@ -291,7 +291,7 @@ func TestEndingDoesNotProlongAToken(t *testing.T) {
 func TestTokenEndsDuringOnePipeline(t *testing.T) {
 	s, clientTLS := secured(t)
 	inCluster(t, s, func(c *testCluster) {
-		token := c.newToken(`{"name":"app","read":[""],"write":[""]}`)
+		token := c.newToken(`{"name":"app","read_all":true,"write_all":true}`)
 		r, echo := c.dialTLS(clientTLS), encode("ECHO", strings.Repeat("x", 100<<10))
 		r.run("AUTH " + token.Token + " → +OK")
 		const rounds = 60
@@ -319,7 +319,7 @@ func TestTokenEndsDuringOnePipeline(t *testing.T) {
 func TestNewTokenOnAnEndingConnection(t *testing.T) {
 	s, clientTLS := secured(t)
 	inCluster(t, s, func(c *testCluster) {
-		token := c.newToken(`{"name":"app","read":[""]}`)
+		token := c.newToken(`{"name":"app","read_all":true}`)
 		r := c.dialTLS(clientTLS)
 		r.run("AUTH "+token.Token+" → +OK", "WATCH a → +OK")
 		c.http("DELETE", "/v1/auth/tokens/"+token.ID, "")

@@ -108,7 +108,7 @@ func TestHangUpsAreLoggedAndNamedByHealth(t *testing.T) {
 	log, s := new(testlog.Log), withTokens()
 	s.cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
 	inCluster(t, s, func(c *testCluster) {
-		token := c.newToken(`{"name":"shop","read":[""],"write":[""]}`).Token
+		token := c.newToken(`{"name":"shop","read_all":true,"write_all":true}`).Token
 		hangUp := func(times int) {
 			for range times {
 				r := c.dial(1)

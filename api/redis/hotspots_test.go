@@ -52,7 +52,7 @@ type program struct {
 }
 
 func (c *testCluster) newProgram(name string) *program {
-	p := &program{c: c, token: c.newToken(fmt.Sprintf(`{"name":%q,"read":[""],"write":[""]}`, name)).Token}
+	p := &program{c: c, token: c.newToken(fmt.Sprintf(`{"name":%q,"read_all":true,"write_all":true}`, name)).Token}
 	for i := range c.nodes {
 		p.conns = append(p.conns, c.dial(i))
 		p.conns[i].run("AUTH " + p.token + " → +OK")
@@ -182,7 +182,7 @@ func TestClientsAreSummedByAddress(t *testing.T) {
 // A program that connects for each request is one client. Only a login that fails counts for its address.
 func TestLoginCountsForItsToken(t *testing.T) {
 	inCluster(t, withTokens(), func(c *testCluster) {
-		token := c.newToken(`{"name":"shop","read":[""]}`).Token
+		token := c.newToken(`{"name":"shop","read_all":true}`).Token
 		byAddress := func() bool {
 			return slices.ContainsFunc(c.hot(operator).Clients, func(l api.ClientLoad) bool { return l.Name == "10.0.1.1" })
 		}
@@ -215,9 +215,9 @@ func TestContendedKeysOfBothPortsNeedTheRightToRead(t *testing.T) {
 		}
 		crowd.Wait()
 		for read, want := range map[string]string{
-			`[""]`: "[http/stock redis/log]", `["redis/"]`: "[redis/log]", `["http/"]`: "[http/stock]", `[]`: "[]",
+			`"read_all":true`: "[http/stock redis/log]", `"read":["redis/"]`: "[redis/log]", `"read":["http/"]`: "[http/stock]", `"read":[]`: "[]",
 		} {
-			hot := c.hot(c.newToken(`{"name":"viewer","monitor":true,"write":[""],"read":` + read + `}`).Token)
+			hot := c.hot(c.newToken(`{"name":"viewer","monitor":true,"write_all":true,` + read + `}`).Token)
 			var keys []string
 			for _, k := range hot.Keys {
 				if keys = append(keys, k.Key); k.ConflictsPerMinute < 4 {

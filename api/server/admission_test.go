@@ -58,7 +58,7 @@ func (n securedNode) ask(credential, method, target, body string, answer any) in
 }
 
 func (n securedNode) createToken(maxWork int) (token api.Token) {
-	body := fmt.Sprintf(`{"name":"reports","read":[""],"write":[""],"max_work":%d}`, maxWork)
+	body := fmt.Sprintf(`{"name":"reports","read_all":true,"write_all":true,"max_work":%d}`, maxWork)
 	if got := n.ask("operator", "POST", api.PathTokens, body, &token); got != http.StatusCreated {
 		n.t.Fatalf("create a token: status %d", got)
 	}

@@ -88,7 +88,9 @@ func TestStalledBackupsEnd(t *testing.T) {
 func TestRestoreParameters(t *testing.T) {
 	for query, want := range map[string]string{
 		"":                         `{"keys":3,"bytes":0}`,
-		"?prefix=&into=":           `{"keys":3,"bytes":0}`,
+		"?prefix=&into=":           `"code":"invalid_request"`,
+		"?prefix=":                 `"code":"invalid_request"`,
+		"?prefix=&into=newer/":     `{"keys":3,"bytes":0,"skipped":6}`,
 		"?prefix=old/&into=newer/": `{"keys":3,"bytes":0,"skipped":46}`,
 		"?prefix=old/":             `{"keys":3,"bytes":0,"skipped":44}`, // under the same names
 		"?into=newer/":             `{"keys":3,"bytes":0,"skipped":6}`,

@@ -192,6 +192,9 @@ func (c *queryCursor) apply(x *fieldindex.Index, q *api.IndexQuery) error {
 		selection.Equal = append(selection.Equal, value)
 	}
 	low, high, err := x.Bounds(selection)
+	if err == nil && q.Start != nil && q.End != nil && bytes.Compare(low, high) > 0 {
+		err = &api.InvalidError{Where: "/start", Detail: "is invalid: " + startAboveEnd}
+	}
 	if err != nil || q.Cursor == "" {
 		c.index, c.low, c.high = x.ID, low, high
 		return err

@@ -60,13 +60,18 @@ func TestQueries(t *testing.T) {
 			`"end":"b"`:               "432",
 			`"equal":["a"],"end":100`: "3",
 			`"equal":["a"],"start":20,"reverse":true`: "23",
-			`"start":"b","end":"a"`:                   "",
+			`"start":"b","end":"b"`:                   "",
 			`"misfits":true`:                          "6",
 		} {
 			for _, limit := range []string{"", `,"limit":1`} {
 				if got := s.numbers("{" + members + limit + "}"); got != want {
 					t.Errorf("%s%s: %q, want %q", members, limit, got, want)
 				}
+			}
+		}
+		for _, query := range []string{`{"start":"b","end":"a"}`, `{"equal":["a"],"start":100,"end":20,"reverse":true}`} {
+			if p := s.refusal("POST", queryTarget("x"), query, 400); p.Where != "/start" || !strings.Contains(p.Detail, "above end") {
+				t.Errorf("%s: %+v", query, p)
 			}
 		}
 		const whole = `{"items":[{"key":"a/1","value":"{\"seller\":\"b\",\"total\":1}","version":1}],"prefix":"a/"}`

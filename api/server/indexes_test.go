@@ -154,7 +154,8 @@ func TestLimitsOfIndexes(t *testing.T) {
 		s := newIndexServer(t)
 		create := func(i int, prefix string, status int, text string) {
 			t.Helper()
-			s.want("admin", "PUT", indexTarget(fmt.Sprint("x", i)), `{"prefix":"`+prefix+`","fields":[{"field":"/n"}]}`, status, text)
+			definition := fmt.Sprintf(`{"prefix":%q,"all_keys":%t,"fields":[{"field":"/n"}]}`, prefix, prefix == "")
+			s.want("admin", "PUT", indexTarget(fmt.Sprint("x", i)), definition, status, text)
 		}
 		for i := range 8 {
 			create(i, strings.Repeat("a", i+1), 201, "")
@@ -218,7 +219,7 @@ func TestEveryTokenAgainstEveryIndex(t *testing.T) {
 		}
 		for i, prefix := range prefixes {
 			name := fmt.Sprint("x", i)
-			definition, _ := json.Marshal(api.Index{Prefix: prefix, Fields: []api.IndexField{{Field: "/n"}}})
+			definition, _ := json.Marshal(api.Index{Prefix: prefix, AllKeys: prefix == "", Fields: []api.IndexField{{Field: "/n"}}})
 			s.create(name, string(definition))
 			cursor := `{"cursor":"` + s.page("t00", name, `{"limit":1}`).NextCursor + `"}`
 			for token, read := range reads {

@@ -31,7 +31,7 @@ func (h *txnHandler) patch(c echo.Context) error {
 	markReplayed(c, out != nil && out.Replayed)
 	switch {
 	case out != nil && out.Decision == command.DecideNothing:
-		return patchError(&out.Failed[0], h.cfg.MaxValueBytes)
+		return patchError(&out.Failed[0], req, h.cfg.MaxValueBytes)
 	case err != nil:
 		return err
 	case out.Truncated: // the document was too large to be stored with the idempotency key
@@ -125,7 +125,7 @@ func otherPatchFormat(header http.Header) string {
 
 // patchError returns the error of a PATCH whose transaction has failed for this reason. An absent key gets 404 whatever the conditions are
 // (RFC 9110, 13.2.1).
-func patchError(f *txn.Failure, maxValueBytes int64) error {
+func patchError(f *txn.Failure, req *txn.Request, maxValueBytes int64) error {
 	switch {
 	case f.Version == 0:
 		return detailed{api.ErrNotFound, "the key does not exist, and a patch does not create it: use PUT"}
@@ -134,6 +134,8 @@ func patchError(f *txn.Failure, maxValueBytes int64) error {
 	case f.Op == command.OpTooLarge:
 		limit := &api.LimitError{What: "patched value", Limit: maxValueBytes}
 		return detailed{limit, fmt.Sprintf("patched value would exceed %d bytes or %d levels", maxValueBytes, jsondoc.MaxDepth)}
+	case f.Op == command.OpReplacesArray:
+		return detailed{api.ErrReplacesArray, jsondoc.ArrayAdvice(arrayPointer(f, req))}
 	}
 	return api.ErrNotJSON
 }

@@ -89,6 +89,9 @@ func parseListing(rawQuery string, stream bool) (*listRequest, error) {
 	if l.snapshot = q.consistency(api.Snapshot) == api.Snapshot; q.err != nil {
 		return nil, q.err
 	}
+	if field, reason := mistakenBound([]byte(l.prefix), []byte(l.start), []byte(l.end)); field != "" && q.get(api.QueryCursor) == "" {
+		return nil, invalidParam(field, "is invalid: "+reason)
+	}
 	if err := l.resume(&q); err != nil {
 		return nil, err
 	}

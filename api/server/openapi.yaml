@@ -183,7 +183,7 @@ paths:
         Members that the patch does not name keep their bytes and their order, and new members go last. White space between tokens
         is dropped. The key keeps its TTL and its content type.
 
-        An `Idempotency-Key` stores the responses 404, `not_json` and 413 too, unless the request itself was too large.
+        An `Idempotency-Key` stores the responses 404, `not_json`, `replaces_array` and 413 too, unless the request itself was too large.
       parameters:
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/WriteIfMatch"
@@ -228,6 +228,7 @@ paths:
         "409":
           description: |
             `not_json`: the stored value is not a JSON object that can be patched; nothing was changed.
+            `replaces_array`: the patch would replace an array by an object with only numeric names; nothing was changed. Since feature level 18.
             `conflict`, `idempotency_in_flight` and `upgrade_pending`: as for PUT.
           content:
             application/problem+json:
@@ -322,11 +323,11 @@ paths:
           schema: {type: string, example: "user/"}
         - name: start
           in: query
-          description: The first key, inclusive.
+          description: The first key, inclusive. It must begin with the prefix, or be a beginning of it, and must not be above `end`.
           schema: {type: string}
         - name: end
           in: query
-          description: The end of the range, exclusive.
+          description: The end of the range, exclusive. It must begin with the prefix, or be an open end such as `~`.
           schema: {type: string}
         - name: limit
           in: query
@@ -2155,7 +2156,7 @@ paths:
       parameters:
         - name: prefix
           in: query
-          description: Only keys with this prefix, beside those that exist.
+          description: Only keys with this prefix, beside those that exist. It may be empty only with `into`.
           schema: {type: string}
         - name: into
           in: query
@@ -3574,16 +3575,18 @@ components:
         prefixes_b64: {type: array, items: {type: string}, description: Those that are not valid UTF-8.}
         next_cursor: {type: string, description: Absent on the last page.}
     Index:
-      description: A definition has `prefix`, or `prefix_b64` if that is not valid UTF-8. It never changes.
+      description: A definition has `prefix`, or `prefix_b64` if that is not valid UTF-8, or else `all_keys`. It never changes.
       type: object
       required: [fields]
-      oneOf:
+      anyOf:
         - required: [prefix]
         - required: [prefix_b64]
+        - required: [all_keys]
       properties:
         name: {type: string, description: A request may leave it out.}
-        prefix: {type: string, description: The beginning of the keys of all records. An empty one covers all keys.}
+        prefix: {type: string, description: "The beginning of the keys of all records. From feature level 18, it may be empty only with `all_keys`."}
         prefix_b64: {type: string, contentEncoding: base64}
+        all_keys: {type: boolean, description: Every key is a record. It excludes a prefix that is not empty.}
         fields:
           description: Records sort by the first field, then by the next, and last by key. A field that is absent or null sorts first.
           type: array
@@ -3619,7 +3622,7 @@ components:
       additionalProperties: false
       properties:
         equal: {type: array, maxItems: 4, items: {}, description: The values of the leading fields. Null finds the records that lack a field.}
-        start: {description: "The inclusive lower bound of the next field, also in reverse. No range includes null. A text has at most 256 bytes."}
+        start: {description: "The inclusive lower bound of the next field, also in reverse. No range includes null. A text has at most 256 bytes. It must not be above `end`."}
         end: {description: The exclusive upper bound of that field.}
         misfits: {type: boolean, description: "Selects only the misfits, in the order of their keys. It excludes `equal`, `start` and `end`."}
         reverse: {type: boolean}
@@ -3707,11 +3710,12 @@ components:
             Missing if the node is not reached.
           example: on 7c653c66 1f0e9a3b
     TokenRequest:
+      description: From feature level 18, an empty prefix gets 400. The token shows a permission for all keys as the empty prefix.
       type: object
       required: [name]
       properties:
         name: {type: string, maxLength: 64}
-        read: {type: array, items: {type: string}, description: Prefixes of keys and lock names that the bearer may read. An empty string permits all.}
+        read: {type: array, items: {type: string}, description: Prefixes of keys and lock names that the bearer may read.}
         write: {type: array, items: {type: string}, description: Prefixes of keys and lock names that the bearer may write.}
         append:
           type: array
@@ -3719,6 +3723,9 @@ components:
           description: >-
             Prefixes of journals to which the bearer may append, without `read` and `write`. Without `write`, an append with a `ttl`, or to
             a key that ends in `/` and 19 digits, returns 403.
+        read_all: {type: boolean, description: The bearer may read all keys and locks. It excludes `read`.}
+        write_all: {type: boolean, description: The bearer may write all keys and locks. It excludes `write`.}
+        append_all: {type: boolean, description: The bearer may append to all journals. It excludes `append`.}
         monitor: {type: boolean, description: Metrics and moves.}
         backup:
           type: boolean
@@ -4207,9 +4214,9 @@ components:
         token: {type: integer, minimum: 1, maximum: 9007199254740991}
         prefix: {type: string, description: "Of a range, in place of a key. It must contain a complete `{tag}`."}
         prefix_b64: {type: string, contentEncoding: base64}
-        start: {type: string, description: "First key of the range, inclusive. A whole key: in count and delete it must begin with the prefix, or be a beginning of it."}
+        start: {type: string, description: "First key of the range, inclusive. A whole key: it must begin with the prefix, or be a beginning of it. It must not be above `end`. Only in a list may it be empty."}
         start_b64: {type: string, contentEncoding: base64}
-        end: {type: string, description: "End of the range, exclusive. A whole key: in count and delete it must begin with the prefix, or be an open end such as `~`."}
+        end: {type: string, description: "End of the range, exclusive. A whole key: it must begin with the prefix, or be an open end such as `~`. Only in a list may it be empty."}
         end_b64: {type: string, contentEncoding: base64}
         count:
           description: The range has from min to max keys.
@@ -4267,9 +4274,9 @@ components:
             `2026-05-04T09:30:00.123Z`. Stamps are usually out of order by at most the timeout plus the skew of clocks.
         prefix: {type: string, description: "Of a range, in place of a key. It must contain a complete `{tag}`."}
         prefix_b64: {type: string, contentEncoding: base64}
-        start: {type: string, description: "First key of the range, inclusive. A whole key: in count and delete it must begin with the prefix, or be a beginning of it."}
+        start: {type: string, description: "First key of the range, inclusive. A whole key: it must begin with the prefix, or be a beginning of it. It must not be above `end`. Only in a list may it be empty."}
         start_b64: {type: string, contentEncoding: base64}
-        end: {type: string, description: "End of the range, exclusive. A whole key: in count and delete it must begin with the prefix, or be an open end such as `~`."}
+        end: {type: string, description: "End of the range, exclusive. A whole key: it must begin with the prefix, or be an open end such as `~`. Only in a list may it be empty."}
         end_b64: {type: string, contentEncoding: base64}
         limit: {type: integer, minimum: 1, maximum: 1000, description: "list, delete: the first so many keys of the range. Without it, list returns 100 and delete removes all."}
         keys_only: {type: boolean, description: "list: omit values."}
@@ -4284,7 +4291,8 @@ components:
 
         `patch` applies `json`, a JSON Merge Patch (RFC 7396), to a stored object. `patch` and `add` with `field` keep the TTL, the
         content type, and the bytes of all members that they do not name. They fail with `absent` rather than create the key, with
-        `not_json` if its value is not JSON, and with `too_large` beyond the size of a value or 128 levels.
+        `not_json` if its value is not JSON, and with `too_large` beyond the size of a value or 128 levels. From feature level 18,
+        a patch fails with `replaces_array` if it would replace an array by an object with only numeric names.
     TxnResult:
       type: object
       required: [txn, committed, branch, results, protocol, partitions, attempts]
@@ -4395,6 +4403,7 @@ components:
             - cursor_too_old
             - too_many_requests
             - not_json
+            - replaces_array
             - unsupported_media_type
         retryable: {type: boolean, description: "The same request can safely be retried, and may then succeed."}
         outcome:
@@ -4477,4 +4486,5 @@ components:
         prefix: {type: string}
         prefix_b64: {type: string, contentEncoding: base64}
         count: {type: integer, minimum: 0, description: "Keys in the range of a condition. Counting stops at max + 1."}
-        code: {type: string, enum: [bound, overflow, not_a_number, absent, too_many, exists, not_json, too_large], description: Only for an operation.}
+        code: {type: string, enum: [bound, overflow, not_a_number, absent, too_many, exists, not_json, too_large, replaces_array], description: Only for an operation.}
+        field: {type: string, description: "With `replaces_array`: the JSON Pointer of the array."}

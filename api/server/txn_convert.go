@@ -44,7 +44,7 @@ var (
 	failureCodes = map[command.OpFailure]api.TxnFailureCode{
 		command.OpOutOfBounds: api.FailedBound, command.OpOverflow: api.FailedOverflow, command.OpNotNumber: api.FailedNotANumber,
 		command.OpAbsent: api.FailedAbsent, command.OpTooMany: api.FailedTooMany, command.OpExists: api.FailedExists,
-		command.OpNotJSON: api.FailedNotJSON, command.OpTooLarge: api.FailedTooLarge,
+		command.OpNotJSON: api.FailedNotJSON, command.OpTooLarge: api.FailedTooLarge, command.OpReplacesArray: api.FailedReplacesArray,
 	}
 	coreProtocols = map[api.TxnProtocol]command.Protocol{api.Protocol2PC: command.TwoPhase, api.Protocol3PC: command.ThreePhase}
 	wireProtocols = map[command.Protocol]api.TxnProtocol{
@@ -176,15 +176,16 @@ func txnResult(out *txn.Outcome) *api.TxnResult {
 // failedError converts the outcome of a transaction without effect to an error. For a read-only transaction, the
 // error has no id, because its status is not stored.
 func failedError(out *txn.Outcome, req *txn.Request) error {
-	err := withBounds(&api.TxnFailedError{Failed: convert(out.Failed, txnFailure)}, req)
+	failed := convert(out.Failed, func(f *txn.Failure) api.TxnFailure { return txnFailure(f, req) })
+	err := withBounds(&api.TxnFailedError{Failed: failed}, req)
 	if req.ReadOnly() {
 		return err
 	}
 	return &txn.Error{ID: out.ID, Err: err}
 }
 
-func txnFailure(f *txn.Failure) api.TxnFailure {
-	w := api.TxnFailure{In: cmp.Or(sections[f.In], api.SectionIf), Index: int(f.Index), Code: failureCodes[f.Op]}
+func txnFailure(f *txn.Failure, req *txn.Request) api.TxnFailure {
+	w := api.TxnFailure{In: cmp.Or(sections[f.In], api.SectionIf), Index: int(f.Index), Code: failureCodes[f.Op], Field: arrayPointer(f, req)}
 	switch {
 	case f.Lock:
 		w.Lock, w.Token = f.Key, api.FencingToken(f.Version)

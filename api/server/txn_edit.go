@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/jsondoc"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -26,14 +28,18 @@ func coreEdit(o *api.TxnOp) *command.Edit {
 	return edit
 }
 
-// completeEdits adds to r what only this node knows: its limit for values, and the time for stamps. Replicas must read neither their
-// settings nor their clocks. All stamps of a transaction are equal.
-func completeEdits(r *txn.Request, maxValueBytes int64, now time.Time) {
+// completeEdits adds to r what only this node knows: its limit for values, the time for stamps, and whether the cluster's level can
+// guard patches. Replicas must read neither their settings nor their clocks. All stamps of a transaction are equal.
+func completeEdits(r *txn.Request, maxValueBytes int64, now time.Time, level feature.Level) {
 	for _, ops := range [...][]command.TxnOp{r.Then, r.Else} {
 		for i := range ops {
 			if edit := ops[i].Edit; edit != nil {
 				edit.MaxBytes = uint32(maxValueBytes)
 				setStamp(edit.Members, now)
+			}
+			// Other patches have the same result with both kinds. They keep the old one, which needs no leader to have seen the level rise.
+			if ops[i].Kind == command.OpPatch && level >= feature.CheckedArguments && jsondoc.HasNumericObject(ops[i].Value) {
+				ops[i].Kind = command.OpGuardedPatch
 			}
 		}
 	}

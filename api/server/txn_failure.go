@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/jsondoc"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -50,7 +51,7 @@ func opText(f *api.TxnFailure, op *command.TxnOp) string {
 		return fmt.Sprintf("the counter of journal %.64q is at its maximum: continue in another journal", f.Key)
 	case f.Code == api.FailedNotANumber && op.Kind == command.OpAppend:
 		return fmt.Sprintf("the counter of journal %.64q is not a 64-bit integer: give the journal a key of its own", f.Key)
-	case f.Code == api.FailedNotJSON && op.Kind == command.OpPatch:
+	case f.Code == api.FailedNotJSON && (op.Kind == command.OpPatch || op.Kind == command.OpGuardedPatch):
 		return fmt.Sprintf("the value of key %.64q is not a JSON object, or it has a byte order mark, a content encoding, over 128 levels or a name twice",
 			f.Key)
 	case f.Code == api.FailedOverflow && field != nil:
@@ -61,6 +62,18 @@ func opText(f *api.TxnFailure, op *command.TxnOp) string {
 		return subjectText(f.Key, field) + " is not a 64-bit integer: want digits such as 10 or -5, without a point, an exponent or quotes"
 	}
 	return ""
+}
+
+// arrayPointer returns the pointer of the array that a failed patch would have replaced, or "" for any other failure.
+func arrayPointer(f *txn.Failure, req *txn.Request) string {
+	ops := req.Then
+	if f.In == txn.InElse {
+		ops = req.Else
+	}
+	if f.Op != command.OpReplacesArray || int(f.Index) >= len(ops) {
+		return ""
+	}
+	return jsondoc.MemberPointer(ops[f.Index].Value, f.Member)
 }
 
 // notJSON names the one cause that no editor shows.

@@ -72,28 +72,24 @@ func tooManyRanges(p *command.Prepare) error {
 	return &api.LimitError{What: "transaction", Limit: api.MaxTxnRanges, Actual: int64(len(p.RangeLocks()) - appends), Unit: "ranges"}
 }
 
-// checkBounds returns a *command.RangeError for a bound that would void a count, or make a delete take the whole prefix. It is no part of
-// CheckRanges, since that also judges entries that are in logs already.
+// checkBounds returns a *command.RangeError for a mistakenBound. It is no part of CheckRanges, since that also judges entries that are in
+// logs already.
 func checkBounds(r *txn.Request) error {
 	for i := range r.If {
 		c := &r.If[i]
 		if c.Range == nil {
 			continue
 		}
-		field, reason := strayBound(c.Key, c.Range)
-		if field == "" && len(c.Range.End) > 0 && bytes.Compare(c.Range.Start, c.Range.End) > 0 {
-			field, reason = "start", "it is above end, so the count would always be 0"
-		}
-		if field != "" {
+		if field, reason := mistakenBound(c.Key, c.Range.Start, c.Range.End); field != "" {
 			return &command.RangeError{In: "if", Index: i, Field: field, Reason: reason}
 		}
 	}
 	for branch, ops := range [...][]command.TxnOp{r.Then, r.Else} {
 		for i := range ops {
-			if ops[i].Kind != command.OpDeleteRange {
+			if !ops[i].Kind.OnRange() {
 				continue
 			}
-			if field, reason := strayBound(ops[i].Key, ops[i].Range); field != "" {
+			if field, reason := mistakenBound(ops[i].Key, ops[i].Range.Start, ops[i].Range.End); field != "" {
 				return &command.RangeError{In: [...]string{"then", "else"}[branch], Index: i, Field: field, Reason: reason}
 			}
 		}
@@ -122,31 +118,6 @@ func checkCounters(r *txn.Request) error {
 		}
 	}
 	return nil
-}
-
-// strayBound returns the bound that neither begins with the prefix nor is an evident open end, "" if there is none.
-func strayBound(prefix []byte, r *command.Range) (field, reason string) {
-	var bound []byte
-	switch {
-	case !bytes.HasPrefix(r.Start, prefix) && !bytes.HasPrefix(prefix, r.Start):
-		field, bound = "start", r.Start
-	case !bytes.HasPrefix(r.End, prefix) && !isOpenEnd(prefix, r.End):
-		field, bound = "end", r.End
-	default:
-		return "", ""
-	}
-	return field, fmt.Sprintf("a bound is a whole key, and begins with the prefix; did you mean %q?", slices.Concat(prefix, bound))
-}
-
-// isOpenEnd reports whether end is a usual way to say "all keys with the prefix". A client with a prefix of its own puts that before "~" or
-// 0xff. These are no open ends for a prefix that sorts after them.
-func isOpenEnd(prefix, end []byte) bool {
-	successor := new(command.Range).Span(prefix).End
-	if len(end) == 0 || bytes.Equal(end, successor) {
-		return true
-	}
-	own, last := end[:len(end)-1], end[len(end)-1]
-	return (last == '~' || last == 0xff) && bytes.HasPrefix(prefix, own) && bytes.Compare(end, successor) > 0
 }
 
 // mayUse returns an api.ErrForbidden unless sender has a right for a key, or, if r is not nil, for all keys of the range with that

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"net/http"
+	"net/url"
 	"reflect"
 	"strings"
 	"testing"
@@ -54,6 +55,10 @@ func TestRangeRefusals(t *testing.T) {
 		{`{"if":[{"prefix":"{a","count":{"max":0}}],"then":[]}`, nil, 400, "/if/0/prefix", "complete {tag}"},
 		{`{"then":[{"op":"delete","prefix":""}]}`, nil, 400, "/then/0/prefix", "complete {tag}"},
 		{`{"then":[{"op":"put","key":"{a}1","value":""},{"op":"list","prefix":"{a}"}]}`, nil, 400, "/then/1/prefix", "writes in this range"},
+		{`{"then":[{"op":"delete","prefix":"{a}","end":""}]}`, nil, 400, "/then/0/end", "is empty"},
+		{`{"then":[{"op":"delete","prefix":"{a}","start_b64":"","end":"{a}5"}]}`, nil, 400, "/then/0/start_b64", "is empty"},
+		{`{"if":[{"prefix":"{a}","start":"","count":{"min":1}}],"then":[]}`, nil, 400, "/if/0/start", "is empty"},
+		{`{"then":[{"op":"list","prefix":"{a}","start":"","end":""}]}`, txn.ErrUnknownOutcome, 503, "", "did not respond"}, // a read takes them
 		{lists(17), nil, 413, "transaction", "17 ranges"},
 		{`{"then":[{"op":"list","prefix":"{a}","end":"` + strings.Repeat("k", 1026) + `"}]}`, nil, 413, "/then/0/end", "1025"},
 		{lists(16), txn.ErrUpgradePending, 409, "", "is possible once the upgrade"},
@@ -72,6 +77,7 @@ func TestBoundsOutsideThePrefix(t *testing.T) {
 	for _, c := range []struct{ bounds, field, detail string }{
 		{`"prefix":"{room7}/","start":"09","end":"11"`, "start", `"{room7}/09"`},
 		{`"prefix":"{room7}/","end":"11"`, "end", `"{room7}/11"`},
+		{`"prefix":"app/{room7}/","start":"app/09"`, "start", `"app/{room7}/09"`}, // from a client with the prefix app/
 		{`"prefix":"{room7}/","start":"~"`, "start", `"{room7}/~"`},
 		{`"prefix":"{room7}/","end":"{room7}"`, "end", "whole key"},
 		{`"prefix":"{room7}/","end":"{room8}/"`, "end", "whole key"},
@@ -79,7 +85,7 @@ func TestBoundsOutsideThePrefix(t *testing.T) {
 		{`"prefix":"{room7}/","start":"{room7}/09","end":"{room7}/09"`, "", ""},
 		{`"prefix":"{room7}/","start":"{room7}/","end":"{room7}0"`, "", ""},
 		{`"prefix":"{room7}/","start":"{ro","end":"~"`, "", ""},
-		{`"prefix":"é{room7}/","start":"","end_b64":"/w=="`, "", ""},
+		{`"prefix":"é{room7}/","end_b64":"/w=="`, "", ""},
 		{`"prefix":"app/{room7}/","end":"app/~"`, "", ""}, // what a client with the prefix app/ makes of the two
 		{`"prefix":"app/{room7}/","end_b64":"YXBwL/8="`, "", ""},
 		{`"prefix":"app/é{room7}/","end":"app/~"`, "end", "whole key"},
@@ -91,17 +97,40 @@ func TestBoundsOutsideThePrefix(t *testing.T) {
 			"/if/0/":   `{"if":[{` + c.bounds + `,"count":{"max":0}}],"then":[]}`,
 			"/then/0/": `{"then":[{"op":"delete",` + c.bounds + `}]}`,
 			"/else/1/": `{"if":[{"key":"k","exists":true}],"then":[],"else":[{"op":"get","key":"k"},{"op":"delete",` + c.bounds + `,"limit":1}]}`,
-			"list":     `{"then":[{"op":"list",` + c.bounds + `}]}`,
+			"/then/1/": `{"then":[{"op":"get","key":"k"},{"op":"list",` + c.bounds + `}]}`,
 		} {
 			txns := &fakeTxns{}
 			w := do(t, txnServer(t, txns), post(body))
-			if c.field == "" || where == "list" || c.detail == "above end" && where != "/if/0/" {
+			if c.field == "" {
 				if w.Code != 200 {
 					t.Errorf("%s: %d %s", body, w.Code, w.Body)
 				}
 			} else if p := problem(t, "POST", w); p.Status != 400 || p.Where != where+c.field || !strings.Contains(p.Detail, c.detail) || txns.count() > 0 {
 				t.Errorf("%s: %+v", body, p)
 			}
+		}
+		checkListingBounds(t, c.bounds, c.field, c.detail)
+	}
+}
+
+// checkListingBounds requires that pages and streams judge these members of a range as a transaction does.
+func checkListingBounds(t *testing.T, bounds, field, detail string) {
+	t.Helper()
+	parsed, err := api.DecodeTxn([]byte(`{"then":[{"op":"list",`+bounds+`}]}`), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	op := &parsed.Then[0]
+	query := url.Values{"prefix": {string(op.Key)}, "start": {string(op.Range.Start)}, "end": {string(op.Range.End)}}.Encode()
+	s := newServer(t, server.Config{}, newFakeStore())
+	for _, accept := range []string{"application/json", "application/x-ndjson"} {
+		w := do(t, s, call{method: "GET", target: "/v1/kv?" + query, header: []string{"Accept: " + accept}})
+		if field == "" {
+			if w.Code != 200 {
+				t.Errorf("%s: %d %s", query, w.Code, w.Body)
+			}
+		} else if p := problem(t, "GET", w); p.Status != 400 || !strings.Contains(p.Where, field) || !strings.Contains(p.Detail, detail) {
+			t.Errorf("%s: %+v", query, p)
 		}
 	}
 }

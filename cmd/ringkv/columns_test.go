@@ -30,7 +30,7 @@ func newReportNode(t *testing.T, values map[string]string) reportNode {
 			t.Fatal(err)
 		}
 	}
-	if err := c.CreateIndex(t.Context(), api.Index{Name: "all", Fields: []api.IndexField{{Field: "/absent"}}}); err != nil {
+	if err := c.CreateIndex(t.Context(), api.Index{Name: "all", AllKeys: true, Fields: []api.IndexField{{Field: "/absent"}}}); err != nil {
 		t.Fatal(err)
 	}
 	return reportNode{cluster}

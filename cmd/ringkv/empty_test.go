@@ -355,9 +355,9 @@ func TestEmptyPartsAndForgottenValues(t *testing.T) {
 func TestFormsForAllKeys(t *testing.T) {
 	n := newRefusingNode(t)
 	for line, want := range map[string]string{
-		"token create x --read-all --write-all": `"read":[""],"write":[""]`,
-		"token create x --read-all --write a/":  `"read":[""],"write":["a/"]`,
-		"token create x --append-all":           `"append":[""]`,
+		"token create x --read-all --write-all": `"read_all":true,"write_all":true`,
+		"token create x --read-all --write a/":  `"read_all":true,"write":["a/"]`,
+		"token create x --append-all":           `"append_all":true`,
 		"list":                                  "GET /v1/kv?limit=500 ",
 	} {
 		if got := n.runLine(line); !strings.Contains(strings.ReplaceAll(got.requests, "keys_only=true&", ""), want) {

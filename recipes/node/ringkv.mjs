@@ -7,6 +7,7 @@ const ATTEMPT_MS = 5000; // after this, a node counts as frozen and the next one
 const POLL_MS = 250; // between two listings at the end of a journal
 const OPTIONAL = /^\/(else|protocol|timeout|(then|else)\/\d+\/(ttl|content_type))$/; // JSON Pointers into a transaction
 const OPTIONAL_IN_QUERY = ["reverse", "keys_only", "cursor", "timeout"]; // without these, a query selects the same records
+const RANGE = ["prefix", "start", "end"]; // without one of these, a listing has more keys
 
 // The position before entry 1. A follower that begins there throws "trimmed" if that entry is gone.
 export const START = "start";
@@ -54,7 +55,11 @@ export class Client {
 
   // Yields the items of a range, such as {prefix: "acct/"}, at most limit. It reads page by page, so it is not a snapshot.
   // With a delimiter, the keys that are equal up to it become one {key, folded: true}.
-  async *list({ limit = Infinity, ...range } = {}) {
+  async *list(options = {}) {
+    checkOptions(options, '{prefix: "acct/"}');
+    const { limit = Infinity, ...range } = options;
+    const unset = Object.keys(range).find((name) => range[name] === null || (range[name] === undefined && RANGE.includes(name)));
+    if (unset) throw invalid(`${unset} is ${range[unset]}: give a value, or leave it out`);
     let left = parseLimit(limit);
     if (left === 0) return;
     const query = Object.fromEntries(Object.entries(range).filter(([, value]) => value !== undefined));
@@ -77,7 +82,7 @@ export class Client {
     if (typeof name !== "string" || !/^[A-Za-z][\w.-]{0,63}$/.test(name)) { // another name could lead to another path
       throw invalid(`index name ${name}: want 1 to 64 letters, digits, "-", "_" or ".", of which the first is a letter`);
     }
-    if (kindOf(options) !== "Object") throw invalid(`the options are of type ${kindOf(options)}: want an object, such as {equal: ["s7"]}`);
+    checkOptions(options, '{equal: ["s7"]}');
     const { limit = Infinity, ...selection } = options;
     const members = encodeQuery(selection);
     for (let left = parseLimit(limit); left > 0; ) {
@@ -192,6 +197,10 @@ export class Client {
 function parse(position) {
   const [number, version] = position === START ? [0, 0] : position.split(".").map(Number);
   return { number, version };
+}
+
+function checkOptions(options, example) {
+  if (kindOf(options) !== "Object") throw invalid(`the options are of type ${kindOf(options)}: want an object, such as ${example}`);
 }
 
 function parseLimit(limit) {

@@ -191,13 +191,18 @@ test("list takes all its options", async (t) => {
     for await (const item of kv.list(range)) keys.push(item.key);
     return [urls[0], ...keys].join(" ");
   };
-  assert.equal(await list({ limit: 3, prefix: undefined }), "/v1/kv?limit=3 a c a");
+  assert.equal(await list({ limit: 3, reverse: undefined }), "/v1/kv?limit=3 a c a");
   assert.equal(await list({ limit: 0 }), "");
   assert.equal(await list({ delimiter: "/" }, { items: [{ key: "a" }, { key: "c" }], prefixes: ["b/"] }), "/v1/kv?delimiter=%2F a b/ c");
   assert.match(await list({ delimiter: "/", reverse: true }, { items: [{ key: "a" }], prefixes: ["b/"] }), / b\/ a$/);
   assert.match(await list({ consistency: "snapshot", limit: 2 }), / a c$/);
   assert.equal(await list({ consistency: "snapshot" }, { items: [] }), "/v1/kv?consistency=snapshot&limit=1000");
   await assert.rejects(list({ consistency: "snapshot" }), { code: "invalid_request" });
+  for (const name of ["prefix", "start", "end"]) {
+    await assert.rejects(list({ [name]: undefined }), { code: "invalid_request", message: new RegExp(`^${name} is undefined`) });
+    await assert.rejects(list({ [name]: null }), { code: "invalid_request", message: new RegExp(`^${name} is null`) });
+  }
+  await assert.rejects(list(""), { code: "invalid_request" });
   await assert.rejects(list({ limit: -1 }), { code: "invalid_request" });
 });
 

@@ -40,7 +40,7 @@ export async function turnTo(folder, from, upto) {
   if (want === wanted) return;
   wanted = want;
   Object.assign(page, { folder, error: null }, folder !== page.folder && { entries: null });
-  const range = from ? { start: entryKey(folder, from) } : { reverse: true, end: upto && entryKey(folder, BigInt(upto) + 1n) };
+  const range = from ? { start: entryKey(folder, from) } : { reverse: true, end: upto && `${entryKey(folder, upto)}\0` };
   try {
     const { entries, more } = await readEntries(folder, range);
     if (want === wanted) Object.assign(page, from ? { entries: entries.reverse(), newer: more } : { entries, newer: !!upto });

@@ -83,7 +83,7 @@ func (f *indexFlags) index(name string) (api.Index, error) {
 	case len(f.fields) == 0 || len(f.fields) > fieldindex.MaxFields:
 		return api.Index{}, fmt.Errorf("give --field 1 to %d times, as in --field /seller --field /created:time", fieldindex.MaxFields)
 	}
-	x := api.Index{Name: name, Prefix: f.prefix}
+	x := api.Index{Name: name, Prefix: f.prefix, AllKeys: f.allKeys}
 	flags := map[string]string{"/prefix": "--prefix"}
 	for i, short := range f.fields {
 		field := fieldindex.ParseField(short)

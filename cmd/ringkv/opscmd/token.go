@@ -40,7 +40,7 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 		r   api.TokenRequest
 		ttl time.Duration
 	)
-	permissions := []*keyPermission{{name: "read", prefixes: &r.Read}, {name: "write", prefixes: &r.Write}, {name: "append", prefixes: &r.Append}}
+	permissions := []keyPermission{{"read", &r.Read, &r.ReadAll}, {"write", &r.Write, &r.WriteAll}, {"append", &r.Append, &r.AppendAll}}
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "create NAME",
 		Short: "Create an access token and print it",
@@ -59,11 +59,11 @@ cannot write or restore keys, but it can read all of them through a backup.`,
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, p := range permissions {
-				if err := p.applyAll(); err != nil {
+				if err := p.check(); err != nil {
 					return cli.UsageError(cmd, err)
 				}
 			}
-			if len(r.Read)+len(r.Write)+len(r.Append) == 0 && !r.Monitor && !r.Backup && !r.Admin {
+			if granted := r.AsPrefixes(); len(granted.Read)+len(granted.Write)+len(granted.Append) == 0 && !r.Monitor && !r.Backup && !r.Admin {
 				return cli.UsageError(cmd, errors.New("the token would have no permission: add --read, --write, --append, --monitor, --backup or --admin"))
 			}
 			if cmd.Flags().Changed("ttl") && ttl == 0 {
@@ -86,7 +86,7 @@ cannot write or restore keys, but it can read all of them through a backup.`,
 	cmd.Flags().StringArrayVar(&r.Write, "write", nil, "prefix of keys and locks that the token may write; repeatable")
 	cmd.Flags().StringArrayVar(&r.Append, "append", nil, "prefix of journals to which the token may append; repeatable")
 	for _, p := range permissions {
-		cmd.Flags().BoolVar(&p.all, p.name+"-all", false, "like --"+p.name+", for all keys")
+		cmd.Flags().BoolVar(p.all, p.name+"-all", false, "like --"+p.name+", for all keys")
 	}
 	cmd.Flags().BoolVar(&r.Monitor, "monitor", false, "allow the token to read metrics and health")
 	cmd.Flags().BoolVar(&r.Backup, "backup", false, "allow the token to take backups of all data, and to run an archiver")
@@ -101,18 +101,14 @@ cannot write or restore keys, but it can read all of them through a backup.`,
 type keyPermission struct {
 	name     string // of the flag for a prefix
 	prefixes *[]string
-	all      bool
+	all      *bool
 }
 
-// applyAll sets the prefixes of a permission for all keys.
-func (p *keyPermission) applyAll() error {
-	if !p.all {
-		return nil
-	}
-	if len(*p.prefixes) > 0 {
+// check refuses a prefix beside the flag for all keys.
+func (p keyPermission) check() error {
+	if *p.all && len(*p.prefixes) > 0 {
 		return fmt.Errorf("--%s-all covers every key, so --%[1]s would not limit the token: leave one out", p.name)
 	}
-	*p.prefixes = []string{""}
 	return nil
 }
 

@@ -59,7 +59,7 @@ func TestPoolsTakeANewToken(t *testing.T) {
 	p := newPools(newSecuredFleet(t, 3))
 	c, file := p.StartAll(), filepath.Join(t.TempDir(), "token")
 	newToken := func() string {
-		token, err := c.CreateToken(t.Context(), api.TokenRequest{Name: "shop", Read: []string{""}, Write: []string{""}})
+		token, err := c.CreateToken(t.Context(), api.TokenRequest{Name: "shop", ReadAll: true, WriteAll: true})
 		if err = errors.Join(err, os.WriteFile(file+".new", []byte(token.Token), 0o600), os.Rename(file+".new", file)); err != nil {
 			t.Fatal(err)
 		}

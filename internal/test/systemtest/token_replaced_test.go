@@ -29,7 +29,7 @@ func TestTokenIsReplacedUnderCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	newToken := func() string {
-		token, err := c.CreateToken(t.Context(), api.TokenRequest{Name: "shop", Read: []string{""}, Write: []string{""}})
+		token, err := c.CreateToken(t.Context(), api.TokenRequest{Name: "shop", ReadAll: true, WriteAll: true})
 		if err = errors.Join(err, os.WriteFile(file, []byte(token.Token), 0o600)); err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ import (
 const storedParcels = 200
 
 // allByDepot covers all keys. Only the parcels have the field, so the keys of the workload come first.
-var allByDepot = api.Index{Name: "depots", Fields: []api.IndexField{{Field: "/depot"}}}
+var allByDepot = api.Index{Name: "depots", AllKeys: true, Fields: []api.IndexField{{Field: "/depot"}}}
 
 func parcelKey(i int) string { return fmt.Sprintf("parcels/%03d", i%storedParcels) }
 

@@ -226,7 +226,7 @@ func TestOperatorLimitsAFlood(t *testing.T) {
 	s.tls, s.cores, s.fsync = true, 0.004, 5*time.Millisecond
 	playScript(t, s, func(w *world) {
 		admin := w.nodes[0].admin
-		token, err := admin.CreateToken(w.within(patience), api.TokenRequest{Name: "reports", Write: []string{""}, Append: []string{"a"}, TTL: "1h"})
+		token, err := admin.CreateToken(w.within(patience), api.TokenRequest{Name: "reports", WriteAll: true, Append: []string{"a"}, TTL: "1h"})
 		w.must(err)
 		w.pass(time.Second)
 		flood := w.newClient(w.net.Host(clientIP(1)), client.Config{Nodes: []string{w.nodes[1].http()}, Direct: true, Token: token.Token})

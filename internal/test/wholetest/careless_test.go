@@ -141,7 +141,7 @@ func (c careless) play(w *world) {
 func letters(size int) []byte { return bytes.Repeat([]byte("x"), size) }
 
 func (w *world) createToken(name string, limit int64) string {
-	token, err := w.nodes[0].admin.CreateToken(w.within(patience), api.TokenRequest{Name: name, Read: []string{""}, Write: []string{""}, MaxWork: limit})
+	token, err := w.nodes[0].admin.CreateToken(w.within(patience), api.TokenRequest{Name: name, ReadAll: true, WriteAll: true, MaxWork: limit})
 	w.must(err)
 	return token.Token
 }

@@ -30,7 +30,7 @@ func securedScript(t *testing.T, nodes, replicas int, play func(*world)) {
 
 // newAppToken creates a token for all keys, and returns a client that uses it at one node.
 func (w *world) newAppToken(at *node) (api.Token, *client.Client) {
-	token, err := w.nodes[0].admin.CreateToken(w.within(patience), api.TokenRequest{Name: "app", Read: []string{""}, Write: []string{""}})
+	token, err := w.nodes[0].admin.CreateToken(w.within(patience), api.TokenRequest{Name: "app", ReadAll: true, WriteAll: true})
 	w.must(err)
 	w.pass(3 * time.Second)
 	return token, w.newClient(w.desk, client.Config{Nodes: []string{at.http()}, Direct: true, Token: token.Token, MaxAttempts: 1})
@@ -107,7 +107,7 @@ func TestNodeThatGetsNoMetadataFollowsTokensAndIsReported(t *testing.T) {
 		w.pass(10 * time.Second)
 		w.refusesInTime(oldApp, old, leader)
 
-		created, err := learner.admin.CreateToken(w.within(patience), api.TokenRequest{Name: "app", Write: []string{""}})
+		created, err := learner.admin.CreateToken(w.within(patience), api.TokenRequest{Name: "app", WriteAll: true})
 		w.must(err)
 		w.pass(2 * time.Second)
 		app := w.clientWith(&token{Token: created}, learner)

@@ -76,7 +76,7 @@ func (w *world) revokeDuringCut() bool {
 
 // addToken creates a token that may read all keys. It returns nil if that fails.
 func (w *world) addToken(at *node) *token {
-	created, err := at.admin.CreateToken(w.within(patience), api.TokenRequest{Name: "app", Read: []string{""}})
+	created, err := at.admin.CreateToken(w.within(patience), api.TokenRequest{Name: "app", ReadAll: true})
 	w.event("create token %s at %v: %v", created.ID, at, err)
 	if err != nil {
 		return nil

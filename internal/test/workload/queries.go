@@ -126,7 +126,7 @@ func (q *queries) changeIndexes(ctx context.Context, c *worker) {
 // redefine draws the next definition of a slot. An empty prefix also covers the keys of all other parts.
 func (q *queries) redefine(rng *rand.Rand, slot int) api.Index {
 	prefix := pick(rng, recordPrefix, recordPrefix, recordPrefix, onePartition, recordPrefix+"1", "")
-	x := api.Index{Prefix: prefix, Fields: drawIndexFields(rng)}
+	x := api.Index{Prefix: prefix, AllKeys: prefix == "", Fields: drawIndexFields(rng)}
 	if rng.IntN(2) == 0 {
 		x.Fields = slices.Insert(x.Fields, 0, shelfField())
 	}

@@ -24,6 +24,7 @@ from ._errors import (
     AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, IndexExistsError, IndexNotFoundError,
     InvalidRequestError, KeyLostError, KeyReusedError, LockHeldError, LockLostError, NotJSONError, OutcomeUnknownError, UnavailableError,
 )
+from ._encoding import OMITTED
 from ._values import DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, TxnResult
 from ._journal_errors import JournalChangedError, TrimmedError
 from ._hook import Call
@@ -46,5 +47,6 @@ __all__ = [
     "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral", "Error", "Event",
     "Failure", "Follower", "GroupEntry", "IndexExistsError", "IndexNotFoundError", "IndexStatus", "InvalidRequestError", "Item",
     "JournalChangedError", "JournalProblem", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError",
-    "OutcomeUnknownError", "Position", "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "OMITTED", "OutcomeUnknownError", "Position", "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch",
+    "Written",
 ]

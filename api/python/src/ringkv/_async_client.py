@@ -18,7 +18,7 @@ from ._async_threads import _Threads
 from ._async_txn import AsyncTx, AsyncTxn, _call_and_await, _transact
 from ._async_watch import AsyncFollower, AsyncWatch
 from ._client import Client
-from ._encoding import Data, Document, Seconds, T, _bytes, _key_list, _text
+from ._encoding import OMITTED, Data, Document, Seconds, T, _Omissible, _bytes, _key_list, _text
 from ._follower import _EntryPages
 from ._functions import _require_function
 from ._group_worker import _Worker
@@ -104,7 +104,7 @@ class AsyncClient:
 
     async def put(
         self, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
-        content_type: Optional[str] = None, if_version: Optional[int] = None, if_absent: bool = False,
+        content_type: Optional[str] = None, if_version: _Omissible[int] = OMITTED, if_absent: bool = False,
         if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
         """See Client.put."""
@@ -115,7 +115,7 @@ class AsyncClient:
         return await self._threads.request(lambda left: put(timeout=left), timeout)
 
     async def delete(
-        self, key: Data, *, if_version: Optional[int] = None, if_exists: bool = False,
+        self, key: Data, *, if_version: _Omissible[int] = OMITTED, if_exists: bool = False,
         idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
         """See Client.delete."""
@@ -134,8 +134,8 @@ class AsyncClient:
         return await self._threads.request(lambda left: touch(timeout=left), timeout)
 
     async def add(
-        self, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
-        ttl: Optional[Seconds] = None, field: Optional[str] = None, idempotency_key: Optional[str] = None,
+        self, key: Data, by: int = 1, *, min: _Omissible[int] = OMITTED, max: _Omissible[int] = OMITTED,
+        ttl: Optional[Seconds] = None, field: _Omissible[str] = OMITTED, idempotency_key: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> int:
         """See Client.add."""
@@ -143,7 +143,7 @@ class AsyncClient:
         return await self._threads.request(lambda left: add(timeout=left), timeout)
 
     async def patch(
-        self, key: Data, patch: Document, *, if_version: Optional[int] = None, idempotency_key: Optional[str] = None,
+        self, key: Data, patch: Document, *, if_version: _Omissible[int] = OMITTED, idempotency_key: Optional[str] = None,
         version_only: bool = False, timeout: Optional[Seconds] = None,
     ) -> Item:
         """See Client.patch."""
@@ -185,9 +185,11 @@ class AsyncClient:
 
     # Indexes
 
-    async def create_index(self, name: str, prefix: Data, fields: Sequence[str], *, timeout: Optional[Seconds] = None) -> IndexStatus:
+    async def create_index(
+        self, name: str, prefix: Data, fields: Sequence[str], *, all_keys: bool = False, timeout: Optional[Seconds] = None,
+    ) -> IndexStatus:
         """See Client.create_index. Canceling the task ends the wait, but not the build."""
-        create = functools.partial(self._blocking.create_index, name, prefix, fields)
+        create = functools.partial(self._blocking.create_index, name, prefix, fields, all_keys=all_keys)
         return await self._threads.request(lambda left: create(timeout=None if timeout is None else left), timeout)
 
     async def drop_index(self, name: str, *, timeout: Optional[Seconds] = None) -> None:
@@ -199,8 +201,8 @@ class AsyncClient:
         return await self._threads.request(lambda left: self._blocking.indexes(timeout=left), timeout)
 
     async def query(
-        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
-        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
+        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> AsyncGenerator[Item, None]:
         """See Client.query, for async for."""
@@ -210,8 +212,8 @@ class AsyncClient:
                 yield item
 
     async def query_page(
-        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
-        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
+        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> Tuple[List[Item], Optional[str]]:
         """See Client.query_page."""
@@ -259,7 +261,7 @@ class AsyncClient:
         return AsyncLock(self, name, ttl, wait, owner)
 
     def watch(
-        self, prefix: Data = "", *, key: Optional[Data] = None, initial: bool = False, cursor: Optional[str] = None,
+        self, prefix: Data = "", *, key: _Omissible[Data] = OMITTED, initial: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> _OpeningFeed[AsyncWatch, Event]:
         """See Client.watch. The watch begins when you use the result in async with or async for, or await it."""

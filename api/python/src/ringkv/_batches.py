@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import itertools
 import json
 import random
@@ -26,8 +27,6 @@ _Batcher = TypeVar("_Batcher", bound="_BatchClient")
 
 class _BatchClient(_Reader, Protocol):
     _refusing: Optional[Set[str]]  # _many sets it in a copy of the client, which then asks these nodes last.
-
-    def with_prefix(self: _Batcher, prefix: Data) -> _Batcher: ...
 
 
 def _get_each(
@@ -62,7 +61,7 @@ def _many(
     """
     deadline, pause = time.monotonic() + client._limit(timeout), 0.025
     results: List[Union[T, Error]] = [UnavailableError(f"{name}: the time was over before all keys were sent")] * len(ops)
-    sender, todo = client.with_prefix(""), list(range(len(ops)))
+    sender, todo = copy.copy(client), list(range(len(ops)))
     refusing: Set[str] = set()
     sender._refusing = refusing
     rounds = itertools.count(1)

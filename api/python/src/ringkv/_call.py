@@ -40,6 +40,9 @@ _ERRORS: Dict[str, Type[Error]] = {
 # Even from a proxy, these statuses mean that another attempt may succeed.
 _TRY_AGAIN = {408: "request_timeout", 429: "too_many_requests"}
 
+# In the text of a problem with one of these codes, the full name of a key follows these words.
+_BEFORE_A_NAME = {"forbidden": " for ", "invalid_request": " did you mean "}
+
 
 class _Call:
     """What is known about one request while it is sent to one node after the other."""
@@ -203,7 +206,7 @@ class _Call:
             error.failed = [
                 Failure(
                     f["in"], f["index"], _short(self._prefix, f) or _short(self._prefix, f, "prefix"), f.get("version", 0),
-                    f.get("code", ""), f.get("count", 0),
+                    f.get("code", ""), f.get("count", 0), f.get("field", ""),
                 )
                 for f in failed
             ]
@@ -211,8 +214,8 @@ class _Call:
 
     def _without_prefix(self, detail: str, code: str, failed: List[Dict[str, Any]]) -> str:
         """The text of a problem, with the keys as the client names them."""
-        if code == "forbidden":
-            return detail.replace(" for " + json.dumps(_text(self._prefix), ensure_ascii=False)[:-1], ' for "', 1)
+        if words := _BEFORE_A_NAME.get(code):
+            return detail.replace(words + json.dumps(_text(self._prefix), ensure_ascii=False)[:-1], words + '"', 1)
         if not failed:
             return detail
         first, more = failed[0], f" (and {len(failed) - 1} more)" if len(failed) > 1 else ""
@@ -222,6 +225,8 @@ class _Call:
         if _from_json(first, "prefix") is not None:
             subject = _quoted("the range with prefix", _short(self._prefix, first, "prefix"))
             return f"{place}: {subject} has {'too many keys to delete' if first.get('code') else 'another number of keys'}{more}"
+        if first.get("code") == "replaces_array":  # only the node's text has the remedy
+            return f"{place}: {_quoted('key', key)}: {detail[detail.rfind('the patch would replace the array'):]}"
         state = f"has version {first['version']}" if first.get("version") else "does not exist"
         if first.get("code") == "exists":
             state = ("is behind its journal. Appends may have used numbers again, and consumers skip entries below their positions: "

@@ -18,7 +18,7 @@ from ._cluster import _Cluster
 from ._contention import _Contention
 from ._credentials import _Credentials
 from ._deadlines import _PARTING
-from ._encoding import Data, Document, Seconds, T, _all, _bytes, _full, _integers, _key_list, _path, _quoted, _seconds, _text
+from ._encoding import OMITTED, Data, Document, Seconds, T, _Omissible, _all, _bytes, _full, _integers, _key_list, _path, _quoted, _seconds, _text
 from ._ephemeral import Ephemeral
 from ._errors import ConditionFailedError, Error, InvalidRequestError
 from ._follower import Follower, _EntryPages
@@ -36,7 +36,7 @@ from ._request import _Request
 from ._retention import _Retention
 from ._sender import _Sender
 from ._tx import Tx, _run_transaction
-from ._txn import Txn, _Op
+from ._txn import Txn, _Op, _conditional
 from ._values import DeleteJournalResult, Entry, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult
 from ._watch import Watch
 
@@ -127,7 +127,11 @@ class Client:
         That holds for calls, listings, watches, transactions and errors. Its idempotency keys are its own too. It guards
         against mistakes; only an access token for the prefix guards against the program itself. Both clients share their
         connections, and close of either closes both.
+
+        The prefix must not be empty, since that would confine nothing. If a prefix is optional, use this client when there is none.
         """
+        if not _bytes(prefix, "prefix"):
+            raise InvalidRequestError('with_prefix: the prefix is empty: pass one such as "shop/", or use this client for all its keys')
         confined = copy.copy(self)
         confined._prefix = self._prefix + _bytes(prefix, "prefix")
         return confined
@@ -194,7 +198,7 @@ class Client:
     @_hooked("put", "key")
     def put(
         self, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
-        content_type: Optional[str] = None, if_version: Optional[int] = None, if_absent: bool = False,
+        content_type: Optional[str] = None, if_version: _Omissible[int] = OMITTED, if_absent: bool = False,
         if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
         """Stores a value. Without ttl or keep_ttl the key does not expire.
@@ -202,18 +206,18 @@ class Client:
         if_version, if_absent and if_exists are conditions: if one does not hold, a ConditionFailedError is raised. Calls
         with the same idempotency_key and arguments store the value once in 24 hours.
         """
-        txn = self._conditions(key, if_version, if_absent, if_exists)
+        txn = _conditional(self, key, if_version, if_absent, if_exists)
         txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
         result = txn._run(_quoted("put", key), idempotency_key, timeout)
         return Written(result[0].version, result.replayed)
 
     @_hooked("delete", "key")
     def delete(
-        self, key: Data, *, if_version: Optional[int] = None, if_exists: bool = False,
+        self, key: Data, *, if_version: _Omissible[int] = OMITTED, if_exists: bool = False,
         idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Written:
         """Deletes a key. Without a condition, it succeeds even if the key is absent."""
-        txn = self._conditions(key, if_version, False, if_exists).delete(key)
+        txn = _conditional(self, key, if_version, False, if_exists).delete(key)
         return Written(0, txn._run(_quoted("delete", key), idempotency_key, timeout).replayed)
 
     @_hooked("delete prefix", "prefix")
@@ -257,8 +261,8 @@ class Client:
 
     @_hooked("add", "key")
     def add(
-        self, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
-        ttl: Optional[Seconds] = None, field: Optional[str] = None, idempotency_key: Optional[str] = None,
+        self, key: Data, by: int = 1, *, min: _Omissible[int] = OMITTED, max: _Omissible[int] = OMITTED,
+        ttl: Optional[Seconds] = None, field: _Omissible[str] = OMITTED, idempotency_key: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> int:
         """Adds to the number in a key, or in a field of its JSON value, and returns the sum. Arguments as for Txn.add."""
@@ -267,7 +271,7 @@ class Client:
 
     @_hooked("patch", "key")
     def patch(
-        self, key: Data, patch: Document, *, if_version: Optional[int] = None, idempotency_key: Optional[str] = None,
+        self, key: Data, patch: Document, *, if_version: _Omissible[int] = OMITTED, idempotency_key: Optional[str] = None,
         version_only: bool = False, timeout: Optional[Seconds] = None,
     ) -> Item:
         """Changes members of a JSON object as Txn.patch does, and returns the new document.
@@ -277,7 +281,7 @@ class Client:
 
         If the key is absent, a ConditionFailedError with the version 0 is raised.
         """
-        txn = self._conditions(key, if_version, False, False).patch(key, patch)
+        txn = _conditional(self, key, if_version, False, False).patch(key, patch)
         if not version_only:
             txn.get(key)
         return txn._run(_quoted("patch", key), idempotency_key, timeout)[-1]
@@ -303,21 +307,13 @@ class Client:
         """
         return Ephemeral(self, key, value, _seconds(ttl), self._limit(timeout))
 
-    def _conditions(self, key: Data, version: Optional[int], absent: bool, exists: bool) -> Txn:
-        txn = self.txn()
-        if version is not None:
-            txn.if_version(key, version)
-        if absent:
-            txn.if_absent(key)
-        if exists:
-            txn.if_exists(key)
-        return txn
-
     def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
         reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
     ) -> Iterator[Item]:
         """Yields the keys with a prefix in byte order, from start (inclusive) to end (exclusive), at most limit.
+
+        start and end are whole keys. A bound that lacks the prefix is refused, and so is a start above end.
 
         It asks for them page by page; timeout is for each. Even one page may show half of a transaction. With snapshot all keys are
         as of one point in time: it reads the whole range into memory unless one page contains them, and may delay writes to it
@@ -338,13 +334,17 @@ class Client:
     # Indexes
 
     @_hooked("create index")
-    def create_index(self, name: str, prefix: Data, fields: Sequence[str], *, timeout: Optional[Seconds] = None) -> IndexStatus:
+    def create_index(
+        self, name: str, prefix: Data, fields: Sequence[str], *, all_keys: bool = False, timeout: Optional[Seconds] = None,
+    ) -> IndexStatus:
         """Creates an index of the keys with a prefix, unless it exists, and returns it when it is ready. It needs the permission admin.
 
         fields has 1 to 4 JSON Pointers. Each may end with its type: ":text", which is the default, ":number", ":time" or ":boolean".
         Only a timeout that is given here limits the wait. If the call ends early, the build goes on, and another call resumes the wait.
+
+        The prefix must not be empty. To index every key of the cluster, pass the empty prefix and all_keys=True.
         """
-        return _Creation(self, name, timeout).run(prefix, fields)
+        return _Creation(self, name, timeout).run(prefix, fields, all_keys)
 
     @_hooked("drop index")
     def drop_index(self, name: str, *, timeout: Optional[Seconds] = None) -> None:
@@ -357,14 +357,14 @@ class Client:
         return _list_indexes(self, "indexes", timeout)
 
     def query(
-        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
-        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
+        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> Iterator[Item]:
         """Yields records in the order of an index, at most limit. A client with a prefix can query only the indexes within that prefix.
 
         equal has values for the leading fields; None there selects an absent or null field. start (inclusive) and end (exclusive) bound
-        the next field; None there is no bound. A value has the type of its field, and a datetime needs a time zone. misfits selects only
+        the next field, and must not be None. A value has the type of its field, and a datetime needs a time zone. misfits selects only
         the records with a field that does not fit its type. cursor continues after a page of query_page.
 
         It asks page by page; timeout is for each, and includes waiting for a build. Even one page may show half of a transaction. A record
@@ -375,8 +375,8 @@ class Client:
             yield from query.next_page(timeout)
 
     def query_page(
-        self, name: str, *, equal: Sequence[Operand] = (), start: Operand = None, end: Operand = None, misfits: bool = False,
-        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
+        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
     ) -> Tuple[List[Item], Optional[str]]:
         """Returns one page of query, and the cursor for the next. A page may be short or empty: only the cursor None marks the end.
@@ -448,7 +448,7 @@ class Client:
         self,
         prefix: Data = "",
         *,
-        key: Optional[Data] = None,
+        key: _Omissible[Data] = OMITTED,
         initial: bool = False,
         cursor: Optional[str] = None,
         timeout: Optional[Seconds] = None,
@@ -466,7 +466,7 @@ class Client:
         """
         if cursor is not None and not isinstance(cursor, str):
             raise TypeError(f"cursor is of type {type(cursor).__name__}: pass the cursor of an event or of a watch, a str")
-        if key is None:
+        if key is OMITTED:
             return Watch(self, prefix, cursor, timeout, initial=initial)
         if prefix or not key:
             raise InvalidRequestError("watch: pass either a prefix, or a key that is not empty")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import enum
 import json
 import math
 import re
@@ -16,6 +17,20 @@ Data = Union[str, bytes]
 Document = Mapping[str, Any]  # a JSON object
 Seconds = Union[int, float, timedelta]
 T = TypeVar("T")
+
+
+class _Omitted(enum.Enum):
+    """The type of OMITTED."""
+
+    OMITTED = "OMITTED"
+
+    def __repr__(self) -> str:
+        return "OMITTED"
+
+
+# The default of arguments that restrict a call. These refuse None, because a value that is missing by mistake would lift the restriction.
+OMITTED = _Omitted.OMITTED
+_Omissible = Union[T, _Omitted]
 
 _OCTETS = "application/octet-stream"  # the media type of a value without one
 _HOLDER = "; ringkv-holder="  # with a random text, it ends the media type of an ephemeral key
@@ -31,6 +46,14 @@ def _bytes(data: Data, what: str) -> bytes:
     if isinstance(data, (bytes, bytearray, memoryview)):
         return bytes(data)
     raise TypeError(f"{what} is of type {type(data).__name__}: pass str or bytes")
+
+
+def _given(**arguments: Any) -> Dict[str, Any]:
+    """Returns those of these restricting arguments that are not OMITTED."""
+    for name, value in arguments.items():
+        if value is None:
+            raise InvalidRequestError(f"{name} is None: pass a value. To do without {name}, leave it out, or pass ringkv.OMITTED")
+    return {name: value for name, value in arguments.items() if value is not OMITTED}
 
 
 def _key_list(keys: Iterable[Data]) -> List[bytes]:
@@ -170,6 +193,15 @@ def _short(prefix: bytes, fields: Mapping[str, Any], name: str = "key") -> str:
     """The key in an answer as a client with this prefix names it; "" if it has no name there."""
     full = _from_json(fields, name) or b""
     return _text(full[len(prefix) :]) if full.startswith(prefix) else ""
+
+
+def _strict_bounds(start: _Omissible[Data], end: _Omissible[Data]) -> Tuple[Data, Data]:
+    """The bounds of a condition or a delete, with "" for one that is omitted. It refuses an empty one, which would widen the range."""
+    given = _given(start=start, end=end)
+    for name, bound in given.items():
+        if not _bytes(bound, name):
+            raise InvalidRequestError(f"{name} is empty: pass a whole key. To do without {name}, leave it out, or pass ringkv.OMITTED")
+    return given.get("start", ""), given.get("end", "")
 
 
 def _bounds(own: bytes, prefix: Data, start: Data, end: Data) -> Dict[str, Any]:

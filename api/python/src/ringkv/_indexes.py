@@ -11,7 +11,7 @@ import time
 from typing import Any, Dict, List, Optional, Protocol, Sequence, Set
 
 from ._answer import _Answer
-from ._encoding import Data, Seconds, _from_json, _json_field, _quoted, _seconds, _text, _utf8
+from ._encoding import Data, Seconds, _bytes, _from_json, _json_field, _quoted, _seconds, _text, _utf8
 from ._errors import Error, IndexExistsError, IndexNotFoundError, InvalidRequestError, UnavailableError
 from ._protocols import _Requester
 from ._request import _Request
@@ -98,21 +98,36 @@ class _Creation:
         self._deadline = math.inf if timeout is None else time.monotonic() + _seconds(timeout)
         self.closed = threading.Event()  # Client.close sets it.
 
-    def run(self, prefix: Data, fields: Sequence[str]) -> IndexStatus:
+    def run(self, prefix: Data, fields: Sequence[str], all_keys: bool) -> IndexStatus:
         _require_no_prefix(self._client, self._op)
+        if not _bytes(prefix, "prefix") and not all_keys:
+            raise InvalidRequestError(f'{self._op}: the prefix is empty: pass one such as "orders/", or all_keys=True to index every key')
+        if prefix and all_keys:
+            raise InvalidRequestError(f"{self._op}: all_keys=True needs the empty prefix: pass only one of them")
         if not isinstance(fields, (list, tuple)):
             raise TypeError(f'fields is of type {type(fields).__name__}: pass a list, such as ["/seller", "/created:time"]')
-        body = json.dumps({**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]})
+        definition: Dict[str, Any] = {**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]}
         for short in fields:
             if ":" in short and _parse_field(short)["field"] == short:
                 warning = "%s: %r is a text field with a colon in its name. The types are %s. If you mean that name, add :text"
                 logging.getLogger("ringkv").warning(warning, self._op, short, ", ".join(_FIELD_TYPES))
-        request = _Request(self._op, "PUT", self._target, body.encode(), {"Content-Type": "application/json"}, write=True)
         self._client._creations.add(self)
         try:
-            return self._wait_until_ready(_index_status(_send_to_indexes(self._client, request, self._left()).json()))
+            return self._wait_until_ready(self._put_for_all_keys(definition) if all_keys else self._put(definition))
         finally:
             self._client._creations.discard(self)
+
+    def _put(self, definition: Dict[str, Any]) -> IndexStatus:
+        request = _Request(self._op, "PUT", self._target, json.dumps(definition).encode(), {"Content-Type": "application/json"}, write=True)
+        return _index_status(_send_to_indexes(self._client, request, self._left()).json())
+
+    def _put_for_all_keys(self, definition: Dict[str, Any]) -> IndexStatus:
+        try:
+            return self._put({**definition, "all_keys": True})
+        except InvalidRequestError as e:
+            if e._where != "/all_keys":
+                raise
+        return self._put(definition)  # A node of 0.9.0 does not know that member, and takes the empty prefix instead.
 
     def _left(self) -> Optional[float]:
         """Returns the timeout of the next request. None stands for that of the client."""

@@ -8,7 +8,7 @@ from typing import Any, Dict, Iterator, List, Optional
 
 from ._answer import _Answer
 from ._encoding import Data, Seconds, _bytes, _from_json, _quoted, _short
-from ._errors import UnavailableError
+from ._errors import InvalidRequestError, UnavailableError
 from ._hook import _hooked
 from ._protocols import _Requester
 from ._request import _Request
@@ -33,6 +33,8 @@ class _Listing:
         self, client: _Requester, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool,
         snapshot: bool, delimiter: Data,
     ) -> None:
+        if limit is not None and limit < 0:
+            raise InvalidRequestError(f"limit is {limit}: pass an int that is not negative, or None for no limit")
         params = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}
         for name, bound in (("start", start), ("end", end)):
             if key := _bytes(bound, name):

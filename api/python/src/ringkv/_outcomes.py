@@ -21,5 +21,6 @@ class Failure:
     index: int  # of the condition or operation in its section
     key: str  # of a range: its prefix
     version: int  # the key's current version, 0 if it is absent
-    code: str  # of an operation: "bound", "overflow", "not_a_number", "absent", "too_many", "exists", "not_json" or "too_large"
+    code: str  # of an operation, such as "bound", "absent" or "replaces_array"; api/PROBLEMS.md lists all under condition_failed
     count: int = 0  # of if_count: the keys in the range; counting stops at max + 1
+    field: str = ""  # with "replaces_array": the JSON Pointer of the array

@@ -9,7 +9,7 @@ from datetime import datetime
 from decimal import Decimal
 from typing import Any, Dict, List, Optional, Sequence, Tuple, Union
 
-from ._encoding import Seconds, _from_json, _quoted, _rfc3339
+from ._encoding import Seconds, _Omissible, _from_json, _given, _quoted, _rfc3339
 from ._errors import IndexNotFoundError, InvalidRequestError
 from ._hook import _hooked
 from ._indexes import _index_target, _request_page
@@ -57,8 +57,8 @@ class _Query:
     """One call of Client.query or Client.query_page, which document the arguments. It sends requests only for next_page."""
 
     def __init__(
-        self, client: _Requester, name: str, equal: Sequence[Operand], start: Operand, end: Operand, misfits: bool, reverse: bool,
-        limit: Optional[int], keys_only: bool, cursor: Optional[str],
+        self, client: _Requester, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand], misfits: bool,
+        reverse: bool, limit: Optional[int], keys_only: bool, cursor: Optional[str],
     ) -> None:
         _index_target(name)
         self._client, self._name, self._op = client, name, _quoted("query", name)
@@ -69,12 +69,12 @@ class _Query:
         if limit is not None and (isinstance(limit, bool) or not isinstance(limit, int) or limit < 0):
             raise InvalidRequestError(f"limit is {limit!r:.80}: pass an int that is not negative, or None for no limit")
         values = [_operand(value, f"equal[{i}]") for i, value in enumerate(equal)]
-        bounds = {"start": start, "end": end}
+        bounds = _given(start=start, end=end)
         flags = {"misfits": misfits, "reverse": reverse, "keys_only": keys_only}
 
         # The first request has these members. Later ones need only the cursor, which remembers them.
         self._selection = {"equal": f"[{','.join(values)}]"} if values else {}
-        self._selection.update({member: _operand(bound, member) for member, bound in bounds.items() if bound is not None})
+        self._selection.update({member: _operand(bound, member) for member, bound in bounds.items()})
         self._selection.update({member: "true" for member, is_set in flags.items() if is_set})
         self._equal_times = {i: values[i] for i, value in enumerate(equal) if isinstance(value, datetime)}
         self._time_bounds = {f"/{member}": member for member, bound in bounds.items() if isinstance(bound, datetime)}

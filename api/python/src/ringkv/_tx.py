@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import Any, Callable, Dict, Iterable, List, Optional, Sequence, Set
 
-from ._encoding import Data, T, _OCTETS, _bytes, _entry_key, _entry_number, _has_tag, _key_list, _quoted, _text
+from ._encoding import OMITTED, Data, T, _OCTETS, _bytes, _entry_key, _entry_number, _has_tag, _key_list, _quoted, _text
 from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
 from ._functions import _refuse_coroutine, _refuse_generator_over
 from ._hook import _batched, _hooked
@@ -114,7 +114,7 @@ class Tx(_Operations):
             if first is None or first.version != item.version:
                 self._listed.if_version(key, item.version)  # beside the condition of the first read, so the commit fails
         # Versions are never reused, so they show that each key is unchanged, and the count then shows that there is no other.
-        self._listed.if_count(head, start=low, end=high, min=len(stored), max=len(stored))
+        self._listed.if_count(head, start=low or OMITTED, end=high or OMITTED, min=len(stored), max=len(stored))
         return [item for item in items if item]
 
     def _replace(self, key: Data, old: Optional[Item], new: Optional[Data]) -> None:

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from typing import Any, Dict, List, Mapping, Optional, TypeVar, Union
 
 from ._encoding import (
-    Data, Document, Seconds, _bounds, _bytes, _document, _from_json, _full, _integers, _json_copy, _json_field, _pointer, _quoted, _short,
-    _text, _ttl, _utf8,
+    OMITTED, Data, Document, Seconds, _Omissible, _bounds, _bytes, _document, _from_json, _full, _given, _integers, _json_copy, _json_field,
+    _pointer, _quoted, _short, _strict_bounds, _text, _ttl, _utf8,
 )
 from ._errors import InvalidRequestError
 from ._hook import _hooked
@@ -82,13 +82,13 @@ class _Operations:
         return self._require("key", key, **_json_field("value", value, "value"))
 
     def if_number(
-        self: Ops, key: Data, *, field: Optional[str] = None, min: Optional[int] = None, max: Optional[int] = None,
+        self: Ops, key: Data, *, field: _Omissible[str] = OMITTED, min: _Omissible[int] = OMITTED, max: _Omissible[int] = OMITTED,
     ) -> Ops:
         """Requires that the value, or a field of it (see if_field), is an integer within inclusive bounds. What is absent counts as 0."""
-        bounds = _integers(min=min, max=max)
+        bounds = _integers(**_given(min=min, max=max))
         if not bounds:
             raise InvalidRequestError(f"{_quoted('if_number', key)}: pass min, max or both")
-        return self._require("key", key, **bounds, **({} if field is None else {"field": _pointer(field)}))
+        return self._require("key", key, **bounds, **_field_member(field))
 
     def if_field(self: Ops, key: Data, field: str, value: Union[str, int, bool, None]) -> Ops:
         """Requires that a member of the key's JSON value equals value; None stands for null.
@@ -112,15 +112,16 @@ class _Operations:
         return self._require("key", key, field=_pointer(field), exists=False)
 
     def if_count(
-        self: Ops, prefix: Data, *, start: Data = "", end: Data = "", min: Optional[int] = None, max: Optional[int] = None,
+        self: Ops, prefix: Data, *, start: _Omissible[Data] = OMITTED, end: _Omissible[Data] = OMITTED, min: _Omissible[int] = OMITTED,
+        max: _Omissible[int] = OMITTED,
     ) -> Ops:
         """Requires that a range has at least min keys, at most max, or both; each is 0 to 1,000.
 
         A range is the keys with a prefix, from start (inclusive) to end (exclusive). Both are whole keys, which begin with the
         prefix. The prefix, or that of the client, must contain a complete {tag}. A transaction may have 16 ranges.
         """
-        count = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
-        return self._add_condition({**_bounds(self._client._prefix, prefix, start, end), "count": count})
+        bounds = _bounds(self._client._prefix, prefix, *_strict_bounds(start, end))
+        return self._add_condition({**bounds, "count": _given(min=min, max=max)})
 
     def if_lock(self: Ops, lock: Lock) -> Ops:
         """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
@@ -155,18 +156,20 @@ class _Operations:
         """Deletes a key. It succeeds even if the key is absent."""
         return self._do("delete", key, None, {})
 
-    def delete_range(self: Ops, prefix: Data, *, start: Data = "", end: Data = "", limit: Optional[int] = None) -> Ops:
+    def delete_range(
+        self: Ops, prefix: Data, *, start: _Omissible[Data] = OMITTED, end: _Omissible[Data] = OMITTED, limit: _Omissible[int] = OMITTED,
+    ) -> Ops:
         """Deletes the first keys of a range (see if_count), or all. Without limit, more than 1,000 fail the transaction.
 
         It cannot follow a write in the range. In a Tx, later reads in the range fail, except those of keys that were written since.
         """
-        bounds = _bounds(self._client._prefix, prefix, start, end)
-        fields = bounds if limit is None else {**bounds, "limit": limit}
+        start, end = _strict_bounds(start, end)
+        fields = {**_bounds(self._client._prefix, prefix, start, end), **_given(limit=limit)}
         return self._append(_Op("delete", None, None, fields, _Range(prefix, start, end)))
 
     def add(
-        self: Ops, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
-        ttl: Optional[Seconds] = None, field: Optional[str] = None,
+        self: Ops, key: Data, by: int = 1, *, min: _Omissible[int] = OMITTED, max: _Omissible[int] = OMITTED,
+        ttl: Optional[Seconds] = None, field: _Omissible[str] = OMITTED,
     ) -> Ops:
         """Adds to the number in a key; an absent key counts as 0, and gets the ttl.
 
@@ -175,9 +178,7 @@ class _Operations:
         With field, a JSON Pointer such as "/stock", it adds to that member of a JSON value, and takes no ttl. An absent member counts
         as 0, but the key and the object that holds the member must exist.
         """
-        fields: Dict[str, Any] = _integers(by=by, min=min, max=max)
-        if field is not None:
-            fields["field"] = _pointer(field)
+        fields: Dict[str, Any] = {**_integers(by=by, **_given(min=min, max=max)), **_field_member(field)}
         if ttl is not None:
             fields["ttl"] = _ttl(ttl)
         return self._do("add", key, None, fields)
@@ -186,6 +187,8 @@ class _Operations:
         """Applies a JSON Merge Patch (RFC 7396): None removes a member, a dict is merged, and any other value replaces the member.
 
         If the key is absent or is not a JSON object, the whole transaction fails. It keeps its TTL and its content type.
+
+        It fails too if a dict with only numeric keys would replace a list, since a patch cannot change one element: send the whole list.
         """
         return self._do("patch", key, None, {"json": _document(patch, "patch")})
 
@@ -272,6 +275,10 @@ class _Operations:
         return TxnResult(succeeded, answer.replayed, items, bool(result.get("results_truncated")), listed, deleted)
 
 
+def _field_member(field: _Omissible[str]) -> Dict[str, str]:
+    return {name: _pointer(pointer) for name, pointer in _given(field=field).items()}
+
+
 def _checked(idempotency_key: str) -> str:
     if 1 <= len(idempotency_key) <= 256 and idempotency_key.isascii() and idempotency_key.isprintable():
         return idempotency_key
@@ -306,3 +313,15 @@ class Txn(_Operations):
         ConditionFailedError is replayed too. So take a new key for each attempt that a person makes.
         """
         return self._run("transaction", idempotency_key, timeout)
+
+
+def _conditional(client: _Requester, key: Data, version: _Omissible[int], absent: bool, exists: bool) -> Txn:
+    """Returns a transaction with the conditions of a write of one key."""
+    txn = Txn(client)
+    if given := _given(if_version=version):
+        txn.if_version(key, given["if_version"])
+    if absent:
+        txn.if_absent(key)
+    if exists:
+        txn.if_exists(key)
+    return txn

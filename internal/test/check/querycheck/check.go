@@ -97,8 +97,8 @@ func (h *History) checkWalk(w *Walk, keys []string) (required int, _ error) {
 // checkRefusal returns an error if the index has certainly existed, with a definition that the query fits.
 func (n *name) checkRefusal(w *Walk, p *page) error {
 	misfit := func(d *definition) bool {
-		_, valid := newSelection(&d.Index, &w.query)
-		return !valid
+		s, valid := newSelection(&d.Index, &w.query)
+		return !valid || s.isInverted()
 	}
 	if n.created < p.began && n.dropped > p.ended && !slices.ContainsFunc(n.definitions, misfit) {
 		return errors.New("a query is refused, although its index was created and never dropped")

@@ -112,6 +112,11 @@ func newSelection(x *api.Index, q *api.IndexQuery) (_ *selection, valid bool) {
 	return s, valid
 }
 
+// isInverted reports whether the start is above the end. Nodes refuse such a query, but those of 0.9.0 answer it with no records.
+func (s *selection) isInverted() bool {
+	return s.start.present && s.end.present && compareFields(s.start, s.end) > 0
+}
+
 func (s *selection) matches(p *place) bool {
 	n := len(s.equal)
 	switch {
