@@ -18,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
@@ -193,7 +194,7 @@ func (c *queryCursor) apply(x *fieldindex.Index, q *api.IndexQuery) error {
 	}
 	low, high, err := x.Bounds(selection)
 	if err == nil && q.Start != nil && q.End != nil && bytes.Compare(low, high) > 0 {
-		err = &api.InvalidError{Where: "/start", Detail: "is invalid: " + startAboveEnd}
+		err = &api.InvalidError{Where: "/start", Detail: "is invalid: " + keyformat.StartAboveEnd}
 	}
 	if err != nil || q.Cursor == "" {
 		c.index, c.low, c.high = x.ID, low, high

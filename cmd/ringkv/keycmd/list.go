@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 func (a *app) listCommand() *cobra.Command {
@@ -76,24 +77,10 @@ func checkList(o *client.ListOptions, wanted *listingOutput) error {
 	case wanted.isCSV() && o.Delimiter != "":
 		return errors.New("--column needs values, and the folders of --delimiter have none: leave one out")
 	}
-	if err := cmp.Or(checkBound("--start", o.Start, o.Prefix), checkBound("--end", o.End, o.Prefix)); err != nil {
-		return err
-	}
-	if o.End != "" && o.Start > o.End {
-		return errSwappedBounds
+	if field, reason := keyformat.MistakenBound([]byte(o.Prefix), []byte(o.Start), []byte(o.End)); field != "" {
+		return fmt.Errorf("--%s is invalid: %s", field, reason)
 	}
 	return nil
-}
-
-// errSwappedBounds is returned when the bounds of list or query are in the wrong order.
-var errSwappedBounds = errors.New("--start sorts after --end, so nothing lies between them: the lower bound is --start, even with --reverse")
-
-// checkBound refuses a bound that lacks the prefix. It is probably meant relative to the prefix, and would exclude all keys or none.
-func checkBound(flag, bound, prefix string) error {
-	if bound == "" || strings.HasPrefix(bound, prefix) {
-		return nil
-	}
-	return fmt.Errorf("%s %q does not begin with the prefix %q: a bound is a whole key, as in %[1]s %[4]q", flag, bound, prefix, prefix+bound)
 }
 
 func (a *app) list(cmd *cobra.Command, opts client.ListOptions, wanted *listingOutput) error {

@@ -1,26 +1,29 @@
-package server
+package keyformat
 
 import (
 	"bytes"
 	"fmt"
 	"slices"
+
+	"github.com/ringkv/ringkv/internal/codec"
 )
 
-// mistakenBound returns the bound with which a range would silently select other keys than its sender means, and the reason. field is
-// "start" or "end", or "" if the range is sound. An empty bound is an absent one. Listings and transactions share this rule.
-func mistakenBound(prefix, start, end []byte) (field, reason string) {
+// MistakenBound returns the bound with which a range would silently select other keys than its sender means, and the reason. field is
+// "start" or "end", or "" if the range is sound. An empty bound is an absent one. Nodes and commands share this rule.
+func MistakenBound(prefix, start, end []byte) (field, reason string) {
 	switch {
 	case !bytes.HasPrefix(start, prefix) && !bytes.HasPrefix(prefix, start):
 		return "start", lacksPrefix(prefix, start)
 	case !bytes.HasPrefix(end, prefix) && !isOpenEnd(prefix, end):
 		return "end", lacksPrefix(prefix, end)
 	case len(end) > 0 && bytes.Compare(start, end) > 0:
-		return "start", startAboveEnd
+		return "start", StartAboveEnd
 	}
 	return "", ""
 }
 
-const startAboveEnd = "it is above end, so the range would always be empty; start is the lower bound, even with reverse"
+// StartAboveEnd is the reason for refusing the start of a range that is reversed.
+const StartAboveEnd = "it is above end, so the range would always be empty; start is the lower bound, even with reverse"
 
 // lacksPrefix suggests the whole key for a bound. A client with a prefix of its own has put that before both arguments, so the suggestion
 // does not repeat the folders that they share.
@@ -37,7 +40,7 @@ func lacksPrefix(prefix, bound []byte) string {
 // isOpenEnd reports whether end is a usual way to say "all keys with the prefix". A client with a prefix of its own puts that before "~" or
 // 0xff. These are no open ends for a prefix that sorts after them.
 func isOpenEnd(prefix, end []byte) bool {
-	successor := prefixEnd(string(prefix))
+	successor := codec.PrefixEnd(prefix)
 	if len(end) == 0 || bytes.Equal(end, successor) {
 		return true
 	}
