@@ -209,6 +209,9 @@ func (c *Coordinator) handleFailed(ev *Failed) {
 	if ev.NotProposed && prepare && ev.Command.Attempt == c.attempt && p.notProposed < p.sent {
 		p.notProposed++
 	}
+	if ev.Withdrawn != nil && c.phase == Preparing && c.canAbort() {
+		c.abort(ev.Withdrawn)
+	}
 	if c.phase != Preparing || c.now.Before(p.lastTry) {
 		c.participants[i].sendFailed(ev.Command, c.now)
 	}

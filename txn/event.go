@@ -26,6 +26,9 @@ type Failed struct {
 	From        ring.PartitionID
 	Command     CommandID // of the command
 	NotProposed bool      // the command certainly was not proposed, and never will be: a coordinator may abort because of it
+	// Withdrawn is set if the owner has held the command back because the client has left. A coordinator then aborts with this error if it
+	// can, as it would at its deadline.
+	Withdrawn error
 }
 
 // Tick reports that the time Effects.Wake has come. An early tick does no harm.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/conns"
+	"github.com/ringkv/ringkv/api/server/http1"
 	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/traffic"
@@ -23,6 +24,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close")
 	}
 	c := conns.Of(r.Context())
+	c.Received()
+	if c != nil && !http1.Serves(w) {
+		var end func()
+		r, end = s.receive(r, c)
+		defer end()
+	}
 	s.handle(w, r, c)
 	c.Answered()
 }
@@ -154,6 +161,7 @@ func (s *Server) trace(c echo.Context, m *routeMetrics) *traffic.Request {
 	if r.Method == http.MethodGet && r.Header[api.HeaderTimeoutMs] != nil {
 		both.traced.Timeout, _ = shortenTimeout(r.Header, api.MaxTxnTimeout) // a read ignores an invalid value
 	}
+	both.traced.Conn = conns.Of(r.Context())
 	both.http = *r.WithContext(&both.traced)
 	c.SetRequest(&both.http)
 	both.traced.Count()

@@ -34,7 +34,8 @@
 //
 // Requests for keys wait for admission: see admission.go.
 //
-// A transaction that has started continues if its client disconnects. Its context ends 2 s after its timeout, or with the server.
+// No late write begins for a client that has left: see DESIGN.md. A transaction that has begun continues if its client disconnects. Its
+// context ends 2 s after its timeout, or with the server.
 //
 // Shutdown closes idle connections, ends all watches with a cursor, and waits for running requests until its context ends.
 // Then it cancels them. It returns after the last goroutine of a connection.

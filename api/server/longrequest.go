@@ -10,6 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
 const (
@@ -41,7 +42,7 @@ type longRequest struct {
 // beginLong returns a context that ends with the request, when its token is no longer valid, or soon after the server has begun to stop.
 // The caller must call end.
 func (a *access) beginLong(c echo.Context) (context.Context, *longRequest) {
-	ctx, cancel := context.WithCancelCause(c.Request().Context())
+	ctx, cancel := context.WithCancelCause(traffic.WithConn(c.Request().Context(), nil)) // it has begun with its first step
 	l := &longRequest{c: c, conn: http.NewResponseController(c.Response().Writer), cancel: cancel}
 	stopChecks := a.whileValid(a.credential(c.Request()), func() { l.interrupt(errRevoked) })
 	stopWaiting := context.AfterFunc(a.waitCtx, func() { time.AfterFunc(finishGrace, func() { l.interrupt(errStopped) }) })

@@ -492,7 +492,7 @@ paths:
       summary: Run many independent transactions
       description: |
         Carries up to 256 requests to `POST /v1/txn` in a body of up to 1 MiB. They run concurrently, in no order. Each has its own
-        permissions, timeout, idempotency key and outcome, and continues if the client disconnects.
+        permissions, timeout, idempotency key and outcome. One that has begun continues if the client disconnects.
 
         An invalid `txn` fails alone, unless it is not valid JSON. An invalid `idempotency_key` or an unknown field beside `txn` fails
         the whole batch. After any status but 200 and 500 nothing has happened. A node that lacks the memory for the batch answers 503
@@ -559,8 +559,8 @@ paths:
         that a transaction may read in a partition. `append`, `patch` and `add` need the permissions `read` and `write`, and
         `include` needs `read`. For `append`, the permission `append` is enough.
 
-        A transaction continues if its client disconnects. To learn the outcome, send an `Idempotency-Key`, and then the same
-        request again; or request `status_url`, if the error contains one.
+        A transaction that has begun in all its partitions continues if its client disconnects. To learn the outcome, send an
+        `Idempotency-Key`, and then the same request again; or request `status_url`, if the error contains one.
       parameters:
         - $ref: "#/components/parameters/TimeoutMs"
         - $ref: "#/components/parameters/IdempotencyKey"

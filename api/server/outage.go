@@ -8,6 +8,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server/conns"
 )
 
 // explainOutage adds to the problem of a request that reached no leader which nodes are down, and what helps. It reports whether it
@@ -32,11 +33,12 @@ func clientLeft(ctx context.Context, r *http.Request) bool {
 }
 
 // countedStatus returns the status under which metrics and health count a request. A request that ends because its client has left is no
-// failure of the node, unless a partition has no majority: impatient clients must not hide that. Transactions do not end with their client.
+// failure of the node, unless a partition has no majority: impatient clients must not hide that. A transaction that has begun does not end
+// with its client.
 func (s *Server) countedStatus(c echo.Context, m *routeMetrics, status int) int {
 	switch {
 	case status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout:
-	case m.route == api.PathTxn, !clientLeft(s.ctx, c.Request()):
+	case !conns.Of(c.Request().Context()).WasAbandoned() && (m.route == api.PathTxn || !clientLeft(s.ctx, c.Request())):
 	case s.monitor == nil || s.monitor.Outage() == "":
 		return statusClientLeft
 	}

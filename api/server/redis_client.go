@@ -176,10 +176,11 @@ func (c *redisClient) SetName(name []byte) {
 const leastStarved = 50 * time.Millisecond
 
 func (c *redisClient) Trace(ctx context.Context) *traffic.Request {
-	return &traffic.Request{Context: ctx, Board: c.server.traffic, Sender: senderAt(c.addr, c.sender, c.alias)}
+	return &traffic.Request{Context: ctx, Board: c.server.traffic, Sender: senderAt(c.addr, c.sender, c.alias), Conn: c.open}
 }
 
 func (c *redisClient) Begin(ctx context.Context, starved time.Duration) context.Context {
+	c.open.Received()
 	c.request = c.Trace(ctx)
 	c.starved, c.logged = starved, false
 	if starved >= leastStarved {

@@ -115,6 +115,7 @@ func (h *txnBatchHandler) start(r *http.Request, txns []batchwire.Txn, ended cha
 	for i := range all {
 		t := &all[i]
 		t.head.Index, t.traced.Board, t.traced.Sender = i, batch.Board, batch.Sender
+		t.traced.Conn = batch.Conn
 		t.traced.Context = batch.Context //nolint:fatcontext // each transaction gets that of the request
 		t.ctx.Claim.Pool = h.s.bodies.memory.Clients
 		if i > 0 { // the batch has counted as one request

@@ -22,11 +22,20 @@ type pendingCommand struct {
 func (t *task) send(s *txn.Command) {
 	c := &pendingCommand{task: t, command: *s}
 	c.command.Txn.Watermark = t.s.watermarkFor(s.Txn.ID, s.To)
-	if t.s.isUnavailable(s.To) && !t.asksForClient(s) {
+	conn := c.conn()
+	if t.s.isUnavailable(s.To) && !t.asksForClient(s) || conn != nil && conn.MayBeAbandoned() {
 		t.s.spawn(func(ctx context.Context) { c.retry(ctx, true) })
 		return
 	}
 	t.s.cfg.Groups.BeginTransact(s.To, c.encode(), s.Deadline, c.firstTryDone)
+}
+
+// conn returns the connection of the client if c would begin a write of it, and otherwise nil.
+func (c *pendingCommand) conn() traffic.Conn {
+	if c.command.Kind != command.KindPrepare && c.command.Kind != command.KindSingle {
+		return nil
+	}
+	return c.task.conn
 }
 
 // asksForClient reports whether s asks for an outcome that a client may still await. Such a command does not wait for the probe of an
@@ -65,7 +74,11 @@ func (c *pendingCommand) replied(r *command.TxnReply) {
 // first try certainly did not reach the log, or there was none.
 func (c *pendingCommand) retry(ctx context.Context, notProposed bool) {
 	s := c.task.s
-	ctx, cancel := s.sched.WithDeadline(c.task.request.Attach(ctx), c.command.Deadline)
+	var conn traffic.Conn
+	if notProposed {
+		conn = c.conn()
+	}
+	ctx, cancel := s.sched.WithDeadline(traffic.WithConn(c.task.request.Attach(ctx), conn), c.command.Deadline)
 	defer cancel()
 	groups := s.cfg.Groups
 	if !s.awaitAvailable(ctx, c.command.To) {
@@ -75,6 +88,10 @@ func (c *pendingCommand) retry(ctx context.Context, notProposed bool) {
 	res, err := groups.Transact(ctx, c.command.To, c.encode())
 	if err == nil && res.Txn != nil {
 		c.replied(res.Txn)
+		return
+	}
+	if errors.Is(err, traffic.ErrAbandoned) {
+		c.task.step(txn.Failed{From: c.command.To, Command: c.command.ID, NotProposed: true, Withdrawn: traffic.ErrAbandoned})
 		return
 	}
 	if errors.Is(err, engine.ErrCorrupt) {

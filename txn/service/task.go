@@ -22,6 +22,7 @@ type task struct {
 	observe   func(txn.Event, *txn.Effects) // from Config.Observer, or nil
 	metDamage atomic.Bool                   // a leader has refused a command because it has lost one of its keys
 	request   *traffic.Request              // of the client; nil for a recovery; set before the first step
+	conn      traffic.Conn                  // of the client, if the transaction writes; set before the first step
 	answerBy  time.Time                     // when the client has its answer at the latest; zero for a recovery; set before the first step
 
 	mu      sync.Mutex // guards the fields below, and serializes the machine's steps

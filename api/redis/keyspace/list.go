@@ -153,7 +153,7 @@ func (db *DB) Flush(ctx context.Context, l Listing) error {
 			key = l.Database.Key(key)
 			r.Then, size = append(r.Then, DeleteOp(key)), size+len(key)
 		}
-		_, err := db.transact(ctx, r, size)
+		_, err := db.transact(forPiece(ctx, int64(deleted)), r, size)
 		if err == nil {
 			deleted += len(keys)
 		}

@@ -97,7 +97,7 @@ func (db *DB) DeleteMany(ctx context.Context, keys [][]byte) (int64, error) {
 		for _, key := range p.keys {
 			size += 2 * len(key)
 		}
-		out, err := db.transact(ctx, &txn.Request{Then: w.Ops}, size)
+		out, err := db.transact(forPiece(ctx, deleted.Load()), &txn.Request{Then: w.Ops}, size)
 		if err == nil {
 			deleted.Add(w.Reply(out.Results).Int)
 		} else if IsUnknown(err) {

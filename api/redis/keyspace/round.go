@@ -86,7 +86,7 @@ func (r *round) gather() (context.Context, context.CancelFunc) {
 		risky := !r.db.findBottlenecks(r.first, waiting) && r.items != nil
 		further := func(key []byte) bool { return !contains(r.reserved, key) }
 		for i, t := range waiting {
-			if !hasRoom() || risky && slices.ContainsFunc(t.turns, further) {
+			if !hasRoom() || t.mayBeAbandoned() || risky && slices.ContainsFunc(t.turns, further) {
 				return i
 			}
 			add(t)
@@ -208,7 +208,7 @@ func (r *round) commit(ctx context.Context) (out *txn.Outcome, err error) {
 	if writes || v.reads >= unconfirmed {
 		if request := v.request(writes); len(request.If)+len(request.Then) > 0 {
 			request.Reserved = r.reserved != nil && r.items != nil
-			out, err = r.db.transact(ctx, request, size)
+			out, err = r.db.transact(r.forAllClients(ctx), request, size)
 		}
 	}
 	return out, err

@@ -1,5 +1,5 @@
 // Package conns accepts the connections of the HTTP server, limits their number, and counts their goroutines. It reads no request:
-// the server tells it which connections belong to clients.
+// the server tells it which connections belong to clients. It also finds out whether a client has given its request up.
 package conns
 
 import (
@@ -39,6 +39,7 @@ type Limiter struct {
 	refused       atomic.Uint64 // requests that got ErrFull
 	running       sync.WaitGroup
 	open          atomic.Int64 // the count of running
+	clock         stallClock
 
 	mu              sync.Mutex // guards the fields below, and those of Open that say so
 	all             map[*Open]struct{}
@@ -54,7 +55,9 @@ type Open struct {
 	net.Conn
 	limiter  *Limiter
 	isClient atomic.Bool
-	heard    atomic.Bool // a stranger has sent something that is not answered yet
+	heard    atomic.Bool  // a stranger has sent something that is not answered yet
+	answered atomic.Int64 // the time of the last answer, on the stallClock
+	presence presence
 
 	since    time.Time     // time at which it became a stranger; guarded by Limiter.mu, as are the fields below
 	stranger *list.Element // nil if it is no stranger
@@ -72,6 +75,10 @@ func (c *Open) IsStranger() bool { return c != nil && !c.isClient.Load() }
 
 // Answered says that the request on c has its response. A stranger may then be closed if there are too many.
 func (c *Open) Answered() {
+	if c == nil {
+		return
+	}
+	c.answered.Store(int64(c.limiter.clock.now()))
 	if c.IsStranger() {
 		c.heard.Store(false)
 	}
@@ -104,6 +111,7 @@ func NewLimiter(clients, files int) *Limiter {
 	return &Limiter{
 		clientLimit: clients, strangerLimit: min(max(files/4, 2), maxStrangers), left: make(chan struct{}, 1),
 		all: make(map[*Open]struct{}), owners: make(map[admission.Client]*owner), unauthenticated: list.New(),
+		clock: stallClock{origin: time.Now()},
 	}
 }
 
@@ -127,6 +135,7 @@ func (l *Limiter) Metrics() []metric.Sample {
 // add adds a new connection as a stranger. There must be room.
 func (l *Limiter) add(accepted net.Conn) *Open {
 	c := &Open{Conn: accepted, limiter: l}
+	c.noteAccept()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.all[c] = struct{}{}
@@ -329,4 +338,7 @@ func (l *Limiter) CloseAll() {
 }
 
 // Wait waits until all connections have ended. No new ones may be accepted any more.
-func (l *Limiter) Wait() { l.running.Wait() }
+func (l *Limiter) Wait() {
+	l.running.Wait()
+	l.clock.stop()
+}

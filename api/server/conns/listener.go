@@ -25,6 +25,7 @@ var _ http1.AcceptQueue = (*boundedListener)(nil)
 
 // Listen returns a listener whose connections l limits. secure wraps each of them, for TLS.
 func (l *Limiter) Listen(inner net.Listener, secure func(net.Conn) net.Conn) net.Listener {
+	l.clock.start(inner)
 	return &boundedListener{Listener: inner, limiter: l, secure: secure, closed: make(chan struct{})}
 }
 
@@ -90,8 +91,13 @@ func (l *Limiter) track(accepted net.Conn) net.Conn {
 
 // Read implements net.Conn.
 func (c *Open) Read(b []byte) (int, error) {
+	began := c.limiter.clock.now()
 	n, err := c.Conn.Read(b)
-	if n > 0 && !c.heard.Load() {
+	if n == 0 {
+		return 0, err
+	}
+	c.noteRead(began, n < len(b))
+	if !c.heard.Load() {
 		c.heard.Store(true)
 	}
 	return n, err

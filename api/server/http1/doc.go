@@ -27,7 +27,8 @@
 //
 // Connections have no timers of their own. One timer checks all of them every 50 ms, or every second while none is busy.
 // A connection in the same state as at the last check has been in it for at least that long. The check closes idle
-// connections, sets the deadlines of requests that take long, and cancels requests whose client has disconnected.
+// connections, sets the deadlines of requests that take long, and cancels requests whose client has disconnected,
+// once they have run for Server.CloseGrace.
 // A new connection that is slow may take ReadHeaderTimeout twice: once here, and once in net/http. The handshake of TLS is part of the
 // first request.
 package http1

@@ -24,7 +24,9 @@ func (s *Server) scan() {
 			continue
 		}
 		d.conn.setDeadlines(d.state, d.since)
-		d.conn.checkClient()
+		if time.Since(d.since) >= s.CloseGrace {
+			d.conn.checkClient()
+		}
 	}
 }
 

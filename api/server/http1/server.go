@@ -14,6 +14,10 @@ import (
 
 // Server serves simple requests itself and passes all others to an http.Server.
 type Server struct {
+	// CloseGrace is how long a simple request runs at least before it is canceled because its client has closed the connection. Set it
+	// before Serve.
+	CloseGrace time.Duration
+
 	http      *http.Server
 	simple    func(method, target string) bool
 	connState func(net.Conn, http.ConnState)
@@ -52,11 +56,17 @@ func New(server *http.Server, simple func(method, target string) bool) *Server {
 	return s
 }
 
+// Serves reports whether w belongs to a simple request, which was read completely before its handler was called.
+func Serves(w http.ResponseWriter) bool {
+	_, own := w.(*responseWriter)
+	return own
+}
+
 // beforeNetHTTP sees the requests that net/http has read before next does. It takes connections back, and makes net/http close them after
 // their responses while the server drains.
 func (s *Server) beforeNetHTTP(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, own := w.(*responseWriter); !own {
+		if !Serves(w) {
 			if !s.idle.heard(r) {
 				panic(http.ErrAbortHandler)
 			}

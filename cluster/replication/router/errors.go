@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -137,7 +138,8 @@ func NotApplied(err error) bool {
 
 // refused reports whether a node has refused a write for a reason that its client should hear.
 func refused(err error) bool {
-	return isAny(err, diskspace.ErrFull, ErrOverloaded, worker.ErrLocked, ErrClosed, worker.ErrRestoring, worker.ErrSuspended, engine.ErrCorrupt)
+	return isAny(err, diskspace.ErrFull, ErrOverloaded, worker.ErrLocked, ErrClosed, worker.ErrRestoring, worker.ErrSuspended, engine.ErrCorrupt,
+		traffic.ErrAbandoned)
 }
 
 func isAny(err error, targets ...error) bool {
@@ -145,7 +147,8 @@ func isAny(err error, targets ...error) bool {
 }
 
 // WriteError turns an error of Route into one for the caller of a write. ErrUnavailable, ErrOverloaded, ErrClosed, a full disk,
-// damage and a locked key say that the write had no effect and never will have. Everything else is ErrUnknownOutcome.
+// damage, a locked key and traffic.ErrAbandoned say that the write had no effect and never will have. Everything else is
+// ErrUnknownOutcome.
 func WriteError(err error) error {
 	switch {
 	case err == nil, refused(err):

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -160,6 +161,9 @@ func Repeat[Req, Resp any](
 	ctx context.Context, r *Router, m *Method[Req, Resp], p ring.PartitionID, req Req,
 ) (resp Resp, repeated bool, err error) {
 	err = WriteError(r.Route(ctx, p, Options{Repeatable: true}, func(ctx context.Context, to ring.NodeID) (err error) {
+		if !repeated && traffic.IsAbandoned(ctx) {
+			return traffic.ErrAbandoned
+		}
 		resp, err = CallNode(ctx, r, to, m, p, req)
 		repeated = repeated || err != nil && !NotApplied(err)
 		return err

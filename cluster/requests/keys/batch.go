@@ -3,6 +3,7 @@ package keys
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -122,6 +123,7 @@ func (bs *Batches) Run(ctx context.Context, req Batch, ended func(indexes []int,
 	if b.Prompt && (b.lockWait == 0 || b.lockWait > promptWait) {
 		b.lockWait = promptWait
 	}
+	b.refuseAbandoned(ctx)
 	for i := range b.Ops {
 		b.route(ctx, i)
 	}
@@ -136,6 +138,19 @@ func (bs *Batches) Run(ctx context.Context, req Batch, ended func(indexes []int,
 		}
 		if b.startAlone(ctx); len(b.ended) == 0 {
 			b.await(ctx)
+		}
+	}
+}
+
+// refuseAbandoned fails the writes if their client has left.
+func (b *batch) refuseAbandoned(ctx context.Context) {
+	writes := func(op BatchOp) bool { return !op.Get }
+	if !slices.ContainsFunc(b.Ops, writes) || !traffic.IsAbandoned(ctx) {
+		return
+	}
+	for i := range b.Ops {
+		if op := &b.Ops[i]; !op.Get && op.Err == nil {
+			op.Err = traffic.ErrAbandoned
 		}
 	}
 }

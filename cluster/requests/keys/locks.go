@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/network/transport"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/lease"
@@ -120,6 +121,9 @@ func (a *acquisition) try(ctx context.Context) (reply *command.LeaseReply, err e
 	part, cancel := context.WithTimeout(ctx, acquireAttempt)
 	defer cancel()
 	err = a.cfg.Router.Route(part, a.p, router.Options{Repeatable: true, Patient: true}, func(ctx context.Context, to ring.NodeID) error {
+		if !a.sent && traffic.IsAbandoned(ctx) {
+			return traffic.ErrAbandoned
+		}
 		reply, err = replyOf(router.CallNode(ctx, a.cfg.Router, to, &a.lock, a.p, a.command()))
 		a.sent = a.sent || err != nil && a.mayBeKnown(err)
 		return err
@@ -168,7 +172,7 @@ func (a *acquisition) cancel(ctx context.Context, err error) error {
 	case a.req.Key != nil: // another request with the key may hold the lock; if none asks, the leader cancels the waiter
 		return router.UnknownOutcome(err)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	ctx, cancel := context.WithTimeout(traffic.WithConn(context.WithoutCancel(ctx), nil), cancelTimeout)
 	defer cancel()
 	if _, _, failed := a.apply(ctx, command.KindCancelLease, &command.Lease{Name: a.req.Name, Waiter: a.id}); failed != nil {
 		return router.UnknownOutcome(err)

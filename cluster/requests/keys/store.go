@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -143,6 +144,9 @@ func (s *Store) WriteMeta(ctx context.Context, w Write) (command.Result, error) 
 
 func (s *Store) writeTo(ctx context.Context, p ring.PartitionID, w Write) (res command.Result, err error) {
 	err = s.cfg.Router.Route(ctx, p, router.Options{}, func(ctx context.Context, to ring.NodeID) (err error) {
+		if traffic.IsAbandoned(ctx) { // Route repeats only after attempts without an effect
+			return traffic.ErrAbandoned
+		}
 		res, err = s.writeAt(ctx, to, p, &w)
 		return err
 	})

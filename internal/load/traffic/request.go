@@ -1,5 +1,6 @@
 // Package traffic follows the requests of clients through a node: who causes how much work, and what a request has waited for. It serves
-// operators and admission. So it may delay or refuse a request, but never changes what one does.
+// operators and admission. So it may delay or refuse a request, but never changes what one does. It also tells the code that begins a write
+// whether the client still waits.
 //
 // A port puts a Request into the context of each request. The code that reads, writes or waits on its behalf reports to that Request.
 // Work is added to the node's Board at once, so a long stream shows while it runs.
@@ -72,6 +73,7 @@ type Request struct {
 	context.Context
 	Board  *Board // nil: its work is not counted, as for the calls of other nodes
 	Sender Sender
+	Conn   Conn   // nil if it has none
 	Txn    string // the id of its transaction, if it has one; only the port uses it
 	// Timeout, unless it is 0, is how long its client waits for a response. It shortens only the wait for admission.
 	Timeout time.Duration
@@ -85,10 +87,24 @@ type requestKey struct{}
 
 // Value implements context.Context.
 func (r *Request) Value(key any) any {
-	if key == (requestKey{}) {
-		return r
+	return attached{r.Context, r}.Value(key)
+}
+
+// attached is a context that belongs to a request.
+type attached struct {
+	context.Context
+	request *Request
+}
+
+// Value implements context.Context.
+func (a attached) Value(key any) any {
+	switch key.(type) {
+	case requestKey:
+		return a.request
+	case connKey:
+		return a.request.Conn
 	}
-	return r.Context.Value(key)
+	return a.Context.Value(key)
 }
 
 // Of returns the request of ctx, nil if it has none.
@@ -102,7 +118,7 @@ func (r *Request) Attach(ctx context.Context) context.Context {
 	if r == nil {
 		return ctx
 	}
-	return context.WithValue(ctx, requestKey{}, r)
+	return attached{ctx, r}
 }
 
 // Waited adds to what the request has waited for.
