@@ -8,6 +8,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/network"
 )
 
 // segment is a write on its way. Without data it is the end of the stream.
@@ -26,6 +28,11 @@ type conn struct {
 	in     []segment
 	unread int // bytes of in
 	sent   int // bytes
+
+	lastTaken time.Time // when the last bytes that were read had arrived; at first when the stream began, like the next two
+	lastSent  time.Time
+	lastAcked time.Time // when the peer's host will have acknowledged or refused all that was sent
+	dropped   bool      // bytes were written after the peer had closed
 
 	readDeadline, writeDeadline time.Time
 	closed, writeClosed, reset  bool
@@ -63,7 +70,8 @@ func (n *Network) wait(s *signal, until time.Time) {
 }
 
 func newConn(h *Host, local, remote netip.AddrPort) *conn {
-	c := &conn{host: h, local: local, remote: remote}
+	now := time.Now()
+	c := &conn{host: h, local: local, remote: remote, lastTaken: now, lastSent: now, lastAcked: now}
 	h.net.conns[c] = true
 	return c
 }
@@ -94,6 +102,10 @@ func (c *conn) Read(b []byte) (int, error) {
 		if err := c.broken("read", c.readDeadline); err != nil || len(b) == 0 {
 			return 0, err
 		}
+		if until := c.host.resumes; until.After(time.Now()) {
+			n.wait(&c.readable, until)
+			continue
+		}
 		if read := c.take(b); read > 0 {
 			c.peer.writable.fire()
 			return read, nil
@@ -110,11 +122,13 @@ func (c *conn) Read(b []byte) (int, error) {
 }
 
 // arrived reports whether the first segment can be read.
-func (c *conn) arrived() bool {
-	if len(c.in) == 0 || c.in[0].arrives.After(time.Now()) {
+func (c *conn) arrived() bool { return len(c.in) > 0 && c.hasArrived(&c.in[0]) }
+
+func (c *conn) hasArrived(s *segment) bool {
+	if s.arrives.After(time.Now()) {
 		return false
 	}
-	return !c.in[0].held || !c.host.net.links[route{c.remote.Addr(), c.local.Addr()}].Cut
+	return !s.held || !c.host.net.links[route{c.remote.Addr(), c.local.Addr()}].Cut
 }
 
 // take moves the bytes that have arrived to b.
@@ -123,6 +137,7 @@ func (c *conn) take(b []byte) (read int) {
 		first := &c.in[0]
 		n := copy(b[read:], first.data)
 		read += n
+		c.lastTaken = latest(c.lastTaken, first.arrives)
 		if first.data = first.data[n:]; len(first.data) == 0 {
 			*first, c.in = segment{}, c.in[1:]
 		}
@@ -180,6 +195,8 @@ func (c *conn) put(b []byte) int {
 			c.wake()
 		}
 		c.writeClosed = true // as with TCP, only the next write fails
+		c.dropped = true
+		c.noteSent(c.host.pauseLeft() + c.host.net.latency)
 		return len(b)
 	}
 	if b = b[:min(len(b), c.host.net.window-c.peer.unread)]; len(b) > 0 {
@@ -201,6 +218,10 @@ func (c *conn) send(data []byte) {
 		d += pause
 		_, lost = n.travel(r)
 	}
+	d += c.host.pauseLeft()
+	if data != nil {
+		c.noteSent(d)
+	}
 	if len(c.peer.in) == 0 {
 		c.peer.readable.fire()
 	}
@@ -208,6 +229,41 @@ func (c *conn) send(data []byte) {
 	c.peer.unread += len(data)
 	c.sent += len(data)
 	n.carried[r] += len(data)
+}
+
+// noteSent notes bytes that take d to the peer. The answer of its host takes as long.
+func (c *conn) noteSent(d time.Duration) {
+	left := c.host.pauseLeft()
+	c.lastSent = time.Now().Add(left)
+	c.lastAcked = latest(c.lastAcked, c.lastSent.Add(2*(d-left)))
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// PeerState tells what a kernel would know.
+func (c *conn) PeerState() network.PeerState {
+	n, now := c.host.net, time.Now()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s := network.PeerState{InFlight: c.lastAcked.After(now), SinceSent: max(now.Sub(c.lastSent), 0)}
+	received := c.lastTaken
+	for i := 0; i < len(c.in) && c.hasArrived(&c.in[i]); i++ {
+		if c.in[i].data == nil {
+			s.Closed = true
+		} else {
+			received = latest(received, c.in[i].arrives)
+		}
+	}
+	s.SinceReceived = now.Sub(received)
+	s.Reset = c.reset || c.closed || s.Closed && !s.InFlight && c.peer.closed && (c.dropped || c.peer.unread > 0)
+	s.Closed = s.Closed || s.Reset
+	s.WindowFull = !s.InFlight && c.peer.unread >= n.window
+	return s
 }
 
 // Carried returns how many bytes were ever written to streams from one address to another.

@@ -138,6 +138,7 @@ type Host struct {
 	net       *Network
 	ip        netip.Addr
 	state     hostState
+	resumes   time.Time // the end of its last pause
 	listeners map[uint16]*listener
 	packets   map[uint16]*packetConn
 }
@@ -151,6 +152,17 @@ func (n *Network) Host(ip netip.Addr) *Host {
 	n.hosts[ip] = h
 	return h
 }
+
+// Pause is SIGSTOP for a time, as far as the network can show it: the process reads and accepts nothing, and what it writes leaves when the
+// time is over. Its kernel still takes connections, bytes and closes. Its goroutines and timers go on.
+func (h *Host) Pause(d time.Duration) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	h.resumes = time.Now().Add(d)
+}
+
+// pauseLeft returns how much longer the process is paused.
+func (h *Host) pauseLeft() time.Duration { return max(time.Until(h.resumes), 0) }
 
 // Kill ends the process. Others read what it has written, and then the end of the stream. Its own calls fail from now on.
 func (h *Host) Kill() { h.end(killed) }
@@ -261,10 +273,19 @@ func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }
 func (l *listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.waiting:
+		l.AwaitResume()
 		return c, nil
 	case <-l.closed:
 		return nil, &net.OpError{Op: "accept", Net: "tcp", Err: net.ErrClosed}
 	}
+}
+
+// AwaitResume returns when the process is not paused. A timer that calls it fires late, as it would in a real pause.
+func (l *listener) AwaitResume() {
+	l.host.net.mu.Lock()
+	left := l.host.pauseLeft()
+	l.host.net.mu.Unlock()
+	time.Sleep(left)
 }
 
 func (l *listener) Close() error {

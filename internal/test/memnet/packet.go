@@ -58,7 +58,7 @@ func (p *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	n.packets++
 	if d, lost := n.travel(r); !lost && !n.links[r].Cut && p.host.state == running {
 		sent := packet{p.LocalAddr(), bytes.Clone(b)}
-		time.AfterFunc(d, func() { n.deliver(to, sent) })
+		time.AfterFunc(p.host.pauseLeft()+d, func() { n.deliver(to, sent) })
 	}
 	return len(b), nil
 }
@@ -67,6 +67,10 @@ func (n *Network) deliver(to netip.AddrPort, p packet) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if h := n.hosts[to.Addr()]; h != nil && h.state == running && h.packets[to.Port()] != nil {
+		if left := h.pauseLeft(); left > 0 {
+			time.AfterFunc(left, func() { n.deliver(to, p) })
+			return
+		}
 		select {
 		case h.packets[to.Port()].in <- p:
 		default:

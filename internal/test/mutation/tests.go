@@ -30,6 +30,7 @@ func tests() []test {
 		{"internal/test/sim", "TestSim", "-seed=%d", nil, `_test\.go:\d+: seed \d+, at [^ ]+: (.*)`},
 		{"internal/test/wholetest", "TestWholeNodes", "-seed=%d", nil, failure},
 		{"internal/test/wholetest", "TestPromotionStartsNoBuild", "", nil, failure},
+		{"internal/test/wholetest", "TestPausedNodesBeginNoAbandonedWrite", "", nil, failure},
 		{"internal/test/wholetest", "TestVacuumErases", "-erasure-seed=%d", []string{"-erasure-runs=1"}, failure},
 		{"internal/test/wholetest", "TestVacuumNowErases", "-erasure-seed=%d", []string{"-erasure-runs=1"}, failure},
 		{"internal/test/wholetest", "TestVacuumErasesAfterADay", "-erasure-seed=%d", []string{"-erasure-runs=1"}, failure},

@@ -63,6 +63,7 @@ func actions() []action {
 		{"linger", (*world).linger},
 		{"one-fault", (*world).oneFault},
 		{vacuumAction, (*world).vacuumWhole},
+		{pauseAction, (*world).pauseOne},
 	}
 }
 

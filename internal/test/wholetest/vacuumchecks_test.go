@@ -113,7 +113,7 @@ func keepsChanges(action string) bool {
 	return slices.Contains([]string{
 		"kill", "power-loss", "blackout", "stop", "split", "cut", "one-way-cut", "loss", "reset", "slow-disk", "disk-error", "backup",
 		"revoke-token", "ask-health", restoreAndUndo, "revoke-during-cut", "expire-in-ranges", "suspend", limitToken, "live-restore",
-		"standby", "stall", "linger", vacuumAction,
+		"standby", "stall", "linger", vacuumAction, pauseAction,
 	}, action)
 }
 
