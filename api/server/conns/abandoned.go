@@ -16,7 +16,7 @@ const (
 	lateAfter = 250 * time.Millisecond
 	// replyGrace is how long an acknowledged reply vouches for a client that may have closed after reading it.
 	replyGrace = 100 * time.Millisecond
-	// leastWait tells a read that has waited for its bytes, or bytes that have waited for their read, from the noise of the scheduler.
+	// leastWait tells a read that has waited for its bytes, or a request that has waited for its turn, from the noise of the scheduler.
 	// It is also the coarsest resolution of the kernel's clocks.
 	leastWait = 10 * time.Millisecond
 	// ackCheck is the interval at which IsAbandoned looks for the acknowledgement of a reply.
@@ -90,7 +90,8 @@ func (c *Open) Received() {
 	if now-p.began >= lateAfter && c.limiter.clock.latest(now).until > p.began {
 		p.request = arrival{earliest: p.began, likely: p.began}
 	}
-	if now-p.request.likely >= leastWait && !p.stillReads { // in a pipeline, the replies that follow a close tell what it means
+	// In a pipeline, the replies that follow a close tell what it means. So the close must be seen before the requests are old.
+	if isPipelined := p.readAt < time.Duration(c.answered.Load()); isPipelined && now-p.readAt >= leastWait && !p.stillReads {
 		p.observe(c.peerState(), now)
 	}
 }
