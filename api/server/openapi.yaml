@@ -559,7 +559,7 @@ paths:
         that a transaction may read in a partition. `append`, `patch` and `add` need the permissions `read` and `write`, and
         `include` needs `read`. For `append`, the permission `append` is enough.
 
-        A transaction that has begun in all its partitions continues if its client disconnects. To learn the outcome, send an
+        A transaction that has begun continues if its client disconnects. To learn the outcome, send an
         `Idempotency-Key`, and then the same request again; or request `status_url`, if the error contains one.
       parameters:
         - $ref: "#/components/parameters/TimeoutMs"

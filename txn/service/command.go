@@ -32,11 +32,17 @@ func (t *task) send(s *txn.Command) {
 
 // conn returns the connection of the client if c would begin a write of it, and otherwise nil.
 func (c *pendingCommand) conn() traffic.Conn {
-	if c.command.Kind != command.KindPrepare && c.command.Kind != command.KindSingle {
+	if c.task.conn == nil || c.command.Kind != command.KindPrepare && c.command.Kind != command.KindSingle {
 		return nil
 	}
-	return c.task.conn
+	return untilBegun{c.task}
 }
+
+// untilBegun is the connection of a transaction's client, whose close counts only until the transaction has begun.
+type untilBegun struct{ t *task }
+
+func (u untilBegun) IsAbandoned() bool    { return !u.t.begun.Load() && u.t.conn.IsAbandoned() }
+func (u untilBegun) MayBeAbandoned() bool { return !u.t.begun.Load() && u.t.conn.MayBeAbandoned() }
 
 // asksForClient reports whether s asks for an outcome that a client may still await. Such a command does not wait for the probe of an
 // unavailable group. Often the group is healthy, and only this transaction's prepare has timed out there. The probe would then add up to
@@ -66,6 +72,7 @@ func (c *pendingCommand) firstTryDone(res command.Result, err error) {
 }
 
 func (c *pendingCommand) replied(r *command.TxnReply) {
+	c.task.begun.Store(true)
 	c.reply = txn.Reply{From: c.command.To, Command: c.command.ID, Reply: r}
 	c.task.s.replies.add(c)
 }

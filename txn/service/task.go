@@ -23,6 +23,7 @@ type task struct {
 	metDamage atomic.Bool                   // a leader has refused a command because it has lost one of its keys
 	request   *traffic.Request              // of the client; nil for a recovery; set before the first step
 	conn      traffic.Conn                  // of the client, if the transaction writes; set before the first step
+	begun     atomic.Bool                   // a group has replied, so the transaction goes on without its client
 	answerBy  time.Time                     // when the client has its answer at the latest; zero for a recovery; set before the first step
 
 	mu      sync.Mutex // guards the fields below, and serializes the machine's steps
