@@ -29,6 +29,12 @@ func (r *Request) ReadOnly() bool {
 	return r.IdempotencyKey == nil && onlyGets(r.Then) && onlyGets(r.Else) && !r.HasRanges() && !slices.ContainsFunc(r.If, needsLog)
 }
 
+// Writes reports whether a branch of r has an operation that writes.
+func (r *Request) Writes() bool {
+	writes := func(op command.TxnOp) bool { return op.Kind.Exclusive() }
+	return slices.ContainsFunc(r.Then, writes) || slices.ContainsFunc(r.Else, writes)
+}
+
 func onlyGets(ops []command.TxnOp) bool {
 	return !slices.ContainsFunc(ops, func(op command.TxnOp) bool { return op.Kind != command.OpGet })
 }

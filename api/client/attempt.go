@@ -99,7 +99,8 @@ func (a *attempts) note(ctx context.Context, e *endpoint, v *attemptResult) {
 	cl := a.cl
 	a.count++
 	a.c.noteService(ctx, e, v.err)
-	a.observer.attempted(a.count, e.addr, v.err == nil && (cl.write || cl.req.method == http.MethodDelete && cl.op != opTxn)) // Unlock is retried like a read
+	unlocks := cl.req.method == http.MethodDelete && cl.op != opTxn // Unlock is retried like a read; the end of a reservation writes nothing
+	a.observer.attempted(a.count, e.addr, v.err == nil && (cl.write || unlocks))
 	if v.err == nil {
 		a.c.auth.ended(a.key, cl.req.token, false)
 		return

@@ -5553,7 +5553,7 @@ class _Creation:
         if not _bytes(prefix, "prefix") and not all_keys:
             raise InvalidRequestError(f'{self._op}: the prefix is empty: pass one such as "orders/", or all_keys=True to index every key')
         if prefix and all_keys:
-            raise InvalidRequestError(f"{self._op}: all_keys=True needs the empty prefix: pass only one of them")
+            raise InvalidRequestError(f'{self._op}: all_keys=True covers every key: pass "" as the prefix, or leave all_keys out')
         if not isinstance(fields, (list, tuple)):
             raise TypeError(f'fields is of type {type(fields).__name__}: pass a list, such as ["/seller", "/created:time"]')
         definition: Dict[str, Any] = {**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]}
@@ -6450,7 +6450,7 @@ class Client:
         fields has 1 to 4 JSON Pointers. Each may end with its type: ":text", which is the default, ":number", ":time" or ":boolean".
         Only a timeout that is given here limits the wait. If the call ends early, the build goes on, and another call resumes the wait.
 
-        The prefix must not be empty. To index every key of the cluster, pass the empty prefix and all_keys=True.
+        An empty prefix is refused unless all_keys is True, which indexes every key of the cluster.
         """
         return _Creation(self, name, timeout).run(prefix, fields, all_keys)
 
@@ -7623,7 +7623,7 @@ async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[
         finally:
             runs.end()
             if runs.reservation:  # The task was canceled, or its function has written nothing.
-                threads.start(runs.release)
+                await threads.finish(runs.release, briefly=True)
 
 
 async def _run_until_committed(client: Client, threads: _Threads, runs: _Runs, fn: Callable[[AsyncTx], Awaitable[T]]) -> T:
@@ -7639,7 +7639,7 @@ async def _run_until_committed(client: Client, threads: _Threads, runs: _Runs, f
         wanted = tx._keys_to_reserve(stale)
         await asyncio.sleep(runs.pause_after(stale, wanted))
         await _await_slot(runs, stale.lost, create=True)
-        await threads.start(functools.partial(runs.reserve_for_next_run, wanted), waits=True).result()
+        await threads.start_wait(functools.partial(runs.reserve_for_next_run, wanted), lambda _: runs.end()).result()
 
 
 # -------------------------------------------------------------------------------------------------------------------------- _async_group.py

@@ -15,14 +15,14 @@ const (
 // arrival estimates when the pipeline of a connection has arrived. RESP does not mark a pipeline, and a socket does not tell how long its
 // bytes have waited. So the estimate is the last time at which no input was pending between two commands.
 type arrival struct {
-	stalls  *stalls
+	client  Client
 	at      time.Time
 	drained time.Time // when the previous read has left no input pending; zero if it has left some, or has not looked
 	bytes   int       // received since the previous read
 }
 
 // accept begins the estimate for a new connection, which may have waited during a stall.
-func (a *arrival) accept() { a.renew(a.stalls.earliestArrival(time.Now())) }
+func (a *arrival) accept() { a.renew(a.client.LastAwake()) }
 
 // renew begins a new pipeline, none of whose commands has arrived before this time.
 func (a *arrival) renew(at time.Time) {
@@ -53,8 +53,8 @@ func (a *arrival) noteRead(drained time.Time, doubtful bool) {
 // skipWait moves the estimate by the time for which a read of the socket, which began then, has waited for the client.
 func (a *arrival) skipWait(began time.Time) {
 	end := time.Now()
-	if end.Sub(began) > minStall { // a shorter read contains no stall, and need not share a mutex with all connections
-		end = a.stalls.earliestArrival(end)
+	if end.Sub(began) > staleAfter { // a shorter read contains no stall, and need not share a mutex with all connections
+		end = a.client.LastAwake()
 	}
 	a.at = a.at.Add(max(end.Sub(began), 0))
 }

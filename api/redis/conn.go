@@ -53,7 +53,7 @@ func newConn(p *Port, sock net.Conn) *conn {
 	c.client = p.cfg.Open(sock, c.end)
 	ctx, cancel := context.WithCancel(p.ctx)
 	c.ctx, c.cancel = budget.NewContext(ctx, p.cfg.Memory), cancel
-	c.in.init(c.ctx, sock, c.client, &p.stalls)
+	c.in.init(c.ctx, sock, c.client)
 	c.out.init(p.cfg.Memory, sock, c.client, c.serve)
 	c.session = p.commands.NewSession(c.client, c.out.add)
 	c.mu.Lock()

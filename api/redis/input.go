@@ -70,9 +70,9 @@ type input struct {
 	heardLarge time.Time // the same for a large burst
 }
 
-func (in *input) init(ctx *budget.Context, sock net.Conn, client Client, stalls *stalls) {
+func (in *input) init(ctx *budget.Context, sock net.Conn, client Client) {
 	*in = input{ctx: ctx, sock: sock, client: client, reader: resp.NewReader(in), limits: resp.Limits{Take: in.take}}
-	in.arrival.stalls = stalls
+	in.arrival.client = client
 }
 
 // await waits for the first byte of a command.

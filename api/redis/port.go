@@ -66,6 +66,9 @@ type Client interface {
 	IsReset() bool
 	// HasUnacknowledged reports whether the client's host has yet to acknowledge bytes that were written.
 	HasUnacknowledged() bool
+	// LastAwake returns since when input may have been waiting, if a read has returned it now. That is now, unless the process has just
+	// stalled.
+	LastAwake() time.Time
 	// HungUp reports that the connection ends with unread replies, after so many writes of its last pipeline were executed.
 	HungUp(writes int)
 	// Cut closes the socket, without a last message of TLS. It does not block, and any goroutine may call it.
@@ -83,9 +86,6 @@ type Port struct {
 	serving  sync.WaitGroup // calls of Serve
 	unready  atomic.Bool    // for maxUnready or longer
 
-	stalls     stalls
-	stopStalls func() // called by Close, because connections outlast Serve
-
 	mu        sync.Mutex // guards the fields below
 	listeners []net.Listener
 	conns     map[*conn]struct{}
@@ -96,7 +96,6 @@ type Port struct {
 func New(ctx context.Context, cfg Config) *Port {
 	p := &Port{cfg: cfg, ctx: ctx, catalog: catalog.New(cfg.Peers, cfg.Memory), conns: make(map[*conn]struct{})}
 	p.commands = session.NewCommands(keyspace.New(keyspace.NewStore(cfg.Cluster)), p.catalog, cfg.Flush)
-	p.stopStalls = routine.Start(ctx, p.stalls.follow)
 	return p
 }
 
@@ -179,7 +178,6 @@ func (p *Port) Stop(ctx context.Context) {
 
 // Close gives back the memory of scripts and cursors. All connections must have ended.
 func (p *Port) Close() {
-	p.stopStalls()
 	p.catalog.Clear()
 }
 

@@ -54,7 +54,7 @@ func inputWithFullPool(t *testing.T) (*input, *pipeClient, net.Conn) {
 	ctx := budget.NewContext(t.Context(), budget.NewPool(1<<20))
 	ctx.Claim.Set(1 << 20)
 	in, client := new(input), &pipeClient{sock: sock}
-	in.init(ctx, sock, client, new(stalls))
+	in.init(ctx, sock, client)
 	return in, client, peer
 }
 
@@ -113,3 +113,5 @@ func TestLateWriteIsNotTheClientsFault(t *testing.T) {
 		})
 	}
 }
+
+func (*pipeClient) LastAwake() time.Time { return time.Now() }

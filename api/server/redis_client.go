@@ -58,6 +58,8 @@ func (c *redisClient) WriteWouldBlock() bool { return c.open.WriteWouldBlock() }
 func (c *redisClient) IsReset() bool           { return c.open.IsReset() }
 func (c *redisClient) HasUnacknowledged() bool { return c.open.HasUnacknowledged() }
 
+func (c *redisClient) LastAwake() time.Time { return c.open.LastAwake() }
+
 func (c *redisClient) HungUp(writes int) {
 	sender := senderAt(c.addr, c.sender, c.alias)
 	c.metrics.hangUps.Inc()

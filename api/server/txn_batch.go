@@ -69,7 +69,7 @@ func (h *txnBatchHandler) batch(c echo.Context) error {
 		for _, t := range part {
 			h.record(c, t, time.Since(started))
 		}
-		if err == nil { // otherwise the client has disconnected, and its transactions continue
+		if err == nil { // otherwise the client has disconnected, and the transactions that have begun continue
 			err = h.send(c, claim, part, left == 0, len(txns))
 		}
 		for _, t := range part {

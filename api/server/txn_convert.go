@@ -140,10 +140,7 @@ func mayExecute(sender *api.Token, op *command.TxnOp) (err error) {
 }
 
 // changesNothing reports whether a transaction only reads. Unlike txn.Request.ReadOnly, it holds with ranges too, which use the log.
-func changesNothing(t *txn.Request) bool {
-	writes := func(op command.TxnOp) bool { return op.Kind.Exclusive() }
-	return t.IdempotencyKey == nil && !slices.ContainsFunc(t.Then, writes) && !slices.ContainsFunc(t.Else, writes)
-}
+func changesNothing(t *txn.Request) bool { return t.IdempotencyKey == nil && !t.Writes() }
 
 // opResult converts the result of an operation.
 func opResult(o *command.OpResult) api.TxnOpResult {

@@ -16,8 +16,10 @@ const (
 	// OperatorPrefix begins the credentials that are derived from the cluster's secret.
 	OperatorPrefix = tokenPrefix + "operator-"
 
-	randomEnd       = len(tokenPrefix) + 43
-	principalLength = 16
+	randomEnd = len(tokenPrefix) + 43
+
+	// TokenIDLength is the length of the ID of a token, which is the beginning of its hash in hex. A principal has the same length.
+	TokenIDLength = 16
 )
 
 // NewToken returns the text of an access token. principal has 16 digits of hex, or is "" to make the token's ID its principal.
@@ -35,9 +37,9 @@ func Principal(credential string) string {
 	switch {
 	case credential == "", strings.HasPrefix(credential, OperatorPrefix):
 		return ""
-	case len(credential) == randomEnd+1+principalLength && credential[randomEnd] == '-':
+	case len(credential) == randomEnd+1+TokenIDLength && credential[randomEnd] == '-':
 		return credential[randomEnd+1:]
 	}
 	hash := sha256.Sum256([]byte(credential))
-	return hex.EncodeToString(hash[:principalLength/2]) // the token's ID
+	return hex.EncodeToString(hash[:TokenIDLength/2]) // the token's ID
 }

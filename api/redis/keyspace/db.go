@@ -145,7 +145,8 @@ func AwaitMemory(ctx context.Context, n int64, timeout time.Duration) error {
 	return claim.WaitWithin(ctx, n, timeout)
 }
 
-// metRival notes that other writers have cost the commands of ctx time. Waits in queues and for locks note that by themselves.
+// metRival notes for admission and the slow log that the commands of ctx have met other writers. Waits in queues and for locks note that
+// by themselves.
 func metRival(ctx context.Context) { traffic.Of(ctx).Waited(traffic.Lock) }
 
 // HasTime reports whether ctx has the time for another attempt.

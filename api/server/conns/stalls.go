@@ -85,3 +85,12 @@ func (c *stallClock) lastAwake(now time.Duration) time.Duration {
 	}
 	return now
 }
+
+// LastAwake is stallClock.lastAwake for the present. It is the present for nil.
+func (c *Open) LastAwake() time.Time {
+	if c == nil {
+		return time.Now()
+	}
+	clock := &c.limiter.clock
+	return clock.origin.Add(clock.lastAwake(clock.now()))
+}

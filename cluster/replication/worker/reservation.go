@@ -32,6 +32,9 @@ type Reservation struct {
 	Age    time.Duration // how long a client's request has waited in lower partitions
 }
 
+// OfClient reports whether r belongs to a client, and not to the Redis port of a node.
+func (r Reservation) OfClient() bool { return r.Node == 0 }
+
 // is ignores the times, which the node that releases a client's reservation does not know.
 func (r Reservation) is(other Reservation) bool {
 	return r.Node == other.Node && r.Ticket == other.Ticket
@@ -148,7 +151,7 @@ func (l *leader) tryReservation(d delayedOp) {
 	s, op := &l.reserved, d.op
 	if r := s.blocker(d); r != nil {
 		// A node's next reservation may overtake the release of its last one. That is no contention.
-		waited := op.Waited || r.Node != op.Reserve.Node || r.Node == 0
+		waited := op.Waited || r.Node != op.Reserve.Node || r.OfClient()
 		if !l.delayBehind(r, d) {
 			op.finish(ErrLocked)
 			return
@@ -190,7 +193,7 @@ func (l *leader) delayReserved(op *Op, h *command.Header) bool {
 		return false
 	}
 	r := l.reserved.of(op.Data, func(r *reservation) bool {
-		if r.Node == 0 {
+		if r.OfClient() {
 			return carriesTicket(op, r.Ticket)
 		}
 		if r.read != nil || h.ID.Node != r.Node {

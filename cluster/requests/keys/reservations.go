@@ -85,7 +85,7 @@ func (s *Reservations) reserveLocal(ctx context.Context, p ring.PartitionID, r r
 	if !leads {
 		clock = 0
 	}
-	if r.which.Node == 0 {
+	if r.which.OfClient() {
 		return smallReadSet(v, p, clock, r.what.Keys), nil
 	}
 	return s.cfg.readSet(v, p, clock, r.what.Keys, nil, budget.Of(ctx).Take)
@@ -102,7 +102,7 @@ func encodeReserve(p ring.PartitionID, r reserveRequest) []byte {
 		}
 	}
 	appendAll(r.what.Keys)
-	if r.which.Node == 0 {
+	if r.which.OfClient() {
 		appendAll(r.what.Prefixes)
 		b = codec.AppendUvarints(b, uint64(r.which.Age))
 	}
@@ -121,7 +121,7 @@ func decodeReserve(b []byte) (r reserveRequest, err error) {
 		return names
 	}
 	r.what.Keys = decodeAll()
-	if r.which.Node == 0 {
+	if r.which.OfClient() {
 		r.what.Prefixes = decodeAll()
 		r.which.Age = time.Duration(d.UpTo(math.MaxInt64))
 	}

@@ -21,15 +21,13 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
-
-// tokenIDLength is the length of a token's ID, the beginning of its hash in hex.
-const tokenIDLength = 16
 
 // Token is an access token as operators see it.
 type Token struct {
@@ -224,7 +222,7 @@ func tokenRange(prefix string) listing.List {
 
 // withID returns the record of a token. It looks for it at the leader, since this node may not have heard of it. Errors: ErrNotFound.
 func (t *Tokens) withID(ctx context.Context, id string) (keys.Item, error) {
-	if len(id) != tokenIDLength {
+	if len(id) != keyformat.TokenIDLength {
 		return keys.Item{}, engine.ErrNotFound
 	}
 	found, err := t.atLeader(ctx, id)
@@ -250,7 +248,9 @@ func (t *Tokens) Revoke(ctx context.Context, id string) error {
 	return err
 }
 
-func tokenID(key string) string { return strings.TrimPrefix(key, meta.TokenPrefix)[:tokenIDLength] }
+func tokenID(key string) string {
+	return strings.TrimPrefix(key, meta.TokenPrefix)[:keyformat.TokenIDLength]
+}
 
 // atLeaderTimeout is how long AtLeader waits for a leader.
 const atLeaderTimeout = 20 * time.Second

@@ -177,7 +177,7 @@ async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[
         finally:
             runs.end()
             if runs.reservation:  # The task was canceled, or its function has written nothing.
-                threads.start(runs.release)
+                await threads.finish(runs.release, briefly=True)
 
 
 async def _run_until_committed(client: Client, threads: _Threads, runs: _Runs, fn: Callable[[AsyncTx], Awaitable[T]]) -> T:
@@ -193,4 +193,4 @@ async def _run_until_committed(client: Client, threads: _Threads, runs: _Runs, f
         wanted = tx._keys_to_reserve(stale)
         await asyncio.sleep(runs.pause_after(stale, wanted))
         await _await_slot(runs, stale.lost, create=True)
-        await threads.start(functools.partial(runs.reserve_for_next_run, wanted), waits=True).result()
+        await threads.start_wait(functools.partial(runs.reserve_for_next_run, wanted), lambda _: runs.end()).result()

@@ -342,7 +342,7 @@ class Client:
         fields has 1 to 4 JSON Pointers. Each may end with its type: ":text", which is the default, ":number", ":time" or ":boolean".
         Only a timeout that is given here limits the wait. If the call ends early, the build goes on, and another call resumes the wait.
 
-        The prefix must not be empty. To index every key of the cluster, pass the empty prefix and all_keys=True.
+        An empty prefix is refused unless all_keys is True, which indexes every key of the cluster.
         """
         return _Creation(self, name, timeout).run(prefix, fields, all_keys)
 

@@ -103,7 +103,7 @@ class _Creation:
         if not _bytes(prefix, "prefix") and not all_keys:
             raise InvalidRequestError(f'{self._op}: the prefix is empty: pass one such as "orders/", or all_keys=True to index every key')
         if prefix and all_keys:
-            raise InvalidRequestError(f"{self._op}: all_keys=True needs the empty prefix: pass only one of them")
+            raise InvalidRequestError(f'{self._op}: all_keys=True covers every key: pass "" as the prefix, or leave all_keys out')
         if not isinstance(fields, (list, tuple)):
             raise TypeError(f'fields is of type {type(fields).__name__}: pass a list, such as ["/seller", "/created:time"]')
         definition: Dict[str, Any] = {**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]}
