@@ -11,7 +11,7 @@ import (
 // of these keys wait.
 const PathReservations = "/v1/reservations"
 
-// HeaderReservation has the id of a reservation in a PUT, a DELETE or a transaction. It lets the request write the reserved keys, and ends
+// HeaderReservation has the id of a reservation in a PUT, a PATCH, a DELETE or a transaction. It lets the request write the reserved keys, and ends
 // the reservation.
 const HeaderReservation = "Ringkv-Reservation"
 

@@ -23,9 +23,9 @@ type hotKeys struct {
 	calls map[string]int
 }
 
-// note takes what a call has asked for after a conflict, and whether it has got it.
-func (h *hotKeys) note(keys []reservedKey, reserved bool) {
-	if !reserved || len(keys) > 1 || keys[0].isPrefix {
+// note takes what a call has asked for after a conflict, and whether the next calls should ask at once.
+func (h *hotKeys) note(keys []reservedKey, helps bool) {
+	if !helps || len(keys) > 1 || keys[0].isPrefix {
 		return
 	}
 	h.mu.Lock()

@@ -20,8 +20,8 @@ type contention struct {
 // retrier repeats a read-modify-write until no other writer interferes.
 //
 // A run that follows a conflict first waits for the other callers of its client, and then for a reservation of its keys. Both waits are in
-// the order of arrival, so no call starves. A call pauses only if it has lost although it had asked for a reservation: the nodes may give
-// none, or the function may use other keys in each run.
+// the order of arrival, so no call starves. A call pauses only if it loses again: the nodes may give no reservations, or the
+// function may use other keys in each run.
 type retrier struct {
 	*contention
 	nodes reserver
@@ -140,7 +140,7 @@ func (r *retrier) retry(ctx context.Context, lost []string, wanted []reservedKey
 	if r.slot != nil {
 		r.queues.shrink(r.slot)
 	}
-	if (r.asked != nil || len(wanted) == 0) && !r.pause(ctx) {
+	if r.conflicts > 1 && !r.pause(ctx) {
 		return false
 	}
 	r.waited, r.started = false, time.Now()
@@ -149,7 +149,7 @@ func (r *retrier) retry(ctx context.Context, lost []string, wanted []reservedKey
 	}
 	if wanted = distinctKeys(slices.Concat(wanted, r.asked)); len(wanted) > 0 {
 		r.reserve(ctx, wanted)
-		r.hot.note(wanted, r.reservation != "")
+		r.hot.note(wanted, r.reservation != "" && 2*r.computed <= api.MinReservationTTL) // a first run gets the shortest reservation
 	}
 	return ctx.Err() == nil
 }

@@ -3096,8 +3096,8 @@ class _Runs:
     """One call of run_transaction. Its caller must call end.
 
     A run that follows a conflict first waits for the other callers of its client, and then for a reservation of its keys. Both waits are in
-    the order of arrival, so no call starves. A call pauses only if it has lost although it had asked for a reservation: the nodes may give
-    none, or the function may use other keys in each run.
+    the order of arrival, so no call starves. A call pauses only if it loses again: the nodes may give no reservations, or the
+    function may use other keys in each run.
     """
 
     def __init__(self, client: _TxClient, limit: float) -> None:
@@ -3172,7 +3172,7 @@ class _Runs:
         if reservation:
             self.reservation = ""
 
-    def pause_after(self, stale: _Stale, wanted: Sequence[_ReservedKey]) -> float:
+    def pause_after(self, stale: _Stale) -> float:
         """Returns the pause after a run that has lost. It raises a ConflictError if there is no time for another run.
 
         Runs that lose load the nodes, and enough of them bring the commits to a halt. So the pause is measured in runs, which take longer
@@ -3185,7 +3185,7 @@ class _Runs:
         pause = 0.0
         if self._place:
             self._contention.shrink(self._place)
-        if self._asked or not wanted:
+        if self._count > 1:
             run = max(now - self._started, 0.001)
             self._pause_limit = min(4 * max(self._pause_limit, run), _LONGEST_PAUSE)
             pause = min(random.random() * self._pause_limit, 0.75 * (self._late - now))
@@ -3200,8 +3200,8 @@ class _Runs:
         if keys:
             self._ask(keys)
         # A function with several keys reads one after the other, in any order. If calls reserved their first key, they would wait for each
-        # other.
-        if self.reservation and len(keys) == 1 and keys[0].kind == "key":
+        # other. And a first run gets the shortest reservation, which a slow function would outlast.
+        if self.reservation and len(keys) == 1 and keys[0].kind == "key" and 2 * self._computed <= _RESERVATION_TTLS[0]:
             self._contention.mark_hot(self._client._prefix + keys[0].name)
 
     def _ask(self, keys: List[_ReservedKey]) -> None:
@@ -3468,10 +3468,9 @@ def _run_transaction(client: _TxClient, fn: Callable[[Tx], T], limit: float) -> 
                 stale = e
             finally:
                 runs.release()
-            wanted = tx._keys_to_reserve(stale)
-            time.sleep(runs.pause_after(stale, wanted))
+            time.sleep(runs.pause_after(stale))
             runs.await_slot(stale.lost, create=True)
-            runs.reserve_for_next_run(wanted)
+            runs.reserve_for_next_run(tx._keys_to_reserve(stale))
     finally:
         runs.end()
 
@@ -6638,7 +6637,8 @@ class Client:
 
     @_hooked("delete journal", "key")
     def delete_journal(
-        self, key: Data, *, older_than: Union[datetime, timedelta, None] = None, stamp: str = "", positions: Union[str, Iterable[str]] = (),
+        self, key: Data, *, older_than: _Omissible[Union[datetime, timedelta]] = OMITTED, stamp: str = "",
+        positions: Union[str, Iterable[str]] = (),
         no_consumers: bool = False, dry_run: bool = False, timeout: Optional[Seconds] = None,
     ) -> DeleteJournalResult:
         """Ends a journal, such as that of a delivered parcel. A later append begins at entry 1, and groups handle it.
@@ -6650,7 +6650,8 @@ class Client:
         If the journal was deleted in another way, and there is no older_than, it deletes the positions that are left. It refuses a
         number without entries, because that may be a balance, unless a named group has handled an entry of that journal.
         """
-        return _Retention(self, "delete journal", key, older_than, stamp, positions, no_consumers, dry_run, timeout).delete()
+        age = _given(older_than=older_than).get("older_than")
+        return _Retention(self, "delete journal", key, age, stamp, positions, no_consumers, dry_run, timeout).delete()
 
     def consume(
         self, *, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object], stop: Optional[threading.Event] = None,
@@ -7636,10 +7637,10 @@ async def _run_until_committed(client: Client, threads: _Threads, runs: _Runs, f
             stale = e
         if runs.reservation:
             await threads.finish(runs.release)
-        wanted = tx._keys_to_reserve(stale)
-        await asyncio.sleep(runs.pause_after(stale, wanted))
+        await asyncio.sleep(runs.pause_after(stale))
         await _await_slot(runs, stale.lost, create=True)
-        await threads.start_wait(functools.partial(runs.reserve_for_next_run, wanted), lambda _: runs.end()).result()
+        reserve = functools.partial(runs.reserve_for_next_run, tx._keys_to_reserve(stale))
+        await threads.start_wait(reserve, lambda _: runs.end()).result()
 
 
 # -------------------------------------------------------------------------------------------------------------------------- _async_group.py
@@ -8106,7 +8107,8 @@ class AsyncClient:
         return await self._threads.request(lambda left: trim(timeout=left), timeout)
 
     async def delete_journal(
-        self, key: Data, *, older_than: Union[datetime, timedelta, None] = None, stamp: str = "", positions: Union[str, Iterable[str]] = (),
+        self, key: Data, *, older_than: _Omissible[Union[datetime, timedelta]] = OMITTED, stamp: str = "",
+        positions: Union[str, Iterable[str]] = (),
         no_consumers: bool = False, dry_run: bool = False, timeout: Optional[Seconds] = None,
     ) -> DeleteJournalResult:
         """See Client.delete_journal. Canceling the task stops it after the step that is under way."""

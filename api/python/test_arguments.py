@@ -30,6 +30,7 @@ MISTAKES: Dict[str, Callable[[Any], Any]] = {
     "^start is empty": lambda kv: kv.txn().if_count(MONTHS, start="", min=1).delete("order").commit(),
     "^end is empty": lambda kv: kv.txn().delete_range(MONTHS, end="").commit(),
     "^limit is None": lambda kv: kv.txn().delete_range(MONTHS, limit=None).commit(),
+    "^older_than is None": lambda kv: kv.delete_journal("{j}", older_than=None, no_consumers=True),
     "^limit is -1": lambda kv: kv.list(limit=-1),
     "a key that is not empty": lambda kv: kv.watch(key=None),
     'did you mean "r/{b}/2026-11"': lambda kv: kv.list(MONTHS, start="2026-11", end="2026-12"),

@@ -18,8 +18,8 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/fieldindex"
-	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/budget"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 // isIndexQuery reports whether a path is that of a query. Its method is POST, but it writes nothing.
@@ -194,7 +194,7 @@ func (c *queryCursor) apply(x *fieldindex.Index, q *api.IndexQuery) error {
 	}
 	low, high, err := x.Bounds(selection)
 	if err == nil && q.Start != nil && q.End != nil && bytes.Compare(low, high) > 0 {
-		err = &api.InvalidError{Where: "/start", Detail: "is invalid: " + keyformat.StartAboveEnd}
+		err = &api.InvalidError{Where: "/start", Detail: "is invalid: " + command.StartAboveEnd}
 	}
 	if err != nil || q.Cursor == "" {
 		c.index, c.low, c.high = x.ID, low, high

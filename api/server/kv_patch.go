@@ -22,10 +22,13 @@ import (
 func (h *txnHandler) patch(c echo.Context) error {
 	ctx := budget.NewContext(c.Request().Context(), h.bodies.memory.Clients) // run replaces its context
 	defer ctx.Claim.Release()
+	held, heldErr := h.reservations.held(c.Request())
+	defer held.end()
 	req, err := h.readPatch(c, &ctx.Claim)
-	if err != nil {
+	if err := cmp.Or(heldErr, err); err != nil {
 		return err
 	}
+	held.markTxn(req)
 	h.cfg.extendWriteDeadline(c, longestRun(req, false))
 	out, err := h.run(ctx, traffic.Of(c.Request().Context()), req, false)
 	markReplayed(c, out != nil && out.Replayed)

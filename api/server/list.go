@@ -15,10 +15,10 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
-	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 // listRequest is the decoded query of GET /v1/kv.
@@ -90,7 +90,7 @@ func parseListing(rawQuery string, stream bool) (*listRequest, error) {
 	if l.snapshot = q.consistency(api.Snapshot) == api.Snapshot; q.err != nil {
 		return nil, q.err
 	}
-	if field, reason := keyformat.MistakenBound([]byte(l.prefix), []byte(l.start), []byte(l.end)); field != "" && q.get(api.QueryCursor) == "" {
+	if field, reason := command.MistakenBound([]byte(l.prefix), []byte(l.start), []byte(l.end)); field != "" && q.get(api.QueryCursor) == "" {
 		return nil, invalidParam(field, "is invalid: "+reason)
 	}
 	if err := l.resume(&q); err != nil {

@@ -190,6 +190,7 @@ paths:
         - $ref: "#/components/parameters/WriteIfNoneMatch"
         - $ref: "#/components/parameters/TimeoutMs"
         - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/Reservation"
       requestBody:
         description: A JSON object in which no name occurs twice. Every `Content-Type` is accepted, except for other formats that contain `patch`.
         required: true

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -73,7 +72,7 @@ func tooManyRanges(p *command.Prepare) error {
 	return &api.LimitError{What: "transaction", Limit: api.MaxTxnRanges, Actual: int64(len(p.RangeLocks()) - appends), Unit: "ranges"}
 }
 
-// checkBounds returns a *command.RangeError for a keyformat.MistakenBound. It is no part of CheckRanges, since that also judges entries that are in
+// checkBounds returns a *command.RangeError for a command.MistakenBound. It is no part of CheckRanges, since that also judges entries that are in
 // logs already.
 func checkBounds(r *txn.Request) error {
 	for i := range r.If {
@@ -81,7 +80,7 @@ func checkBounds(r *txn.Request) error {
 		if c.Range == nil {
 			continue
 		}
-		if field, reason := keyformat.MistakenBound(c.Key, c.Range.Start, c.Range.End); field != "" {
+		if field, reason := command.MistakenBound(c.Key, c.Range.Start, c.Range.End); field != "" {
 			return &command.RangeError{In: "if", Index: i, Field: field, Reason: reason}
 		}
 	}
@@ -90,7 +89,7 @@ func checkBounds(r *txn.Request) error {
 			if !ops[i].Kind.OnRange() {
 				continue
 			}
-			if field, reason := keyformat.MistakenBound(ops[i].Key, ops[i].Range.Start, ops[i].Range.End); field != "" {
+			if field, reason := command.MistakenBound(ops[i].Key, ops[i].Range.Start, ops[i].Range.End); field != "" {
 				return &command.RangeError{In: [...]string{"then", "else"}[branch], Index: i, Field: field, Reason: reason}
 			}
 		}

@@ -356,7 +356,7 @@ func TestFormsForAllKeys(t *testing.T) {
 	n := newRefusingNode(t)
 	for line, want := range map[string]string{
 		"token create x --read-all --write-all": `"read_all":true,"write_all":true`,
-		"token create x --read-all --write a/":  `"read_all":true,"write":["a/"]`,
+		"token create x --read-all --write a/":  `"write":["a/"],"read_all":true`,
 		"token create x --append-all":           `"append_all":true`,
 		"list":                                  "GET /v1/kv?limit=500 ",
 	} {

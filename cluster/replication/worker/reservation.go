@@ -186,8 +186,7 @@ func (l *leader) delayBehind(r *reservation, d delayedOp) bool {
 // delayReserved reports whether it has delayed or refused a write because of a reserved key.
 //
 // The holder may need a lock that the write's transaction has elsewhere. So a parallel prepare is refused, as behind any waiting request.
-// An ordered prepare or a last agent waits only until stuckAt, and is then refused. If it compares the version of a reserved key, it passes
-// instead: its node may have a reservation that the holder waits for, and a refusal would not end that.
+// An ordered prepare or a last agent waits only until stuckAt, and is then refused. It passes instead if passesWhenStuck says so.
 func (l *leader) delayReserved(op *Op, h *command.Header) bool {
 	if len(l.reserved.all) == 0 || op.passes || !startsWork(h.Kind) || h.RejectReason != command.ReasonNone {
 		return false
@@ -224,10 +223,17 @@ func (l *leader) delayReserved(op *Op, h *command.Header) bool {
 func (l *leader) stuckAfter(op *Op, h *command.Header, r *reservation) time.Duration {
 	const maxDoublings = 16
 	limit := min(l.inDoubtTimeout(), r.Limit/2)
-	if h.LastAgent || h.Primary == l.g.id || l.comparesVersion(op, r) {
+	if h.LastAgent || h.Primary == l.g.id || l.passesWhenStuck(op, r) {
 		return limit
 	}
 	return min(limit, 2*max(l.shared.commitLatency, time.Millisecond)<<min(h.Attempt, maxDoublings))
+}
+
+// passesWhenStuck reports whether a transaction that is stuck behind r passes it. If it compares the version of a reserved key, its node may
+// have a reservation that the holder waits for, and a refusal would not end that. A client reserves all keys that it writes, so it waits
+// for no other holder. And its function may rightly take longer than a transaction needs to get stuck.
+func (l *leader) passesWhenStuck(op *Op, r *reservation) bool {
+	return !r.OfClient() && l.comparesVersion(op, r)
 }
 
 func (l *leader) comparesVersion(op *Op, r *reservation) bool {
@@ -337,7 +343,7 @@ func (l *leader) expireReservations() {
 		for _, d := range take(&r.delayed, func(d delayedOp) bool { return l.now >= d.op.Deadline || d.stuckAt != 0 && l.now >= d.stuckAt }) {
 			switch {
 			case d.stuckAt == 0:
-			case l.comparesVersion(d.op, r):
+			case l.passesWhenStuck(d.op, r):
 				d.op.passes = true
 			default:
 				command.SetRejectReason(d.op.Data, command.ReasonConflict)

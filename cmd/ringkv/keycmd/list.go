@@ -17,7 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
-	"github.com/ringkv/ringkv/internal/keyformat"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 func (a *app) listCommand() *cobra.Command {
@@ -77,7 +77,7 @@ func checkList(o *client.ListOptions, wanted *listingOutput) error {
 	case wanted.isCSV() && o.Delimiter != "":
 		return errors.New("--column needs values, and the folders of --delimiter have none: leave one out")
 	}
-	if field, reason := keyformat.MistakenBound([]byte(o.Prefix), []byte(o.Start), []byte(o.End)); field != "" {
+	if field, reason := command.MistakenBound([]byte(o.Prefix), []byte(o.Start), []byte(o.End)); field != "" {
 		return fmt.Errorf("--%s is invalid: %s", field, reason)
 	}
 	return nil

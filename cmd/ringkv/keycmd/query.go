@@ -19,7 +19,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/internal/fieldindex"
-	"github.com/ringkv/ringkv/internal/keyformat"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 const queryLong = `List the records of an index in its order. The output is that of "ringkv list".
@@ -170,7 +170,7 @@ func (a *app) convertSelection(s *selection, definition *api.Index, opts *client
 	a.warnOfSkippedField(x.Fields[len(s.equal):], cmp.Or(s.start, s.end))
 	low, high, err := x.Bounds(q)
 	if err == nil && string(low) > string(high) {
-		return errors.New("--start is invalid: " + keyformat.StartAboveEnd)
+		return errors.New("--start is invalid: " + command.StartAboveEnd)
 	}
 	return nameFlag(err, flags)
 }

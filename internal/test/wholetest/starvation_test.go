@@ -132,6 +132,27 @@ func (b *roundRobin) RoundTrip(r *http.Request) (*http.Response, error) {
 	return b.RoundTripper.RoundTrip(r)
 }
 
+// An idempotency key makes the rival's commit span partitions. It then holds locks while it waits, and must still not pass the reservation.
+func TestSlowFunctionWinsAgainstReadersThatWrite(t *testing.T) {
+	playScript(t, distantShape(3, 16, time.Millisecond), func(w *world) {
+		apps := w.ownClients(2)
+		defer repeatRequests(w, 1, func(context.Context, int) {
+			w.must(apps[1].Txn(w.t.Context(), func(tx *client.Tx) error {
+				old, err := tx.Get(w.t.Context(), "hot")
+				time.Sleep(50 * time.Millisecond)
+				tx.Put("hot", plusOne(old))
+				return err
+			}, client.ExactlyOnce()))
+		})()
+		for range 3 {
+			w.pass(2 * time.Second)
+			if runs, err := incrementSlowly(w.within(30*time.Second), apps[0], 1500*time.Millisecond, "hot"); err != nil || runs != 2 {
+				w.fail("the function has run %d times, want 2: %v", runs, err)
+			}
+		}
+	})
+}
+
 // The rivals read nothing, so they never lose. No write of theirs may fail.
 func TestLoserWinsItsNextRun(t *testing.T) {
 	increment := func(takes time.Duration, keys ...string) func(context.Context, *client.Client) (int, error) {

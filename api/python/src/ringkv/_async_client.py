@@ -302,7 +302,8 @@ class AsyncClient:
         return await self._threads.request(lambda left: trim(timeout=left), timeout)
 
     async def delete_journal(
-        self, key: Data, *, older_than: Union[datetime, timedelta, None] = None, stamp: str = "", positions: Union[str, Iterable[str]] = (),
+        self, key: Data, *, older_than: _Omissible[Union[datetime, timedelta]] = OMITTED, stamp: str = "",
+        positions: Union[str, Iterable[str]] = (),
         no_consumers: bool = False, dry_run: bool = False, timeout: Optional[Seconds] = None,
     ) -> DeleteJournalResult:
         """See Client.delete_journal. Canceling the task stops it after the step that is under way."""

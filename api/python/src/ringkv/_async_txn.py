@@ -190,7 +190,7 @@ async def _run_until_committed(client: Client, threads: _Threads, runs: _Runs, f
             stale = e
         if runs.reservation:
             await threads.finish(runs.release)
-        wanted = tx._keys_to_reserve(stale)
-        await asyncio.sleep(runs.pause_after(stale, wanted))
+        await asyncio.sleep(runs.pause_after(stale))
         await _await_slot(runs, stale.lost, create=True)
-        await threads.start_wait(functools.partial(runs.reserve_for_next_run, wanted), lambda _: runs.end()).result()
+        reserve = functools.partial(runs.reserve_for_next_run, tx._keys_to_reserve(stale))
+        await threads.start_wait(reserve, lambda _: runs.end()).result()

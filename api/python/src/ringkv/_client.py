@@ -18,7 +18,9 @@ from ._cluster import _Cluster
 from ._contention import _Contention
 from ._credentials import _Credentials
 from ._deadlines import _PARTING
-from ._encoding import OMITTED, Data, Document, Seconds, T, _Omissible, _all, _bytes, _full, _integers, _key_list, _path, _quoted, _seconds, _text
+from ._encoding import (
+    OMITTED, Data, Document, Seconds, T, _Omissible, _all, _bytes, _full, _given, _integers, _key_list, _path, _quoted, _seconds, _text,
+)
 from ._ephemeral import Ephemeral
 from ._errors import ConditionFailedError, Error, InvalidRequestError
 from ._follower import Follower, _EntryPages
@@ -530,7 +532,8 @@ class Client:
 
     @_hooked("delete journal", "key")
     def delete_journal(
-        self, key: Data, *, older_than: Union[datetime, timedelta, None] = None, stamp: str = "", positions: Union[str, Iterable[str]] = (),
+        self, key: Data, *, older_than: _Omissible[Union[datetime, timedelta]] = OMITTED, stamp: str = "",
+        positions: Union[str, Iterable[str]] = (),
         no_consumers: bool = False, dry_run: bool = False, timeout: Optional[Seconds] = None,
     ) -> DeleteJournalResult:
         """Ends a journal, such as that of a delivered parcel. A later append begins at entry 1, and groups handle it.
@@ -542,7 +545,8 @@ class Client:
         If the journal was deleted in another way, and there is no older_than, it deletes the positions that are left. It refuses a
         number without entries, because that may be a balance, unless a named group has handled an entry of that journal.
         """
-        return _Retention(self, "delete journal", key, older_than, stamp, positions, no_consumers, dry_run, timeout).delete()
+        age = _given(older_than=older_than).get("older_than")
+        return _Retention(self, "delete journal", key, age, stamp, positions, no_consumers, dry_run, timeout).delete()
 
     def consume(
         self, *, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object], stop: Optional[threading.Event] = None,

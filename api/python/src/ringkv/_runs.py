@@ -48,8 +48,8 @@ class _Runs:
     """One call of run_transaction. Its caller must call end.
 
     A run that follows a conflict first waits for the other callers of its client, and then for a reservation of its keys. Both waits are in
-    the order of arrival, so no call starves. A call pauses only if it has lost although it had asked for a reservation: the nodes may give
-    none, or the function may use other keys in each run.
+    the order of arrival, so no call starves. A call pauses only if it loses again: the nodes may give no reservations, or the
+    function may use other keys in each run.
     """
 
     def __init__(self, client: _TxClient, limit: float) -> None:
@@ -124,7 +124,7 @@ class _Runs:
         if reservation:
             self.reservation = ""
 
-    def pause_after(self, stale: _Stale, wanted: Sequence[_ReservedKey]) -> float:
+    def pause_after(self, stale: _Stale) -> float:
         """Returns the pause after a run that has lost. It raises a ConflictError if there is no time for another run.
 
         Runs that lose load the nodes, and enough of them bring the commits to a halt. So the pause is measured in runs, which take longer
@@ -137,7 +137,7 @@ class _Runs:
         pause = 0.0
         if self._place:
             self._contention.shrink(self._place)
-        if self._asked or not wanted:
+        if self._count > 1:
             run = max(now - self._started, 0.001)
             self._pause_limit = min(4 * max(self._pause_limit, run), _LONGEST_PAUSE)
             pause = min(random.random() * self._pause_limit, 0.75 * (self._late - now))
@@ -152,8 +152,8 @@ class _Runs:
         if keys:
             self._ask(keys)
         # A function with several keys reads one after the other, in any order. If calls reserved their first key, they would wait for each
-        # other.
-        if self.reservation and len(keys) == 1 and keys[0].kind == "key":
+        # other. And a first run gets the shortest reservation, which a slow function would outlast.
+        if self.reservation and len(keys) == 1 and keys[0].kind == "key" and 2 * self._computed <= _RESERVATION_TTLS[0]:
             self._contention.mark_hot(self._client._prefix + keys[0].name)
 
     def _ask(self, keys: List[_ReservedKey]) -> None:

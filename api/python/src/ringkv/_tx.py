@@ -228,9 +228,8 @@ def _run_transaction(client: _TxClient, fn: Callable[[Tx], T], limit: float) -> 
                 stale = e
             finally:
                 runs.release()
-            wanted = tx._keys_to_reserve(stale)
-            time.sleep(runs.pause_after(stale, wanted))
+            time.sleep(runs.pause_after(stale))
             runs.await_slot(stale.lost, create=True)
-            runs.reserve_for_next_run(wanted)
+            runs.reserve_for_next_run(tx._keys_to_reserve(stale))
     finally:
         runs.end()

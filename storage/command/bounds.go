@@ -1,4 +1,4 @@
-package keyformat
+package command
 
 import (
 	"bytes"
