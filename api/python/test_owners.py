@@ -356,6 +356,40 @@ class TestLivingOwners(OwnerTest):
         asyncio.run(held[1].release())
         generator.close()
 
+    def test_generator_that_is_running_after_its_first_task_has_failed(self):
+        """One generator runs in a thread and the other in a task. Neither is suspended, and neither calls check."""
+
+        def work(name):
+            with self.other.watch(key=name) as renewals:
+                self.assertEqual(renewals.poll(PATIENCE).kind, "put")
+
+        def blocking_report():
+            with self.other.lock("in a thread", ttl=6) as lock, self.other.put_ephemeral("in a thread", "", ttl=6):
+                yield
+                work("in a thread")
+                yield lock.lost.is_set()
+
+        async def report():
+            async with self.kv.lock("in a task", ttl=6) as lock, self.kv.put_ephemeral("in a task", "", ttl=6):
+                yield
+                work("in a task")
+                yield lock.lost.is_set()
+
+        async def begin(blocking, other):
+            await other.__anext__()
+            next(blocking)
+            raise ValueError("a later step has failed")
+
+        async def main():
+            blocking, other = blocking_report(), report()
+            await asyncio.gather(begin(blocking, other), return_exceptions=True)
+            in_thread = asyncio.get_running_loop().run_in_executor(None, next, blocking)
+            self.assertEqual([await other.__anext__(), await in_thread], [False, False])
+            blocking.close()
+            await other.aclose()
+
+        asyncio.run(main())
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -25,9 +25,8 @@ def _running_loop() -> Optional[asyncio.AbstractEventLoop]:
         return None
 
 
-def _callers() -> Iterator[FrameType]:
-    """Yields the frames of the calls that have led here, the innermost first."""
-    frame: Optional[FrameType] = sys._getframe(1)
+def _stack(frame: Optional[FrameType]) -> Iterator[FrameType]:
+    """Yields a frame, and then those of the calls that have led to it."""
     while frame:
         yield frame
         frame = frame.f_back
@@ -43,12 +42,17 @@ def _calling_generator() -> Optional[FrameType]:
     It looks through context managers, including generators that contextlib has turned into one, to the function with the with statement.
     """
     skipped = (__name__.partition("._")[0], "contextlib")
-    for frame in _callers():
+    for frame in _stack(sys._getframe()):
         is_generator = frame.f_code.co_flags & _GENERATOR
         module = str(frame.f_globals.get("__name__")).partition("._")[0]
         if module not in skipped and not _is_entering(frame.f_back if is_generator else frame):
             return frame if is_generator else None
     return None
+
+
+def _is_running_in(innermost: FrameType, frame_id: int) -> bool:
+    """Whether the thread with this innermost frame is running the generator that has the other frame."""
+    return any(id(frame) == frame_id for frame in _stack(innermost))
 
 
 def _is_awaiting_in(task: asyncio.Task[Any], frame_id: int) -> bool:
@@ -163,7 +167,7 @@ class _Tenure:
 
     def note_use(self) -> None:
         """Passes the claim of a generator on to the task that is running that generator now."""
-        if self._block_id and any(id(frame) == self._block_id for frame in _callers()):
+        if self._block_id and _is_running_in(sys._getframe(), self._block_id):
             self._task = _current_fate()
 
     def why_ended(self) -> str:
@@ -172,9 +176,9 @@ class _Tenure:
         if task and task.is_loop_closed() and (self._needs_loop or task.has_loop_left_tasks()):
             return "the event loop of its owner was closed"
         if task and task.failed and self._block_id:
-            if not any(_is_awaiting_in(other, self._block_id) for other in task.unfinished_tasks()):
+            if not self._is_generator_in_use(task):
                 return "the task that ran its generator was canceled or has failed"
-            self._block_id = 0  # another task has taken the generator over
+            self._block_id = 0  # another task or a thread has taken the generator over
         if self._handle and self._handle() is None and not self._is_attended():
             why = "the thread or task that acquired it has ended, and the program no longer refers to it"
             logging.getLogger("ringkv").warning("%s: it will expire, because %s", self._what, why)
@@ -189,6 +193,12 @@ class _Tenure:
             self._renewals_unattended += 1
             if bin(self._renewals_unattended).count("1") == 1:
                 _collector.request()
+
+    def _is_generator_in_use(self, task: _TaskFate) -> bool:
+        """Whether a thread is running the generator, or a task of the same loop is suspended inside it."""
+        if any(_is_running_in(frame, self._block_id) for frame in sys._current_frames().values()):
+            return True
+        return any(_is_awaiting_in(other, self._block_id) for other in task.unfinished_tasks())
 
     def _is_attended(self) -> bool:
         """Whether the task that acquired it is still running, or the thread if it was no task."""
