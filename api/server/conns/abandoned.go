@@ -40,6 +40,7 @@ type presence struct {
 	request arrival       // of the last byte of the current request
 	readAt  time.Duration // of the last read
 	began   time.Duration // when the bytes began to arrive that the client has sent without a pause or an answer in between
+	resumed time.Duration // when the node last went on reading after a long wait within a request, such as for memory
 
 	closeSeen  time.Duration // when the client's close was first seen; 0 until then
 	stillReads bool          // its host has acknowledged a reply after that, so it had closed only its sending direction
@@ -68,6 +69,8 @@ func (c *Open) noteRead(began time.Duration, drained bool) {
 	}
 	if answered := time.Duration(c.answered.Load()); answered >= p.readAt || p.next.likely-p.readAt >= lateAfter {
 		p.began = max(p.next.likely, answered)
+	} else if began-p.readAt >= lateAfter {
+		p.resumed = began
 	}
 	p.read = p.next
 	p.readAt = now
@@ -85,8 +88,8 @@ func (c *Open) Received() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.request = p.read
-	// The end of a large request waits at the client while the node stalls, and its host sends it even after the close.
-	if now-p.began >= lateAfter && c.limiter.clock.latest(now).until > p.began {
+	// The end of a large request waits at the client while the node stalls or does not read, and its host sends it even after the close.
+	if now-p.began >= lateAfter && max(c.limiter.clock.latest(now).until, p.resumed) > p.began {
 		p.request = arrival{earliest: p.began, likely: p.began}
 	}
 	// In a pipeline, the replies that follow a close tell what it means. So the close must be seen before the requests are old.

@@ -55,6 +55,31 @@ func TestAbandonedOnKernelSockets(t *testing.T) {
 	}
 }
 
+// TestLargeRequestIsOldAfterAWait stops reading a request, as during a wait for memory. Its end leaves the client's host only after that
+// wait, so the last bytes are young although the client may have left long ago.
+func TestLargeRequestIsOldAfterAWait(t *testing.T) {
+	client, accepted := connect(t)
+	open := conns.OfConn(accepted)
+	transfer := func(part string) {
+		if _, err := io.WriteString(client, part); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := accepted.Read(make([]byte, 100)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	transfer("header")
+	time.Sleep(260 * time.Millisecond)
+	transfer("what fits into the window")
+	transfer("the rest")
+	_ = client.Close()
+	_, _ = io.Copy(io.Discard, accepted) // until the close has arrived
+	open.Received()
+	if !open.IsAbandoned() {
+		t.Error("the write would begin")
+	}
+}
+
 func connect(t testing.TB) (client *net.TCPConn, accepted net.Conn) {
 	t.Helper()
 	inner, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
