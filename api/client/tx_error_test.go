@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -125,4 +126,35 @@ func TestTxnDoesNotRunAgainAfterUnknownOutcome(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A deposed leader has given the reservation, so its item is outdated. No result of the run with that item may count.
+func TestUpdateDoesNotEndWithAnOutdatedItem(t *testing.T) {
+	for name, outdated := range map[string]func() ([]byte, error){
+		"an error":        func() ([]byte, error) { return nil, errRefusal },
+		"a panic":         func() ([]byte, error) { panic(errRefusal) },
+		"a refused write": func() ([]byte, error) { return make([]byte, api.DefaultMaxValueBytes+1), nil },
+	} {
+		testnet.Run(t, name, func(t *testing.T) {
+			cluster, c := bank(t, 1)
+			onTxn(cluster.Nodes[0], map[int]http.HandlerFunc{1: func(w http.ResponseWriter, _ *http.Request) {
+				_, _ = io.WriteString(w, `{"items":[{"key":"acct/1","value":"150","version":1}]}`)
+			}})
+			var seen []string
+			err := outcomeOf(func() error {
+				return c.Update(t.Context(), "acct/1", func(old []byte) ([]byte, error) {
+					switch seen = append(seen, string(old)); len(seen) {
+					case 1:
+						mustPut(t, c, "acct/1", "200")
+					case 2:
+						return outdated()
+					}
+					return append(old, '0'), nil
+				})
+			})
+			if got := strings.Join(seen, " "); err != nil || got != "150 150 200" || balances(t, c) != "2000 -7" {
+				t.Errorf("%v after the values %s; balances %s", err, got, balances(t, c))
+			}
+		})
+	}
 }

@@ -41,16 +41,22 @@ func (c *Client) Update(ctx context.Context, key string, fn func(old []byte) ([]
 var errConflicted = errors.New("another writer was faster")
 
 // updateOnce is one attempt of Update. Errors: errConflicted, those of fn, *Error.
-func (c *Client) updateOnce(ctx context.Context, r *retrier, key string, fn func(old []byte) ([]byte, error)) error {
+func (c *Client) updateOnce(ctx context.Context, r *retrier, key string, fn func(old []byte) ([]byte, error)) (err error) {
 	item, reserved := r.beforeGet(ctx, c.space.full(key))
 	if !reserved {
-		var err error
 		if item, err = c.getOrAbsent(ctx, key); err != nil {
 			return err
 		}
 	}
-	absent := item.Version == 0
+	absent, returned := item.Version == 0, false
+	defer func() { // it recovers only if the item was outdated, so every other panic keeps its stack
+		if !returned && reserved && errors.Is(c.confirm(ctx, key, item.Version), errConflicted) {
+			_ = recover()
+			err = errConflicted
+		}
+	}()
 	value, err := fn(item.Value)
+	returned = true
 	writes := err == nil && (value != nil || !absent)
 	switch {
 	case !writes && reserved:
@@ -68,8 +74,11 @@ func (c *Client) updateOnce(ctx context.Context, r *retrier, key string, fn func
 			ContentEncoding(item.ContentEncoding), r.reservation)
 	}
 	r.afterCommit(err)
-	if errors.Is(err, ErrConditionFailed) {
+	switch {
+	case errors.Is(err, ErrConditionFailed):
 		return errConflicted
+	case reserved && isRefusal(err) && !errors.Is(err, ErrUnknownOutcome): // the node has not looked at the condition
+		return cmp.Or(c.confirm(ctx, key, item.Version), err)
 	}
 	return err
 }
