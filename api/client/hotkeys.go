@@ -53,3 +53,10 @@ func (h *hotKeys) take(key string) bool {
 	}
 	return left > 0
 }
+
+// forget makes the next calls read key without a reservation.
+func (h *hotKeys) forget(key string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.calls, key)
+}

@@ -37,6 +37,7 @@ type retrier struct {
 	conflictsBefore int        // conflicts when it got the slot
 
 	asked       []reservedKey // what the current run has asked to reserve, nil for nothing
+	hotKey      string        // the key in asked, if the run has asked for it only because it is hot
 	reservation reservation   // that it holds
 	items       []api.Item    // that came with the reservation
 }
@@ -60,8 +61,19 @@ func (r *retrier) late(ctx context.Context) time.Time {
 
 func passed(t, now time.Time) bool { return !t.IsZero() && now.After(t) }
 
+// beforeUse must be called before key is read or written. A run that has reserved a hot key gives that up when it goes on to another key.
+// A transaction may have locked the other key, and wait for the hot one.
+func (r *retrier) beforeUse(ctx context.Context, key string) {
+	if r.hotKey != "" && r.hotKey != key {
+		r.hot.forget(r.hotKey)
+		r.release(ctx)
+		r.asked = nil
+	}
+}
+
 // beforeRead must be called before key is read. It waits for a slot if key has a queue, at most once in each run.
 func (r *retrier) beforeRead(ctx context.Context, key string) {
+	r.beforeUse(ctx, key)
 	if r.slot == nil && !r.waited {
 		r.acquire(ctx, r.queues.find(key))
 	}
@@ -72,6 +84,7 @@ func (r *retrier) beforeGet(ctx context.Context, key string) (Item, bool) {
 	r.beforeRead(ctx, key)
 	if r.asked == nil && r.hot.take(key) {
 		r.reserve(ctx, []reservedKey{{name: key}})
+		r.hotKey = key
 	}
 	return r.reserved(key)
 }
@@ -176,6 +189,7 @@ func (r *retrier) release(ctx context.Context) {
 		r.nodes.release(ctx, r.reservation)
 	}
 	r.reservation, r.items = "", nil
+	r.hotKey = ""
 }
 
 func (r *retrier) releaseSlot() {

@@ -304,6 +304,9 @@ func (tx *Tx) commit(ctx context.Context) error {
 	if len(tx.ops) == 0 && len(tx.conditions) == 0 {
 		return tx.Check(ctx)
 	}
+	for i := 0; i < len(tx.ops) && tx.retrier.hotKey != ""; i++ {
+		tx.retrier.beforeUse(ctx, tx.client.space.full(string(tx.ops[i].Key)))
+	}
 	if !tx.retrier.beforeCommit(ctx) {
 		tx.stale = true
 		return nil

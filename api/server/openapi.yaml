@@ -738,7 +738,7 @@ paths:
       description: |
         Waits until the earlier reservations of these keys have ended, for at most `timeout` and 10 s. From then on, other writes of the
         keys wait, until a write names the reservation in `Ringkv-Reservation`, or until it is deleted or expires. A reservation is no
-        lock: the write still needs its conditions. The token must be able to read all keys. Those that it may not write are not reserved.
+        lock: the write still needs its conditions. Only keys that the token may both read and write are reserved.
       parameters:
         - $ref: "#/components/parameters/Timeout"
       requestBody:

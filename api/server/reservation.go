@@ -95,15 +95,12 @@ func (h *reservationHandler) readRequest(c echo.Context, claim *budget.Claim) (a
 		if k.IsPrefix && !ring.HasTag(k.Key) {
 			return wanted, &api.InvalidError{Where: "/keys/" + strconv.Itoa(i) + "/prefix", Detail: "must contain a complete {tag}, as {jobs}/ does"}
 		}
-		if err := mayRead(r, k.Key); err != nil {
-			return wanted, err
-		}
 	}
 	return wanted, nil
 }
 
-// partsOf groups keys by partition. It leaves out those that the sender of r may not write, since such a sender must not be able to delay
-// their writers.
+// partsOf groups keys by partition. It leaves out those that the sender of r may not both read and write: it must neither get their items
+// nor delay their writers. An error would leave its other keys without a reservation.
 func (h *reservationHandler) partsOf(r *http.Request, wanted []api.ReservedKey) reservedParts {
 	if !h.available() {
 		return nil
@@ -111,7 +108,7 @@ func (h *reservationHandler) partsOf(r *http.Request, wanted []api.ReservedKey) 
 	parts := make(reservedParts)
 	for _, k := range wanted {
 		p, err := h.node.Partition(k.Key)
-		if err != nil || mayWrite(r, k.Key) != nil {
+		if err != nil || mayRead(r, k.Key) != nil || mayWrite(r, k.Key) != nil {
 			continue
 		}
 		part, name := parts[p], slices.Clone(k.Key) // the leader keeps the name after the request has ended
@@ -198,18 +195,18 @@ func (r *heldReservation) markWrite(w *keys.Write) {
 	}
 }
 
-// markTxn makes req carry the ticket in each reserved partition in which it writes. If req has no room for these conditions, markTxn ends
-// the reservation instead, so that req does not wait for it.
+// markTxn makes req carry the ticket in each partition in which it writes. If req has no room for these conditions, markTxn ends the
+// reservation instead, so that req does not wait for it.
 func (r *heldReservation) markTxn(req *txn.Request) {
 	if r == nil {
 		return
 	}
 	req.Reserved = true
-	unmarked, conditions := slices.Clone(r.Partitions), req.If
+	marked, conditions := make(map[ring.PartitionID]bool), req.If
 	for _, op := range slices.Concat(req.Then, req.Else) {
 		p, err := r.node.Partition(op.Key)
-		if i := slices.Index(unmarked, p); err == nil && i >= 0 && op.Kind.Exclusive() {
-			unmarked = slices.Delete(unmarked, i, i+1)
+		if err == nil && !marked[p] && op.Kind.Exclusive() {
+			marked[p] = true
 			conditions = append(conditions, command.TxnCondition{Test: command.TestVersionNotIn, Key: op.Key, OneOf: []command.Version{r.Ticket}})
 		}
 	}

@@ -107,7 +107,7 @@ func rightsOfKeys() []rightsRow {
 		txn(readWrite, `"if":[{"key":"a/1","exists":true}],"then":[`+get+`],"else":[`+put+`]`),
 		txn(readers, `"then":[{"op":"list","prefix":"a/{t}","limit":1}]`),
 		txn(readWrite, `"then":[{"op":"delete","prefix":"a/{t}"}]`),
-		{may: readers, operation: "POST /v1/reservations", body: `{"keys":[{"key":"a/1"},{"prefix":"a/{t}"}]}`},
+		{may: anyToken, operation: "POST /v1/reservations", body: `{"keys":[{"key":"a/1"},{"prefix":"a/{t}"}]}`},
 		{may: appenders, operation: "POST /v1/batch/txn", body: txnBatchOf([]string{`{"then":[` + entry + `]}`}).body},
 		{may: mayExpire, operation: "POST /v1/batch/txn", body: txnBatchOf([]string{`{"then":[` + expiring + `]}`}).body},
 		txn(appenders, `"then":[`+entry+`]`),

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"bytes"
 	"cmp"
 	"math"
 	"slices"
@@ -17,17 +16,21 @@ import (
 // transactions write that the node coordinates and that compare the version of a reserved key. After the first of these, all of that node's
 // transactions pass: its next one may overtake the release.
 //
-// A reservation can also belong to a client, whose commit may come through any node. Only writes that carry its ticket pass such a one.
-// They carry it as a version that a key must not have. No key ever has that version, so the condition changes no result.
+// A reservation can also belong to a client, whose commit may come through any node. That commit carries the reservation's ticket, as a
+// version that a key must not have. No key ever has that version, so the condition changes no result. A write with a ticket passes all
+// reservations. A function may write other keys than in its last run, so two holders could otherwise wait for each other until they expire.
 //
 // It ignores shared locks, which change no version. A delayed reader would keep its locks in other partitions, where the holder may need them.
 //
 // It serves progress only. To the commit protocol a delayed request is a slow message, and the read is not confirmed.
 
+// TicketBit is set in every ticket of a client, and in no version.
+const TicketBit = 1 << 63
+
 // Reservation describes the reservation that a Read asks for.
 type Reservation struct {
 	Node   ring.NodeID   // 0 for a client's reservation
-	Ticket uint64        // tells the reservations of a node apart; that of a client is above all versions
+	Ticket uint64        // tells the reservations of a node apart; that of a client has TicketBit
 	Limit  time.Duration // of the wait for earlier writes, and again of the time until the release
 	Age    time.Duration // how long a client's request has waited in lower partitions
 }
@@ -46,20 +49,6 @@ type ReservedKeys struct {
 	Prefixes [][]byte // all keys that begin with one of these, whether they exist or not
 }
 
-func (k ReservedKeys) hasPrefixOf(key []byte) bool {
-	return slices.ContainsFunc(k.Prefixes, func(prefix []byte) bool { return bytes.HasPrefix(key, prefix) })
-}
-
-func (k ReservedKeys) overlaps(other ReservedKeys) bool {
-	covers := func(key []byte) bool {
-		return k.hasPrefixOf(key) || slices.ContainsFunc(k.Keys, func(own []byte) bool { return bytes.Equal(own, key) })
-	}
-	return slices.ContainsFunc(other.Keys, covers) || slices.ContainsFunc(other.Prefixes, k.hasPrefixOf) ||
-		slices.ContainsFunc(k.Keys, other.hasPrefixOf) || slices.ContainsFunc(k.Prefixes, other.hasPrefixOf)
-}
-
-func (o *Op) reservedKeys() ReservedKeys { return ReservedKeys{o.Keys, o.ReservePrefixes} }
-
 // maxDelayed limits the requests behind one reservation. Further writes pass it, and further reservations are refused.
 const maxDelayed = 4096
 
@@ -69,7 +58,7 @@ const maxCanceled = 256
 // reservation is in force. No two have a key in common.
 type reservation struct {
 	Reservation
-	ReservedKeys
+	keySet
 
 	read    *Op  // nil once the earlier writes are applied
 	used    bool // the holder's transaction has arrived
@@ -82,6 +71,7 @@ const writeFirst time.Duration = math.MinInt64
 
 type delayedOp struct {
 	op      *Op
+	wanted  keySet        // of a reservation
 	stuckAt time.Duration // ends the wait of a transaction that may hold locks elsewhere; otherwise 0
 	since   time.Duration // when a reservation began to wait, in any partition; writeFirst for a write
 }
@@ -109,17 +99,16 @@ func (s *reservations) ofKey(key []byte) *reservation {
 // blocker returns a reservation whose end d must await, or nil. Either it overlaps d, or an earlier request that overlaps d waits for it.
 // Without the second rule, a request for two busy keys would never find both of them free.
 func (s *reservations) blocker(d delayedOp) *reservation {
-	wanted := d.op.reservedKeys()
-	for _, key := range wanted.Keys {
+	for _, key := range d.wanted.keys {
 		if r := s.ofKey(key); r != nil {
 			return r
 		}
 	}
 	isAhead := func(other delayedOp) bool {
-		return other.op.Reserve != nil && other.since < d.since && other.op.reservedKeys().overlaps(wanted)
+		return other.op.Reserve != nil && other.since < d.since && other.wanted.overlaps(d.wanted)
 	}
 	for _, r := range s.all {
-		if r.overlaps(ReservedKeys{Prefixes: wanted.Prefixes}) || slices.ContainsFunc(r.delayed, isAhead) {
+		if r.overlaps(keySet{prefixes: d.wanted.prefixes}) || slices.ContainsFunc(r.delayed, isAhead) {
 			return r
 		}
 	}
@@ -143,7 +132,7 @@ func (l *leader) reserve(op *Op) {
 		op.finish(ErrLocked)
 		return
 	}
-	l.tryReservation(delayedOp{op: op, since: l.now - op.Reserve.Age})
+	l.tryReservation(delayedOp{op: op, wanted: newKeySet(op.Keys, op.ReservePrefixes), since: l.now - op.Reserve.Age})
 }
 
 // tryReservation puts a reservation in force, or lets it wait.
@@ -159,14 +148,14 @@ func (l *leader) tryReservation(d delayedOp) {
 		op.Waited = waited
 		return
 	}
-	r := &reservation{Reservation: *op.Reserve, ReservedKeys: op.reservedKeys(), read: op, until: l.now + op.Reserve.Limit}
+	r := &reservation{Reservation: *op.Reserve, keySet: d.wanted, read: op, until: l.now + op.Reserve.Limit}
 	if s.byKey == nil {
 		s.byKey = make(map[string]*reservation)
 	}
-	for _, key := range r.Keys {
+	for _, key := range r.keys {
 		s.byKey[string(key)] = r
 	}
-	if len(r.Prefixes) > 0 {
+	if len(r.prefixes) > 0 {
 		s.prefixed = append(s.prefixed, r)
 	}
 	s.all = append(s.all, r)
@@ -192,17 +181,14 @@ func (l *leader) delayReserved(op *Op, h *command.Header) bool {
 		return false
 	}
 	r := l.reserved.of(op.Data, func(r *reservation) bool {
-		if r.OfClient() {
-			return carriesTicket(op, r.Ticket)
-		}
-		if r.read != nil || h.ID.Node != r.Node {
+		if r.read != nil || r.OfClient() || h.ID.Node != r.Node {
 			return false
 		}
 		r.used = r.used || l.comparesVersion(op, r)
 		return r.used
 	})
 	switch {
-	case r == nil:
+	case r == nil, carriesTicket(op):
 		return false
 	case h.Kind == command.KindPrepare && !h.Ordered:
 		command.SetRejectReason(op.Data, command.ReasonConflict)
@@ -243,16 +229,17 @@ func (l *leader) comparesVersion(op *Op, r *reservation) bool {
 	})
 }
 
-// carriesTicket reports whether op is the write of the client that holds the reservation with this ticket.
-func carriesTicket(op *Op, ticket uint64) bool {
+// carriesTicket reports whether op is the write of a client that has got a reservation.
+func carriesTicket(op *Op) bool {
+	isTicket := func(v command.Version) bool { return v&TicketBit != 0 }
 	c, err := command.Decode(op.Data)
 	switch {
 	case err != nil:
 		return false
 	case c.Txn != nil && c.Txn.Prepare != nil:
-		return slices.ContainsFunc(c.Txn.Prepare.If, func(c command.TxnCondition) bool { return slices.Contains(c.OneOf, command.Version(ticket)) })
+		return slices.ContainsFunc(c.Txn.Prepare.If, func(c command.TxnCondition) bool { return slices.ContainsFunc(c.OneOf, isTicket) })
 	}
-	return slices.Contains(c.Cond.IfNoneMatch, command.Version(ticket))
+	return slices.ContainsFunc(c.Cond.IfNoneMatch, isTicket)
 }
 
 // grantReservations is called after entries were applied.
@@ -275,7 +262,7 @@ func (l *leader) grantReservation(r *reservation) {
 		h, _ := command.Inspect(op.Data, nil)
 		return h.RejectReason == command.ReasonNone
 	}
-	if slices.ContainsFunc(r.Keys, queued) || l.g.rep.HasPending(proposed) {
+	if slices.ContainsFunc(r.keys, queued) || l.g.rep.HasPending(proposed) {
 		r.read.Waited = true
 		return
 	}
@@ -312,7 +299,7 @@ func (l *leader) endReservation(r *reservation) {
 	isEnded := func(other *reservation) bool { return other == r }
 	l.reserved.all = slices.DeleteFunc(l.reserved.all, isEnded)
 	l.reserved.prefixed = slices.DeleteFunc(l.reserved.prefixed, isEnded)
-	for _, key := range r.Keys {
+	for _, key := range r.keys {
 		delete(l.reserved.byKey, string(key))
 	}
 	if r.read != nil {

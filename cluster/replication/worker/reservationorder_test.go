@@ -1,6 +1,7 @@
 package worker_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -138,4 +139,36 @@ func TestReservationOfTwoKeysIsNotOvertaken(t *testing.T) {
 	m.settle()
 	both.want(t, nil)
 	later.wantPending(t)
+}
+
+// A name that ends with "*" is a prefix.
+func TestReservationWaitsOnlyIfItOverlaps(t *testing.T) {
+	reserve := func(ticket uint64, names string) *worker.Op {
+		op := reserveForClient(ticket, 0)
+		for name := range strings.FieldsSeq(names) {
+			if prefix, ok := strings.CutSuffix(name, "*"); ok {
+				op.ReservePrefixes = append(op.ReservePrefixes, []byte(prefix))
+			} else {
+				op.Keys = append(op.Keys, []byte(name))
+			}
+		}
+		return op
+	}
+	const held = "x de* ab* a* mm"
+	for wanted, waits := range map[string]bool{
+		"z x": true, "ac": true, "a": true, "z* ac*": true, "d*": true, "m*": true, "mm*": true, "b* mm": true,
+		"b": false, "d df xx m": false, "mmm* df* b*": false,
+	} {
+		t.Run(wanted, func(t *testing.T) {
+			m := ready(t)
+			m.askAndSettle(reserve(1, held))
+			second := m.ask(reserve(2, wanted))
+			m.settle()
+			if waits {
+				second.wantPending(t)
+			} else {
+				second.want(t, nil)
+			}
+		})
+	}
 }

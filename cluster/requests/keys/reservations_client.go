@@ -17,9 +17,6 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// ticketBit is set in every ticket of a client. So no key has a ticket as its version.
-const ticketBit = 1 << 63
-
 // ClientReservation identifies what a client has reserved. Only the leaders have state, so any node can use it and end it.
 type ClientReservation struct {
 	Ticket     command.Version
@@ -43,7 +40,7 @@ func ParseReservation(id string) (r ClientReservation, ok bool) {
 	for range d.Count(1) {
 		r.Partitions = append(r.Partitions, ring.PartitionID(d.UpTo(ring.MaxPartitions-1)))
 	}
-	return r, err == nil && d.Finish() == nil && r.Ticket&ticketBit != 0 && len(r.Partitions) <= command.MaxTxnItems
+	return r, err == nil && d.Finish() == nil && r.Ticket&worker.TicketBit != 0 && len(r.Partitions) <= command.MaxTxnItems
 }
 
 // maxReservedBytes limits the values that come with a client's reservation. Larger ones gain little from a round trip less.
@@ -56,7 +53,7 @@ const maxReservedBytes = 64 << 10
 func (s *Reservations) ReserveForClient(ctx context.Context, parts map[ring.PartitionID]worker.ReservedKeys, ttl time.Duration) (
 	held ClientReservation, items []Item, _ error) {
 	r := s.cfg.Router
-	held.Ticket = command.Version(rand.Uint64() | ticketBit)
+	held.Ticket = command.Version(rand.Uint64() | worker.TicketBit)
 	which := worker.Reservation{Ticket: uint64(held.Ticket), Limit: r.Allow(ttl, reservationRoundTrips+2*len(parts))}
 	began, size := time.Now(), 0
 	for _, p := range slices.Sorted(maps.Keys(parts)) {

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -115,6 +116,102 @@ func TestCrowdOfProcessesTakesTurns(t *testing.T) {
 		crowded := int(float64(w.wantSum(apps[0], commits)) / time.Since(began).Seconds())
 		if t.Logf("%d commits a second by 2 writers, %d by 2,000; the slowest call took %v", rate, crowded, slowest); crowded < rate/2 {
 			w.fail("2 writers commit %d times a second, and 2,000 writers %d times", rate, crowded)
+		}
+	})
+}
+
+// A call with one key makes it hot, so that the next call reserves it, and only then turns to the other key.
+func TestWritersOfOneOrTwoKeysTakeTurns(t *testing.T) {
+	for name, keys := range map[string][2]string{"one partition": {"{t}a", "{t}b"}, "two partitions": {"a", "b"}} {
+		t.Run(name, func(t *testing.T) {
+			playScript(t, distantShape(3, 16, time.Millisecond), func(w *world) {
+				a, b := keys[0], keys[1]
+				cycle := [][]string{{a}, {a, b}, {b}, {b, a}}
+				apps := w.ownClients(8)
+				commits := make([]int, len(apps))
+				stop := repeatRequests(w, len(apps), func(_ context.Context, i int) {
+					_, err := incrementSlowly(w.within(30*time.Second), apps[i].WithPrefix("p/"), 0, cycle[(i+commits[i])%len(cycle)]...)
+					w.must(err)
+					commits[i]++
+				})
+				w.pass(2 * time.Second)
+				if stop(); slices.Min(commits) < 12 {
+					w.fail("the writers have committed %v times", commits)
+				}
+			})
+		})
+	}
+}
+
+// Each function has reserved one key, and then also writes that of the other.
+func TestHoldersDoNotWaitForEachOther(t *testing.T) {
+	playScript(t, distantShape(3, 16, time.Millisecond), func(w *world) {
+		apps, keys := w.ownClients(3), []string{"{t}a", "{t}b"}
+		var holding, ended sync.WaitGroup
+		holding.Add(len(keys))
+		for i, own := range keys {
+			ended.Go(func() {
+				ctx, runs := w.within(patience), 0
+				w.must(apps[i].Txn(ctx, func(tx *client.Tx) error {
+					_, err := tx.Get(ctx, own)
+					tx.Put(own, nil)
+					switch runs++; runs {
+					case 1:
+						_, err = apps[2].Put(ctx, own, nil)
+					case 2:
+						holding.Done()
+						holding.Wait()
+						tx.Put(keys[1-i], nil)
+					}
+					return err
+				}))
+			})
+		}
+		holding.Wait()
+		began := time.Now()
+		if ended.Wait(); time.Since(began) > 500*time.Millisecond {
+			w.fail("the commits take %v", time.Since(began))
+		}
+	})
+}
+
+// The reservation covers the other keys, and reveals nothing about this one.
+func TestKeyThatMayOnlyBeWrittenSpoilsNoReservation(t *testing.T) {
+	securedScript(t, 1, 1, func(w *world) {
+		rival, ctx := w.nodes[0].admin, w.within(patience)
+		token, err := rival.CreateToken(ctx, api.TokenRequest{Name: "app", Read: []string{"hot"}, Write: []string{"hot", "audit"}})
+		w.must(err)
+		loser := w.clientOfToken(1, token.Token, true)
+		defer repeatRequests(w, 1, func(context.Context, int) {
+			_, err := rival.Put(w.t.Context(), "hot", nil)
+			w.must(err)
+			time.Sleep(20 * time.Millisecond)
+		})()
+		runs := 0
+		err = loser.Txn(ctx, func(tx *client.Tx) error {
+			runs++
+			_, err := tx.Get(ctx, "hot")
+			time.Sleep(100 * time.Millisecond)
+			tx.Put("hot", nil)
+			tx.Put("audit", nil)
+			return err
+		})
+		if err != nil || runs != 2 {
+			w.fail("the function has run %d times, want 2: %v", runs, err)
+		}
+		runs = 0
+		err = loser.Txn(ctx, func(tx *client.Tx) error {
+			if runs++; runs > 1 {
+				_, err := tx.Get(ctx, "audit")
+				return err
+			}
+			_, err := tx.Get(ctx, "hot/2")
+			tx.Put("audit", nil)
+			_, lost := rival.Put(ctx, "hot/2", nil)
+			return errors.Join(err, lost)
+		})
+		if !errors.Is(err, client.ErrForbidden) {
+			w.fail("a read without permission gets %v", err)
 		}
 	})
 }
