@@ -3065,6 +3065,10 @@ class _Contention:
                 self.hot.clear()
             self.hot[key] = _HOT_CALLS
 
+    def forget_hot(self, key: bytes) -> None:
+        with self._locked():
+            self.hot.pop(key, None)
+
     def take_hot(self, key: bytes) -> bool:
         """Reports whether a call should reserve key before its first run, and counts that call."""
         with self._locked():
@@ -3124,6 +3128,8 @@ class _Runs:
         self._waited = False  # The current run has waited for a slot or a reservation, successfully or not.
         self._place: Optional[_Place] = None
         self._asked: List[_ReservedKey] = []  # The current run has asked to reserve these.
+        self._hot_key: Optional[bytes] = None  # The current run has asked for this key only because it is hot.
+        self._hot_mutex = threading.Lock()  # It guards _hot_key, because the tasks of an AsyncTx may read at the same time.
         self.items: Dict[bytes, Optional[Item]] = {}  # These came with the reservation, and may be outdated. None is an absent key.
         self._ended = False
         self.reservation = ""  # This is the id of the reservation that the run holds.
@@ -3158,15 +3164,34 @@ class _Runs:
         for seconds in self.slot_waits(keys, granted, create=create):
             granted.wait(seconds)
 
+    def before_use(self, keys: Iterable[Optional[bytes]]) -> None:
+        """Gives up the reservation of a hot key if the run goes on to another key.
+
+        A transaction may have locked the other key, and wait for the hot one.
+        """
+        if not self._asked:
+            return
+        with self._hot_mutex:
+            if self._hot_key is not None and any(key != self._hot_key for key in keys):
+                self._contention.forget_hot(self._client._prefix + self._hot_key)
+                self.release()
+                self._hot_key = None
+                self._asked = []
+
     def before_read(self, keys: Sequence[bytes]) -> None:
+        self.before_use(keys)
         if self.must_queue(keys):
             self.await_slot(keys)
 
     def before_get(self, key: bytes) -> None:
         """Is before_read for a key that is read alone. It reserves a hot key."""
         self.before_read([key])
-        if self._contention.hot and not self._asked and self._contention.take_hot(self._client._prefix + key):
-            self._ask([_ReservedKey("key", key)])
+        if not self._contention.hot:
+            return
+        with self._hot_mutex:
+            if not self._asked and self._contention.take_hot(self._client._prefix + key):
+                self._ask([_ReservedKey("key", key)])
+                self._hot_key = key
 
     def before_commit(self) -> bool:
         """Reports False if other writers have made the call too late for writes.
@@ -3218,12 +3243,13 @@ class _Runs:
         """Asks for a reservation that outlasts the function. If none can, the other writers would wait in vain."""
         began = time.monotonic()
         self._asked = keys
+        self._hot_key = None
         self.items = {}
         self._waited = True
         least, most = _RESERVATION_TTLS
         wait = min(self._late - self._computed - began, _RESERVATION_WAIT)
         if wait >= 0.001 and self._computed < most:
-            with contextlib.suppress(Error):  # The run can do without. If the cause lasts, its reads report it.
+            with contextlib.suppress(Error, _NewToken):  # The run can do without. If the cause lasts, its reads report it.
                 self._request(keys, min(max(2 * self._computed, least), most), wait)
         self._started += time.monotonic() - began
         if self._ended:  # The task was canceled while this thread waited.
@@ -3245,9 +3271,14 @@ class _Runs:
     def release(self) -> None:
         """Ends the reservation, unless the commit has done that. It sends a request only if there is one."""
         reservation, self.reservation = self.reservation, ""
-        if reservation:
+        if not reservation:
+            return
+        outer = _interruption.set(None)  # The other writers must not wait for a task that was canceled.
+        try:
             with contextlib.suppress(Error):  # It expires anyway.
                 self._client._send(_Request("transaction", "DELETE", f"/v1/reservations/{reservation}"), _RESERVATION_TTLS[0])
+        finally:
+            _interruption.reset(outer)
 
     def _leave_queue(self) -> None:
         place, self._place = self._place, None
@@ -3279,6 +3310,7 @@ class Tx(_Operations):
         self._result: Optional[TxnResult] = None  # of its commit
         self._stale: Optional[_Stale] = None  # why check has failed: the function runs again, even if it has caught that error
         self._read: Dict[bytes, Optional[Item]] = {}
+        self._unconfirmed = False  # an item in _read has come with a reservation, so it may be outdated
         self._listed = Txn(client)  # has the conditions that list adds
         self._prefixes: List[bytes] = []  # of the calls of list
         self._refused_read = False  # a read has come too late, even if the function has caught that error
@@ -3299,8 +3331,9 @@ class Tx(_Operations):
                 return None if op.value is None else Item(_text(raw), op.value, 0)
         if raw not in self._read:
             self._runs.before_get(raw)
-        if raw in self._runs.items:
-            self._read.setdefault(raw, self._runs.items[raw])
+        if raw in (reserved := self._runs.items):
+            self._unconfirmed = True
+            self._read.setdefault(raw, reserved[raw])
         if raw not in self._read:
             # The tasks of an AsyncTx may read a key at the same time. All get the first result, which is the one that the commit checks.
             self._read.setdefault(raw, self._client.get(raw, timeout=self._left()))
@@ -3424,7 +3457,13 @@ class Tx(_Operations):
             raise failed from raised
 
     def _commit(self) -> None:
-        self._result = self._send(self._if, self._then, self._runs.reservation if self._then else "")
+        self._runs.before_use(op.key for op in self._then)
+        try:
+            self._result = self._send(self._if, self._then, self._runs.reservation if self._then else "")
+        except (InvalidRequestError, AccessDeniedError) as refused:  # The node has not looked at the conditions.
+            if self._unconfirmed:
+                self._check_reads(refused)
+            raise
 
     def _keys_to_reserve(self, stale: _Stale) -> List[_ReservedKey]:
         """Returns what the next run should reserve.
@@ -3439,7 +3478,7 @@ class Tx(_Operations):
         """Commits writes if nothing has changed that was read; otherwise it raises _Stale. Returns None if that needs no request."""
         if self._stale:
             raise self._stale
-        confirmed = not self._read or len(self._read) == 1 and not self._runs.items
+        confirmed = not self._read or len(self._read) == 1 and not self._unconfirmed
         if not writes and not conditions and not self._listed._if and confirmed:
             return None
         txn = Tx(self._client, self._runs)

@@ -6,6 +6,7 @@ import asyncio
 import concurrent.futures
 import threading
 import time
+from unittest import mock
 
 import ringkv
 from test_consume import GroupTest
@@ -108,3 +109,73 @@ class TestContention(GroupTest):
                 self.assertEqual(kv._blocking._contention.queues, {})
 
         asyncio.run(cancel_some())
+
+    def make_hot(self, kv):
+        """Has a call of kv lose, so that the next ones reserve the key "hot" before their first run."""
+        runs = []
+
+        def lose_once(_):
+            runs.append(1)
+            if len(runs) == 1:
+                self.kv.put("hot", "0")
+            return "1"
+
+        kv.update("hot", lose_once)
+
+    def requests_of(self, kv):
+        """Returns a list that gets the method of each request about a reservation, once that has been answered."""
+        methods, send = [], kv._sender.send
+
+        def note(request, *args):
+            answer = send(request, *args)
+            if request.target.startswith("/v1/reservations"):
+                methods.append(request.method)
+            return answer
+
+        patch = mock.patch.object(kv._sender, "send", note)
+        patch.start()
+        self.addCleanup(patch.stop)
+        return methods
+
+    def test_hot_key_is_given_up_before_another_key_is_used(self):
+        """Another transaction may have locked the other key, and wait for the hot one."""
+        uses = {
+            "get": lambda tx: tx.get("other"),
+            "get_many": lambda tx: tx.get_many(["other"]),
+            "list": lambda tx: tx.list("{other}"),
+            "put": lambda tx: tx.put("other", ""),
+        }
+        for name, use in uses.items():
+            with self.subTest(name):
+                kv = self.new_client()
+                self.make_hot(kv)
+                methods = self.requests_of(kv)
+                for _ in range(2):
+                    kv.run_transaction(lambda tx: tx.put("hot", plus_one(tx.get("hot"))) and use(tx))
+                self.assertEqual(methods, ["POST", "DELETE"])
+
+    def test_canceled_task_ends_the_reservation_that_comes_later(self):
+        async def cancel_waiter():
+            async with self.new_async_client() as kv:
+                blocking = kv._blocking
+                self.make_hot(blocking)
+                methods, send = self.requests_of(blocking), blocking._sender.send
+                granted, canceled, ended = threading.Event(), threading.Event(), threading.Event()
+
+                def answer_late(request, *args):
+                    try:
+                        return send(request, *args)
+                    finally:
+                        (granted if request.method == "POST" else ended).set()
+                        canceled.wait(PATIENCE)
+
+                with mock.patch.object(blocking._sender, "send", answer_late):
+                    task = asyncio.create_task(kv.update("hot", plus_one))
+                    await asyncio.to_thread(granted.wait, PATIENCE)
+                    task.cancel()
+                    await asyncio.wait([task])
+                    canceled.set()
+                    await asyncio.to_thread(ended.wait, PATIENCE)
+                self.assertEqual(methods, ["POST", "DELETE"])
+
+        asyncio.run(cancel_waiter())

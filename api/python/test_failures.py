@@ -122,6 +122,8 @@ def put_event(n: int) -> List[str]:
 
 READY = ["event: ready", 'data: {"cursor":"c0"}', "id: c0", ""]
 UNAVAILABLE = document("unavailable", status=503, detail="no majority", retryable=True, outcome="aborted")
+ABSENT = problem(404, "not_found", "")
+LOST = problem(412, "condition_failed", "aborted", failed=[{"in": "if", "index": 0, "key": "a", "version": 2}])
 COMMITTED = say(200, {"committed": True, "branch": "then", "results": [{"key": "a", "version": 7}]})
 
 
@@ -428,6 +430,24 @@ class TestFailures(unittest.TestCase):
         with self.replaced_token(server).lock("l", wait=60) as lock:
             self.assertEqual(lock.token, 42)
         self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer old", "Bearer new", "Bearer new"])
+
+    def test_transaction_goes_on_if_its_reservation_meets_a_new_token(self) -> None:
+        server = Fake(self, ABSENT, LOST, problem(401, "unauthorized", "aborted"), ABSENT, COMMITTED)
+        self.replaced_token(server).update("a", lambda _: "1")
+        self.assertEqual([r[2]["Authorization"] for r in server.requests], 3 * ["Bearer old"] + 2 * ["Bearer new"])
+
+    def test_refusal_does_not_count_after_an_outdated_item(self) -> None:
+        """A deposed leader has given the reservation."""
+        outdated = say(200, {"items": [{"key": "a", "value": "old", "version": 1}]})
+        server = Fake(self, ABSENT, LOST, outdated, problem(413, "too_large", "aborted"), LOST, say(200, {}), ABSENT, COMMITTED)
+        seen: List[Optional[bytes]] = []
+
+        def note(item: Optional[ringkv.Item]) -> str:
+            seen.append(item.value if item else None)
+            return "1"
+
+        self.client(server).update("a", note)
+        self.assertEqual(seen, [None, b"old", None])
 
     def test_forbidden_call_is_repeated_only_with_another_token(self) -> None:
         calls: List[Callable[[ringkv.Client], object]] = [

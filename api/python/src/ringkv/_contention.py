@@ -116,6 +116,10 @@ class _Contention:
                 self.hot.clear()
             self.hot[key] = _HOT_CALLS
 
+    def forget_hot(self, key: bytes) -> None:
+        with self._locked():
+            self.hot.pop(key, None)
+
     def take_hot(self, key: bytes) -> bool:
         """Reports whether a call should reserve key before its first run, and counts that call."""
         with self._locked():

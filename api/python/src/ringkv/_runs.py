@@ -8,15 +8,15 @@ import json
 import random
 import threading
 import time
-from typing import Dict, Iterator, List, NamedTuple, Optional, Protocol, Sequence
+from typing import Dict, Iterable, Iterator, List, NamedTuple, Optional, Protocol, Sequence
 
 from ._contention import _Contention, _Place
-from ._deadlines import _reserve
+from ._deadlines import _interruption, _reserve
 from ._encoding import _OCTETS, _bytes, _from_json, _go_duration, _json_field, _short, _text
 from ._errors import ConflictError, Error
 from ._hook import _attempted
 from ._protocols import _Reader
-from ._request import _Request
+from ._request import _NewToken, _Request
 from ._turns import _Waiter
 from ._values import Item
 
@@ -66,6 +66,8 @@ class _Runs:
         self._waited = False  # The current run has waited for a slot or a reservation, successfully or not.
         self._place: Optional[_Place] = None
         self._asked: List[_ReservedKey] = []  # The current run has asked to reserve these.
+        self._hot_key: Optional[bytes] = None  # The current run has asked for this key only because it is hot.
+        self._hot_mutex = threading.Lock()  # It guards _hot_key, because the tasks of an AsyncTx may read at the same time.
         self.items: Dict[bytes, Optional[Item]] = {}  # These came with the reservation, and may be outdated. None is an absent key.
         self._ended = False
         self.reservation = ""  # This is the id of the reservation that the run holds.
@@ -100,15 +102,34 @@ class _Runs:
         for seconds in self.slot_waits(keys, granted, create=create):
             granted.wait(seconds)
 
+    def before_use(self, keys: Iterable[Optional[bytes]]) -> None:
+        """Gives up the reservation of a hot key if the run goes on to another key.
+
+        A transaction may have locked the other key, and wait for the hot one.
+        """
+        if not self._asked:
+            return
+        with self._hot_mutex:
+            if self._hot_key is not None and any(key != self._hot_key for key in keys):
+                self._contention.forget_hot(self._client._prefix + self._hot_key)
+                self.release()
+                self._hot_key = None
+                self._asked = []
+
     def before_read(self, keys: Sequence[bytes]) -> None:
+        self.before_use(keys)
         if self.must_queue(keys):
             self.await_slot(keys)
 
     def before_get(self, key: bytes) -> None:
         """Is before_read for a key that is read alone. It reserves a hot key."""
         self.before_read([key])
-        if self._contention.hot and not self._asked and self._contention.take_hot(self._client._prefix + key):
-            self._ask([_ReservedKey("key", key)])
+        if not self._contention.hot:
+            return
+        with self._hot_mutex:
+            if not self._asked and self._contention.take_hot(self._client._prefix + key):
+                self._ask([_ReservedKey("key", key)])
+                self._hot_key = key
 
     def before_commit(self) -> bool:
         """Reports False if other writers have made the call too late for writes.
@@ -160,12 +181,13 @@ class _Runs:
         """Asks for a reservation that outlasts the function. If none can, the other writers would wait in vain."""
         began = time.monotonic()
         self._asked = keys
+        self._hot_key = None
         self.items = {}
         self._waited = True
         least, most = _RESERVATION_TTLS
         wait = min(self._late - self._computed - began, _RESERVATION_WAIT)
         if wait >= 0.001 and self._computed < most:
-            with contextlib.suppress(Error):  # The run can do without. If the cause lasts, its reads report it.
+            with contextlib.suppress(Error, _NewToken):  # The run can do without. If the cause lasts, its reads report it.
                 self._request(keys, min(max(2 * self._computed, least), most), wait)
         self._started += time.monotonic() - began
         if self._ended:  # The task was canceled while this thread waited.
@@ -187,9 +209,14 @@ class _Runs:
     def release(self) -> None:
         """Ends the reservation, unless the commit has done that. It sends a request only if there is one."""
         reservation, self.reservation = self.reservation, ""
-        if reservation:
+        if not reservation:
+            return
+        outer = _interruption.set(None)  # The other writers must not wait for a task that was canceled.
+        try:
             with contextlib.suppress(Error):  # It expires anyway.
                 self._client._send(_Request("transaction", "DELETE", f"/v1/reservations/{reservation}"), _RESERVATION_TTLS[0])
+        finally:
+            _interruption.reset(outer)
 
     def _leave_queue(self) -> None:
         place, self._place = self._place, None

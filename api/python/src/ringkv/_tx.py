@@ -6,7 +6,7 @@ import time
 from typing import Any, Callable, Dict, Iterable, List, Optional, Sequence, Set
 
 from ._encoding import OMITTED, Data, T, _OCTETS, _bytes, _entry_key, _entry_number, _has_tag, _key_list, _quoted, _text
-from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError
+from ._errors import AccessDeniedError, ConditionFailedError, ConflictError, Error, InvalidRequestError
 from ._functions import _refuse_coroutine, _refuse_generator_over
 from ._hook import _batched, _hooked
 from ._runs import _ReservedKey, _Runs, _Stale, _TxClient
@@ -29,6 +29,7 @@ class Tx(_Operations):
         self._result: Optional[TxnResult] = None  # of its commit
         self._stale: Optional[_Stale] = None  # why check has failed: the function runs again, even if it has caught that error
         self._read: Dict[bytes, Optional[Item]] = {}
+        self._unconfirmed = False  # an item in _read has come with a reservation, so it may be outdated
         self._listed = Txn(client)  # has the conditions that list adds
         self._prefixes: List[bytes] = []  # of the calls of list
         self._refused_read = False  # a read has come too late, even if the function has caught that error
@@ -49,8 +50,9 @@ class Tx(_Operations):
                 return None if op.value is None else Item(_text(raw), op.value, 0)
         if raw not in self._read:
             self._runs.before_get(raw)
-        if raw in self._runs.items:
-            self._read.setdefault(raw, self._runs.items[raw])
+        if raw in (reserved := self._runs.items):
+            self._unconfirmed = True
+            self._read.setdefault(raw, reserved[raw])
         if raw not in self._read:
             # The tasks of an AsyncTx may read a key at the same time. All get the first result, which is the one that the commit checks.
             self._read.setdefault(raw, self._client.get(raw, timeout=self._left()))
@@ -174,7 +176,13 @@ class Tx(_Operations):
             raise failed from raised
 
     def _commit(self) -> None:
-        self._result = self._send(self._if, self._then, self._runs.reservation if self._then else "")
+        self._runs.before_use(op.key for op in self._then)
+        try:
+            self._result = self._send(self._if, self._then, self._runs.reservation if self._then else "")
+        except (InvalidRequestError, AccessDeniedError) as refused:  # The node has not looked at the conditions.
+            if self._unconfirmed:
+                self._check_reads(refused)
+            raise
 
     def _keys_to_reserve(self, stale: _Stale) -> List[_ReservedKey]:
         """Returns what the next run should reserve.
@@ -189,7 +197,7 @@ class Tx(_Operations):
         """Commits writes if nothing has changed that was read; otherwise it raises _Stale. Returns None if that needs no request."""
         if self._stale:
             raise self._stale
-        confirmed = not self._read or len(self._read) == 1 and not self._runs.items
+        confirmed = not self._read or len(self._read) == 1 and not self._unconfirmed
         if not writes and not conditions and not self._listed._if and confirmed:
             return None
         txn = Tx(self._client, self._runs)
