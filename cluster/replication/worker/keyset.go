@@ -36,3 +36,15 @@ func (s keySet) overlaps(other keySet) bool {
 	return slices.ContainsFunc(other.keys, s.has) || slices.ContainsFunc(other.prefixes, s.hasPrefixOf) ||
 		len(other.prefixes) > 0 && (slices.ContainsFunc(s.keys, other.hasPrefixOf) || slices.ContainsFunc(s.prefixes, other.hasPrefixOf))
 }
+
+// memory estimates the bytes of a reservation of s.
+func (s keySet) memory() int {
+	const perReservation, perName = 1024, 128
+	size := perReservation
+	for _, names := range [][][]byte{s.keys, s.prefixes} {
+		for _, name := range names {
+			size += perName + 2*len(name) // reservations.byKey has a copy
+		}
+	}
+	return size
+}

@@ -41,6 +41,7 @@ type leaderShared struct {
 	commitLatency time.Duration        // moving average, from proposing to applying
 	roundTrip     time.Duration        // the longest one to another node
 	roundTripTick int                  // at which roundTrip was read
+	reservedBytes int                  // the memory of all reservations that are in force
 	conflicts     hotkeys.Log          // of writes and transactions that waited for a key
 	decisions     []lockqueue.Decision // reused memory
 }
@@ -63,7 +64,7 @@ func (l *leader) close(err error) {
 		l.g.finish(op, err)
 	}
 	l.commits = nil
-	l.reserved.close(err)
+	l.closeReservations(err)
 	for _, r := range l.lockQueue.Clear(nil) {
 		if op, ok := r.Owner.(*Op); ok {
 			op.finish(err)

@@ -52,6 +52,10 @@ type ReservedKeys struct {
 // maxDelayed limits the requests behind one reservation. Further writes pass it, and further reservations are refused.
 const maxDelayed = 4096
 
+// maxReservedBytes limits the memory of the reservations on a node. Beyond it those of clients are refused: they outlast their requests, so
+// no other budget counts them.
+const maxReservedBytes = 16 << 20
+
 // maxCanceled limits reservations.canceled. The oldest is dropped.
 const maxCanceled = 256
 
@@ -60,6 +64,7 @@ type reservation struct {
 	Reservation
 	keySet
 
+	size    int  // its part of leaderShared.reservedBytes; 0 once it has ended
 	read    *Op  // nil once the earlier writes are applied
 	used    bool // the holder's transaction has arrived
 	until   time.Duration
@@ -148,7 +153,13 @@ func (l *leader) tryReservation(d delayedOp) {
 		op.Waited = waited
 		return
 	}
-	r := &reservation{Reservation: *op.Reserve, keySet: d.wanted, read: op, until: l.now + op.Reserve.Limit}
+	size := d.wanted.memory()
+	if op.Reserve.Node == 0 && l.shared.reservedBytes+size > maxReservedBytes {
+		op.finish(ErrLocked)
+		return
+	}
+	l.shared.reservedBytes += size
+	r := &reservation{Reservation: *op.Reserve, keySet: d.wanted, size: size, read: op, until: l.now + op.Reserve.Limit}
 	if s.byKey == nil {
 		s.byKey = make(map[string]*reservation)
 	}
@@ -296,6 +307,8 @@ func (w *Worker) EndReservation(p ring.PartitionID, which Reservation) {
 // reservation of its key, however many are queued. And a request that holds keys in a lower partition does not begin at the end of a long
 // queue, while those keys are idle.
 func (l *leader) endReservation(r *reservation) {
+	l.shared.reservedBytes -= r.size
+	r.size = 0
 	isEnded := func(other *reservation) bool { return other == r }
 	l.reserved.all = slices.DeleteFunc(l.reserved.all, isEnded)
 	l.reserved.prefixed = slices.DeleteFunc(l.reserved.prefixed, isEnded)
@@ -344,9 +357,11 @@ func (l *leader) expireReservations() {
 	l.grantReservations()
 }
 
-// close fails all requests. They have had no effect.
-func (s *reservations) close(err error) {
-	for _, r := range s.all {
+// closeReservations fails all requests. They have had no effect.
+func (l *leader) closeReservations(err error) {
+	for _, r := range l.reserved.all {
+		l.shared.reservedBytes -= r.size
+		r.size = 0
 		if r.read != nil {
 			r.read.finish(err)
 		}
@@ -355,5 +370,5 @@ func (s *reservations) close(err error) {
 		}
 		r.read, r.delayed = nil, nil
 	}
-	*s = reservations{}
+	l.reserved = reservations{}
 }

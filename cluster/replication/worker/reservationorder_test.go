@@ -1,6 +1,7 @@
 package worker_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -171,4 +172,29 @@ func TestReservationWaitsOnlyIfItOverlaps(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A client's reservation outlasts its request, so the budget of requests does not limit its memory.
+func TestMemoryOfReservationsIsLimited(t *testing.T) {
+	m, ticket := ready(t), uint64(0)
+	reserveMegabyte := func() *worker.Op {
+		ticket++
+		op := reserveForClient(ticket, 0)
+		for i := range 1024 {
+			op.Keys = append(op.Keys, fmt.Appendf(nil, "%512d%512d", ticket, i))
+		}
+		return op
+	}
+	first := reserveMegabyte()
+	m.askAndSettle(first)
+	for range 20 {
+		m.ask(reserveMegabyte())
+	}
+	refused := m.ask(reserveMegabyte())
+	m.settle()
+	refused.want(t, worker.ErrLocked)
+	m.worker.EndReservation(0, *first.Reserve)
+	granted := m.ask(reserveMegabyte())
+	m.settle()
+	granted.want(t, nil)
 }
