@@ -154,7 +154,7 @@ func (l *leader) tryReservation(d delayedOp) {
 		return
 	}
 	size := d.wanted.memory()
-	if op.Reserve.Node == 0 && l.shared.reservedBytes+size > maxReservedBytes {
+	if op.Reserve.OfClient() && l.shared.reservedBytes+size > maxReservedBytes {
 		op.finish(ErrLocked)
 		return
 	}
