@@ -16,11 +16,10 @@ import (
 // only its sending direction. Whether a write may still begin is decided sooner, by conns.Open.IsAbandoned.
 const halfCloseGrace = time.Second
 
-// endsWithInput reports whether r ends as soon as its client closes. A lock or a reservation that is granted to a client that has left
-// would block others for its TTL, and a watch would hold its place.
+// endsWithInput reports whether r ends as soon as its client closes. A lock that is granted to a client that has left would block others
+// for its TTL, and a watch would hold its place.
 func endsWithInput(r *http.Request) bool {
-	acquires := r.URL.Path == api.PathReservations || strings.HasPrefix(r.URL.Path, api.PathLocks+"/")
-	return r.URL.Path == api.PathWatch || r.Method == http.MethodPost && acquires
+	return r.URL.Path == api.PathWatch || r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, api.PathLocks+"/")
 }
 
 // receive is for a request that net/http serves. That reads the body only on demand, and cancels the request as soon as it finds the end of

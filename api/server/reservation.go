@@ -12,6 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server/conns"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/feature"
@@ -62,7 +63,7 @@ func (h *reservationHandler) reserve(c echo.Context) error {
 	switch {
 	case held == nil:
 		return writeJSON(c, http.StatusOK, api.Reservation{})
-	case r.Context().Err() != nil: // the client has left
+	case conns.Of(r.Context()).HasClosed(): // nobody would end the reservation
 		held.end()
 		return writeJSON(c, http.StatusOK, api.Reservation{})
 	}

@@ -43,7 +43,7 @@ func isSimple(method, target string) bool {
 		return true
 	case path == api.PathKV: // pages; http1 leaves a request for a stream to net/http
 		return true
-	case isIndexQuery(path):
+	case isIndexQuery(path), strings.HasPrefix(path, api.PathReservations):
 		return true
 	case strings.HasPrefix(path, api.PathLocks+"/"):
 		return method != http.MethodPost

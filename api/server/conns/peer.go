@@ -25,3 +25,6 @@ func (c *Open) peerState() network.PeerState {
 	}
 	return s
 }
+
+// HasClosed reports whether the client has closed the connection, or its sending direction. It is false for nil.
+func (c *Open) HasClosed() bool { return c != nil && c.peerState().Closed }

@@ -16,7 +16,7 @@ from ._encoding import _OCTETS, _bytes, _from_json, _go_duration, _json_field, _
 from ._errors import ConflictError, Error
 from ._hook import _attempted
 from ._protocols import _Reader
-from ._request import _NewToken, _Request
+from ._request import _Request
 from ._turns import _Waiter
 from ._values import Item
 
@@ -187,7 +187,7 @@ class _Runs:
         least, most = _RESERVATION_TTLS
         wait = min(self._late - self._computed - began, _RESERVATION_WAIT)
         if wait >= 0.001 and self._computed < most:
-            with contextlib.suppress(Error, _NewToken):  # The run can do without. If the cause lasts, its reads report it.
+            with contextlib.suppress(Error):  # The run can do without. If the cause lasts, its reads report it.
                 self._request(keys, min(max(2 * self._computed, least), most), wait)
         self._started += time.monotonic() - began
         if self._ended:  # The task was canceled while this thread waited.
@@ -196,7 +196,7 @@ class _Runs:
     def _request(self, keys: List[_ReservedKey], ttl: float, wait: float) -> None:
         names = [_json_field(key.kind, self._client._prefix + key.name, key.kind) for key in keys]
         body = json.dumps({"keys": names, "ttl": _go_duration(ttl)}).encode()
-        request = _Request("transaction", "POST", f"/v1/reservations?timeout={_go_duration(wait)}", body, wait=wait)
+        request = _Request("transaction", "POST", f"/v1/reservations?timeout={_go_duration(wait)}", body, slow=True)
         answer = self._client._send(request, max(self.deadline - time.monotonic(), 0.0)).json()
         self.reservation = answer.get("id", "")
         for fields in answer.get("items", []):
