@@ -3543,7 +3543,19 @@ components:
         items:
           description: Some of the reserved keys. An absent key has version 0. They may be outdated, so give the write a condition on each.
           type: array
-          items: {$ref: "#/components/schemas/Item"}
+          items:
+            description: The members are those of an `Item`.
+            type: object
+            required: [version]
+            properties:
+              key: {type: string}
+              key_b64: {type: string, contentEncoding: base64}
+              value: {type: string}
+              value_b64: {type: string, contentEncoding: base64}
+              version: {type: integer, minimum: 0}
+              ttl_ms: {type: integer, minimum: 1}
+              content_type: {type: string}
+              content_type_b64: {type: string, contentEncoding: base64}
     Item:
       description: Keys and values are strings if they are valid UTF-8; otherwise the `_b64` member has them in standard base64.
       type: object
