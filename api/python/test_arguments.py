@@ -87,7 +87,7 @@ class TestArguments(test_ringkv.NodesTest):
 
     def test_index_of_all_keys(self) -> None:
         self.assertRaisesRegex(ringkv.InvalidRequestError, "all_keys=True", self.kv.create_index, "everything", "", ["/n"])
-        self.assertRaisesRegex(ringkv.InvalidRequestError, "only one", self.kv.create_index, "everything", "a/", ["/n"], all_keys=True)
+        self.assertRaisesRegex(ringkv.InvalidRequestError, "every key", self.kv.create_index, "everything", "a/", ["/n"], all_keys=True)
         self.addCleanup(self.kv.drop_index, "everything")
         self.assertEqual(self.kv.create_index("everything", "", ["/n"], all_keys=True).prefix, "")
 

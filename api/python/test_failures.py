@@ -432,9 +432,9 @@ class TestFailures(unittest.TestCase):
         self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer old", "Bearer new", "Bearer new"])
 
     def test_transaction_goes_on_if_its_reservation_meets_a_new_token(self) -> None:
-        server = Fake(self, ABSENT, LOST, problem(401, "unauthorized", "aborted"), ABSENT, COMMITTED)
+        server = Fake(self, ABSENT, LOST, problem(401, "unauthorized", "aborted"), say(200, {}), ABSENT, COMMITTED)
         self.replaced_token(server).update("a", lambda _: "1")
-        self.assertEqual([r[2]["Authorization"] for r in server.requests], 3 * ["Bearer old"] + 2 * ["Bearer new"])
+        self.assertEqual([r[2]["Authorization"] for r in server.requests], 3 * ["Bearer old"] + 3 * ["Bearer new"])
 
     def test_refusal_does_not_count_after_an_outdated_item(self) -> None:
         """A deposed leader has given the reservation."""
