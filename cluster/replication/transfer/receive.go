@@ -127,7 +127,7 @@ func (t *Service) handleOffer(w http.ResponseWriter, r *http.Request) {
 	}
 	d, err := t.accept(remoteSnapshot{replica.ID(m.GetFrom()).Node(), group, r.PathValue("id"), entriesOf(r.Header)}, m)
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusConflict)
+		t.answer(w, err)
 		return
 	}
 	select {
@@ -146,7 +146,7 @@ func (t *Service) answer(w http.ResponseWriter, err error) {
 	switch {
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
-	case errors.Is(err, errBusy), t.cfg.Context.Err() != nil:
+	case errors.Is(err, errBusy), errors.Is(err, errReplaced), t.cfg.Context.Err() != nil:
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	case errors.Is(err, diskspace.ErrFull):
 		http.Error(w, err.Error(), http.StatusInsufficientStorage)

@@ -3,6 +3,7 @@ package transfer
 import (
 	"context"
 	"errors"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -60,5 +61,14 @@ func TestOffersOfOneGroup(t *testing.T) {
 	s.end(first, errReplaced)
 	if again, fresh, _, _ := offer("a", 5); fresh || again.err == nil {
 		t.Error("the end of a snapshot is forgotten")
+	}
+}
+
+// A change of leaders replaces snapshots. Their senders must neither warn nor report a failing job.
+func TestReplacedSnapshotIsNoFailure(t *testing.T) {
+	answer := httptest.NewRecorder()
+	New(Config{Context: t.Context()}).answer(answer, errReplaced)
+	if !isPostponed(&refusedError{status: answer.Code}) {
+		t.Errorf("the sender gets status %d, which counts as a failure", answer.Code)
 	}
 }
