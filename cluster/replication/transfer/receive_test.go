@@ -3,12 +3,15 @@ package transfer
 import (
 	"context"
 	"errors"
+	"net/http"
 	"net/http/httptest"
+	"sync"
 	"testing"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -66,9 +69,40 @@ func TestOffersOfOneGroup(t *testing.T) {
 
 // A change of leaders replaces snapshots. Their senders must neither warn nor report a failing job.
 func TestReplacedSnapshotIsNoFailure(t *testing.T) {
-	answer := httptest.NewRecorder()
-	New(Config{Context: t.Context()}).answer(answer, errReplaced)
-	if !isPostponed(&refusedError{status: answer.Code}) {
-		t.Errorf("the sender gets status %d, which counts as a failure", answer.Code)
+	peers := http.NewServeMux()
+	fetching := make(chan struct{})
+	peers.HandleFunc("GET /", func(_ http.ResponseWriter, r *http.Request) { // the leaders never send a piece
+		fetching <- struct{}{}
+		<-r.Context().Done()
+	})
+	server := httptest.NewServer(peers)
+	t.Cleanup(server.Close)
+	var tasks sync.WaitGroup
+	t.Cleanup(tasks.Wait)
+	node := New(Config{
+		Context: t.Context(), Go: tasks.Go, Files: newDir(t, worker.Normal), StallTimeout: time.Hour, Client: server.Client(),
+		Addr:         func(ring.NodeID) (string, error) { return server.Listener.Addr().String(), nil },
+		ClusterID:    func() string { return "test" },
+		LedElsewhere: func(ring.PartitionID) ring.NodeID { return 0 },
+	})
+	peers.HandleFunc("PUT "+basePath+"{group}/{id}", node.handleOffer)
+	offer := func(id string, term uint64) <-chan error {
+		answer := make(chan error, 1)
+		s := worker.OutgoingSnapshot{Group: testPartition, Message: &raftpb.Message{Type: new(raftpb.MsgSnap), Term: new(term)}}
+		view := &outgoingSnapshot{id: id}
+		view.touch()
+		tasks.Go(func() { answer <- node.offer(s, 1, view) })
+		return answer
+	}
+
+	first := offer("a", 5)
+	<-fetching
+	if err := <-offer("b", 4); !isPostponed(err) {
+		t.Errorf("an older leader's offer counts as a failure: %v", err)
+	}
+	offer("c", 6)
+	<-fetching
+	if err := <-first; !isPostponed(err) {
+		t.Errorf("the snapshot that a newer leader has replaced counts as a failure: %v", err)
 	}
 }

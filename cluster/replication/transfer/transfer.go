@@ -4,7 +4,7 @@
 // random ID and offers it. The member fetches the view in pieces of 1 MiB into a file, verifies and syncs the file, and then hands
 // the raft message to its worker. A member with a damaged replica fetches a snapshot in the same way.
 //
-//	PUT  /peer/v1/snapshot/{group}/{id}           leader to member; raft message in a header: 202 in progress, 204 done, 503 too many others
+//	PUT  /peer/v1/snapshot/{group}/{id}           leader to member; raft message in a header: 202 in progress, 204 done, 503 postponed
 //	GET  /peer/v1/snapshot/{group}/{id}?from=N    member to leader: a piece; 204 at the end, 410 if the view is closed
 //	POST /peer/v1/snapshot/{group}/copies         member with a damaged replica to leader: the ID of a new view
 //
