@@ -91,7 +91,6 @@ func (cfg *config) bySharedTxn(ctx context.Context, c *cluster, tr *trade, l loa
 
 // runTxn is byTxn with n clients.
 func (cfg *config) runTxn(ctx context.Context, c *cluster, tr *trade, l load, n int) (*result, error) {
-	l.cancelAtEnd = true // a caller that has lost may pause for many seconds
 	return cfg.runSDK(ctx, c, l, n, func(ctx context.Context, w *worker) error {
 		ops := tr.draw(w)
 		return w.store.(sdkStore).client.Txn(ctx, func(tx *client.Tx) error {

@@ -17,19 +17,18 @@ import (
 
 // load is a closed loop: each client sends its next request when it has the response to the last one.
 type load struct {
-	clients     int
-	keys        int
-	name        func(i int) string // of the keys that fill writes; default keyName
-	filler      []byte             // the value that fill writes; default: random ones
-	valueBytes  int
-	warmup      time.Duration
-	duration    time.Duration // measured after the warm-up
-	step        step
-	pause       time.Duration // of a client after each operation
-	countsWork  bool          // the result has the work of floods
-	noMemory    bool          // is not sampled: the metrics of 1,024 partitions cost as much as hundreds of requests
-	counted     bool          // the result has counts
-	cancelAtEnd bool          // requests that outlast the measured time are canceled, not awaited
+	clients    int
+	keys       int
+	name       func(i int) string // of the keys that fill writes; default keyName
+	filler     []byte             // the value that fill writes; default: random ones
+	valueBytes int
+	warmup     time.Duration
+	duration   time.Duration // measured after the warm-up
+	step       step
+	pause      time.Duration // of a client after each operation
+	countsWork bool          // the result has the work of floods
+	noMemory   bool          // is not sampled: the metrics of 1,024 partitions cost as much as hundreds of requests
+	counted    bool          // the result has counts
 }
 
 // step is the operation that all clients repeat.
@@ -181,7 +180,7 @@ func (l *load) run(ctx context.Context, c *cluster, stores []store) (*result, er
 	}
 	r, err := l.measure(ctx, c, &began)
 	ended.Store(true)
-	if err != nil || l.cancelAtEnd {
+	if err != nil {
 		cancel()
 	}
 	wg.Wait()
