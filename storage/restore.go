@@ -19,7 +19,7 @@ func (p *Partition) Restoring() bool { return p.meta.Restore.Loading }
 func (p *Partition) restore(b engine.Batch, c *command.Command) (command.Result, error) {
 	r := c.Restore
 	if r.Step.OfStandby() {
-		return p.standby(b, r)
+		return p.standby(b, r, c.Level)
 	}
 	done := command.Result{Status: command.StatusRestored}
 	state := &p.meta.Restore

@@ -1,6 +1,9 @@
 package storage
 
 import (
+	"bytes"
+
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -13,10 +16,10 @@ func (p *Partition) Standby() bool { return p.meta.Mode() == layout.Standby }
 
 // standby applies a step of a standby: see cluster/requests/consistentcut/DESIGN.md. A step that the state does not allow gives
 // StatusConditionFailed, and changes nothing.
-func (p *Partition) standby(b engine.Batch, r *command.Restore) (command.Result, error) {
+func (p *Partition) standby(b engine.Batch, r *command.Restore, level feature.Level) (command.Result, error) {
 	allowed := p.advanceStandby(r)
 	if allowed && r.Step == command.StandbyLoad {
-		if err := p.loadStep(b, r.Records); err != nil {
+		if err := p.loadStep(b, r.Records, level); err != nil {
 			return command.Result{}, err
 		}
 	}
@@ -113,7 +116,7 @@ func sealStandby(state *layout.Restore, seal *command.StandbyProgress) bool {
 }
 
 // loadStep records no changes. A step is not atomic, so watchers must not see it, and the promotion empties the change log anyway.
-func (p *Partition) loadStep(b engine.Batch, records []byte) error {
+func (p *Partition) loadStep(b engine.Batch, records []byte, level feature.Level) error {
 	recorder := p.recorder
 	p.recorder = change.Recorder{}
 	defer func() { p.recorder = recorder }()
@@ -122,7 +125,7 @@ func (p *Partition) loadStep(b engine.Batch, records []byte) error {
 		case rec.Item != nil:
 			return p.restoreItem(b, rec.Item)
 		case rec.Response != nil:
-			return p.replaceResponse(b, rec.Response)
+			return p.replaceResponse(b, rec.Response, level)
 		}
 		old, err := p.getLiveHead(b, rec.Deleted)
 		if err != nil || !old.Exists() {
@@ -134,12 +137,24 @@ func (p *Partition) loadStep(b engine.Batch, records []byte) error {
 
 // replaceResponse stores an idempotency key in place of an older one. The source may have forgotten that one, and used the key
 // for another request.
-func (p *Partition) replaceResponse(b engine.Batch, r *command.RestoredResponse) error {
-	old, _, found, err := readIdempotency(b, p.id, r.Hash)
-	if err == nil && found {
-		err = p.removeIdempotency(b, layout.IdempotencyExpiry{At: old.expiresAt, Hash: r.Hash})
-	}
+//
+// From feature.KeptResponses on, a response that is only repeated stays as it is. Its TTL would count from this load, so it would outlast
+// the time for which a vacuum waits.
+func (p *Partition) replaceResponse(b engine.Batch, r *command.RestoredResponse, level feature.Level) error {
+	old, inline, found, err := readIdempotency(b, p.id, r.Hash)
 	if err != nil {
+		return err
+	}
+	if !found {
+		return p.addResponse(b, r)
+	}
+	if level >= feature.KeptResponses && old.bodyHash == r.BodyHash {
+		stored, err := readResponse(b, p.id, &old, inline)
+		if err != nil || bytes.Equal(stored, r.Response) {
+			return err
+		}
+	}
+	if err := p.removeIdempotency(b, layout.IdempotencyExpiry{At: old.expiresAt, Hash: r.Hash}); err != nil {
 		return err
 	}
 	return p.addResponse(b, r)

@@ -251,7 +251,7 @@ func (r *Restorer) each(ctx context.Context, partitions int, fn func(ctx context
 func (r *Restorer) step(ctx context.Context, p ring.PartitionID, step command.Restore) (command.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
 	defer cancel()
-	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: levelOf(step.Step), Restore: &step})
+	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: r.levelOf(step.Step), Restore: &step})
 	res, err := r.cluster.apply(ctx, p, cmd)
 	switch {
 	case err != nil:
@@ -269,8 +269,10 @@ func (r *Restorer) step(ctx context.Context, p ring.PartitionID, step command.Re
 }
 
 // levelOf returns the feature level that the log entry of a step has.
-func levelOf(step command.RestoreStep) feature.Level {
+func (r *Restorer) levelOf(step command.RestoreStep) feature.Level {
 	switch {
+	case step == command.StandbyLoad && r.cfg.Level() >= feature.KeptResponses:
+		return feature.KeptResponses
 	case step.OfStandby():
 		return feature.Standbys
 	case step == command.RestoreSeal, step == command.RestoreUndo:
