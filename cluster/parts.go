@@ -140,6 +140,7 @@ func (n *Node) buildMonitor() {
 		MetadataBehind: n.tokens.Behind,
 		Archives:       func() []backups.Archive { return n.archives.List() },
 		Vacuums:        func() []vacuumstatus.Vacuum { return n.vacuums.Known() },
+		VacuumFailures: func() []vacuumstatus.Failure { return n.vacuums.Failures() },
 		ConsumerGroups: n.consumers.List,
 		Indexes:        n.indexes.Statuses,
 		Standby:        n.standbyHealth,

@@ -10,7 +10,7 @@ func (n *Node) Vacuums() *vacuum.Vacuums { return n.vacuums }
 func (n *Node) buildVacuums() {
 	n.vacuums = vacuum.New(vacuum.Config{
 		Context: n.ctx, Go: n.tasks.Go, Logger: n.logger, Router: n.router, Executor: n.executor, Store: n.store, Member: n.proc.IsMember,
-		Alive: n.liveness.Alive, Archives: n.archives.List, Standby: n.standby.Progress,
+		Level: n.peers.ClusterLevel, Alive: n.liveness.Alive, Archives: n.archives.List, Standby: n.standby.Progress,
 		DataDir: n.cfg.DataDir, DiskUsage: n.disk.Usage, View: n.engine.View, Tables: n.tables, Changes: n.changes, Readers: n.longReaders,
 	})
 }

@@ -384,7 +384,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "409":
           description: >-
-            `conflict`: writes and transactions prevented a snapshot within `timeout`; retry the request.
+            `conflict`: faults, such as the loss of a node, prevented a snapshot within `timeout`; retry the request.
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -392,7 +392,7 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#conflict
                 title: Conflict with other writers
                 status: 409
-                detail: "conflict: writes and transactions prevented a consistent snapshot of the range"
+                detail: "conflict: no consistent snapshot of the range was reached within the timeout"
                 code: conflict
                 retryable: true
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -1803,7 +1803,8 @@ paths:
         "408": {$ref: "#/components/responses/RequestTimeout"}
         "409":
           description: >-
-            `vacuum_refused`: the vacuum could not succeed now, and `detail` names the cause and the remedy.
+            `vacuum_refused`: the vacuum could not succeed now, and `detail` names the cause and the remedy. Health then has the
+            warning `vacuum_failed`.
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -1825,7 +1826,7 @@ paths:
       summary: Give up the vacuums that run or have failed
       description: The members stop within seconds. What they have erased stays erased. The request can be retried.
       responses:
-        "204": {description: No vacuum is unfinished.}
+        "204": {description: "No vacuum is unfinished, and the warning `vacuum_failed` has ended."}
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
@@ -3797,7 +3798,7 @@ components:
                 description: >-
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
                   damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions, job_failing,
-                  cpu_throttled, metadata_behind, archive_failing, archive_behind, wrong_address, redis_hangups,
+                  cpu_throttled, metadata_behind, archive_failing, archive_behind, wrong_address, redis_hangups, vacuum_failed,
                   busy_client, suspended, standby_behind, standby_failing, group_behind, group_stopped,
                   standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone, no_connection,
                   slowed_writes, refused_connections, index_unavailable and index_stalled. Later versions may have more.

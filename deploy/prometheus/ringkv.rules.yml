@@ -335,6 +335,26 @@ groups:
           description: Fix the error in the log of "ringkv archive run", and start it again if it has exited.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
 
+      - alert: RingkvVacuumFailed
+        expr: avg by (job) (ringkv_vacuum_failed) >= 0.5
+        labels:
+          severity: warning
+        annotations:
+          summary: A vacuum has failed or was refused. "ringkv status" says why.
+          description: Run "ringkv status", resolve the cause that it names, and run the vacuum again.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-vacuum-has-failed
+
+      # The cluster cannot know of a scheduler that does not reach it. The rule begins with the first completed vacuum. Remove it if you
+      # do not vacuum every week.
+      - alert: RingkvVacuumOverdue
+        expr: time() - (max by (job) (ringkv_vacuum_last_start_seconds{form="full"}) > 0) > 9 * 24 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: The last completed vacuum started {{ $value | humanizeDuration }} ago.
+          description: Run "ringkv status". If it shows no later vacuum, read the log of ringkv-vacuum.service or of your own scheduler.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-vacuum-is-overdue
+
       # As for archives, the lowest lag counts, and most nodes decide.
       - alert: RingkvConsumerGroupBehind
         expr: min by (job, group) (ringkv_consumer_group_lag_seconds) > max by (job, group) (ringkv_consumer_group_max_lag_seconds)

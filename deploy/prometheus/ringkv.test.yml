@@ -200,6 +200,24 @@ tests:
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
       - {alertname: RingkvArchiveFailing, eval_time: 12m, exp_alerts: []}
 
+  - name: a vacuum fails, and a node that is cut off does not learn that the next one succeeds
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_vacuum_failed{job="ringkv", instance="a"}', values: 0x4 1x4 0x5}
+      - {series: 'ringkv_vacuum_failed{job="ringkv", instance="b"}', values: 0x4 1x4 0x5}
+      - {series: 'ringkv_vacuum_failed{job="ringkv", instance="c"}', values: 0x4 1x10}
+    alert_rule_test:
+      - {alertname: RingkvVacuumFailed, eval_time: 4m, exp_alerts: []}
+      - alertname: RingkvVacuumFailed
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: ringkv, severity: warning}
+            exp_annotations:
+              summary: A vacuum has failed or was refused. "ringkv status" says why.
+              description: Run "ringkv status", resolve the cause that it names, and run the vacuum again.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-vacuum-has-failed
+      - {alertname: RingkvVacuumFailed, eval_time: 12m, exp_alerts: []}
+
   - name: the workers of a consumer group stop after five minutes
     interval: 15s
     input_series:

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 const (
@@ -25,6 +26,7 @@ const (
 
 // Run drives the vacuums while this node leads the metadata group, until ctx ends.
 func (v *Vacuums) Run(ctx context.Context) {
+	defer routine.Start(ctx, v.keepStoringRefusals)()
 	for range routine.Ticks(ctx, tickInterval) {
 		if s := v.due(); s != nil {
 			v.drive(ctx, s)
@@ -54,7 +56,8 @@ func (v *Vacuums) drive(ctx context.Context, s *stored) {
 			}
 		}
 	})()
-	d := &driver{Vacuums: v, vacuum: s, caller: v.newCaller(v.cfg.Router.State(), patience)}
+	own := *s
+	d := &driver{Vacuums: v, vacuum: &own, loads: s.Loads, caller: v.newCaller(v.cfg.Router.State(), patience)}
 	v.driver.Store(d)
 	defer v.driver.Store(nil)
 	failure := d.run(ctx)
@@ -73,17 +76,32 @@ func (v *Vacuums) drive(ctx context.Context, s *stored) {
 // driver takes one vacuum through its steps.
 type driver struct {
 	*Vacuums
-	vacuum *stored // as of the start of the driver
+	vacuum *stored // as of the start of the driver, or of the last time that mustRepeat has set it back
+	loads  loads
 	caller *caller
 }
 
 // run returns nil when the vacuum is complete. Its error is a sentence for the operator, unless ctx has ended.
 func (d *driver) run(ctx context.Context) error {
-	if !d.vacuum.Waited {
+	for {
 		if err := d.wait(ctx); err != nil {
 			return err
 		}
+		repeat, err := d.mustRepeat(ctx)
+		if err == nil && !repeat {
+			if err := d.erase(ctx); err != nil {
+				return err
+			}
+			repeat, err = d.mustRepeat(ctx)
+		}
+		if err != nil || !repeat {
+			return err
+		}
 	}
+}
+
+// erase has the members delete the files that may have something from before the end of the wait.
+func (d *driver) erase(ctx context.Context) error {
 	d.caller.setPlacement(d.cfg.Router.State()) // the placement may have changed during the wait, and must not from now on
 	switch d.vacuum.CutPlacement {
 	case 0:
@@ -125,20 +143,35 @@ func (d *driver) store(ctx context.Context, edit func(*record, *stored)) error {
 
 // wait returns when the state machines have nothing left that the vacuum must erase.
 func (d *driver) wait(ctx context.Context) error {
-	responses := d.vacuum.Responses
-	if responses == nil {
+	if d.vacuum.Waited {
+		return nil
+	}
+	if d.vacuum.Responses == nil {
 		d.caller.board.begin("purging expired keys and finished transactions")
+		d.caller.setPlacement(d.cfg.Router.State())
 		if _, err := d.caller.runCurrent(ctx, request{Task: taskPurge, Records: !d.vacuum.Now}); err != nil {
 			return err
 		}
 	}
+	if err := d.awaitResponses(ctx); err != nil {
+		return err
+	}
+	return d.store(ctx, func(_ *record, s *stored) {
+		s.Responses, s.WaitEnds, s.Waited = nil, time.Time{}, true
+		s.Loads = d.loads
+	})
+}
+
+// awaitResponses returns when the responses are gone that were stored at its first question.
+func (d *driver) awaitResponses(ctx context.Context) error {
+	responses := d.vacuum.Responses
 	for left := d.vacuum.WaitLeft(); !d.vacuum.Now; {
 		d.caller.board.begin("waiting for stored responses to expire")
-		if !routine.Sleep(ctx, left) {
-			return context.Cause(ctx)
+		if err := d.sleep(ctx, left); err != nil {
+			return err
 		}
 		d.caller.setPlacement(d.cfg.Router.State())
-		found, err := d.caller.runCurrent(ctx, request{Task: taskResponses, Responses: responses})
+		found, err := d.findResponses(ctx, responses)
 		if err != nil {
 			return err
 		}
@@ -150,11 +183,39 @@ func (d *driver) wait(ctx context.Context) error {
 			break
 		}
 		ends := time.Now().Add(left).UTC()
-		if err := d.store(ctx, func(_ *record, s *stored) { s.Responses, s.WaitEnds = responses, ends }); err != nil {
+		if err := d.store(ctx, func(_ *record, s *stored) { s.Responses, s.WaitEnds, s.Loads = responses, ends, d.loads }); err != nil {
 			return err
 		}
 	}
-	return d.store(ctx, func(_ *record, s *stored) { s.Responses, s.WaitEnds, s.Waited = nil, time.Time{}, true })
+	return nil
+}
+
+// findResponses runs taskResponses. In a standby, the first question also allows for the loads that are on time.
+func (d *driver) findResponses(ctx context.Context, awaited map[ring.PartitionID]command.Millis) (result, error) {
+	ask := func() (result, error) {
+		return d.caller.runCurrent(ctx, request{Task: taskResponses, Responses: awaited})
+	}
+	if awaited != nil || !d.vacuum.watchesLoads() {
+		return ask()
+	}
+	if err := d.lookAtLoads(ctx); err != nil {
+		return result{}, err
+	}
+	d.loads.Repeated = false // the question finds all that was loaded so far
+	found, err := ask()
+	if err != nil {
+		return result{}, err
+	}
+	if d.loads.Until.IsZero() {
+		d.loads.Until = time.Now().Add(found.WaitLeft).UTC()
+	}
+	if found.WaitLeft > 0 && !d.loads.Over {
+		found.WaitLeft += onTime
+		for p := range found.Responses {
+			found.Responses[p] += command.Millis(onTime.Milliseconds())
+		}
+	}
+	return found, nil
 }
 
 // cutLogs has all members drop their raft logs and change logs up to one index for each partition.

@@ -29,6 +29,7 @@ type stored struct {
 	// known, and once Waited is set.
 	Responses map[ring.PartitionID]command.Millis `json:"responses,omitempty"`
 	Waited    bool                                `json:"waited,omitempty"`
+	Loads     loads                               `json:"loads,omitzero"` // only if watchesLoads
 
 	// CutPlacement identifies the placement under which this attempt has cut the logs. It is 0 until then.
 	CutPlacement uint64        `json:"cut_placement,omitempty"`
@@ -42,12 +43,19 @@ func (s *stored) unfinished() bool {
 	return s.State == vacuumstatus.Running || s.State == vacuumstatus.Failed
 }
 
-// covers reports whether a completed vacuum has erased all that another one would. api.Vacuum.Covers has the same rule.
-func (s *stored) covers(other *stored) bool { return s.Number >= other.Number && (!s.Now || other.Now) }
-
 // record has, for each of the two forms, the last vacuum and the last completed one, unless a later one covers them. The oldest is first.
 type record struct {
 	Vacuums []stored `json:"vacuums"`
+	// Failures has at most one for each form. It stays while the vacuum is run again, until a completed one covers it, or until Cancel.
+	Failures []vacuumstatus.Failure `json:"failures,omitempty"`
+}
+
+func decodeRecord(value []byte) (r record, _ error) {
+	if err := json.Unmarshal(value, &r); err != nil {
+		return record{}, fmt.Errorf("decode the vacuums: %w", err)
+	}
+	r.addUnnotedFailures()
+	return r, nil
 }
 
 // running returns the running vacuum of a form, or nil.
@@ -64,26 +72,41 @@ func (r record) find(match func(*stored) bool) *stored {
 	return nil
 }
 
+// resumable returns the vacuum that a start of a form resumes, or nil.
+func (r record) resumable(now bool) *stored {
+	return r.find(func(s *stored) bool { return !now && !s.Now && s.unfinished() })
+}
+
+// numberFor returns the number of the vacuum that runs after a start of a form.
+func (r record) numberFor(now bool) uint64 {
+	if old := r.resumable(now); old != nil {
+		return old.Number
+	}
+	if n := len(r.Vacuums); n > 0 {
+		return r.Vacuums[n-1].Number + 1
+	}
+	return 1
+}
+
 // start adds a vacuum, or resumes the unfinished one that waits. It returns the vacuum that runs then.
 func (r *record) start(fresh vacuumstatus.Vacuum) (_ vacuumstatus.Vacuum, resumed bool) {
-	if old := r.find(func(s *stored) bool { return !fresh.Now && !s.Now && s.unfinished() }); old != nil {
+	if old := r.resumable(fresh.Now); old != nil {
 		if old.State == vacuumstatus.Failed {
 			old.State, old.Attempt = vacuumstatus.Running, old.Attempt+1
 			old.Ended, old.Cause = time.Time{}, ""
 		}
 		return old.Vacuum, true
 	}
-	fresh.Number = 1
-	if n := len(r.Vacuums); n > 0 {
-		fresh.Number = r.Vacuums[n-1].Number + 1
-	}
+	fresh.Number = r.numberFor(fresh.Now)
 	r.Vacuums = slices.DeleteFunc(r.Vacuums, func(s stored) bool { return s.Now == fresh.Now && s.State != vacuumstatus.Completed })
 	r.Vacuums = append(r.Vacuums, stored{Vacuum: fresh})
 	return fresh, false
 }
 
-// cancel ends the unfinished vacuums, and reports whether there were any.
+// cancel ends the unfinished vacuums and forgets the failures. It reports whether there were any.
 func (r *record) cancel(now time.Time) (changed bool) {
+	changed = len(r.Failures) > 0
+	r.Failures = nil
 	for i := range r.Vacuums {
 		if s := &r.Vacuums[i]; s.unfinished() {
 			*s = stored{Vacuum: s.Vacuum}
@@ -100,11 +123,13 @@ func (r *record) end(s *stored, now time.Time, failure error) {
 	s.Ended, s.CutPlacement, s.Compacted = now, 0, nil
 	if failure != nil {
 		s.State, s.Cause = vacuumstatus.Failed, failure.Error()
+		r.noteFailure(s.failure())
 		return
 	}
-	s.State = vacuumstatus.Completed
+	s.State, s.Loads = vacuumstatus.Completed, loads{}
 	done := *s
-	r.Vacuums = slices.DeleteFunc(r.Vacuums, func(other stored) bool { return other.Number != done.Number && done.covers(&other) })
+	r.Vacuums = slices.DeleteFunc(r.Vacuums, func(other stored) bool { return other.Number != done.Number && done.Covers(other.Number, other.Now) })
+	r.Failures = slices.DeleteFunc(r.Failures, func(f vacuumstatus.Failure) bool { return done.Covers(f.Number, f.Now) })
 }
 
 // localRecord returns the record in this node's replica. It is empty if that is unreadable, which health reports by itself.
@@ -115,8 +140,8 @@ func (v *Vacuums) localRecord() (r record) {
 	view := v.cfg.View()
 	defer view.Close()
 	item, err := storage.Get(view, ring.MetaPartition, []byte(metaKey))
-	if err != nil || json.Unmarshal(item.Value, &r) != nil {
-		return record{}
+	if err == nil {
+		r, _ = decodeRecord(item.Value)
 	}
 	return r
 }
@@ -150,8 +175,6 @@ func (v *Vacuums) readRecord(ctx context.Context) (r record, unchanged command.C
 	if err != nil {
 		return r, unchanged, err
 	}
-	if err := json.Unmarshal(item.Value, &r); err != nil {
-		return r, unchanged, fmt.Errorf("decode the vacuums: %w", err)
-	}
-	return r, command.Condition{IfMatch: []command.Version{item.Version}}, nil
+	r, err = decodeRecord(item.Value)
+	return r, command.Condition{IfMatch: []command.Version{item.Version}}, err
 }

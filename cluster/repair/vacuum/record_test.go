@@ -30,6 +30,8 @@ func play(t *testing.T, events string) (r record) {
 			r.end(r.running(now), at, nil)
 		case "fail":
 			r.end(r.running(now), at, errors.New("a cause"))
+		case "refuse":
+			r.noteFailure(vacuumstatus.Failure{Number: r.numberFor(now), Now: now, Refused: true, Time: at})
 		case "cancel":
 			r.cancel(at)
 		default:
@@ -71,6 +73,45 @@ func TestRecordTransitions(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestFailuresLastUntilAVacuumCoversThem(t *testing.T) {
+	for events, want := range map[string]string{
+		"refuse full":                                                   "full",
+		"refuse full, refuse full, refuse now":                          "full now",
+		"refuse full, start full":                                       "full",
+		"refuse full, start full, complete full":                        "",
+		"refuse full, start now, complete now":                          "full",
+		"refuse now, start full, complete full":                         "",
+		"refuse now, refuse full, cancel":                               "",
+		"start now, fail now, start now":                                "now",
+		"start now, complete now, refuse now":                           "now",
+		"start full, refuse now, complete full":                         "now", // it has started before the request
+		"start full, fail full, start full":                             "full",
+		"start full, fail full, refuse full, start full, complete full": "",
+	} {
+		var forms []string
+		for _, f := range play(t, events).Failures {
+			forms = append(forms, map[bool]string{false: "full", true: "now"}[f.Now])
+		}
+		if got := strings.Join(forms, " "); got != want {
+			t.Errorf("%s: got %q, want %q", events, got, want)
+		}
+	}
+}
+
+func TestRefusalThatIsStoredAfterASuccessIsDropped(t *testing.T) {
+	r := play(t, "start full, complete full")
+	if r.noteFailure(vacuumstatus.Failure{Number: 1, Refused: true}) || len(r.Failures) > 0 {
+		t.Errorf("the failures are %+v", r.Failures)
+	}
+}
+
+func TestFailureThatTheLatestReleaseHasStored(t *testing.T) {
+	r, err := decodeRecord([]byte(`{"vacuums":[{"number":7,"attempt":1,"state":"failed","cause":"n3 is down"}]}`))
+	if want := []vacuumstatus.Failure{{Number: 7, Cause: "n3 is down"}}; err != nil || !reflect.DeepEqual(r.Failures, want) {
+		t.Errorf("the failures are %+v, %v", r.Failures, err)
 	}
 }
 

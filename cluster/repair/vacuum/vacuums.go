@@ -21,6 +21,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -31,6 +32,8 @@ import (
 const (
 	// startPatience is how long an obstacle may last before Start refuses. A client waits meanwhile.
 	startPatience = 2 * time.Second
+	// refusalTimeout is how long a client that is refused waits until that is stored.
+	refusalTimeout = time.Second
 	// progressTimeout is how long List waits for the driver.
 	progressTimeout = 3 * time.Second
 )
@@ -45,6 +48,7 @@ type Config struct {
 	Executor *executor.Executor
 	Store    *keys.Store
 	Member   func() bool
+	Level    func() feature.Level      // of the cluster
 	Alive    func(id ring.NodeID) bool // whether some node reaches another one
 	Archives func() []backups.Archive
 	Standby  func(context.Context) (standby.Status, error)
@@ -66,6 +70,7 @@ type Vacuums struct {
 	taskMethod     router.Method[request, answer]
 	progressMethod router.Method[struct{}, progress]
 	driver         atomic.Pointer[driver] // nil unless this node drives a vacuum
+	unstored       refusals
 }
 
 // New returns the Vacuums of a node. It must be called before the transport starts. Run must run once the node is a member.
@@ -80,7 +85,7 @@ func New(cfg Config) *Vacuums {
 // Start starts a vacuum, and returns once that is stored. With now it skips the wait for stored responses and transaction records, and
 // replaces an unfinished vacuum of that form. Without now it resumes an unfinished one instead, which keeps its start.
 //
-// Errors: ErrRefused, router.ErrNotMember, and those of a write.
+// Errors: ErrRefused, which Failures shows too; router.ErrNotMember, and those of a write.
 func (v *Vacuums) Start(ctx context.Context, now bool) (_ vacuumstatus.Vacuum, resumed bool, err error) {
 	started := time.Now().UTC()
 	if err := v.cfg.Router.CheckMember(); err != nil {
@@ -97,7 +102,10 @@ func (v *Vacuums) Start(ctx context.Context, now bool) (_ vacuumstatus.Vacuum, r
 	}
 	isStandby, err := v.checkStart(ctx)
 	if err != nil {
-		return vacuumstatus.Vacuum{}, false, err
+		if !errors.Is(ctx.Err(), context.Canceled) { // otherwise the client has left, and nothing is known to be wrong
+			v.noteRefusal(ctx, now, err)
+		}
+		return vacuumstatus.Vacuum{}, false, fmt.Errorf("%w: %s", vacuumstatus.ErrRefused, err.Error())
 	}
 	fresh := vacuumstatus.Vacuum{Attempt: 1, Now: now, Started: started, State: vacuumstatus.Running}
 	// The question for the restore point is a log entry, which would put the cut after the cursors of an idle partition. So only a standby
@@ -121,10 +129,7 @@ func (v *Vacuums) checkStart(ctx context.Context) (isStandby bool, _ error) {
 	if err == nil {
 		err = checkArchives(v.cfg.Archives())
 	}
-	if err != nil {
-		return false, fmt.Errorf("%w: %s", vacuumstatus.ErrRefused, err.Error())
-	}
-	return found.Standby, nil
+	return found.Standby, err
 }
 
 // loadedPoint returns the last restore point that a standby has loaded completely. It returns nil if the cluster is no standby.
@@ -139,8 +144,8 @@ func (v *Vacuums) loadedPoint(ctx context.Context) (*standby.Point, error) {
 	return &status.Applied, nil
 }
 
-// Cancel gives up the unfinished vacuums. The members stop within seconds, and what they have erased stays erased. Errors:
-// router.ErrNotMember, and those of a write.
+// Cancel gives up the unfinished vacuums, and empties Failures. The members stop within seconds, and what they have erased stays erased.
+// Errors: router.ErrNotMember, and those of a write.
 func (v *Vacuums) Cancel(ctx context.Context) error {
 	if v.cfg.Router.State() == nil {
 		return router.ErrNotMember
@@ -190,10 +195,11 @@ func (v *Vacuums) whoIsDown() (text string) {
 	return text
 }
 
-// Metrics returns the starts of the last completed vacuums.
+// Metrics returns the starts of the last completed vacuums, and whether one has failed.
 func (v *Vacuums) Metrics() []metric.Sample {
+	r := v.localRecord()
 	var full, either int64
-	for _, x := range v.Known() {
+	for _, x := range r.Vacuums {
 		if x.State == vacuumstatus.Completed {
 			either = max(either, x.Started.Unix())
 		}
@@ -205,5 +211,6 @@ func (v *Vacuums) Metrics() []metric.Sample {
 		return metric.Gauge("ringkv_vacuum_last_start_seconds", start,
 			"Start of the last completed vacuum in Unix time; 0 before the first. full: without --now; any: with or without it.", "form", form)
 	}
-	return []metric.Sample{sample("full", full), sample("any", either)}
+	failed := metric.Flag("ringkv_vacuum_failed", len(r.Failures) > 0, "1 from a failed or refused vacuum until one succeeds in its place.")
+	return []metric.Sample{sample("full", full), sample("any", either), failed}
 }

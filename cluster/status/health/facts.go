@@ -26,7 +26,9 @@ type Facts struct {
 	Metadata   Partition // the group that stores members and placement
 	Archives   []backups.Archive
 	Vacuums    []vacuumstatus.Vacuum // the oldest first
-	Standby    Standby               // counts only if the Figures of some node say that the cluster is one
+	// VacuumFailures are those that no completed vacuum has made up for.
+	VacuumFailures []vacuumstatus.Failure
+	Standby        Standby // counts only if the Figures of some node say that the cluster is one
 	// ZonesPending says that the placement ignores zones until every node has one.
 	ZonesPending bool
 	// ConsumerGroups are the monitored ones, by their positions.

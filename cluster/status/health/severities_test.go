@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backups"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/status/health"
+	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/traffic"
 	"github.com/ringkv/ringkv/storage/jobs"
@@ -49,6 +50,7 @@ var problemOf = map[string]string{
 	"RingkvConsumerGroupStopped": "group_stopped",
 	"RingkvIndexUnavailable":     "index_unavailable",
 	"RingkvIndexStalled":         "index_stalled",
+	"RingkvVacuumFailed":         "vacuum_failed",
 	"RingkvJobFailing":           "job_failing",
 	"RingkvMixedVersions":        "mixed_versions",
 	"RingkvUnequalReplicas":      "unequal_replicas",
@@ -57,7 +59,7 @@ var problemOf = map[string]string{
 
 // onlyAlerts are alerts without a problem on the dashboard: no node answers there either, the problem has ended, or only Prometheus
 // knows what the cluster should be.
-var onlyAlerts = []string{"RingkvNoNodeAnswers", "RingkvReplacedReplicas", "RingkvStandbyMissing"}
+var onlyAlerts = []string{"RingkvNoNodeAnswers", "RingkvReplacedReplicas", "RingkvStandbyMissing", "RingkvVacuumOverdue"}
 
 // withoutAlert are the problems that only health reports, since no metric has them. Clients do not notice the first. The consequences of
 // the second have alerts. The third is how ringkv gets a missing replica back, so it wakes nobody.
@@ -153,6 +155,7 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) {
 		f.Nodes[1].Figures.Shortage = &traffic.Shortage{Refused: []traffic.Incidents{{Client: "shop", Count: 1}}}
 	},
+	func(f *health.Facts) { f.VacuumFailures = []vacuumstatus.Failure{{Cause: "n3 is down"}} },
 	func(f *health.Facts) { f.UnequalReplicas = new(1) },
 	func(f *health.Facts) { f.Copies = []health.Copy{{Paced: true}} },
 	func(f *health.Facts) { f.Nodes[1].Figures.DamagedReplicas = 1 },

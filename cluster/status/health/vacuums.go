@@ -1,14 +1,15 @@
 package health
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
 )
 
-// checkVacuums has a line for each vacuum that was not canceled. A failed one is no problem, because it affects no client. Whoever must
-// erase data alerts on the age of the last completed one, which also finds a scheduler that does not run.
+// checkVacuums has a line for each vacuum that was not canceled. It warns from a failure or a refusal until a vacuum has made up for it.
 func checkVacuums(f *Facts) (Check, []Problem) {
 	var lines []string
 	for _, v := range f.Vacuums {
@@ -16,26 +17,64 @@ func checkVacuums(f *Facts) (Check, []Problem) {
 			lines = append(lines, vacuumText(&v))
 		}
 	}
-	return Check{Code: "vacuum", State: OK, Summary: strings.Join(lines, "\n")}, nil
+	var problems []Problem
+	for _, failure := range f.VacuumFailures {
+		if failure.Refused {
+			lines = append(lines, "refused "+vacuumTime(failure.Time)+withNow(failure.Now))
+		}
+		problems = append(problems, vacuumFailed(f, &failure))
+	}
+	return Check{Code: "vacuum", State: OK, Summary: strings.Join(lines, "\n")}, problems
+}
+
+func vacuumFailed(f *Facts, failure *vacuumstatus.Failure) Problem {
+	what, command := "has failed", "vacuum"
+	if failure.Refused {
+		what = "was refused"
+	}
+	if failure.Now {
+		command += " --now"
+	}
+	p := Problem{
+		Code: "vacuum_failed", State: Warning, Since: failure.Time,
+		Summary: fmt.Sprintf("A vacuum%s %s.", withNow(failure.Now), what),
+		Effect:  "Clients are not affected. Deleted data may still be in the files of the nodes.",
+		Steps: []Step{
+			{Text: "The cause was: " + failure.Cause + ". When that is resolved, run the vacuum again.", Action: command},
+			{Text: "If the data need not be erased, give the vacuum up.", Action: "vacuum --cancel"},
+		},
+	}
+	isRunAgain := slices.ContainsFunc(f.Vacuums, func(v vacuumstatus.Vacuum) bool {
+		return v.State == vacuumstatus.Running && v.Covers(failure.Number, failure.Now)
+	})
+	if isRunAgain {
+		p.Steps = []Step{{Text: "Wait for the vacuum that is running now. The warning ends when it is complete."}}
+	}
+	return p
+}
+
+func vacuumTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+func withNow(now bool) string {
+	if now {
+		return " with --now"
+	}
+	return ""
 }
 
 func vacuumText(v *vacuumstatus.Vacuum) string {
-	format := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
-	text := "started " + format(v.Started)
-	if v.Now {
-		text += " with --now"
-	}
+	text := "started " + vacuumTime(v.Started) + withNow(v.Now)
 	switch {
 	case v.Standby != nil && v.Standby.Cursor == "":
 		text += " before the first restore point was loaded"
 	case v.Standby != nil:
-		text += " at the restore point of " + format(v.Standby.Time)
+		text += " at the restore point of " + vacuumTime(v.Standby.Time)
 	}
 	switch {
 	case v.State == vacuumstatus.Completed:
-		return text + ", completed " + format(v.Ended)
+		return text + ", completed " + vacuumTime(v.Ended)
 	case v.State == vacuumstatus.Failed:
-		return text + ", failed " + format(v.Ended) + " and must be run again. The cause was: " + v.Cause
+		return text + ", failed " + vacuumTime(v.Ended) + " and must be run again. The cause was: " + v.Cause
 	case v.WaitLeft() > 0:
 		return text + ", waits " + about(v.WaitLeft()) + " more"
 	default:

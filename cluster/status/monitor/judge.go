@@ -133,7 +133,7 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 		f.Standby.HalfLoaded = status.Applying.Cursor != ""
 	}
 	if m.cfg.Vacuums != nil {
-		f.Vacuums = m.cfg.Vacuums()
+		f.Vacuums, f.VacuumFailures = m.cfg.Vacuums(), m.cfg.VacuumFailures()
 	}
 	if m.cfg.ConsumerGroups != nil {
 		f.ConsumerGroups = m.cfg.ConsumerGroups()

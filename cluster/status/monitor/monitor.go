@@ -68,6 +68,7 @@ type Config struct {
 
 	Archives          func() []backups.Archive
 	Vacuums           func() []vacuumstatus.Vacuum
+	VacuumFailures    func() []vacuumstatus.Failure // set if Vacuums is
 	ConsumerGroups    func() []reports.Group
 	Standby           func() health.Standby // without Keys
 	CertificateExpiry func() time.Time      // of HTTPS; nil: the node has no certificate that expires

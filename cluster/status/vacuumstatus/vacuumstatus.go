@@ -38,6 +38,18 @@ type Vacuum struct {
 	Progress string    `json:"-"`
 }
 
+// Covers reports whether v erases all that a vacuum with a number and a form would. api.Vacuum.Covers has the same rule.
+func (v *Vacuum) Covers(number uint64, now bool) bool { return v.Number >= number && (!v.Now || now) }
+
+// Failure is a vacuum that has failed, or a request for one that was refused.
+type Failure struct {
+	Number  uint64    `json:"number"` // that the vacuum has, or would have had
+	Now     bool      `json:"now,omitempty"`
+	Refused bool      `json:"refused,omitempty"`
+	Time    time.Time `json:"time"`
+	Cause   string    `json:"cause"` // with the remedy
+}
+
 // WaitLeft returns for how much longer the vacuum expects to wait for stored responses.
 func (v *Vacuum) WaitLeft() time.Duration {
 	if v.State != Running || v.WaitEnds.IsZero() {

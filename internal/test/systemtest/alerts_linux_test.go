@@ -42,6 +42,7 @@ func TestAlerts(t *testing.T) {
 	c := f.Client()
 	t.Cleanup(func() { _ = c.Close() })
 	w.prometheus = newPrometheus(f)
+	w.neglectVacuum(c) // first, because a vacuum waits for the responses of the later steps
 	w.interruptRestore(c)
 	w.neglectStandby(c)
 	w.suspend(c)

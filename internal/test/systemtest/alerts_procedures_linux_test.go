@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -56,6 +58,25 @@ func (w *alertWatch) neglectStandby(c *client.Client) {
 	w.wants("RingkvStandbyBehind")
 	w.wants("RingkvStandbyFailing")
 	if err := c.GiveUpRestore(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// neglectVacuum completes a vacuum, which is overdue at once by the rules of this test. The next one is refused until the alert fires.
+func (w *alertWatch) neglectVacuum(c *client.Client) {
+	t := w.f.T
+	t.Helper()
+	w.f.Ringkv("vacuum")
+	w.wants("RingkvVacuumOverdue")
+	dir := filepath.Join(datadir.Replaced(w.f.Nodes[0].Dir), "former")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.StartVacuum(t.Context(), api.VacuumRequest{}); !errors.Is(err, client.ErrVacuumRefused) {
+		t.Fatalf("a vacuum beside a former replica: %v", err)
+	}
+	w.wants("RingkvVacuumFailed")
+	if err := errors.Join(os.Remove(dir), c.CancelVacuums(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 }

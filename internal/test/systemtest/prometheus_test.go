@@ -64,7 +64,8 @@ func newPrometheus(f *fleet.Fleet) *prometheus {
 			f.T.Fatal(err)
 		}
 	}
-	edited("ringkv.rules.yml", `for: .*`, "for: 0s", `\.\*standby\.\*`, "ringkv", `>= 5 \* 60`, ">= 5")
+	edited("ringkv.rules.yml", `for: .*`, "for: 0s", `\.\*standby\.\*`, "ringkv", `>= 5 \* 60`, ">= 5",
+		`> 9 \* 24 \* 3600`, "> 0")
 	edited("prometheus.yml", `(scrape|evaluation)_interval: 15s`, "${1}_interval: 1s", `targets: .*`, "targets: ["+strings.Join(targets, ", ")+"]")
 	for name, command := range map[string][]string{
 		"prometheus.token": {"token", "create", "prometheus", "--monitor"}, "ca.pem": {"ca", "--secret-file", fleet.SecretFile()},

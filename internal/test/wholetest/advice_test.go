@@ -45,6 +45,7 @@ var notFollowed = map[string]string{
 	"wrong_address":       "A run has no host names. TestHealthNamesAnAddressThatLeadsToAnotherNode in the package cluster does the step.",
 	"cpu_throttled":       "A run has no CPU quota. TestHealthNamesANodeThatIsThrottledForMinutes in the package cluster ends one.",
 	"certificate":         "Only a real process reads certificate files. TestOwnCertificate in the system tests replaces them.",
+	"vacuum_failed":       "The step is to resolve the cause. TestRefusedVacuumWarnsUntilOneSucceeds in the package cluster does it.",
 	"job_failing":         "The steps change the machine. TestHealthTellsOfFilesThatKeepFailing in the system tests does those for files.",
 }
 

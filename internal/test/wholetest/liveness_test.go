@@ -177,6 +177,7 @@ func (w *world) checkHealthy(n *node) error {
 		case p.Code == "sick_node" && strings.Contains(p.Summary, "on probation"): // which lasts minutes after relapses
 		case p.Code == "busy_client" && w.shape.cores == tinyBound:
 		case p.Code == "few_replicas" && len(w.filter((*node).takesReplicas)) < w.replicas:
+		case p.Code == "vacuum_failed" && w.shape.vacuums: // it lasts until the vacuumer has succeeded
 		case p.Code == "vital_zone" && !w.couldSurviveZones():
 		default:
 			return fmt.Errorf("%v reports %s: %s", n, p.Code, p.Summary)

@@ -215,7 +215,8 @@ func (o *oracle) ask(at *observed) (denied bool) {
 		return false
 	}
 	o.line("oracle: %s says %s: %s", at.name, h.State, h.Summary)
-	healthy := h.State == api.HealthOK
+	// The warning about a vacuum outlasts its cause, so it must not stand in for a problem about a fault.
+	healthy := !slices.ContainsFunc(h.Problems, func(p api.HealthProblem) bool { return p.Code != "vacuum_failed" })
 	if healthy {
 		o.add(countHealthy, 1)
 	} else {
