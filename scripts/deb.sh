@@ -11,7 +11,7 @@ trap 'rm -rf "$root"' EXIT
 chmod 755 "$root"
 install -D -m 755 "$dir/ringkv" "$root/usr/bin/ringkv"
 install -D -m 644 "$dir/LICENSES" "$root/usr/share/doc/ringkv/copyright"
-install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/systemd/{ringkv,ringkv-archive,ringkv-standby,ringkv-vacuum}.service
+install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/systemd/{ringkv,ringkv-archive,ringkv-standby,ringkv-vacuum,ringkv-vacuum-resume}.service
 install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/systemd/ringkv-vacuum.timer
 install -D -m 644 deploy/debian/ringkv.yaml "$root/etc/ringkv/ringkv.yaml"
 install -D -m 600 -t "$root/etc/ringkv" deploy/debian/{archive,standby}.env # they may get credentials

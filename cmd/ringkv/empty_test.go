@@ -94,7 +94,7 @@ var emptyFlags = map[string]struct {
 	"drain":          {args: "n1", refused: "undo no-wait" + clientFlags + credentialFlags},
 	"remove":         {args: "n1", refused: "no-wait" + clientFlags + credentialFlags},
 	"regroup":        {refused: "no-wait" + clientFlags + credentialFlags},
-	"vacuum":         {refused: "now no-wait cancel" + clientFlags + credentialFlags},
+	"vacuum":         {refused: "now no-wait fresh cancel" + clientFlags + credentialFlags},
 	"replicas":       {args: "3", refused: "no-wait" + clientFlags + credentialFlags},
 	"lost":           {args: "0-0 --yes", refused: "yes node" + credentialFlags},
 	"upgrade hold":   {refused: "undo" + clientFlags + credentialFlags},

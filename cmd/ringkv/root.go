@@ -20,8 +20,9 @@ const rootLong = `ringkv is a sharded, replicated key-value store.
   ringkv get greeting             read it
 
 The client commands send their requests to the nodes given by --node, or else by
-the variable RINGKV_NODES, or else to 127.0.0.1, ports 8080 (the default of
-serve) and 8081 to 8083 (the defaults of dev).
+the variable RINGKV_NODES, or else to the node whose settings file RINGKV_CONFIG
+names, or else to 127.0.0.1, ports 8080 (the default of serve) and 8081 to 8083
+(the defaults of dev).
 
 Durations have a unit: 500ms, 30s, 1h30m, 7d. Sizes are bytes, or have a unit:
 512MiB, 2GB.
@@ -65,10 +66,17 @@ func (a *app) rootCommand() *cobra.Command {
 		Args:          cli.UsageArgs(cobra.NoArgs),
 		Version:       build.String(),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		PersistentPreRun: func(cmd *cobra.Command, args []string) {
+		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			if !cli.WantsJSON(cmd, args) {
 				a.WarnUnknownVariables(serve.FlagNames())
 			}
+			if cmd.Flags().Lookup("node") == nil {
+				return nil
+			}
+			if err := serve.FindLocalNode(a.App); err != nil {
+				return cli.UsageError(cmd, err)
+			}
+			return nil
 		},
 	}
 	a.PrepareRoot(root)

@@ -80,6 +80,8 @@ func TestVacuumCommand(t *testing.T) {
 		{"empty standby", "vacuum", vacuum(2, running), [][]api.Vacuum{{vacuum(2, completed, standby)}}, 0, "no deletion of its source"},
 		{"cancel", "vacuum --cancel", api.Vacuum{}, [][]api.Vacuum{{vacuum(2, running)}}, 0, "canceled the vacuum that started at 2026-03-02"},
 		{"cancel nothing", "vacuum --cancel", api.Vacuum{}, [][]api.Vacuum{{vacuum(2, completed)}}, 0, "no vacuum is running"},
+		{"fresh", "vacuum --fresh", vacuum(2, running), [][]api.Vacuum{{vacuum(2, completed)}}, 0, erased},
+		{"fresh without a wait", "vacuum --fresh --no-wait", api.Vacuum{}, nil, 2, "--fresh waits"},
 		{"cancel and start", "vacuum --cancel --now", api.Vacuum{}, nil, 2, "--cancel starts nothing"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -88,5 +90,33 @@ func TestVacuumCommand(t *testing.T) {
 				t.Errorf("exit code %d, want %d with %q:\n%s", code, test.code, test.want, out)
 			}
 		})
+	}
+}
+
+// A scheduler finds the vacuum of last week unfinished. The deletes since then need another one.
+func TestFreshVacuumFollowsAResumedOne(t *testing.T) {
+	cluster := clienttest.New(1)
+	defer cluster.Close()
+	var starts atomic.Uint64
+	cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path != api.PathVacuum {
+			return false
+		}
+		if r.Method == http.MethodPost {
+			starts.Add(1)
+		}
+		n := starts.Load()
+		v := api.Vacuum{Number: n, Attempt: 1, State: api.VacuumCompleted, Started: time.Date(2026, 3, 7*int(n), 2, 0, 0, 0, time.UTC)}
+		if r.Method == http.MethodPost {
+			v.State, v.Resumed = api.VacuumRunning, n == 1
+			_ = json.NewEncoder(w).Encode(v)
+		} else {
+			_ = json.NewEncoder(w).Encode(api.VacuumList{Vacuums: []api.Vacuum{v}})
+		}
+		return true
+	})
+	code, out := runAt(cluster.Nodes[0], "vacuum --fresh")
+	if code != 0 || starts.Load() != 2 || !strings.HasSuffix(out, "expired before 2026-03-14T02:00:00Z\n") {
+		t.Errorf("exit code %d after %d starts:\n%s", code, starts.Load(), out)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -28,10 +29,16 @@ func (a *App) OrEnv(value, flag string) string { return cmp.Or(value, a.Getenv(V
 
 // SecretPath returns the path of the secret file, "" if there is none.
 func (a *App) SecretPath() string {
-	if a.SecretFile == "" && a.tokenFile == "" { // a token that was asked for has precedence over a variable
-		return a.Getenv(Variable("secret-file"))
+	variable := Variable("secret-file")
+	switch {
+	case a.SecretFile != "" || a.tokenFile != "": // a token that was asked for has precedence over a variable
+		return a.SecretFile
+	case slices.Contains(a.Env, variable+"="), a.Getenv(variable) != "": // an empty one turns DefaultSecret off
+		return a.Getenv(variable)
+	case a.Getenv(Variable("token-file")) != "" || a.Getenv(TokenVariable) != "" || a.OrEnv(a.CA, "ca") != "":
+		return ""
 	}
-	return a.SecretFile
+	return a.DefaultSecret
 }
 
 // TokenPath returns the path of the file from which credentials reads the token, "" if there is none.

@@ -18,6 +18,9 @@ type App struct {
 	Endless  bool          // the command runs until it is interrupted, so it warns of an outage even with --json or --timeout
 	LogQueue *output.Queue // the queue in front of stderr; nil except in serve
 
+	// DefaultNode and DefaultSecret are the address and the secret file of the node on this machine, if they are known.
+	DefaultNode, DefaultSecret string
+
 	// The flags that many commands have. They can share these fields, because a process runs one command.
 	Nodes                     NodeList
 	SecretFile, tokenFile, CA string

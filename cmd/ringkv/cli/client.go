@@ -87,14 +87,22 @@ func (l *NodeList) String() string { return strings.Join(*l, ",") }
 // Type implements pflag.Value, for the help.
 func (l *NodeList) Type() string { return "strings" }
 
-// Addrs returns the nodes of the flag, or else of the environment, or else the default addresses of serve and dev. The client
-// skips an address at which another program listens.
-func (a *App) Addrs() []string {
+// GivenNodes returns the nodes of the flag, or else of the environment.
+func (a *App) GivenNodes() []string {
 	if len(a.Nodes) > 0 {
 		return a.Nodes
 	}
-	if nodes := SplitList(a.Getenv(NodesVariable)); len(nodes) > 0 {
+	return SplitList(a.Getenv(NodesVariable))
+}
+
+// Addrs returns GivenNodes, or else DefaultNode, or else the default addresses of serve and dev. The client skips an address at which
+// another program listens.
+func (a *App) Addrs() []string {
+	if nodes := a.GivenNodes(); len(nodes) > 0 {
 		return nodes
+	}
+	if a.DefaultNode != "" {
+		return []string{a.DefaultNode}
 	}
 	return []string{"127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083"}
 }

@@ -30,7 +30,7 @@ const (
 )
 
 func (a *app) vacuumCommand() *cobra.Command {
-	var now, noWait, cancel bool
+	var now, noWait, fresh, cancel bool
 	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "vacuum",
 		Short: "Erase deleted data from the files of all nodes",
@@ -49,23 +49,32 @@ disk after a large delete.
 The vacuum fails if a node is down or short of disk space, if replicas move or
 are damaged, or if an archive is behind. If it fails or the command is
 interrupted, run the command again. It resumes the vacuum, which keeps its
-original start time. With --now, it starts a new one.`,
+original start time. With --fresh, a new vacuum follows the resumed one, so that
+exit code 0 covers all deletes before the command. With --now, the command
+always starts a new one.
+
+After a failure or a refusal, "ringkv status" warns until a vacuum succeeds in
+its place, or until --cancel.`,
 		Example: cli.Examples("ringkv vacuum", "ringkv vacuum --now", "ringkv vacuum --cancel"),
 		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cancel && (now || noWait) {
 				return cli.UsageError(cmd, errors.New("--cancel starts nothing: omit --now and --no-wait"))
 			}
+			if fresh && (cancel || noWait) {
+				return cli.UsageError(cmd, errors.New("--fresh waits for a vacuum: omit --cancel and --no-wait"))
+			}
 			return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 				if cancel {
 					return a.cancelVacuums(ctx, c)
 				}
-				return a.vacuum(ctx, c, api.VacuumRequest{Now: now}, noWait)
+				return a.vacuum(ctx, c, api.VacuumRequest{Now: now}, noWait, fresh)
 			})
 		},
 	})
 	cmd.Flags().BoolVar(&now, "now", false, "do not wait for stored responses and transaction records")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "only start; see ringkv status for the result")
+	cmd.Flags().BoolVar(&fresh, "fresh", false, "after a resumed vacuum, run a new one; for schedulers")
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "give up the vacuums that run or have failed")
 	cmd.Flags().Duration("timeout", 0, "how long to wait; the vacuum continues afterwards (default: no limit)")
 	return cmd
@@ -85,8 +94,8 @@ func (a *app) cancelVacuums(ctx context.Context, c *client.Client) error {
 	return a.Printf("%s", cmp.Or(text.String(), "no vacuum is running\n"))
 }
 
-// vacuum starts or resumes a vacuum. Unless noWait is set, it waits for the end.
-func (a *app) vacuum(ctx context.Context, c *client.Client, r api.VacuumRequest, noWait bool) error {
+// vacuum starts or resumes a vacuum. Unless noWait is set, it waits for the end. With fresh, another one follows a resumed one.
+func (a *app) vacuum(ctx context.Context, c *client.Client, r api.VacuumRequest, noWait, fresh bool) error {
 	cluster, err := c.Cluster(ctx)
 	if err != nil {
 		return err
@@ -111,7 +120,12 @@ func (a *app) vacuum(ctx context.Context, c *client.Client, r api.VacuumRequest,
 		return err
 	}
 	text := erasedText(&done)
-	if started.Resumed && done.Number == started.Number {
+	switch {
+	case !started.Resumed || done.Number != started.Number:
+	case fresh:
+		a.Note("the resumed vacuum is complete; starting a new one")
+		return a.vacuum(ctx, c, r, false, false) // if that one is resumed too, it has started after this command
+	default:
 		text += "this vacuum had started before the command; run the command again to erase what was deleted since then\n"
 	}
 	return a.Printf("%s", text)
