@@ -5442,7 +5442,7 @@ class _Worker:
                 reported = time.monotonic()
                 reason = (
                     f"the key {self.positions + _FOLDER!r} is gone, and positions may have been deleted with it, so journals without a "
-                    'position wait. If that was a mistake, stop the workers, and follow "I deleted the wrong keys" in docs/disaster.md. The '
+                    'position wait. If that was a mistake, stop the workers, and follow docs/roll-back-a-group.md. The '
                     "group repeats effects if a worker starts before then, or if you restore the positions without rolling the effects back"
                 )
                 self.report(JournalProblem("", "failing", reason))

@@ -9,7 +9,7 @@ import "fmt"
 const GroupJournals = "group/journals"
 
 // FollowDisasterSteps is the remedy for deleted positions. A restore alone would move them back, but not the effects.
-const FollowDisasterSteps = `follow "I deleted the wrong keys" in docs/disaster.md`
+const FollowDisasterSteps = `follow docs/roll-back-a-group.md`
 
 // JournalsGone returns the warning for a group whose workers run although its key GroupJournals does not exist.
 func JournalsGone(positions string) string {

@@ -182,8 +182,8 @@ func (c *Controller) WarnOfIgnoredSettings(partitions, replicas int) {
 	}
 	// The field "cluster" is a string in all lines, because stores of JSON logs allow one type for each field.
 	if partitions != 0 && partitions != s.Partitions {
-		c.Process.Logger.Warn("--partitions is ignored: the cluster has another number, which only a switchover changes (docs/standby.md); "+
-			"if this node was meant for a new cluster, check --join", "given", partitions, "cluster", strconv.Itoa(s.Partitions))
+		c.Process.Logger.Warn("--partitions is ignored: the cluster has another number, which only a switchover changes "+
+			"(docs/change-partitions.md); if this node was meant for a new cluster, check --join", "given", partitions, "cluster", strconv.Itoa(s.Partitions))
 	}
 	if replicas != 0 && replicas != s.Replicas {
 		c.Process.Logger.Warn("--replicas is ignored: the cluster has another number; change that with ringkv replicas", "given", replicas, "cluster", strconv.Itoa(s.Replicas))

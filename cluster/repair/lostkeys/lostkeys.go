@@ -144,7 +144,7 @@ func (s *Service) preview(ctx context.Context, in inquiry, p ring.PartitionID) (
 	return s.rebuildAt(ctx, p, v, 0, "")
 }
 
-const salvageAdvice = "salvage the data directories into a new cluster (docs/disaster.md)"
+const salvageAdvice = "salvage the data directories into a new cluster (docs/salvage.md)"
 
 func (s *Service) rebuildAt(ctx context.Context, p ring.PartitionID, v *survey, through uint64, shown string) (Loss, error) {
 	base := v.base()

@@ -72,7 +72,7 @@ func (r *Readiness) Check(ctx context.Context) error {
 	s := r.Router.State()
 	if s == nil && r.Process.IsMember() && r.Executor.Damaged(ring.MetaPartition) {
 		return fmt.Errorf(`%w: its copy of the cluster's metadata is damaged; if no other node repairs it, stop this one, `+
-			`and "ringkv salvage" saves its keys (docs/disaster.md)`, router.ErrNotMember)
+			`and "ringkv salvage" saves its keys (docs/salvage.md)`, router.ErrNotMember)
 	}
 	if !r.Process.IsMember() || s == nil {
 		return r.NotMember()

@@ -22,7 +22,7 @@ var (
 	// ErrBusy is returned by a Reader when the range keeps changing. Its caller then cuts the range.
 	ErrBusy = errors.New("the range keeps changing")
 	// ErrNoMoment is returned when a range changed or was locked in every attempt until the context ended.
-	ErrNoMoment = errors.New("writes and transactions prevented a consistent snapshot of the range")
+	ErrNoMoment = errors.New("no consistent snapshot of the range was reached within the timeout")
 )
 
 // Range is the keys in [Start, End). A nil End means no bound.

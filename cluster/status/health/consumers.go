@@ -70,7 +70,7 @@ func stopSteps(name string) []Step {
 // deletedPositionsStep comes before each step that lets a group go on. A worker that starts without positions takes all journals for new ones.
 func deletedPositionsStep(refrain string) Step {
 	return Step{Text: "If the group's positions were deleted by mistake and are not restored yet, " + refrain + " would handle entries again. " +
-		`Follow "I deleted the wrong keys" in docs/disaster.md.`}
+		`Follow docs/roll-back-a-group.md.`}
 }
 
 func listStep(name string) Step {

@@ -33,19 +33,19 @@ func TestConsumerGroups(t *testing.T) {
 group_behind for 2m0s: The consumer group a/ is 3 minutes behind, with 2 workers.
 Appends succeed and entries are kept, but their handling is late. Its last report has 3 failing journals.
 - journal list PREFIX --positions a/ --problems
-- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow docs/roll-back-a-group.md.
 - Fix what fails. If nothing does, check that the workers do not keep restarting, or start more.`},
 		"silent": {[]reports.Group{silent}, `warning: 1 monitored, 1 behind, 0 with stopped journals
 group_behind for 4m0s: No worker of the consumer group $'my\x20group/' has reported for 4 minutes.
 Appends succeed and entries are kept, but their handling is late.
-- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow docs/roll-back-a-group.md.
 - Check that the group's workers run and reach the cluster. Start them if not.
 - journal list PREFIX --positions $'my\x20group/' --problems
 - journal forget --positions $'my\x20group/'`},
 		"a zero byte": {[]reports.Group{zero}, `warning: 1 monitored, 1 behind, 0 with stopped journals
 group_behind for 59m0s: No worker of the consumer group $'a/\x00/' has reported for 60 minutes.
 Appends succeed and entries are kept, but their handling is late.
-- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow docs/roll-back-a-group.md.
 - Check that the group's workers run and reach the cluster. Start them if not.
 - journal list PREFIX --positions $'a/\x00/' --problems
 - If the group is gone, make the cluster forget it. Use DELETE /v1/consumer-groups, since a command can't take a zero byte.`},
@@ -53,14 +53,14 @@ Appends succeed and entries are kept, but their handling is late.
 group_stopped for 1h0m0s: The consumer group a/ has stopped at 2 journals.
 The entries of a stopped journal wait for an operator. Other journals go on.
 - journal list PREFIX --positions a/ --problems
-- If the group's positions were deleted by mistake and are not restored yet, resume nothing: the group would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- If the group's positions were deleted by mistake and are not restored yet, resume nothing: the group would handle entries again. Follow docs/roll-back-a-group.md.
 - journal resume PREFIX --positions a/
 - journal forget --positions a/`},
 		"all": {all, `warning: 256 monitored, 256 behind, 128 with stopped journals
 group_behind for 7m0s: 256 consumer groups are behind.
 Appends succeed and entries are kept, but their handling is late.
 - Do the following for each group P: 0/, 1/, 2/, 3/ and 252 others. The dashboard and "ringkv status --json" list all.
-- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- If the group's positions were deleted by mistake and are not restored yet, start no worker: it would handle entries again. Follow docs/roll-back-a-group.md.
 - Check that the group's workers run and reach the cluster. Start them if not.
 - journal list PREFIX --positions P --problems
 - journal forget --positions P
@@ -68,7 +68,7 @@ group_stopped for 0s: 128 consumer groups have stopped journals.
 The entries of a stopped journal wait for an operator. Other journals go on.
 - Do the following for each group P: 1/, 3/, 5/, 7/ and 124 others. The dashboard and "ringkv status --json" list all.
 - journal list PREFIX --positions P --problems
-- If the group's positions were deleted by mistake and are not restored yet, resume nothing: the group would handle entries again. Follow "I deleted the wrong keys" in docs/disaster.md.
+- If the group's positions were deleted by mistake and are not restored yet, resume nothing: the group would handle entries again. Follow docs/roll-back-a-group.md.
 - journal resume PREFIX --positions P
 - journal forget --positions P`},
 	} {

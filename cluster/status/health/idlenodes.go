@@ -4,7 +4,7 @@ import "fmt"
 
 // This file has the note about a cluster with too few partitions for its nodes. Health and plans share it.
 
-const advice = " To use more nodes, switch over to more partitions: docs/standby.md#change-the-number-of-partitions"
+const advice = " To use more nodes, switch over to more partitions: docs/change-partitions.md"
 
 // IdleNodesNote returns a note if the nodes that run and take data outnumber all replicas, and otherwise "". Some node then gets no
 // replica, whatever the weights and zones are. A node that only its weight or its zone keeps empty is the operator's choice, and gets no

@@ -72,7 +72,7 @@ func readLabel(ctx context.Context, t Target) (label, error) {
 	case err == nil && l.Format > format:
 		return l, fmt.Errorf("%w: %v has format %d, and this build reads up to %d: use a newer build of ringkv", ErrBadLabel, t, l.Format, format)
 	case l.Format < 1 || l.Cluster == "" || l.Started.IsZero():
-		return l, fmt.Errorf("%w: the one in %v is damaged (%v). Restore it from a copy, or write it again as docs/archive.md says",
+		return l, fmt.Errorf("%w: the one in %v is damaged (%v). Restore it from a copy, or write it again: "+rewriteGuide,
 			ErrBadLabel, t, cmp.Or(err, errors.New("it needs format, cluster_id and started")))
 	}
 	return l, nil
@@ -134,7 +134,7 @@ func openLocked(ctx context.Context, t Target, read catalogReader) (*Archive, er
 		l, err = readLabel(ctx, t) // an archiver may have begun since
 	}
 	if errors.Is(err, ErrNoArchive) {
-		err = fmt.Errorf("%w: %v has files of an archive without it. Restore it from a copy, or write it again as docs/archive.md says",
+		err = fmt.Errorf("%w: %v has files of an archive without it. Restore it from a copy, or write it again: "+rewriteGuide,
 			ErrBadLabel, t)
 	}
 	if err != nil {

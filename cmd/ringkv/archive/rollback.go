@@ -71,7 +71,7 @@ func (c *Catalog) CheckEndRecord() error {
 		return nil
 	}
 	return &FileError{Name: endedName, Err: errors.New("it has no valid last_number, so restore points that were added after the end are not refused. " +
-		"Do not move it out: write it again as docs/archive.md says")}
+		"Do not move it out, but write it again: " + rewriteGuide)}
 }
 
 // isFirstAfterEnd reports whether file i is the first that was added to an ended archive. An archiver of release 0.4.0 adds such files.
@@ -170,3 +170,6 @@ func storeEnd(ctx context.Context, t Target, r endRecord) error {
 	}
 	return t.Put(ctx, endedName, bytes.NewReader(append(text, '\n')), 0)
 }
+
+// rewriteGuide says how to write archive.json or ended.json again.
+const rewriteGuide = "docs/archive-reference.md#write-archivejson-or-endedjson-again"

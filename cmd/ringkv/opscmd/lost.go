@@ -106,7 +106,7 @@ func salvageAdvice(losses []api.Loss) string {
 	default:
 		saves = fmt.Sprintf("would save about %d of the %d lost keys", saved, lost)
 	}
-	return fmt.Sprintf("\"ringkv salvage\" %s.\nIt may return older values, and works only before --yes (docs/disaster.md).\n", saves)
+	return fmt.Sprintf("\"ringkv salvage\" %s.\nIt may return older values, and works only before --yes (docs/salvage.md).\n", saves)
 }
 
 // giveUpLosses goes on after a refusal, and stops at any other error: that partition may serve nothing.

@@ -26,12 +26,12 @@ shows beforehand what would be copied.
 The change is refused in these cases:
   - The cluster has fewer nodes than NUMBER.
   - A node that would hold replicas is down or lacks disk space.
-  - Replicas are damaged.
-  - An upgrade is not finished.
+  - Replicas are damaged, or differ from each other.
 
 While replicas move, the number can only be lowered. Use that to revert a change
-that has stalled. If the command is interrupted, the change continues; run it
-again to wait for the end.`,
+that has stalled: it works even if disks are full or replicas are damaged. If
+the command is interrupted, the change continues; run it again to wait for the
+end.`,
 		Example: cli.Examples("ringkv replicas", "ringkv replicas 5"),
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -37,7 +37,7 @@ spec:
           value: ringkv-0.ringkv-nodes:8080,ringkv-1.ringkv-nodes:8080,ringkv-2.ringkv-nodes:8080
         - name: RINGKV_SECRET_FILE
           value: /run/secrets/ringkv/cluster.secret
-        # The first load and a gap in the archive need more memory with more keys: docs/limitations.md.
+        # The first load and a gap in the archive need more memory with more keys: docs/limitations.md#restoring-an-archive-needs-memory
         resources:
           requests:
             cpu: 50m

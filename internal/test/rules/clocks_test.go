@@ -19,7 +19,7 @@ var timeless = []string{"ring", "txn",
 	"cluster/members/bootstrap", "internal/load/hotkeys", "cluster/replication/leaders", "cluster/replication/meta", "cluster/replication/readindex", "cluster/replication/replica", "cluster/replication/worker", "cluster/replication/lockqueue"}
 
 // wallClocks are the files that may convert wall-clock time to a number, and what for. Correctness must not depend on it, with
-// the one exception that docs/configuration.md states.
+// the exceptions that docs/configuration.md states.
 var wallClocks = map[string]string{
 	"cluster/backup/backups/floor.go":         "the exception: the first version after a restore, so that a second restore of a file repeats none",
 	"cluster/requests/reports/reports.go":     "the lag in a report, for a warning and a metric",

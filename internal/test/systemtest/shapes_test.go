@@ -167,7 +167,7 @@ func TestTooFewPartitions(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
 	const (
-		guide = " docs/standby.md#change-the-number-of-partitions"
+		guide = " docs/change-partitions.md"
 		note  = "With --partitions 1 and --replicas 3, only 3 of 4 nodes can hold data."
 	)
 	f := fleet.New(t, 4)

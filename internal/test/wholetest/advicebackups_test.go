@@ -261,7 +261,7 @@ func deletePositions(a *adviser) {
 	}
 	deletePrefix(advisedGroup.Positions)
 	a.remedies["Start them if not"] = func() { a.run(a.startWorker()) }
-	a.remedies[`Follow "I deleted the wrong keys"`] = func() {
+	a.remedies["Follow docs/roll-back-a-group.md"] = func() {
 		deletePrefix("handled")
 		for _, prefix := range []string{"handled", advisedGroup.Positions} {
 			_, err := c.ImportBackup(a.within(time.Minute), bytes.NewReader(file), prefix, "")

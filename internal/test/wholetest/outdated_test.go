@@ -11,7 +11,6 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -322,7 +321,7 @@ func (w *world) requestsAt(n *node) map[string]func(context.Context) error {
 		},
 		"health": func(ctx context.Context) error {
 			h, err := c.Health(ctx)
-			text := strings.ReplaceAll(fmt.Sprintf("%+v", h), "docs/standby.md", "") // the advice to use more partitions links to it
+			text := fmt.Sprintf("%+v", h)
 			if refusalWords.MatchString(text) {
 				return fmt.Errorf("%w: %s", errHealthRefuses, text)
 			}
