@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"runtime/debug"
-	"slices"
-	"strings"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/cgroup"
 	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
@@ -20,7 +18,7 @@ func (c *Config) checkMemory() error {
 
 // settleMemory replaces a MemoryBytes of 0 by the default. root is the file system, in which it finds the limit of the cgroup.
 func (c *Config) settleMemory(root fs.FS, log *slog.Logger) {
-	machine, limit := machineMemory(root), cgroupMemoryLimit(root)
+	machine, limit := machineMemory(root), cgroup.MemoryLimit(root)
 	if machine > 0 && limit >= machine {
 		limit = 0 // it limits nothing
 	}
@@ -36,14 +34,4 @@ func (c *Config) settleMemory(root fs.FS, log *slog.Logger) {
 		log.Warn("the cgroup allows less memory than this node may use, so large requests can get it killed; raise the limit",
 			"cgroup_bytes", limit, "needed_bytes", max(c.MemoryBytes, budget.MinBytes))
 	}
-}
-
-// limitHeap makes Go collect garbage before the process uses four fifths of the node's memory, unless the user has set GOMEMLIMIT. The
-// rest is for the program's code and for the kernel: sockets, and pages of files that are not written yet.
-func limitHeap(memory int64, environ []string) (undo func()) {
-	if slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, "GOMEMLIMIT=") }) {
-		return func() {}
-	}
-	was := debug.SetMemoryLimit(memory / 5 * 4)
-	return func() { debug.SetMemoryLimit(was) }
 }

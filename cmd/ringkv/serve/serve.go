@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
+	"github.com/ringkv/ringkv/cmd/ringkv/cgroup"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -132,7 +133,7 @@ func (a *app) serve(ctx context.Context, cfg Config) error {
 		cfg.LogDropped = a.LogQueue.Dropped
 	}
 	cfg.settleMemory(os.DirFS("/"), log)
-	defer limitHeap(cfg.MemoryBytes, a.Env)()
+	defer cgroup.LimitHeap(cfg.MemoryBytes, a.Env)()
 	n, err := a.start(ctx, cfg, log)
 	if err != nil {
 		if cli.Interrupted(ctx, err) {

@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/members/membership"
 	"github.com/ringkv/ringkv/cluster/members/migration"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cmd/ringkv/cgroup"
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/jobs"
@@ -103,7 +104,7 @@ func StartNode(ctx context.Context, cfg Config, log *slog.Logger) (_ Node, err e
 		return nil, err
 	}
 	clusterConfig.CertificateExpiry = serverConfig.CertificateExpiry
-	clusterConfig.CPUThrottled = func() time.Duration { return cpuThrottled(os.DirFS("/")) }
+	clusterConfig.CPUThrottled = func() time.Duration { return cgroup.CPUThrottled(os.DirFS("/")) }
 	if c.Node, err = wholenode.Start(clusterConfig); err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ var floors = []floor{
 		"client/otelringkv",
 	}},
 	{"cmd/ringkv", []string{
-		"clientrestore", "archive/target", "archive", "wholenode", "demo", "output", "process", "watchdog", "localcluster", "bench",
+		"clientrestore", "archive/target", "archive", "wholenode", "demo", "output", "cgroup", "process", "watchdog", "localcluster", "bench",
 		"importfile", "redissource", "cli", "serve", "keycmd", "datacmd", "opscmd", "trycmd", ".",
 	}},
 }

@@ -1,4 +1,6 @@
-package serve
+// Package cgroup finds the limits that the cgroups of this process set on its memory and its CPU time, and keeps Go's heap within them.
+// It reads /proc and /sys from a file system that tests can replace, and changes no cgroup.
+package cgroup
 
 import (
 	"io/fs"
@@ -7,9 +9,6 @@ import (
 	"strconv"
 	"strings"
 )
-
-// This file finds the cgroups of this process, which may limit its memory (limits_memory.go) and its CPU time (limits_cpu.go). It reads
-// /proc and /sys from a file system that tests can replace.
 
 // cgroups returns the directories of this process's cgroup and of its ancestors, the nearest first: in version 2, and in the hierarchy of
 // version 1 that has the controller.

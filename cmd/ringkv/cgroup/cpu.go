@@ -1,4 +1,4 @@
-package serve
+package cgroup
 
 import (
 	"io/fs"
@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// cpuThrottled returns the total length of the periods in which a CPU quota has run out: that of this process's cgroup, or of one above it.
+// CPUThrottled returns the total length of the periods in which a CPU quota has run out: that of this process's cgroup, or of one above it.
 // It knows cgroups v1 and v2. Only differences mean something, and a change of the quotas may make the result jump.
 //
 // A container does not see the quotas above it. If no quota is visible, the result is the time for which the cgroup was stopped, summed over
 // all processors. Older kernels do not tell that.
-func cpuThrottled(root fs.FS) (total time.Duration) {
+func CPUThrottled(root fs.FS) (total time.Duration) {
 	dirs, limited := cgroups(root, "cpu"), false
 	for _, dir := range dirs {
 		if period := quotaPeriod(root, dir); period > 0 {

@@ -1,4 +1,4 @@
-package serve
+package cgroup
 
 import (
 	"testing"
@@ -41,7 +41,7 @@ func TestCPUThrottled(t *testing.T) {
 		for name, text := range tc.files {
 			root["sys/fs/cgroup/"+name] = &fstest.MapFile{Data: []byte(text)}
 		}
-		if got := cpuThrottled(root); got != tc.want {
+		if got := CPUThrottled(root); got != tc.want {
 			t.Errorf("%s: %v, want %v", tc.name, got, tc.want)
 		}
 	}

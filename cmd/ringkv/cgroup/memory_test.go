@@ -1,4 +1,4 @@
-package serve
+package cgroup
 
 import (
 	"testing"
@@ -29,7 +29,7 @@ func TestCgroupLimit(t *testing.T) {
 		for name, text := range tc.files {
 			root["sys/fs/cgroup/"+name] = &fstest.MapFile{Data: []byte(text)}
 		}
-		if got := cgroupMemoryLimit(root); got != tc.want {
+		if got := MemoryLimit(root); got != tc.want {
 			t.Errorf("%s: %d, want %d", tc.name, got, tc.want)
 		}
 	}
@@ -47,7 +47,7 @@ func TestLimitsOfVersion1InContainers(t *testing.T) {
 			"sys/fs/cgroup/memory/memory.limit_in_bytes": {Data: []byte(tc.limit)},
 			"sys/fs/cgroup/memory/memory.stat":           {Data: []byte(tc.stat)},
 		}
-		if got := cgroupMemoryLimit(root); got != 1<<30 {
+		if got := MemoryLimit(root); got != 1<<30 {
 			t.Errorf("%s: %d, want 1 GiB", tc.name, got)
 		}
 	}
