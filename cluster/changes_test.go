@@ -46,6 +46,8 @@ func (a *archived) add(c *testCluster, file []byte) {
 		*a = archived{keys: make(map[string]archivedKey), hashes: make(map[[16]byte]bool)}
 	} else if r.Header.After != a.header.Number {
 		c.t.Fatalf("the changes are after %d, want %d", r.Header.After, a.header.Number)
+	} else if !c.precedes(&a.header, &r.Header) {
+		c.t.Fatalf("the changes after %d pass as those of another history", r.Header.After)
 	}
 	a.header = r.Header
 	for _, p := range r.Header.Whole {
@@ -222,7 +224,7 @@ func TestLargeChanges(t *testing.T) {
 		if c.extend(0, a); len(a.keys) != 1053 {
 			t.Errorf("%d keys", len(a.keys))
 		}
-		if size := c.extend(0, a); size > 500 {
+		if size := c.extend(0, a); size > 550 {
 			t.Errorf("a file without changes has %d bytes", size)
 		}
 		put(3, 64)

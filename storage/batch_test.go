@@ -252,6 +252,7 @@ func TestFlushCostHoldsForTheLargestRecords(t *testing.T) {
 		Applied: most, AppliedTerm: most, Revision: most, LastRemoval: most, Clock: most, Keys: most, Bytes: most, Longest: most,
 		Expired: most, ExpiredBytes: most, Conf: make([]byte, layout.MaxConfBytes), Restore: layout.Restore{ID: most, Loading: true},
 		ExpiryThreshold: layout.ExpiryThreshold{At: most, Key: make([]byte, command.MaxKeyBytes)},
+		Timelines:       slices.Repeat([]layout.Timeline{{ID: math.MaxUint32, Term: most, End: most}}, layout.MaxTimelines),
 	}
 	size := len(layout.AppendMetaKey(nil, 0, layout.MetaRecord)) + len(layout.AppendMeta(nil, &meta)) + engine.WriteOverhead
 	if size += storage.DirtyIncarnationsCost; size > storage.FlushCost {

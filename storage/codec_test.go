@@ -33,6 +33,7 @@ func commands() []command.Command {
 		{Kind: command.KindGiveUp, Level: feature.LostKeys, Clock: 12345},
 		{Kind: command.KindCheck, Level: feature.ReplicaChecks, Clock: 12345},
 		{Kind: command.KindSuspend, Level: feature.Suspension, Epoch: 1 << 33},
+		{Kind: command.KindTimeline, Level: feature.Timelines, Timeline: 1<<32 - 1},
 	}
 }
 

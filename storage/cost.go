@@ -206,7 +206,8 @@ func (p *Partition) putCost(key, value int) int {
 }
 
 // FlushCost is an upper bound of what one Partition.Flush adds to Batch.Size, without the key index.
-const FlushCost = layout.MaxConfBytes + command.MaxKeyBytes + 2*command.MaxCursorBytes + 320 + engine.WriteOverhead + maxDirty*incarnationCost
+const FlushCost = layout.MaxConfBytes + layout.MaxTimelinesBytes + command.MaxKeyBytes + 2*command.MaxCursorBytes + 320 +
+	engine.WriteOverhead + maxDirty*incarnationCost
 
 // cost is an upper bound of what committing either branch adds to a batch, for a record with a body of this length. It does not
 // include the response for an idempotency key and the GC. It decides votes, so changing it or what it calls needs a feature level.

@@ -76,6 +76,9 @@ func (h *stateHasher) meta(m *layout.Meta) {
 	if m.Suspension != 0 { // the same holds for this
 		h.buf = binary.AppendUvarint(h.buf, m.Suspension)
 	}
+	if len(m.Timelines) > 0 { // and for these
+		h.buf = layout.AppendTimelines(h.buf, m.Timelines)
+	}
 	h.add(m.ExpiryThreshold.Key, h.buf)
 }
 

@@ -1999,6 +1999,8 @@ paths:
         The body is a stream like that of a backup, in format 2 of docs/backup-format.md. It is as of one point in time before its header,
         which contains the position for the next request. The node first waits until writers have run for 49 times as long as the last
         such request has delayed them: usually under a second, and at most 110 s. It needs the permission `backup`.
+
+        Once the cluster has overtaken the position, only `lineages_b64` in the header shows a rollback of its disks.
       requestBody:
         required: true
         content:

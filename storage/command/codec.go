@@ -63,6 +63,8 @@ func Append(dst []byte, c *Command) []byte {
 		return binary.AppendUvarint(dst, uint64(c.Limit))
 	case KindSuspend:
 		return binary.AppendUvarint(dst, c.Epoch)
+	case KindTimeline:
+		return binary.AppendUvarint(dst, uint64(c.Timeline))
 	}
 	if IsTxn(c.Kind) {
 		return appendTxn(dst, c.Kind, c.Txn)
@@ -265,6 +267,8 @@ func (d *Decoder) rest(c *Command, txn *Txn) {
 		c.Restore = d.restore(c.Level)
 	case c.Kind == KindSuspend && c.Level >= feature.Suspension:
 		c.Epoch = d.Uvarint()
+	case c.Kind == KindTimeline && c.Level >= feature.Timelines:
+		c.Timeline = d.Uint32()
 	case c.Kind == KindCheck, c.Kind == KindGiveUp && c.Level >= feature.LostKeys:
 	default:
 		d.Fail(errKind)

@@ -54,6 +54,8 @@ const (
 	KindGiveUp Kind = 24 // halts every replica whose state was not rebuilt without the lost keys; since level 8
 
 	KindSuspend Kind = 25 // raises the partition's suspension epoch to Epoch; since level 15
+
+	KindTimeline Kind = 26 // gives the entry's term the ID Timeline, unless it has one; since level 18
 )
 
 // Command is one entry of a partition's log.
@@ -81,4 +83,6 @@ type Command struct {
 
 	// Epoch, of a suspend, orders suspensions and their ends: an odd one suspends, and an even one resumes. 0 only reads the state.
 	Epoch uint64
+
+	Timeline uint32 // timeline: a random ID
 }

@@ -51,7 +51,7 @@ func Inspect(b []byte, visit func(space LockSpace, key []byte, exclusive bool)) 
 			visit(ItemSpace, key, true)
 		}
 	case h.Kind == KindExpire || h.Kind == KindPurge || h.Kind == KindGC || h.Kind == KindExpireLeases,
-		h.Kind == KindRestore, h.Kind == KindCheck, h.Kind == KindGiveUp, h.Kind == KindSuspend:
+		h.Kind == KindRestore, h.Kind == KindCheck, h.Kind == KindGiveUp, h.Kind == KindSuspend, h.Kind == KindTimeline:
 	case IsLease(h.Kind):
 		name := d.Bytes()
 		if h.Kind != KindRenewLease { // a renewal changes nothing that a transaction sees

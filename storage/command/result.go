@@ -48,6 +48,8 @@ func (s Status) String() string {
 		return "epoch"
 	case StatusSuspended:
 		return "suspended"
+	case StatusTimeline:
+		return "timeline"
 	}
 	return "unknown"
 }
@@ -97,7 +99,7 @@ func DecodeResult(b []byte) (Result, error) {
 		d.Fail(codec.ErrFormat)
 	}
 	r := Result{Status: Status(d.Byte()), Version: Version(d.Uvarint()), Count: d.Uint32()}
-	if r.Status > StatusSuspended {
+	if r.Status > StatusTimeline {
 		d.Fail(errors.New("unknown status"))
 	}
 	if r.Status.hasReply() {
@@ -208,4 +210,5 @@ const (
 	StatusChecked         Status = 14 // check: replicas hash their state as of this entry, whose index is Version
 	StatusEpoch           Status = 15 // suspend: Version is the partition's epoch now; Count is RestoreLoading during a restore
 	StatusSuspended       Status = 16 // the cluster is suspended; nothing changed
+	StatusTimeline        Status = 17 // timeline: Version is the entry's term, and Count the ID that this term has
 )

@@ -13,7 +13,7 @@ func (c *Command) Valid() bool {
 		return false
 	}
 	switch c.Kind {
-	case KindExpire, KindPurge, KindGC, KindExpireLeases, KindCheck, KindGiveUp, KindSuspend:
+	case KindExpire, KindPurge, KindGC, KindExpireLeases, KindCheck, KindGiveUp, KindSuspend, KindTimeline:
 		return true
 	case KindPut:
 		return validKey(c.Key) && len(c.Value) <= MaxValueBytes && len(c.ContentType) <= MaxContentTypeBytes &&

@@ -11,14 +11,15 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Format 1 has no Longest, format 2 no expiry threshold, format 3 no Restore, format 4 no standby and no suspension. A partition gets
-// the lowest format from 3 on that holds its state, so that older builds understand it.
+// Format 1 has no Longest, format 2 no expiry threshold, format 3 no Restore, format 4 no standby and no suspension, and format 5 no
+// timelines. A partition gets the lowest format from 3 on that holds its state, so that older builds understand it.
 const (
-	metaFormat         = 5
-	metaWithoutStandby = 4
-	metaWithoutRestore = 3
-	metaWithoutHorizon = 2
-	metaWithoutLongest = 1
+	metaFormat           = 6
+	metaWithoutTimelines = 5
+	metaWithoutStandby   = 4
+	metaWithoutRestore   = 3
+	metaWithoutHorizon   = 2
+	metaWithoutLongest   = 1
 )
 
 // MaxConfBytes is the length of the longest raft configuration that a partition stores. That suffices for about a thousand
@@ -42,13 +43,18 @@ func AppendMeta(dst []byte, m *Meta) []byte {
 		dst = command.AppendStandbyProgress(append(dst, codec.BoolByte(m.Restore.Standby)), &m.Restore.Progress)
 		dst = binary.AppendUvarint(dst, m.Suspension)
 	}
+	if format > metaWithoutTimelines {
+		dst = AppendTimelines(dst, m.Timelines)
+	}
 	return codec.AppendBytes(codec.AppendBytes(dst, m.ExpiryThreshold.Key), m.Conf)
 }
 
 func (m *Meta) format() byte {
 	switch {
-	case m.Restore.Standby, m.Suspension != 0:
+	case len(m.Timelines) > 0:
 		return metaFormat
+	case m.Restore.Standby, m.Suspension != 0:
+		return metaWithoutTimelines
 	case m.Restore != Restore{}:
 		return metaWithoutStandby
 	}
@@ -84,6 +90,9 @@ func DecodeMeta(b []byte) (Meta, error) {
 		if format > metaWithoutStandby {
 			m.Restore.Standby, m.Restore.Progress = d.Enum(1) == 1, d.StandbyProgress()
 			m.Suspension = d.Uvarint()
+		}
+		if format > metaWithoutTimelines {
+			m.Timelines = DecodeTimelines(&d.Decoder)
 		}
 		if key := d.Bytes(); len(key) > 0 {
 			m.ExpiryThreshold.Key = slices.Clone(key)
@@ -158,6 +167,10 @@ type Meta struct {
 
 	// Suspension is the highest epoch of a command.KindSuspend. See Suspends.
 	Suspension uint64
+
+	// Timelines are those of the last terms that a backup has seen, the oldest first. Copies of a Meta share the slice, so it is replaced
+	// and never changed.
+	Timelines []Timeline
 }
 
 // Restore is the backup that was restored last, or is being restored.

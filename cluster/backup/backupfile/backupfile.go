@@ -82,6 +82,7 @@ type Header struct {
 	// Position and Number are absent with a Prefix, in salvaged backups, and below feature level 9.
 	Position []byte `json:"position_b64,omitempty"` // ParsePosition decodes it
 	Number   uint64 `json:"number,omitempty"`       // of Position
+	Lineages []byte `json:"lineages_b64,omitempty"` // of Position; absent below feature level 18
 
 	// Suspension is the ID of the cluster's suspension, if all partitions had logged it. Then the file lacks no acknowledged write.
 	Suspension string `json:"suspension,omitempty"`

@@ -28,6 +28,10 @@ type Position struct {
 	Cluster    string
 	Restore    uint64              // the ID of the last restore into the cluster, 0 if there was none
 	Partitions []PartitionPosition // all of them, by their number
+
+	// Lineages has one for each partition. It is nil below feature level 18. A Header has them beside the encoded position, because only
+	// the readers of files compare them.
+	Lineages []Lineage
 }
 
 // PartitionPosition is the moment of a cut in one partition. Applied and AppliedClock are those before transactions in doubt are settled.

@@ -80,6 +80,12 @@ func (t *taken) writeChanges(ctx context.Context, since *backupfile.Position, st
 	if err := follows(t.position(), since); err != nil {
 		return err
 	}
+	if err := t.traceLineages(ctx); err != nil {
+		return err
+	}
+	if err := t.trimLineages(since); err != nil {
+		return err
+	}
 	plan, err := t.plan(ctx, nil, since)
 	if err != nil {
 		return err
@@ -108,7 +114,7 @@ func (t *taken) writeChanges(ctx context.Context, since *backupfile.Position, st
 	return w.CloseChanges(uint64(plan.Highest), tokens, plan.Keys, plan.Bytes)
 }
 
-// follows returns ErrOtherHistory unless since is in the past of now.
+// follows returns ErrOtherHistory if the indexes show that since is not in the past of now. The lineages are for the reader to compare.
 func follows(now, since *backupfile.Position) error {
 	if !now.SameHistory(since) {
 		return fmt.Errorf("%w: a backup was restored into the cluster since then", backupfile.ErrOtherHistory)

@@ -40,13 +40,14 @@ func NewTaker(cfg Config, views *Views, ask func(ctx context.Context, to ring.No
 // taken is a backup whose views are open.
 type taken struct {
 	*Taker
-	id      uint64
-	state   *meta.State
-	shares  map[ring.NodeID][]worker.Led
-	viewed  []viewedPartition // by partition
-	settled map[ring.PartitionID][]consistentcut.Settled
-	held    time.Duration // of a paced cut: how long it may have held a node
-	changes bool          // only changes are read
+	id       uint64
+	state    *meta.State
+	shares   map[ring.NodeID][]worker.Led
+	viewed   []viewedPartition // by partition
+	settled  map[ring.PartitionID][]consistentcut.Settled
+	lineages []backupfile.Lineage // by partition; nil for a prefix, and below feature.Timelines
+	held     time.Duration        // of a paced cut: how long it may have held a node
+	changes  bool                 // only changes are read
 }
 
 // backupError turns an error of a step, which may have been executed on another node, into one for the caller. No step has an effect on
@@ -70,14 +71,14 @@ func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer
 	if err := tooMany(b.running.Add(1), b.cfg.Memory.Backups, "backups"); err != nil {
 		return err
 	}
-	t, err := b.cut(ctx, s)
-	if err != nil {
-		return backupError(err)
+	t, err := b.settledCut(ctx, s, prefix)
+	for until := time.Now().Add(b.cfg.cutTime()); errors.Is(err, errNoTimeline) && time.Now().Before(until) && routine.Sleep(ctx, router.MaxPause); {
+		t, err = b.settledCut(ctx, s, prefix)
 	}
-	defer t.close()
-	if err := t.settle(ctx); err != nil {
+	if err != nil {
 		return err
 	}
+	defer t.close()
 	sum, err := t.plan(ctx, prefix, nil)
 	if err != nil {
 		return err
@@ -106,18 +107,34 @@ func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer
 	return w.Close(uint64(sum.Highest), tokens)
 }
 
+// settledCut opens the views of a full backup. Only one without a prefix has a position, and so needs lineages.
+func (b *Taker) settledCut(ctx context.Context, s *meta.State, prefix []byte) (*taken, error) {
+	t, err := b.cut(ctx, s)
+	if err != nil {
+		return nil, backupError(err)
+	}
+	err = t.settle(ctx)
+	if err == nil && len(prefix) == 0 {
+		err = t.traceLineages(ctx)
+	}
+	if err != nil {
+		t.close()
+		return nil, err
+	}
+	return t, nil
+}
+
 func (t *taken) header() backupfile.Header {
 	h := backupfile.Header{ID: t.id, Cluster: t.state.ClusterID, Created: time.Now().UTC().Truncate(time.Second)}
 	h.Level = backupfile.HeaderLevel(t.cfg.Level())
 	h.Suspension = t.suspension()
-	p := t.position()
-	h.Position, h.Number = p.Append(nil), p.Number()
+	h.SetPosition(t.position())
 	return h
 }
 
 // position is that of the views before settling (A1).
 func (t *taken) position() *backupfile.Position {
-	p := &backupfile.Position{Cluster: t.state.ClusterID, Restore: t.viewed[decider].Restore}
+	p := &backupfile.Position{Cluster: t.state.ClusterID, Restore: t.viewed[decider].Restore, Lineages: t.lineages}
 	for i := range t.viewed {
 		p.Partitions = append(p.Partitions, t.viewed[i].Position)
 	}

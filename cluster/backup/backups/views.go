@@ -30,14 +30,15 @@ const maxViewIdle = 90 * time.Second
 type backupStep string
 
 const (
-	stepHold    backupStep = "hold"   // first round → []worker.Led
-	stepView    backupStep = "view"   // second round, for Led
-	stepInDoubt backupStep = "doubt"  // → []viewedPartition
-	stepStatus  backupStep = "status" // of Txns → []command.TxnStatus
-	stepPlan    backupStep = "plan"   // → planned
-	stepBlock   backupStep = "block"  // a block from From on, up to the end of partition Last → backupBlock
-	stepRun     backupStep = "run"    // stepBlock up to Blocks times → the answers, each with a length prefix
-	stepClose   backupStep = "close"
+	stepHold     backupStep = "hold"     // first round → []worker.Led
+	stepView     backupStep = "view"     // second round, for Led
+	stepInDoubt  backupStep = "doubt"    // → []viewedPartition
+	stepStatus   backupStep = "status"   // of Txns → []command.TxnStatus
+	stepTimeline backupStep = "timeline" // logs one for each of Led → []uint32, their IDs; since feature.Timelines
+	stepPlan     backupStep = "plan"     // → planned
+	stepBlock    backupStep = "block"    // a block from From on, up to the end of partition Last → backupBlock
+	stepRun      backupStep = "run"      // stepBlock up to Blocks times → the answers, each with a length prefix
+	stepClose    backupStep = "close"
 )
 
 // Request is a coordinator's request to a node, as JSON.
@@ -68,6 +69,7 @@ type viewedPartition struct {
 	Position    backupfile.PartitionPosition
 	Restore     uint64 `json:",omitempty"`
 	Suspension  uint64 `json:",omitempty"` // the epoch
+	Timelines   []byte `json:",omitempty"` // by layout.AppendTimelines, if there are any
 
 	node ring.NodeID // that has the view
 }
@@ -148,6 +150,8 @@ func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]by
 		return b.hold(ctx, r.ID, r.Paced)
 	case stepView:
 		return nil, b.openView(ctx, r.ID, r.Led)
+	case stepTimeline:
+		return b.beginTimelines(ctx, r.ID, r.Led)
 	case stepClose:
 		b.pace.rest(r.Held)
 		b.close(r.ID)
@@ -279,6 +283,9 @@ func (v *backupView) describe() ([]byte, error) {
 			Position: backupfile.PartitionPosition{Applied: m.Applied, AppliedClock: m.Clock, Clock: part.Clock},
 		}
 		o.Keys, o.Bytes = m.Live()
+		if len(m.Timelines) > 0 {
+			o.Timelines = layout.AppendTimelines(nil, m.Timelines)
+		}
 		if part.Decided != m.Applied { // opening a partition takes several scans, which most of them can do without
 			if o.InDoubt, err = consistentcut.InDoubt(v.view, part.Partition); err != nil {
 				return nil, err
