@@ -37,6 +37,9 @@ type Target interface {
 	ListAfter(ctx context.Context, name string, found func(name string, size int64)) error
 	// Delete deletes a file, if it exists.
 	Delete(ctx context.Context, name string) error
+	// RemoveAbandoned deletes what a Put has left if its process was killed. It spares those that may still run, and uploads whose names
+	// isOurs refuses, because other programs may use the bucket.
+	RemoveAbandoned(ctx context.Context, isOurs func(name string) bool) error
 	// String names the target in messages.
 	String() string
 	// Location names the target for the cluster: by its absolute path, or with its endpoint's host. It contains no secret.

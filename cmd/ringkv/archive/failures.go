@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive/target"
 )
 
 // lastingAttempts that fail in a row, over more than --max-lag, are a problem for health.
@@ -60,6 +61,7 @@ const (
 	storing      // opening the archive, and files of changes
 	backingUp
 	pruning
+	tidying // the remains of failed uploads
 	overdue // the next full backup, also if no attempt fails
 	tasks
 )
@@ -69,6 +71,7 @@ var problemTexts = [...]string{
 	storing:   "no changes are stored",
 	backingUp: "full backups fail",
 	pruning:   "old files are not deleted",
+	tidying:   "the parts of failed uploads are not removed",
 	overdue:   "the last full backup is older than twice --full-every",
 }
 
@@ -110,6 +113,8 @@ func because(err error) string {
 		return ", because the target refuses the archiver's credentials or permissions"
 	case errors.Is(err, fs.ErrInvalid):
 		return ", because the bucket does not exist at that endpoint and region"
+	case errors.Is(err, target.ErrTooLarge):
+		return ", because the archiver has too little memory for a file of this size"
 	case isNoSpace(err):
 		return ", because the target is full"
 	}

@@ -64,7 +64,7 @@ func (f *feed) noteFailure(ctx context.Context, err error) error {
 
 // verify reads a file of changes into v, whose memory it reuses.
 func (f *feed) verify(r *reader, v *verifiedFile) error {
-	if !precedes(f.at.position, r.position) {
+	if !f.at.position.Precedes(r.position) {
 		return fmt.Errorf("%w (it does not follow restore point %d)", ErrForeignFile, f.at.Number)
 	}
 	*v = verifiedFile{point: r.point(), records: v.records[:0]}

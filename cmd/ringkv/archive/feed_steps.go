@@ -272,7 +272,7 @@ func (f *feed) loadAll(ctx context.Context, m *Moment, to point) error {
 
 // deletedInGap returns the keys that the standby has, and a later restore point lacks.
 func (f *feed) deletedInGap(ctx context.Context, m *Moment, to point) ([][]byte, error) {
-	if !precedes(f.at.position, to.position) {
+	if !f.at.position.Precedes(to.position) {
 		return nil, &FileError{Name: to.Name, Err: fmt.Errorf("%w (it does not follow restore point %d)", ErrForeignFile, f.at.Number)}
 	}
 	keys := newHashSet()

@@ -59,7 +59,8 @@ type merge struct {
 	manifest *backupfile.Manifest
 	want     Contents
 
-	whole []bool // by partition: a newer file has all its keys
+	newer *backupfile.Position // of the last file that was read; its lineages reach back only to the next one
+	whole []bool               // by partition: a newer file has all its keys
 	found Contents
 }
 
@@ -87,9 +88,10 @@ func (m *merge) file(r *reader) (err error) {
 			return fmt.Errorf("%w (%w)", backupfile.ErrDamaged, err)
 		}
 	}
-	if !precedes(r.position, m.moment) {
+	if !newest && !r.position.Precedes(m.newer) {
 		return fmt.Errorf("%w (it does not precede the restore point)", ErrForeignFile)
 	}
+	m.newer = r.position
 	err = r.eachBlock(func(records []byte) error {
 		if err := r.visit(records, func(rec *command.RestoredRecord) error { return m.take(r, rec) }); err != nil {
 			return err
@@ -117,19 +119,6 @@ func contentsOf(f File, m *backupfile.Manifest) Contents {
 		return Contents{Keys: m.Keys, Bytes: m.Bytes}
 	}
 	return Contents{Keys: m.ClusterKeys, Bytes: m.ClusterBytes}
-}
-
-// precedes reports whether a cluster can have come from one position to the other.
-func precedes(earlier, later *backupfile.Position) bool {
-	if !earlier.SameHistory(later) {
-		return false
-	}
-	for p := range earlier.Partitions {
-		if earlier.Partitions[p].Applied > later.Partitions[p].Applied {
-			return false
-		}
-	}
-	return true
 }
 
 // take passes a record on, unless a newer one has decided. A full backup is the last file and has each key once, so it adds no hashes.

@@ -54,9 +54,11 @@ type cluster struct {
 	ring    *ring.Ring
 	zstd    *backupfile.Compressor
 	state
-	logs    [partitions][]logged
-	trimmed [partitions]int // entries that the change log has lost
-	version uint64
+	logs       [partitions][]logged
+	trimmed    [partitions]int // entries that the change log has lost
+	version    uint64
+	terms      []term // nil below the level that has timelines
+	termsBegun uint32 // also those that were rolled back
 
 	suspension string
 
@@ -180,7 +182,7 @@ func (c *cluster) send(ctx context.Context, since *backupfile.Position) (io.Read
 		return nil, c.refusal
 	}
 	now, s := c.position(), c.snapshot()
-	h := backupfile.Header{ID: uint64(len(c.cuts) + 1), Cluster: c.id, Position: now.Append(nil), Number: now.Number(), Suspension: c.suspension}
+	h := backupfile.Header{ID: uint64(len(c.cuts) + 1), Cluster: c.id, Suspension: c.suspension}
 	var names []logged
 	for p := range partitions {
 		from := 0
@@ -199,6 +201,8 @@ func (c *cluster) send(ctx context.Context, since *backupfile.Position) (io.Read
 		}
 		names = append(names, s.names(c.ring, p)...)
 	}
+	now.Lineages = c.lineages(since)
+	h.SetPosition(now)
 	c.cuts[h.ID] = modelCut{s, time.Now(), now.Number()}
 	file, headerBytes := c.encode(h, since, s, names)
 	body := &slowBody{ctx: ctx, header: file[:headerBytes], rest: file[headerBytes:], end: io.EOF}

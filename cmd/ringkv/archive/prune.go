@@ -15,6 +15,7 @@ import (
 const (
 	deleters   = 8 // files that are deleted at a time
 	pruneRetry = time.Minute
+	tidyEvery  = 10 * time.Minute // between two searches for the remains of failed uploads
 	// listingRest times the duration of a listing pass before the next. Under heavy writes a full backup may end every few seconds.
 	listingRest = 20
 )
@@ -38,6 +39,21 @@ func (w *writer) pruneOnRequest(ctx context.Context) {
 			routine.Signal(w.prune)
 		}
 		routine.Sleep(ctx, rest)
+	}
+}
+
+// removeAbandoned removes, now and then, what the uploads of killed archivers have left in the target.
+func (w *writer) removeAbandoned(ctx context.Context) {
+	failures := failureLog{log: w.Logger, failed: "the parts of failed uploads were not removed", recovered: "the parts of failed uploads are removed again"}
+	isOurs := func(name string) bool {
+		_, ok := parseName(name)
+		return ok
+	}
+	for {
+		w.outcome(ctx, tidying, &failures, asTargetError(w.Target.RemoveAbandoned(ctx, isOurs)))
+		if !routine.Sleep(ctx, tidyEvery) {
+			return
+		}
 	}
 }
 

@@ -92,7 +92,7 @@ func (a *Archive) readFrom(stored io.Reader, f File, fn func(*reader) error) (er
 	if h.Cluster != a.label.Cluster {
 		return fmt.Errorf("%w (it is of cluster %s, the archive of %s)", ErrForeignFile, h.Cluster, a.label.Cluster)
 	}
-	r.position, err = backupfile.ParsePosition(h.Position)
+	r.position, err = h.ParsePosition()
 	if err != nil || r.position.Number() != f.Number || h.After != f.After || f.Full != (h.Format == backupfile.Version) {
 		return fmt.Errorf("%w (its content does not fit its name)", ErrForeignFile)
 	}

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// endedName is the file that ends an archive. A cluster that was put back soon overtakes the archive's indexes. From then on only
-	// this file shows that its changes do not apply to the archive's moments.
+	// endedName is the file that ends an archive. It tells readers that no file will follow. It also keeps later archivers out, which
+	// cannot see the rollback if the cluster has no timelines, or has forgotten those of the archive.
 	endedName = "ended.json"
 	// verdictTime limits the request that identifies the cluster, and the attempt to store endedName after SIGTERM.
 	verdictTime = 8 * time.Second
@@ -83,7 +83,7 @@ func (c *Catalog) isFirstAfterEnd(i int) bool {
 // checkNotEnded returns ErrOtherCluster if another archiver has ended the archive. This one may have missed the rollback.
 func (w *writer) checkNotEnded(ctx context.Context) error {
 	_, err := readFile(ctx, w.Target, endedName, 1)
-	switch {
+	switch err = w.targetRefusals.note(err); {
 	case err == nil:
 		return endedError(w.Target)
 	case errors.Is(err, fs.ErrNotExist):
@@ -97,7 +97,7 @@ func (w *writer) checkHistory(p *backupfile.Position) error {
 	switch {
 	case p.Cluster != w.label.Cluster:
 		return fmt.Errorf("%v: %w", w.Target, ErrOtherCluster)
-	case w.history != nil && !precedes(w.history, p):
+	case w.history != nil && !w.history.Precedes(p):
 		return rollbackError{fmt.Errorf("%v: %w", w.Target, ErrOtherCluster)}
 	}
 	return nil

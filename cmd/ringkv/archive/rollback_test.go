@@ -56,8 +56,8 @@ func TestPutBackIsNotForgottenAtARestart(t *testing.T) {
 func (c *cluster) copyDirectories() (putBack func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	keys, logs := maps.Clone(c.keys), c.logs
-	return func() { c.change(func() { c.keys, c.logs = keys, logs }) }
+	keys, logs, terms := maps.Clone(c.keys), c.logs, c.terms
+	return func() { c.change(func() { c.keys, c.logs, c.terms = keys, logs, terms }) }
 }
 
 // overtake raises the indexes of all partitions.

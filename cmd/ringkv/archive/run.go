@@ -17,9 +17,11 @@ type archiver struct {
 	Config
 	reporter *reporter
 	lag      *lagLog
-	refusals refusals
 	stored   bool   // a file was stored, so the credentials and the target are no typing error
 	label    *label // nil until the target has one
+
+	clusterRefusals refusals
+	targetRefusals  refusals // of reads, one of which precedes each file
 }
 
 // Run keeps an archive up to date until ctx ends, and then returns nil. It repeats whatever fails, unless no repetition can succeed:
@@ -91,7 +93,7 @@ func (a *archiver) isFinal(err error) bool {
 func (a *archiver) resume(ctx context.Context) (*writer, error) {
 	w := newWriter(a)
 	found, err := open(ctx, a.Target, a.Key, recentFiles(a.Now()))
-	switch {
+	switch err = a.targetRefusals.note(err); {
 	case errors.Is(err, ErrNoArchive) && a.label == nil:
 		a.Logger.Info("archive begins", "target", a.Target.String(), "encrypted", a.Key != nil)
 		return w, nil

@@ -26,8 +26,9 @@ import (
 
 // standby is a model of a standby's nodes. After each step it requires that it has the keys and idempotency keys of the source's cut.
 type standby struct {
-	w   *world
-	log lockedBuffer
+	w      *world
+	target archive.Target // nil for that of the world
+	log    lockedBuffer
 
 	mu        sync.Mutex // guards the rest
 	id        string
@@ -195,7 +196,11 @@ func (s *standby) PromoteStandby(_ context.Context, at string, p api.Promotion) 
 }
 
 func (s *standby) config() archive.StandbyConfig {
-	return archive.StandbyConfig{Cluster: s, Target: s.w.target, Key: s.w.key, Logger: slog.New(slog.NewTextHandler(&s.log, nil))}
+	from := s.target
+	if from == nil {
+		from = s.w.target
+	}
+	return archive.StandbyConfig{Cluster: s, Target: from, Key: s.w.key, Logger: slog.New(slog.NewTextHandler(&s.log, nil))}
 }
 
 // follow starts a follower. Its end is also a kill.

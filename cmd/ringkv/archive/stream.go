@@ -52,7 +52,7 @@ func openStream(ctx context.Context, now func() time.Time, request func(context.
 		s.file, err = backupfile.NewArchiveReader(io.TeeReader(bodyReader{s}, &s.verified))
 	}
 	if err == nil {
-		s.position, err = backupfile.ParsePosition(s.file.Header.Position)
+		s.position, err = s.file.Header.ParsePosition()
 	}
 	if err != nil {
 		s.close()

@@ -122,6 +122,8 @@ func (m *memory) Delete(_ context.Context, name string) error {
 	return err
 }
 
+func (m *memory) RemoveAbandoned(context.Context, func(string) bool) error { return nil }
+
 // names returns the files whose names end in a suffix, in the order of their numbers.
 func (m *memory) names(suffix string) []string {
 	m.mu.Lock()
@@ -204,11 +206,13 @@ func (w *world) now() time.Time { return time.Now().Add(time.Duration(w.skew.Loa
 func (w *world) start() *process { return w.startWith(w.now) }
 
 // startWith starts an archiver with a wall clock.
-func (w *world) startWith(now func() time.Time) *process {
+func (w *world) startWith(now func() time.Time) *process { return w.launch(w.target, now) }
+
+func (w *world) launch(target archive.Target, now func() time.Time) *process {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{cancel: cancel, ended: make(chan struct{})}
 	cfg := archive.Config{
-		Settings: w.Settings, Cluster: w.cluster, Target: w.target, Key: w.key, Now: now, Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
+		Settings: w.Settings, Cluster: w.cluster, Target: target, Key: w.key, Now: now, Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
 	}
 	go func() {
 		defer close(p.ended)

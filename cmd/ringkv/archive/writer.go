@@ -72,6 +72,7 @@ func (w *writer) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	w.workers.Go(func() { w.pruneOnRequest(ctx) })
+	w.workers.Go(func() { w.removeAbandoned(ctx) })
 	checked, resumedBase := make(chan error, 1), w.base.Name
 	if archive, files := w.archive, w.resumed; len(files) > 0 { // in a bucket this may take minutes, so the changes do not wait for it
 		w.workers.Go(func() { checked <- archive.checkEnds(ctx, files) })
@@ -145,7 +146,7 @@ func (w *writer) checkBase(ctx context.Context) error {
 		return nil
 	}
 	end, err := readEnd(ctx, w.Target, w.base, 1)
-	switch {
+	switch err = w.targetRefusals.note(err); {
 	case errors.Is(err, fs.ErrNotExist), err == nil && len(end) == 0 && w.base.Size > 0:
 		return fmt.Errorf("%w: %s", errVanished, w.base.Name)
 	case err == nil:
@@ -159,7 +160,7 @@ func (w *writer) open(ctx context.Context, request func(context.Context) (io.Rea
 	w.lag.begin(awaitingCut)
 	s, err := openStream(ctx, w.Now, request)
 	w.lag.begin(usingTarget)
-	if err = w.refusals.note(err); errors.Is(err, api.ErrOtherHistory) {
+	if err = w.clusterRefusals.note(err); errors.Is(err, api.ErrOtherHistory) {
 		return nil, w.explainRefusal(ctx, err)
 	} else if err != nil {
 		return nil, err

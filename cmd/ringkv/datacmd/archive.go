@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive/target"
+	"github.com/ringkv/ringkv/cmd/ringkv/cgroup"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
@@ -60,7 +61,10 @@ func (f *archiveFlags) addAt(cmd *cobra.Command) {
 }
 
 // archiveTarget returns the target that an argument names, and the key of --key-file, which may be nil.
+//
+// It also keeps the rest of the command within the memory of its container. Uploads and merges hold much, and Go would let the heap double.
 func (a *app) archiveTarget(cmd *cobra.Command, name string, f *archiveFlags) (t archive.Target, key *archive.Key, err error) {
+	cgroup.LimitHeap(cgroup.MemoryLimit(os.DirFS("/")), a.Env)
 	if t, err = target.Parse(name, a.Getenv); err != nil {
 		return nil, nil, cli.UsageError(cmd, err)
 	}

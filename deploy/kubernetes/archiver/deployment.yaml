@@ -39,7 +39,7 @@ spec:
           value: /run/secrets/token/archive.token
         - name: RINGKV_CA
           value: /run/secrets/token/ca.pem
-        # An upload holds 16 MiB in memory for each 100 GiB of data.
+        # The archiver finds this limit and stays within it. It suffices for a full backup of 3 TiB.
         resources:
           requests:
             cpu: 50m

@@ -1,5 +1,6 @@
-// Package s3test starts a real S3 server for a test: versitygw, on loopback, with fixed credentials and its objects in a temporary
-// directory. scripts/tools/s3server pins its version. The first build takes minutes; later ones come from the build cache.
+// Package s3test has two buckets for tests. Start starts a real S3 server: versitygw, on loopback, with fixed credentials and its objects
+// in a temporary directory. scripts/tools/s3server pins its version. The first build takes minutes; later ones come from the build cache.
+// Mock is a bucket in memory, with faults.
 //
 // Only tests import this package.
 package s3test

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -27,6 +28,8 @@ type bucket struct {
 	assembler    *minio.Core // completes uploads, for which it waits longer
 	name, prefix string      // prefix is empty, or ends with a slash
 	answered     atomic.Bool
+	buffers      sync.Pool     // of *[minPart]byte, so that the files of changes leave no garbage beside a large part
+	unaborted    chan uploadID // uploads that have failed, and whose abort has too
 }
 
 func (b *bucket) String() string { return strings.TrimSuffix("s3://"+b.name+"/"+b.prefix, "/") }
@@ -44,6 +47,9 @@ func (b *bucket) do(ctx context.Context, limit time.Duration, request func() err
 	}
 	return retry(ctx, patience, func() error {
 		err := request()
+		if foreign, ok := errors.AsType[*foreignReply](err); ok {
+			return b.explainForeign(foreign)
+		}
 		answer, refused := errors.AsType[minio.ErrorResponse](err)
 		if refused || err == nil {
 			b.answered.Store(true)
@@ -66,15 +72,10 @@ func (b *bucket) GetFrom(ctx context.Context, name string, offset int64) (body i
 	if offset > 0 {
 		opts.Set("Range", fmt.Sprintf("bytes=%d-", offset))
 	}
-	var header http.Header
 	err = b.do(ctx, patience, func() (err error) {
-		body, _, header, err = b.client.GetObject(ctx, b.name, b.prefix+name, opts)
+		body, _, _, err = b.client.GetObject(ctx, b.name, b.prefix+name, opts)
 		return err
 	})
-	if err == nil && offset > 0 && header.Get("Content-Range") == "" { // the file's first bytes would pass as damage
-		_ = body.Close()
-		return nil, &refusal{text: fmt.Sprintf("bucket %s ignores the header Range: check the proxies in front of it", b.name)}
-	}
 	return body, err
 }
 
@@ -146,7 +147,8 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 	return err
 }
 
-// refusal is an answer of the server. It matches kind, which is nil, an error of package fs, or syscall.ENOSPC.
+// refusal is an answer of the server. It matches kind, which is nil, an error of package fs, ErrCredentials,
+// errors.ErrUnsupported or syscall.ENOSPC.
 type refusal struct {
 	text      string
 	kind      error
@@ -156,6 +158,17 @@ type refusal struct {
 func (r *refusal) Error() string { return r.text }
 func (r *refusal) Unwrap() error { return r.kind }
 
+// explainForeign classifies a reply that is not the bucket's. It is always repeated. If the bucket has never answered, the target is
+// probably mistyped.
+func (b *bucket) explainForeign(f *foreignReply) *refusal {
+	r := &refusal{transient: true}
+	r.text = fmt.Sprintf("bucket %s at %s: %v: check the endpoint, and the proxies in front of the bucket", b.name, b.client.EndpointURL().Host, f)
+	if !b.answered.Load() {
+		r.kind = fs.ErrInvalid
+	}
+	return r
+}
+
 // explain classifies an answer of the server, and adds the remedy.
 func (b *bucket) explain(answer minio.ErrorResponse) *refusal {
 	code, status := answer.Code, answer.StatusCode
@@ -163,7 +176,7 @@ func (b *bucket) explain(answer minio.ErrorResponse) *refusal {
 	r.text = fmt.Sprintf("bucket %s at %s: %s (%s)", b.name, b.client.EndpointURL().Host, strings.TrimSuffix(answer.Error(), "."), code)
 	is := func(codes ...string) bool { return slices.Contains(codes, code) }
 	switch {
-	case is(minio.NoSuchKey, "InvalidRange"):
+	case is(minio.NoSuchKey, minio.NoSuchUpload, "InvalidRange"):
 		r.kind = fs.ErrNotExist
 	case is(minio.NoSuchBucket):
 		r.kind, r.text = fs.ErrInvalid, r.text+": create it, or correct the target"
@@ -173,13 +186,17 @@ func (b *bucket) explain(answer minio.ErrorResponse) *refusal {
 		r.transient = true
 	case strings.Contains(code, "Quota"), status == http.StatusInsufficientStorage: // some servers say so with 403
 		r.kind = syscall.ENOSPC
-	case status == http.StatusUnauthorized, status == http.StatusForbidden, is("ExpiredToken", "InvalidToken"):
-		r.kind, r.text = fs.ErrPermission, r.text+": check the credentials, their permissions to list, get, put and delete, "+
-			"and this machine's clock"
+	case status == http.StatusUnauthorized, is("ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "InvalidSecurity", "SignatureDoesNotMatch"):
+		r.kind, r.text = ErrCredentials, r.text+": check the credentials"
+	case status == http.StatusForbidden:
+		r.kind, r.text = fs.ErrPermission, r.text+": check the credentials, their permissions to list, get, put and delete objects "+
+			"and to list and abort uploads, and this machine's clock"
+	case status == http.StatusNotImplemented:
+		r.kind = errors.ErrUnsupported
 	case is("RequestTimeout", "IncompleteBody", "ClientDisconnect", "BadDigest", "OperationAborted"): // 400 or 409, although the next attempt may succeed
 		r.transient = true
 	default: // the completion of an upload sends its status, 200, before it knows the outcome
-		r.transient = status < http.StatusBadRequest || status >= http.StatusInternalServerError && status != http.StatusNotImplemented
+		r.transient = status < http.StatusBadRequest || status >= http.StatusInternalServerError
 	}
 	return r
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -17,7 +18,8 @@ import (
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-func newBucket(text string, getenv func(string) string, dial dialFunc) (Target, error) {
+// NewBucket returns the bucket that s3://bucket/path?endpoint=URL&region=R names. All its connections come from dial.
+func NewBucket(text string, getenv func(string) string, dial dialFunc) (Target, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.User != nil || u.Fragment != "" { // the text may have a secret, so it is not quoted
 		return nil, errors.New("the target must look like s3://bucket/path?endpoint=URL&region=R. Credentials go into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
@@ -37,10 +39,12 @@ func newBucket(text string, getenv func(string) string, dial dialFunc) (Target, 
 		Secure: endpoint.Scheme == "https", MaxRetries: 2, // the second attempt follows an answer that names another region
 		Region: cmp.Or(query.Get("region"), getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION")),
 	}
-	if opts.Creds, err = credentialsFrom(query.Get("credentials"), getenv); err != nil {
+	if opts.Creds, err = credentialsFrom(query.Get("credentials"), getenv, dial); err != nil {
 		return nil, err
 	}
 	b := &bucket{name: u.Host, prefix: strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/")}
+	b.unaborted = make(chan uploadID, maxUnaborted)
+	b.buffers.New = func() any { return new([minPart]byte) }
 	if b.client, err = newClient(endpoint.Host, opts, dial, maxStall); err == nil {
 		b.assembler, err = newClient(endpoint.Host, opts, dial, assemblyTime)
 	}
@@ -74,11 +78,12 @@ func parseEndpoint(text string) (*url.URL, error) {
 	return u, nil
 }
 
-func credentialsFrom(source string, getenv func(string) string) (*credentials.Credentials, error) {
+func credentialsFrom(source string, getenv func(string) string, dial dialFunc) (*credentials.Credentials, error) {
 	id, secret := strings.TrimSpace(getenv("AWS_ACCESS_KEY_ID")), strings.TrimSpace(getenv("AWS_SECRET_ACCESS_KEY"))
 	switch {
 	case source == "role":
-		return credentials.NewIAM(""), nil
+		t, err := newTransport(true, dial, maxStall) // without a replyChecker, because no bucket answers here
+		return credentials.New(&role{Provider: &credentials.IAM{Client: &http.Client{Transport: t}}}), err
 	case source != "":
 		return nil, errors.New("the parameter credentials of the target can only be role. Without it, they come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	case id == "" || secret == "":
@@ -87,9 +92,24 @@ func credentialsFrom(source string, getenv func(string) string) (*credentials.Cr
 	return credentials.NewStaticV4(id, secret, strings.TrimSpace(getenv("AWS_SESSION_TOKEN"))), nil
 }
 
-// newClient returns a client whose connections fail after a time without progress.
 func newClient(host string, opts minio.Options, dial dialFunc, stall time.Duration) (*minio.Core, error) {
-	t, err := minio.DefaultTransport(opts.Secure)
+	t, err := newTransport(opts.Secure, dial, stall)
+	if err != nil {
+		return nil, err
+	}
+	opts.Transport = replyChecker{t}
+	client, err := minio.NewCore(host, &opts)
+	if err != nil {
+		return nil, err
+	}
+	// The library would replace each of Amazon's hosts by its dual-stack name, which bypasses private endpoints and allow lists.
+	client.SetS3EnableDualstack(strings.Contains(host, "dualstack"))
+	return client, nil
+}
+
+// newTransport returns a transport whose connections fail after a time without progress.
+func newTransport(secure bool, dial dialFunc, stall time.Duration) (*http.Transport, error) {
+	t, err := minio.DefaultTransport(secure)
 	if err != nil {
 		return nil, err
 	}
@@ -102,8 +122,7 @@ func newClient(host string, opts minio.Options, dial dialFunc, stall time.Durati
 		}
 		return stallingConn{conn, stall}, nil
 	}
-	opts.Transport = t
-	return minio.NewCore(host, &opts)
+	return t, nil
 }
 
 // stallingConn fails after a time without progress. A transfer as a whole has no time limit.

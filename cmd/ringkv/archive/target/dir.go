@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -32,9 +31,6 @@ var remotePath = regexp.MustCompile(`^([^/\\]{2,}:/|[^/\\]+@[^/\\]+:)`)
 // dir is a directory with one level of subdirectories. Only their owner can read its files.
 type dir struct {
 	root string
-
-	mu     sync.Mutex // guards tidied
-	tidied time.Time
 }
 
 func newDir(root string) (Target, error) {
@@ -68,7 +64,6 @@ func (d *dir) Put(_ context.Context, name string, r io.Reader, _ int64) error {
 			return err
 		}
 	}
-	d.tidy()
 	f, err := os.CreateTemp(d.root, partialPrefix)
 	if err != nil {
 		return err
@@ -84,7 +79,7 @@ func (d *dir) Put(_ context.Context, name string, r io.Reader, _ int64) error {
 		err = os.Rename(f.Name(), final)
 	}
 	if err != nil {
-		_ = os.Remove(f.Name()) // or tidy does
+		_ = os.Remove(f.Name()) // or RemoveAbandoned does
 		return err
 	}
 	return userfile.IgnoreUnsupportedSync(disk.SyncDir(filepath.Dir(final)))
@@ -97,23 +92,19 @@ func mkdirAll(dir string) error {
 	return os.MkdirAll(dir, 0o700)
 }
 
-// tidy deletes, now and then, the partial files of archivers that were killed.
-func (d *dir) tidy() {
-	d.mu.Lock()
-	due := time.Since(d.tidied) > abandonedAfter
-	if due {
-		d.tidied = time.Now()
-	}
-	d.mu.Unlock()
-	if !due {
-		return
-	}
+// RemoveAbandoned implements Target. A partial file has a name that only archivers use.
+func (d *dir) RemoveAbandoned(context.Context, func(string) bool) error {
 	entries, _ := os.ReadDir(d.root) // Put reports what is wrong with the directory
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), partialPrefix) && time.Since(info.ModTime()) > abandonedAfter {
-			_ = os.Remove(d.path(e.Name()))
+		info, err := e.Info()
+		if err != nil || !strings.HasPrefix(e.Name(), partialPrefix) || time.Since(info.ModTime()) <= abandonedAfter {
+			continue
+		}
+		if err := os.Remove(d.path(e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
 		}
 	}
+	return nil
 }
 
 // Get implements Target.

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/test/s3test"
 )
 
 // The bucket answers 503 SlowDown for two seconds, from the second part on.
@@ -51,11 +53,11 @@ func TestEveryRequestIsRepeated(t *testing.T) {
 		"proxy": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no upstream", http.StatusBadGateway) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withMock(t, func(t *testing.T, m *mock, b Target) {
-				m.pageSize = 1
+			withMock(t, func(t *testing.T, m *s3test.Mock, b Target) {
+				m.PageSize = 1
 				must(t, b.Put(t.Context(), "first", strings.NewReader("x"), 0))
 				must(t, b.Delete(t.Context(), "first"))
-				m.failEach(2, fault)
+				m.FailEach(2, fault)
 				keepsContract(t, b, 1000)
 				stores(t, m, b, singlePut, 3)
 			})
@@ -64,19 +66,19 @@ func TestEveryRequestIsRepeated(t *testing.T) {
 }
 
 func TestRepetitionsEnd(t *testing.T) {
-	withMock(t, func(t *testing.T, m *mock, b Target) {
-		m.fail("part", 1<<30, refuse(http.StatusServiceUnavailable, "SlowDown"))
+	withMock(t, func(t *testing.T, m *s3test.Mock, b Target) {
+		m.Fail("part", 1<<30, s3test.Refuse(http.StatusServiceUnavailable, "SlowDown"))
 		began := time.Now()
 		err := b.Put(t.Context(), "file", bytes.NewReader(make([]byte, singlePut)), 0)
-		if took := time.Since(began); err == nil || took < patience || took > time.Minute || len(m.uploads) > 0 {
-			t.Errorf("after %v: %v; %d uploads were not aborted", took, err, len(m.uploads))
+		if took := time.Since(began); err == nil || took < patience || took > time.Minute || len(m.Uploads) > 0 {
+			t.Errorf("after %v: %v; %d uploads were not aborted", took, err, len(m.Uploads))
 		}
 	})
 }
 
 func TestWrongEndpointShowsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, err := newBucket(mockURL, environment(mockEnv...), func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED })
+		b, err := NewBucket(mockURL, environment(mockEnv...), func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED })
 		must(t, err)
 		began := time.Now()
 		if _, err := b.Get(t.Context(), "file"); !errors.Is(err, syscall.ECONNREFUSED) || time.Since(began) > 2*time.Second {

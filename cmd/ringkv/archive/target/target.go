@@ -7,9 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"strings"
 	"time"
+)
+
+var (
+	// ErrCredentials is returned when a bucket does not know the credentials, or they have expired. It is an fs.ErrPermission.
+	ErrCredentials = fmt.Errorf("invalid credentials: %w", fs.ErrPermission)
+	// ErrTooLarge is returned when a file needs more parts than a bucket allows.
+	ErrTooLarge = errors.New("the file is too large")
 )
 
 // Target is a directory or a bucket. archive.Target describes its methods.
@@ -20,6 +28,7 @@ type Target interface {
 	List(ctx context.Context, folder string, found func(name string, size int64)) error
 	ListAfter(ctx context.Context, name string, found func(name string, size int64)) error
 	Delete(ctx context.Context, name string) error
+	RemoveAbandoned(ctx context.Context, isOurs func(name string) bool) error
 	String() string
 	Location() string
 }
@@ -38,7 +47,7 @@ func Parse(text string, getenv func(string) string) (Target, error) {
 	case !IsURL(text):
 		return newDir(text)
 	case strings.HasPrefix(strings.ToLower(text), "s3://"):
-		return newBucket(text, getenv, (&net.Dialer{Timeout: 10 * time.Second}).DialContext)
+		return NewBucket(text, getenv, (&net.Dialer{Timeout: 10 * time.Second}).DialContext)
 	}
 	scheme, _, _ := strings.Cut(text, ":")
 	return nil, fmt.Errorf("the target begins with %s: and is neither a directory nor s3://bucket/path?endpoint=URL", scheme)

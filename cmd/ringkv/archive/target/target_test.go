@@ -22,6 +22,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+
 	"github.com/ringkv/ringkv/internal/test/s3test"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -46,7 +48,7 @@ func environment(pairs ...string) func(string) string {
 
 // openBucket returns a bucket that can connect only to the given servers of the test.
 func openBucket(t *testing.T, url string, env []string, servers ...string) Target {
-	b, err := newBucket(url, environment(env...), func(ctx context.Context, network, addr string) (net.Conn, error) {
+	b, err := NewBucket(url, environment(env...), func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if !slices.Contains(servers, addr) {
 			t.Errorf("a connection to %s was prevented", addr)
 			return nil, errors.ErrUnsupported
@@ -148,6 +150,7 @@ func TestAbandonedFilesAreDeleted(t *testing.T) {
 	}
 	d, _ := Parse(root, environment())
 	must(t, d.Put(t.Context(), "top", strings.NewReader("x"), 0))
+	must(t, d.RemoveAbandoned(t.Context(), anyName))
 	left, _ := fs.Glob(os.DirFS(root), "*")
 	if want := []string{partialPrefix + "new", "other", "top"}; !slices.Equal(left, want) {
 		t.Errorf("files %v, want %v", left, want)
@@ -165,6 +168,8 @@ func TestBucket(t *testing.T) {
 	}
 	must(t, open(s.URL("shop/old-ringkv")).Put(t.Context(), "top", strings.NewReader("beside"), 0))
 	keepsContract(t, open(s.URL("shop/old")), minPart+1)
+
+	removesAbandoned(t, open(s.URL("shop/old")).(*bucket))
 
 	top := open("s3://"+s3test.Bucket, "AWS_ENDPOINT_URL=http://"+s.Addr) // and the region is looked up
 	if files := list(t, top); !maps.Equal(files, map[string]int64{"shop/old-ringkv/top": 6}) {
@@ -202,6 +207,29 @@ func TestBucket(t *testing.T) {
 	if files := list(t, openBucket(t, s.URL("shop")+"&credentials=role", nil, servers...)); len(files) != 1 || asked.Load() != 1 {
 		t.Errorf("with the role: %v, asked %d times", files, asked.Load())
 	}
+}
+
+// removesAbandoned sends each request about incomplete uploads.
+func removesAbandoned(t *testing.T, b *bucket) {
+	ctx := t.Context()
+	u := upload{bucket: b, uploadID: uploadID{key: b.prefix + "2030-01-31/killed"}}
+	var err error
+	u.id, err = b.client.NewMultipartUpload(ctx, b.name, u.key, minio.PutObjectOptions{})
+	must(t, err)
+	var listed []string
+	must(t, b.RemoveAbandoned(ctx, func(name string) bool {
+		listed = append(listed, name)
+		return true
+	}))
+	if !slices.Equal(listed, []string{"2030-01-31/killed"}) {
+		t.Errorf("uploads %q", listed)
+	}
+	must(t, u.addPart(ctx, []byte("x")))
+	must(t, b.abortIfIdle(ctx, u.uploadID))
+	must(t, u.addPart(ctx, []byte("the upload was spared")))
+	must(t, b.abort(ctx, u.uploadID))
+	must(t, b.abort(ctx, u.uploadID))
+	must(t, b.abortIfIdle(ctx, u.uploadID))
 }
 
 func TestBucketAsksForARange(t *testing.T) {
@@ -275,8 +303,8 @@ func TestPartsOfTheManual(t *testing.T) {
 	if fits, exceeds := partSize(32000<<30), partSize(32000<<30+1); fits > largestPart || exceeds <= largestPart {
 		t.Errorf("parts of %d and %d bytes around 31.25 TiB", fits, exceeds)
 	}
-	if size := partSize(3 << 40); size != podMemory-minPart {
-		t.Errorf("parts of %d bytes for 3 TiB", size)
+	if largest := int64(podMemory/5*4-besidePart) * maxParts; largest>>40 != 3 {
+		t.Errorf("the pod's largest file has %d GiB, want 3 TiB", largest>>30)
 	}
 }
 

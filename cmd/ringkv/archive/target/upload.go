@@ -6,7 +6,9 @@ import (
 	"crypto/md5"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"io"
+	"runtime/debug"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -15,18 +17,27 @@ import (
 const (
 	// singlePut is the size below which a file is sent in one request. An upload in parts costs at least three.
 	singlePut = 4 << 20
-	// minPart is the size of the parts of a larger file, and the memory that it takes. S3 allows 10,000 parts. R2 requires that all
-	// but the last have one size.
+	// minPart is the size of the parts of a larger file, and the memory that it takes. R2 requires that all but the last have one size.
 	minPart = 16 << 20
+	// maxParts is how many parts S3 allows.
+	maxParts = 10_000
+	// besidePart is the memory that an archiver needs beside a part of its full backup, mostly for the files of changes.
+	besidePart = 64 << 20
 	// assemblyTime replaces maxStall and patience for the completion of an upload. That may take minutes, and no stream waits for it.
 	assemblyTime = 10 * time.Minute
-	abortTime    = 5 * time.Second
 
 	contentType = "application/octet-stream"
 )
 
 // partSize is minPart up to 100 GiB, and grows with the file from there. 10,000 parts then hold 1.5 times the estimate.
 func partSize(estimate int64) uint64 { return uint64(1+max(estimate-1, 0)/(100<<30)) * minPart }
+
+// affordablePart returns the largest part that keeps the process within the memory limit of its runtime. A file may well fit into smaller
+// parts than partSize returns, because the estimate knows nothing of compression.
+func affordablePart() uint64 {
+	limit := debug.SetMemoryLimit(-1) // a negative value only reads it
+	return uint64(max(limit-besidePart, minPart))
+}
 
 // contentMD5 returns the checksum that buckets with locked objects require. It is signed, so the body needs no signature of its own.
 func contentMD5(content []byte) string {
@@ -36,28 +47,47 @@ func contentMD5(content []byte) string {
 
 // Put implements Target. It sends the parts itself: the library's PutObject repeats no part for long, and sends none to Google's host.
 func (b *bucket) Put(ctx context.Context, name string, r io.Reader, estimate int64) error {
-	start, err := io.ReadAll(io.LimitReader(r, singlePut))
-	if err != nil {
-		return err
+	buffer := b.buffers.Get().(*[minPart]byte)
+	u := upload{bucket: b, uploadID: uploadID{key: b.prefix + name}}
+	if err := u.store(ctx, r, buffer[:], min(partSize(estimate), affordablePart())); err != nil {
+		return err // the transport may still read the buffer
 	}
-	u := upload{bucket: b, key: b.prefix + name}
-	if len(start) == singlePut {
-		return u.inParts(ctx, io.MultiReader(bytes.NewReader(start), r), make([]byte, partSize(estimate)))
-	}
-	opts := minio.PutObjectOptions{ContentType: contentType, DisableContentSha256: true}
-	u.size = int64(len(start))
-	return u.confirm(ctx, b.do(ctx, patience, func() error {
-		_, err := b.client.PutObject(ctx, b.name, u.key, bytes.NewReader(start), u.size, contentMD5(start), "", opts)
-		return err
-	}))
+	b.buffers.Put(buffer)
+	b.abortAgain(ctx)
+	return nil
 }
 
 // upload is a file on its way to the bucket.
 type upload struct {
 	*bucket
-	key, id string
-	parts   []minio.CompletePart
-	size    int64
+	uploadID
+	parts []minio.CompletePart
+	size  int64
+}
+
+// store sends a file in one request, or in parts of a size. It needs no other memory than the buffer, unless a part is larger than that.
+func (u *upload) store(ctx context.Context, r io.Reader, buffer []byte, partBytes uint64) error {
+	n, err := fill(buffer[:singlePut], r)
+	if err != nil {
+		return err
+	}
+	start := buffer[:n]
+	if n < singlePut {
+		return u.atOnce(ctx, start)
+	}
+	if partBytes > uint64(len(buffer)) {
+		buffer = make([]byte, partBytes)
+	}
+	return u.inParts(ctx, io.MultiReader(bytes.NewReader(start), r), buffer)
+}
+
+func (u *upload) atOnce(ctx context.Context, content []byte) error {
+	opts := minio.PutObjectOptions{ContentType: contentType, DisableContentSha256: true}
+	u.size = int64(len(content))
+	return u.confirm(ctx, u.do(ctx, patience, func() error {
+		_, err := u.client.PutObject(ctx, u.name, u.key, bytes.NewReader(content), u.size, contentMD5(content), "", opts)
+		return err
+	}))
 }
 
 func (u *upload) inParts(ctx context.Context, r io.Reader, buffer []byte) error {
@@ -77,9 +107,7 @@ func (u *upload) inParts(ctx context.Context, r io.Reader, buffer []byte) error 
 		err = u.complete(ctx)
 	}
 	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
-		defer cancel()
-		_ = u.client.AbortMultipartUpload(ctx, u.name, u.key, u.id) // or a rule of the bucket does
+		u.abortFailed(ctx, u.uploadID)
 	}
 	return err
 }
@@ -99,6 +127,10 @@ func fill(buffer []byte, r io.Reader) (n int, err error) {
 
 func (u *upload) addPart(ctx context.Context, content []byte) error {
 	number, size := len(u.parts)+1, int64(len(content))
+	if number > maxParts {
+		return fmt.Errorf("%w for %d parts of %d MiB: give the archiver more memory, or use a directory as the target",
+			ErrTooLarge, maxParts, u.size/maxParts>>20)
+	}
 	opts := minio.PutObjectPartOptions{Md5Base64: contentMD5(content), DisableContentSha256: true}
 	return u.do(ctx, patience, func() error {
 		part, err := u.client.PutObjectPart(ctx, u.name, u.key, u.id, number, bytes.NewReader(content), size, opts)
