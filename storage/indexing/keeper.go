@@ -19,10 +19,14 @@ type Keeper struct {
 	writer  writer
 	changes changes
 	damage  error // see TakeDamage
+	// unreadable has the prefixes whose backfills have met a damaged item, by partition. They wait until the others have had their turn.
+	unreadable map[ring.PartitionID][][]byte
 }
 
 // NewKeeper returns the Keeper of an engine. It reads nothing yet.
-func NewKeeper(e engine.Engine) *Keeper { return &Keeper{engine: e, catalog: &catalog{}} }
+func NewKeeper(e engine.Engine) *Keeper {
+	return &Keeper{engine: e, catalog: &catalog{}, unreadable: make(map[ring.PartitionID][][]byte)}
+}
 
 // Adopt makes the wanted indexes those that the engine maintains, and reads which partitions are pending. It adopts nothing while
 // Clearing holds. stored returns the partitions of which the engine may have items.

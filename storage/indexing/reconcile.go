@@ -2,6 +2,7 @@ package indexing
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 
 	"github.com/ringkv/ringkv/internal/codec"
@@ -22,10 +23,10 @@ const (
 //
 // With pruning it only deletes the entries of the indexes that are dropped. Otherwise it makes a backfill for the live ones, which deletes
 // those too. The work is 0 if there is nothing to do, or if that backfill meets a marker: the items may then lack their chunks. An
-// engine.ErrCorrupt concerns an item, and has changed nothing.
+// engine.ErrCorrupt concerns an item, and has changed nothing. The next steps then take the other prefixes of p first.
 func (k *Keeper) Reconcile(p ring.PartitionID, pruning bool) (work int, err error) {
 	err = k.update(func(b engine.Batch) (err error) {
-		prefix, ok := k.catalog.nextPrefix(p, pruning)
+		prefix, ok := k.nextPrefix(p, pruning)
 		if !ok {
 			return nil
 		}
@@ -35,15 +36,33 @@ func (k *Keeper) Reconcile(p ring.PartitionID, pruning bool) (work int, err erro
 			}
 		}
 		work, err = k.advance(b, p, prefix, pruning)
+		if errors.Is(err, engine.ErrCorrupt) {
+			k.unreadable[p] = append(k.unreadable[p], prefix)
+		}
 		return err
 	})
 	return work, err
 }
 
-// nextPrefix returns the shortest prefix of the live or the dropped indexes that are pending in p. One backfill completes all below it.
-func (c *catalog) nextPrefix(p ring.PartitionID, dropped bool) (prefix []byte, ok bool) {
+// nextPrefix returns the prefix of the next backfill in p. It returns to an unreadable one only when no other is pending, so one lost
+// record stops only the indexes that cover it.
+func (k *Keeper) nextPrefix(p ring.PartitionID, pruning bool) (prefix []byte, ok bool) {
+	if !pruning { // pruning reads no item
+		if prefix, ok = k.catalog.shortestPending(p, false, k.unreadable[p]); ok {
+			return prefix, true
+		}
+		delete(k.unreadable, p)
+	}
+	return k.catalog.shortestPending(p, pruning, nil)
+}
+
+// shortestPending returns the shortest prefix of the live or the dropped indexes that are pending in p, except for some. One backfill
+// completes all below it.
+func (c *catalog) shortestPending(p ring.PartitionID, dropped bool, except [][]byte) (prefix []byte, ok bool) {
 	for i := range c.indexes {
-		if x := &c.indexes[i]; x.dropped == dropped && x.pending.has(p) && (!ok || len(x.Prefix) < len(prefix)) {
+		x := &c.indexes[i]
+		excepted := slices.ContainsFunc(except, func(other []byte) bool { return bytes.Equal(other, x.Prefix) })
+		if x.dropped == dropped && x.pending.has(p) && !excepted && (!ok || len(x.Prefix) < len(prefix)) {
 			prefix, ok = x.Prefix, true
 		}
 	}
@@ -98,16 +117,17 @@ func (s *step) work() int { return s.readBytes + s.batch.Size() }
 
 // run reconciles some keys below a prefix, from a key on. It returns the key at which the next step begins, or nil after the last.
 func (s *step) run(prefix, from []byte) (next []byte, err error) {
-	until, err := s.readReverses(prefix, from)
-	if err != nil {
+	var until []byte
+	if !s.pruning {
+		if until, err = s.itemsEnd(prefix, from); err != nil {
+			return nil, err
+		}
+	}
+	if until, err = s.readReverses(prefix, from, until); err != nil {
 		return nil, err
 	}
-	end := codec.PrefixEnd(layout.AppendItemKey(nil, s.partition, prefix))
-	if until != nil {
-		end = layout.AppendItemKey(nil, s.partition, until)
-	}
 	if !s.pruning {
-		err = s.batch.Scan(layout.AppendItemKey(nil, s.partition, from), end, false, s.visitItem)
+		err = s.scanItems(prefix, from, until, s.visitItem)
 	}
 	if err == nil {
 		err = s.takeOrphans(nil)
@@ -118,12 +138,42 @@ func (s *step) run(prefix, from []byte) (next []byte, err error) {
 	return s.next, err
 }
 
+// scanItems scans the items below a prefix, from a key on. It ends before until, unless that is nil.
+func (s *step) scanItems(prefix, from, until []byte, visit func(k, item []byte) (bool, error)) error {
+	end := codec.PrefixEnd(layout.AppendItemKey(nil, s.partition, prefix))
+	if until != nil {
+		end = layout.AppendItemKey(nil, s.partition, until)
+	}
+	return s.batch.Scan(layout.AppendItemKey(nil, s.partition, from), end, false, visit)
+}
+
+// itemsEnd returns the key after the items that one step can use at most, or nil if there is none.
+//
+// It bounds the search for reverse records. After a drop those are all deleted, and the engine steps over each until merges have removed
+// it. Without the bound, each step of the next build would step over the whole rest of the partition.
+func (s *step) itemsEnd(prefix, from []byte) (until []byte, err error) {
+	size := 0
+	err = s.scanItems(prefix, from, nil, func(k, item []byte) (bool, error) {
+		if size >= stepBytes {
+			until = slices.Clone(k[layout.PrefixBytes:])
+			return false, nil
+		}
+		size += len(k) + len(item) + engine.WriteOverhead
+		return true, nil
+	})
+	return until, err
+}
+
 // reverseBytes is about as many reverse records as one step can use.
 const reverseBytes = stepBytes / 4
 
-// readReverses reads the first reverse records below a prefix, from a key on. It returns the key after them, or nil if there is none.
-func (s *step) readReverses(prefix, from []byte) (until []byte, err error) {
+// readReverses reads the first reverse records below a prefix, from a key on, and before limit unless that is nil. It returns the key after
+// them, or limit if there is none.
+func (s *step) readReverses(prefix, from, limit []byte) (until []byte, err error) {
 	start, end := appendReverseKey(nil, s.partition, from), codec.PrefixEnd(appendReverseKey(nil, s.partition, prefix))
+	if until = limit; limit != nil {
+		end = appendReverseKey(nil, s.partition, limit)
+	}
 	size := 0
 	err = s.batch.Scan(start, end, false, func(k, value []byte) (bool, error) {
 		key := slices.Clone(k[len(start)-len(from):])
