@@ -7,13 +7,13 @@
 # Without a PART it runs the parts for docs/performance.md, for the README, and for the table of shapes in docs/production.md:
 #   etcd postgres nodes orders hotkeys redis latency indexes consumers python standby
 # These parts are for docs/long-jobs.md, and run only if you name them:
-#   builds partition vacuum
-# The first set takes about two hours. The second takes about two and a half hours.
+#   builds stalls partition vacuum
+# The first set takes about two hours. The second takes about four hours.
 set -euo pipefail
 
 readonly rounds=5
 readonly usual_parts=(etcd postgres nodes orders hotkeys redis latency indexes consumers python standby)
-readonly all_parts=("${usual_parts[@]}" builds partition vacuum)
+readonly all_parts=("${usual_parts[@]}" builds stalls partition vacuum)
 
 compare() { scripts/compare-etcd.sh "$@" --rounds "$rounds"; }
 measure() { go test ./internal/test/measure -v -timeout 0 "$@"; }
@@ -32,6 +32,7 @@ part_postgres() {
 
 part_indexes() { measure -count 1 -run TestIndexCosts -index-records 1000000 -index-rounds "$rounds"; }
 part_builds() { measure -count "$rounds" -run TestBuildOfAnIndex -index-build-records 1000000,3000000; }
+part_stalls() { measure -count 1 -run TestEightBuildsBesideLightClients -stall-records 3000000 -stall-rounds "$rounds"; }
 
 part_latency() {
 	local round

@@ -273,14 +273,14 @@ type besidePuts struct {
 // build creates an index. The CPU time that it returns is that of the build and its compactions alone.
 func (s *shop) build() besidePuts {
 	x := sizetest.OrderIndexes("orders/")[0]
-	alone := s.besidePuts(func() { s.Pause(10 * time.Second) })
-	b := s.besidePuts(func() { s.must(s.c.CreateIndex(s.T.Context(), x)) })
+	alone := s.besidePuts(buildPutsASecond, func() { s.Pause(10 * time.Second) })
+	b := s.besidePuts(buildPutsASecond, func() { s.must(s.c.CreateIndex(s.T.Context(), x)) })
 	b.cpu -= alone.cpu / time.Duration(alone.puts) * time.Duration(b.puts)
 	return b
 }
 
 // besidePuts calls run while puts start at a fixed rate. A put's time counts from when it was due.
-func (s *shop) besidePuts(run func()) (b besidePuts) {
+func (s *shop) besidePuts(perSecond int, run func()) (b besidePuts) {
 	var mu sync.Mutex // guards b.longest
 	var puts errgroup.Group
 	var ended atomic.Bool
@@ -288,7 +288,7 @@ func (s *shop) besidePuts(run func()) (b besidePuts) {
 	before, began := cpuTime(s.Fleet), time.Now()
 	puts.Go(func() error {
 		for ; !ended.Load(); b.puts++ {
-			due, i := began.Add(time.Duration(b.puts)*time.Second/buildPutsASecond), rng.IntN(s.stored)
+			due, i := began.Add(time.Duration(b.puts)*time.Second/time.Duration(perSecond)), rng.IntN(s.stored)
 			time.Sleep(time.Until(due))
 			puts.Go(func() error {
 				_, err := s.c.Put(s.T.Context(), orderKey("orders/", i), sizetest.OrderValue(i, time.Since(began)))
