@@ -122,9 +122,10 @@ type Config struct {
 	Cores float64
 	// ChangeLogBytes is the size of the change log. Default: that of package changelog.
 	ChangeLogBytes int64
-	// Thresholds and OnEngine are badgerdb.Config.Thresholds and OnEvent.
-	Thresholds badgerdb.Thresholds
-	OnEngine   func(badgerdb.Event)
+	// Thresholds, OnEngine and OnMergeSlice are badgerdb.Config.Thresholds, OnEvent and OnMergeSlice.
+	Thresholds   badgerdb.Thresholds
+	OnEngine     func(badgerdb.Event)
+	OnMergeSlice func()
 
 	given struct{ partitions, replicas int } // before the defaults; a node warns if its cluster has others
 

@@ -59,6 +59,14 @@ func NewBatch(e engine.Engine) *Batch {
 // Empty reports whether the batch has no entries.
 func (b *Batch) Empty() bool { return len(b.entries) == 0 }
 
+// Size returns the engine.Batch.Size of what the entries have written. Commit adds the indexes and the bookkeeping.
+func (b *Batch) Size() int {
+	if b.Empty() {
+		return 0
+	}
+	return b.journal.Size()
+}
+
 // Fits reports whether an entry is expected to fit. data is nil for a configuration.
 func (b *Batch) Fits(p *Partition, data []byte) bool {
 	return b.Empty() || b.journal.Size() <= commitBytes && b.fits(p, data, b.room()-FlushCost)

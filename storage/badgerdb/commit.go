@@ -29,6 +29,17 @@ func (e *Engine) WriteAll(writes []engine.Write) error {
 	return e.commit(writes)
 }
 
+var _ engine.Throttler = (*Engine)(nil)
+
+// Behind implements engine.Throttler.
+func (e *Engine) Behind() bool { return e.compactor.pacer.behind() }
+
+// Prepay implements engine.Throttler.
+func (e *Engine) Prepay(bytes int) { e.compactor.pacer.prepay(bytes, e.compactor.backlog()) }
+
+// Unthrottle implements engine.Throttler.
+func (e *Engine) Unthrottle() (end func()) { return e.compactor.pacer.unthrottle() }
+
 // commit writes a table with the writes and the number of the commit, and adds it to level 0.
 func (e *Engine) commit(writes []engine.Write) error {
 	number := e.lastCommit + 1

@@ -7,8 +7,7 @@ import (
 
 // compactAll merges all commits so far into the last level. It stops within a slice of a merge when ctx ends.
 func (c *compactor) compactAll(ctx context.Context, all *fullMerge) error {
-	c.choosing.Lock()
-	defer c.choosing.Unlock()
+	defer c.choose()()
 	defer c.pacer.idle()
 	all.policy, all.tree = &c.policy, c.tree
 	all.commit, all.lastID = c.tree.lastCommit(), c.tree.lastID.Load()

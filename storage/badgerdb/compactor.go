@@ -34,7 +34,9 @@ type compactor struct {
 	woken chan struct{} // holds a token after a commit
 	done  chan struct{} // closed when the goroutine has ended
 
-	choosing sync.Mutex // held by the goroutine or by compactAll, whichever chooses the merges; locked before merging
+	// choosing holds a token of the goroutine or of compactAll, whichever chooses the merges. It is taken before merging. It is no mutex,
+	// because virtual time stands still while a goroutine waits for one, and this wait lasts for a whole merge.
+	choosing chan struct{}
 	merging  sync.Mutex // held during a merge; guards the fields below
 	policy   policy
 	sweeper  sweeper
@@ -54,7 +56,9 @@ func startCompactor(t *tree, p policy, free func(dir string) (int64, error), con
 	c := &compactor{
 		tree: t, policy: p, free: free, logger: config.Logger, board: config.Jobs, pacer: newPacer(),
 		woken: make(chan struct{}, 1), done: make(chan struct{}), merges: attempts{job: jobs.Merge}, sweeps: attempts{job: jobs.Sweep},
+		choosing: make(chan struct{}, 1),
 	}
+	c.pacer.onSlice = config.OnMergeSlice
 	c.sweeper.tree, c.sweeper.policy, c.sweeper.began = t, &c.policy, time.Now()
 	go c.run()
 	return c
@@ -91,14 +95,19 @@ func (c *compactor) run() {
 	}
 }
 
+// choose waits until nobody else chooses the merges, and lets the caller do so until it calls the returned function.
+func (c *compactor) choose() (end func()) {
+	c.choosing <- struct{}{}
+	return func() { <-c.choosing }
+}
+
 // ended returns an error if no merge can run any more.
 func (c *compactor) ended() error { return errors.Join(c.pacer.err(), c.tree.failure()) }
 
 // work runs the merge that the policy asks for. If there is none, or it fails, work sweeps: that may free the space which the merge lacks.
 // Unless it has merged, pause fires when there is more to do without a commit.
 func (c *compactor) work() (merged bool, pause <-chan time.Time) {
-	c.choosing.Lock()
-	defer c.choosing.Unlock()
+	defer c.choose()()
 	c.merging.Lock()
 	defer c.merging.Unlock()
 	if !time.Now().Before(c.merges.retryAt) && c.tryMerge() {

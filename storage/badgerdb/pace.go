@@ -12,6 +12,9 @@ import (
 // Each commit adds compaction debt: the bytes that merges should read for it. Merges pay the debt as they read, and it is reset when
 // nothing is left to merge. Merges sleep less as it grows. Above maxDebt, commits stall. So the speed of merges follows the present
 // writes, not the backlog of an earlier burst.
+//
+// The debt of background work is kept apart, and is paid last. It stalls no commit: the work itself pauses while both debts together exceed
+// maxDebt. For example, an index build keeps its debt near 256 MiB, so merges do not rest. Clients can still add 256 MiB of their own.
 const (
 	maxDebt = 256 << 20
 	// debtPerByte is the debt for a byte of a commit with a backlog of 1. It grows with the backlog, until merges keep up.
@@ -36,11 +39,15 @@ type pacer struct {
 	sliceBegan time.Time
 	sliceRead  int
 	canceled   func() error // see endWith; nil if only stop ends the merge
+	onSlice    func()       // see Config.OnMergeSlice; may be nil
 
-	mu      sync.Mutex // guards the fields below
-	paid    sync.Cond  // is signaled when the debt falls
-	merging bool
-	debt    int64
+	mu             sync.Mutex // guards the fields below
+	paid           sync.Cond  // is signaled when the debt falls, and by unthrottle
+	merging        bool
+	debt           int64
+	backgroundDebt int64
+	prepaidBytes   int // of background work that has its debt, and is not committed yet
+	unthrottled    int // callers of unthrottle
 }
 
 func newPacer() *pacer {
@@ -54,12 +61,49 @@ func newPacer() *pacer {
 func (p *pacer) throttle(size int, backlog float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.merging {
-		p.debt += int64(debtPerByte * backlog * float64(max(size, leastCommitBytes)))
-	}
-	for p.debt > maxDebt {
+	size = max(size, leastCommitBytes)
+	prepaid := min(size, p.prepaidBytes)
+	p.prepaidBytes -= prepaid
+	p.debt += p.debtFor(size-prepaid, backlog)
+	for p.debt > maxDebt && p.unthrottled == 0 {
 		p.paid.Wait()
 	}
+	p.debt = min(p.debt, maxDebt) // or the next commit would wait for all that were unthrottled
+}
+
+// debtFor returns the debt for writing so many bytes. The caller must hold mu.
+func (p *pacer) debtFor(size int, backlog float64) int64 {
+	if !p.merging {
+		return 0
+	}
+	return int64(debtPerByte * backlog * float64(size))
+}
+
+// prepay adds the debt for bytes of background work, which later commits write.
+func (p *pacer) prepay(size int, backlog float64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.prepaidBytes += size
+	p.backgroundDebt += p.debtFor(size, backlog)
+}
+
+// behind reports whether background work should pause.
+func (p *pacer) behind() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.debt+p.backgroundDebt > maxDebt
+}
+
+// unthrottle ends the waits of commits until the returned function is called.
+func (p *pacer) unthrottle() (end func()) {
+	add := func(callers int) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.unthrottled += callers
+		p.paid.Broadcast()
+	}
+	add(1)
+	return func() { add(-1) }
 }
 
 // begin is called before each merge.
@@ -73,17 +117,19 @@ func (p *pacer) begin() {
 func (p *pacer) idle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.merging, p.debt = false, 0
+	p.merging, p.debt, p.backgroundDebt = false, 0, 0
 	p.paid.Broadcast()
 }
 
-// pay lowers the debt and returns the rest of it.
+// pay lowers the debts and returns the rest of both.
 func (p *pacer) pay(read int) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.debt = max(0, p.debt-int64(read))
+	first := min(int64(read), p.debt)
+	p.debt -= first
+	p.backgroundDebt = max(0, p.backgroundDebt-(int64(read)-first))
 	p.paid.Broadcast()
-	return p.debt
+	return p.debt + p.backgroundDebt
 }
 
 // resume is called after a merge has waited for the disk, which earns no rest.
@@ -98,6 +144,9 @@ func (p *pacer) advance(read int) error {
 		time.Sleep(rest)
 	} else {
 		runtime.Gosched()
+	}
+	if p.onSlice != nil {
+		p.onSlice()
 	}
 	p.sliceRead = 0
 	p.resume()

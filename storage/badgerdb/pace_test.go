@@ -64,3 +64,48 @@ func TestThrottle(t *testing.T) {
 		}
 	})
 }
+
+// The debt of background work pauses that work, and no commit. Merges pay it last.
+func TestBackgroundDebtStallsNoCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // which fails if a commit waits
+		p := newPacer()
+		p.begin()
+		p.prepay(21<<20, 2) // 252 MiB of debt
+		if p.behind() {
+			t.Fatal("background work pauses below maxDebt")
+		}
+		p.prepay(1<<20, 2)
+		if !p.behind() {
+			t.Fatal("background work goes on beyond maxDebt")
+		}
+		p.throttle(22<<20, 2) // what was prepaid
+		p.throttle(21<<20, 2)
+		must(t, p.advance(252<<20))
+		p.throttle(21<<20, 2)
+		must(t, p.advance(259<<20))
+		early := !p.behind()
+		must(t, p.advance(1<<20))
+		if late := p.behind(); early || late {
+			t.Errorf("background work goes on too early: %t, too late: %t", early, late)
+		}
+	})
+}
+
+func TestUnthrottle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // which fails if a commit waits for ever
+		p := newPacer()
+		p.begin()
+		committed := make(chan struct{})
+		go func() {
+			p.throttle(8<<20, 100)
+			close(committed)
+		}()
+		synctest.Wait()
+		end := p.unthrottle()
+		<-committed
+		p.throttle(8<<20, 100)
+		end()
+		must(t, p.advance(12<<20))
+		p.throttle(1<<20, 2) // waits only for its own debt
+	})
+}

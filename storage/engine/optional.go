@@ -11,6 +11,29 @@ type BackgroundSyncer interface {
 	StartSync() (done func() (bool, error))
 }
 
+// BackgroundWriter is an Engine that tells when work that no client awaits should pause. A commit that has to wait stops the engine's only
+// writer, so such work must wait between its commits instead. Only the writer may call these methods.
+type BackgroundWriter interface {
+	// Congested reports whether background work should pause, so that the commits of clients need not wait.
+	Congested() bool
+	// OwesBackground reports whether background work may take a step although the engine is congested. So it also ends beside clients that
+	// keep the engine congested.
+	OwesBackground() bool
+	// InBackground calls write, and counts the commits that it makes as background work.
+	InBackground(write func() error) error
+}
+
+// Throttler is an Engine whose commits wait while its merges are far behind. Any goroutine may call these methods.
+type Throttler interface {
+	// Behind reports whether the merges are far behind.
+	Behind() bool
+	// Prepay announces that the next commits contain so many bytes of background work. These count for Behind at once, and make no commit
+	// wait.
+	Prepay(bytes int)
+	// Unthrottle lets all commits go on, also one that is waiting, until the returned function is called.
+	Unthrottle() (end func())
+}
+
 // Retainer is a View that keeps memory alive which its engine no longer needs, such as memtables that were flushed.
 type Retainer interface {
 	// Retained calls visit for each piece of that memory. Views that share a piece give it the same id.

@@ -24,7 +24,8 @@ import (
 // called from any goroutine. All other methods must be called from one goroutine, the writer.
 type Engine struct {
 	inner         engine.Engine
-	maxFlushBytes int // limit of a memtable, in bytes as Batch.Size counts them; a single larger commit is allowed
+	throttler     engine.Throttler // inner, or nil if its commits never wait for merges
+	maxFlushBytes int              // limit of a memtable, in bytes as Batch.Size counts them; a single larger commit is allowed
 	seed          maphash.Seed
 	scanOnly      engine.KeyRange // see ScanOnly
 	onFlush       func()          // see NewStepped; nil: each flush has its own goroutine
@@ -35,6 +36,7 @@ type Engine struct {
 	flush      *flush    // nil if none is running
 	synced     uint64    // number of the last commit that is durable
 	wanted     uint64    // number of the last commit that a sync was asked for
+	background background
 	closed     bool
 
 	mu         sync.RWMutex  // guards the fields below, and the contents of current.mutable
@@ -53,6 +55,7 @@ func New(inner engine.Engine) *Engine {
 		inner: inner, maxFlushBytes: min(inner.MaxBatchBytes(), maxMemTableBytes), seed: maphash.MakeSeed(), batchTable: newMemTable(0),
 		cache: newCache(), filter: newFilter(), scanOnly: engine.KeyRange{End: []byte{}},
 	}
+	e.throttler, _ = inner.(engine.Throttler)
 	e.current = readState{engine: e, mutable: newMemTable(0), innerView: newInnerView(inner, e.cache.generation)}
 	return e
 }
@@ -148,7 +151,9 @@ func (e *Engine) commit(writes *memTable) error {
 		}
 		e.startFlush()
 	}
+	before := e.current.mutable.bytes
 	e.addToMutable(writes)
+	e.countCommit(writes.bytes, e.current.mutable.bytes-before)
 	if m := e.current.mutable; (m.bytes > e.maxFlushBytes/2 || m.arena.bytes > flushMemory) && e.flushDone() {
 		e.startFlush()
 	}
@@ -203,8 +208,11 @@ func (e *Engine) usable() error {
 	return e.failed
 }
 
-// Sync implements engine.Engine.
+// Sync implements engine.Engine. The writer stands still meanwhile, so its flushes do not wait for the merges of the inner engine.
 func (e *Engine) Sync() error {
+	if e.throttler != nil {
+		defer e.throttler.Unthrottle()()
+	}
 	if err := e.waitFlush(); err != nil || e.synced == e.current.commit {
 		return err
 	}
@@ -220,6 +228,7 @@ var _ engine.BackgroundSyncer = (*Engine)(nil)
 func (e *Engine) StartSync() func() (bool, error) {
 	target := e.current.commit
 	e.wanted = target
+	e.background.allowStep()
 	return func() (bool, error) {
 		switch idle := e.flushDone(); {
 		case e.usable() != nil:

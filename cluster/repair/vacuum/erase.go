@@ -80,21 +80,11 @@ func (r *taskRun) compact(ctx context.Context) error {
 	if err := r.until(ctx, r.formerReplica); err != nil {
 		return err
 	}
-	var syncErr error
-	before, err := r.untilWorker(ctx, func(w *worker.Worker, inv *worker.Inventory) string {
-		waiting := r.pendingCleanup(w, inv)
-		if waiting == "" {
-			syncErr = w.Sync() // the tables must have all deletions, and the memtables none
-		}
-		return waiting
-	})
+	before, err := r.flushCleanup(ctx)
 	if err != nil {
 		return err
 	}
-	if syncErr == nil {
-		err = r.Tables.Vacuum(ctx, r.report)
-	}
-	if err := errors.Join(syncErr, err); err != nil {
+	if err := r.Tables.Vacuum(ctx, r.report); err != nil {
 		return fmt.Errorf("cannot compact its tables: %w", err)
 	}
 	after, err := r.inventory(ctx)
@@ -102,6 +92,29 @@ func (r *taskRun) compact(ctx context.Context) error {
 		return errRewound
 	}
 	return err
+}
+
+// flushCleanup waits for pendingCleanup, and then until the tables have all deletions and the memtables none. The worker goes on
+// meanwhile. It returns the inventory from before that sync.
+func (r *taskRun) flushCleanup(ctx context.Context) (worker.Inventory, error) {
+	var synced func() bool
+	before, err := r.untilWorker(ctx, func(w *worker.Worker, inv *worker.Inventory) string {
+		waiting := r.pendingCleanup(w, inv)
+		if waiting == "" {
+			synced = w.StartSync()
+		}
+		return waiting
+	})
+	if err != nil {
+		return before, err
+	}
+	_, err = r.untilWorker(ctx, func(*worker.Worker, *worker.Inventory) string {
+		if !synced() {
+			return "writes its latest changes to its tables"
+		}
+		return ""
+	})
+	return before, err
 }
 
 // formerReplica returns what compact waits for until the engine has no key of a former replica. The search steps over all tombstones of

@@ -18,10 +18,11 @@ import (
 
 // applier fills engine batches with committed entries, and returns their results.
 type applier struct {
-	batch     *storage.Batch
-	changeLog ChangeLog            // may be nil
-	now       func() time.Duration // may be nil
-	logger    *slog.Logger
+	batch      *storage.Batch
+	background *background
+	changeLog  ChangeLog            // may be nil
+	now        func() time.Duration // may be nil
+	logger     *slog.Logger
 
 	applied applied
 	changes []change.Batch // reused memory
@@ -33,6 +34,7 @@ type applied struct {
 	touched     []*group
 	results     []result // to deliver once the batch is committed
 	replaced    []*group // groups whose keys a restore has replaced
+	purgeBytes  int      // the part of the batch's size that purges have added
 	metaChanged bool     // the batch changes the metadata partition
 	confChanged bool     // the batch contains a raft configuration
 	modeChanged bool     // the batch may begin or end a restore or a suspension
@@ -62,7 +64,12 @@ func (a *applier) apply(g *group, e *raftpb.Entry) (command.Result, error) {
 	if level := command.LevelOf(e.GetData()); level > g.level() {
 		return command.Result{}, &EarlyCommandError{Partition: g.id, Index: e.GetIndex(), Level: level, Cluster: g.level()}
 	}
-	return a.batch.Apply(g.part, e.GetIndex(), e.GetTerm(), e.GetData())
+	before := a.batch.Size()
+	res, err := a.batch.Apply(g.part, e.GetIndex(), e.GetTerm(), e.GetData())
+	if res.Status == command.StatusPurged {
+		a.applied.purgeBytes += a.batch.Size() - before
+	}
+	return res, err
 }
 
 // collect keeps what an applied entry has done until the batch is committed.
@@ -106,13 +113,22 @@ func (a *applier) commit() (*applied, error) {
 		a.changes = takeChanges(a.changes[:0], a.applied.touched)
 		a.changeLog.Write(a.changes)
 	}
-	if err := a.batch.Commit(); err != nil {
+	if err := a.commitToEngine(); err != nil {
 		return nil, fmt.Errorf("commit applied entries: %w", err)
 	}
 	if len(a.changes) > 0 {
 		a.changeLog.Publish()
 	}
 	return &a.applied, nil
+}
+
+// commitToEngine counts a batch as background work if most of it is from purges. A follower cannot pause those, but its engine then makes
+// no commit wait for their merges.
+func (a *applier) commitToEngine() error {
+	if 2*a.applied.purgeBytes > a.batch.Size() {
+		return a.background.write(a.batch.Commit)
+	}
+	return a.batch.Commit()
 }
 
 // fail ends the ops of a failed batch. It may or may not be durable.

@@ -72,6 +72,7 @@ func (w *Worker) applyNext(g *group, e *raftpb.Entry) error {
 	if g.lead != nil {
 		w.janitor.expired += g.part.Expirations() - expired
 		w.janitor.noteApplied(g.lead, &res)
+		w.janitor.purger.noteApplied(&res, keys, g.part.Meta().Keys)
 	}
 	w.applier.collect(g, e, &res)
 	switch res.Status {

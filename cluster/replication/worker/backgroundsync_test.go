@@ -78,3 +78,29 @@ func TestBackgroundSyncFails(t *testing.T) {
 	}
 	t.Fatal("the failure was not noticed")
 }
+
+// A sync that was running before StartSync lacks the later writes, so it does not count.
+func TestStartSyncCoversAllThatIsApplied(t *testing.T) {
+	m := newTestNode(t)
+	m.wrapEngine = func(e engine.Engine) engine.Engine { return &slowSyncEngine{Engine: e, polls: 20} }
+	m.bootstrap()
+	m.open()
+	m.settle()
+	earlier := m.worker.StartSync()
+	m.askAndSettle(put(0, "k", "v"))
+	synced := m.worker.StartSync()
+	for range 20 {
+		if !earlier() {
+			m.settle()
+		}
+	}
+	if !earlier() || synced() {
+		t.Fatalf("the earlier sync is done: %t, the later one: %t", earlier(), synced())
+	}
+	for range 21 {
+		m.settle()
+	}
+	if !synced() {
+		t.Error("the later sync does not end without a tick")
+	}
+}

@@ -110,6 +110,7 @@ func (w *Worker) Delayed() (until time.Duration, ok bool) {
 	}
 	note(len(w.delayedGroups) > 0, w.delayEnd)
 	note(len(w.pass) > 0, w.groupCommit.until)
+	note(w.background.congested && (w.janitor.purger.backlog > 0 || w.hasBackgroundSteps()), w.now+congestionPoll)
 	return until, ok
 }
 

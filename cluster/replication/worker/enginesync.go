@@ -19,10 +19,21 @@ type engineSync struct {
 	// running polls the background sync. It is nil if there is none.
 	running func() (done bool, err error)
 	mark    uint64 // log record that layout.DurableLogRecord names
+	// begun and ended number the syncs. They differ while one runs in the background.
+	begun, ended uint64
 }
 
 // Sync syncs the engine. It is called before an orderly shutdown. An error is final.
 func (w *Worker) Sync() error { return w.disk.syncEngine(w.replicas.sorted) }
+
+// StartSync has the next turns sync all that is applied by now, in the background. The returned function reports whether that is done. Call
+// it like a method of the worker.
+func (w *Worker) StartSync() (synced func() bool) {
+	s := &w.disk.sync
+	wanted := s.begun + 1
+	s.dirty, s.due = true, true
+	return func() bool { return s.ended >= wanted }
+}
 
 // syncEngine makes everything that was applied durable in the engine.
 func (d *durability) syncEngine(groups []*group) error {
@@ -36,6 +47,8 @@ func (d *durability) syncEngine(groups []*group) error {
 		return fmt.Errorf("sync state machines: %w", err)
 	}
 	d.sync.dirty, d.sync.deletions, d.sync.running = false, false, nil
+	d.sync.begun++
+	d.sync.ended = d.sync.begun
 	for _, g := range groups {
 		g.durable = g.part.Meta().Applied
 	}
@@ -61,6 +74,7 @@ func (d *durability) syncInBackground(groups []*group) error {
 		return nil
 	}
 	d.sync.dirty, d.sync.running = false, e.StartSync()
+	d.sync.begun++
 	for _, g := range groups {
 		g.syncedTo = g.part.Meta().Applied
 	}
@@ -76,7 +90,7 @@ func (d *durability) pollSync(groups []*group) error {
 	if !done {
 		return nil
 	}
-	d.sync.running = nil
+	d.sync.running, d.sync.ended = nil, d.sync.begun
 	for _, g := range groups {
 		g.durable = max(g.durable, g.syncedTo)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // The build of the key index takes one step in a turn, of about 200 keys or 128 KiB of values. These are the most steps in a tick: 20,000
-// keys or 13 MB a second beside requests, and eight times that without. The engine's merges keep up, so no commit waits for them.
+// keys or 13 MB a second beside requests, and eight times that without.
 const (
 	indexStepsBusy = 10
 	indexStepsIdle = 80

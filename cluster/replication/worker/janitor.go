@@ -10,6 +10,7 @@ import (
 // transactions.
 type janitor struct {
 	*workerTime
+	background *background
 	unfinished []*group // groups in which a maintenance command has reached its limit
 	expired    uint64   // keys that expired in groups led by this node
 	purger     purger
@@ -135,7 +136,7 @@ func (l *leader) continueRounds() {
 
 // busy reports whether the next turn has something to propose.
 func (j *janitor) busy(usage DiskUsage) bool {
-	return len(j.unfinished) > 0 || j.purger.backlog > 0 && j.purgeFast(usage)
+	return len(j.unfinished) > 0 || j.purger.backlog > 0 && j.purgeFast(usage) && !j.background.congested
 }
 
 // gcTxns proposes to delete records of finished transactions that are no longer needed, and expired idempotency keys.

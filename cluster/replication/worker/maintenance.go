@@ -34,16 +34,8 @@ func (w *Worker) maintain(g *group) {
 
 // stepMaintenance takes one step of each long-running task, so that requests hardly wait for it.
 func (w *Worker) stepMaintenance() error {
-	if err := w.replicas.stepDeletions(); err != nil {
-		return err
-	}
-	if err := w.indexer.step(); err != nil {
-		return err
-	}
-	if err := w.fields.step(); err != nil {
-		return err
-	}
-	g, done, err := w.replicas.stepInstalls()
+	g, err := w.stepBackground()
+	done := g != nil
 	if done {
 		err = w.resume(g)
 	}

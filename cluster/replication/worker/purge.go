@@ -10,6 +10,9 @@ import (
 // requests they delete 1/purgeTime of the backlog per second, so the backlog never exceeds the keys that expire in about
 // purgeTime. Without requests, if the disk fills up, or if ranges and listings may have to step over expired keys, they run as fast
 // as possible. An idle partition without expired keys writes no entries.
+//
+// While the engine is congested, purges only keep up with the writers: each write allows one key, or as many as it has created. Purges do
+// not use the engine's share for background work, because they spend it only a round trip after they have asked.
 const (
 	purgeTime  = 180 // seconds
 	purgeFloor = 64  // minimum rate in keys per second
@@ -28,6 +31,7 @@ type purger struct {
 	backlog     uint64        // keys to purge at the last tick, minus those proposed since
 	oldest      time.Duration // time since the first of them expired
 	allowance   float64       // keys that may be purged now (token bucket)
+	written     uint64        // keys that writes have allowed since the last turn
 	at          time.Duration // time of the last update of allowance
 	next        int           // index of the next group
 }
@@ -41,6 +45,13 @@ func (p *purger) note(g *group, now time.Duration) {
 	p.backlog += keys
 	if clock := g.clock.Now(now); clock > oldest {
 		p.oldest = max(p.oldest, time.Duration(clock-oldest)*time.Millisecond)
+	}
+}
+
+// noteApplied counts an entry that a leader has applied, given the number of its partition's keys before and after it.
+func (p *purger) noteApplied(res *command.Result, before, after uint64) {
+	if res.Status != command.StatusPurged {
+		p.written += max(after, before+1) - before
 	}
 }
 
@@ -69,14 +80,18 @@ func (j *janitor) noteRequest() { j.purger.lastRequest = j.ticks }
 // purge proposes the purges for this turn.
 func (j *janitor) purge(groups []*group, usage DiskUsage) {
 	p := &j.purger
-	passed := j.now - p.at
-	p.at = j.now
+	passed, written := j.now-p.at, p.written
+	p.at, p.written = j.now, 0
 	if p.backlog == 0 {
 		return
 	}
-	p.allowance = min(p.allowance+p.rate()*passed.Seconds(), purgeMost)
-	if j.purgeFast(usage) {
+	switch j.background.look(); {
+	case j.background.congested:
+		p.allowance = min(p.allowance+float64(written), purgeMost)
+	case j.purgeFast(usage):
 		p.allowance = purgeMost
+	default:
+		p.allowance = min(p.allowance+p.rate()*passed.Seconds(), purgeMost)
 	}
 	step := max(purgeStep, uint64(p.allowance))
 	proposed := false

@@ -102,5 +102,5 @@ func (w *Worker) Busy() bool {
 	if w.diskUsage == Full {
 		return false
 	}
-	return w.janitor.busy(w.diskUsage) || len(w.replicas.deletions) > 0 || w.Installing() > 0 || w.indexer.steps > 0 || w.fields.busy()
+	return w.janitor.busy(w.diskUsage) || !w.background.paused && w.hasBackgroundSteps()
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // Worker owns the replicas of a node. It is not safe for concurrent use: one goroutine calls all its methods. Between two
@@ -28,14 +29,15 @@ type Worker struct {
 	err       error // final: every later Turn returns it
 	diskUsage DiskUsage
 
-	replicas  replicaSet
-	disk      durability
-	leaders   leaderShared
-	elections elections
-	janitor   janitor
-	indexer   indexer
-	fields    fieldIndexer
-	mode      atomic.Uint32 // see Mode
+	replicas   replicaSet
+	disk       durability
+	leaders    leaderShared
+	elections  elections
+	janitor    janitor
+	indexer    indexer
+	fields     fieldIndexer
+	background background
+	mode       atomic.Uint32 // see Mode
 
 	// A pass takes the Readys of several groups through one write of the log and one engine batch.
 	pass        []groupReady // between turns it is empty, except during a group commit
@@ -54,9 +56,10 @@ func Open(cfg Config, now time.Duration) (_ *Worker, err error) {
 	w.replicas = replicaSet{host: &w.host, disk: &w.disk, onRemove: w.forget, groups: make(map[ring.PartitionID]*group)}
 	w.elections = elections{workerTime: &w.workerTime, placement: &w.placement, logger: cfg.Logger,
 		node: cfg.Node, electionTicks: cfg.ElectionTicks, heartbeatTicks: cfg.HeartbeatTicks}
-	w.janitor.workerTime = &w.workerTime
+	w.background.engine, _ = cfg.Engine.(engine.BackgroundWriter)
+	w.janitor = janitor{workerTime: &w.workerTime, background: &w.background}
 	w.indexer = indexer{workerTime: &w.workerTime, disk: &w.disk}
-	w.applier = applier{batch: storage.NewBatch(cfg.Engine), changeLog: cfg.Changes, now: cfg.Now, logger: cfg.Logger}
+	w.applier = applier{batch: storage.NewBatch(cfg.Engine), background: &w.background, changeLog: cfg.Changes, now: cfg.Now, logger: cfg.Logger}
 	w.fields = fieldIndexer{replicas: &w.replicas, batch: w.applier.batch, postponed: make(map[ring.PartitionID]time.Duration)}
 	if err := cfg.Engine.Sync(); err != nil { // the next steps rely on what they read, which may only be in the page cache
 		return nil, fmt.Errorf("sync state machines: %w", err)

@@ -30,11 +30,12 @@ type testDisk struct {
 	dir string
 	rng *rand.Rand // decides which call fails; safe for concurrent use
 
-	fsync    atomic.Int64 // how long one takes, a time.Duration
-	free     atomic.Int64
-	failNext atomic.Bool   // the next write or fsync of the raft log fails
-	failed   atomic.Bool   // one has
-	syncing  chan struct{} // a receiver learns that an fsync begins
+	fsync      atomic.Int64 // how long one takes, a time.Duration
+	mergeSlice atomic.Int64 // how long merges take for 512 KiB, a time.Duration
+	free       atomic.Int64
+	failNext   atomic.Bool   // the next write or fsync of the raft log fails
+	failed     atomic.Bool   // one has
+	syncing    chan struct{} // a receiver learns that an fsync begins
 
 	mu  sync.Mutex // guards log and its files
 	log *memfs.FS

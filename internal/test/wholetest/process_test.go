@@ -68,6 +68,7 @@ func (w *world) startProcess(n *node) *process {
 		ChangeLogBytes: w.shape.changeLogBytes,
 		Thresholds:     w.shape.thresholds,
 		OnEngine:       func(e badgerdb.Event) { w.add(engineCount(e), 1) },
+		OnMergeSlice:   func() { time.Sleep(time.Duration(p.disk.mergeSlice.Load())) },
 	}
 	serverCfg := server.Config{Logger: log}
 	if w.shape.tls {
