@@ -44,7 +44,6 @@ func hotkeysTable(ctx context.Context, flags *config) (*table, error) {
 		{txnOneKey, cfg.bySharedTxn},
 		{txnTwoKeys, cfg.bySharedTxn},
 	}
-	// Only the measured time counts, because the calls of Txn are canceled after it.
 	failed := column{"failed", func(r *result) float64 { return 100 * float64(r.failed) / float64(r.ops+r.failed) }, "%.1f %%"}
 	t := &table{about: "ways to write hot keys", columns: []column{perSecond, nodesCPU, p99, failed}}
 	return t, cfg.withBuilds(ctx, localNodes, func(shops []shop) error {
