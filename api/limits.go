@@ -30,6 +30,7 @@ const (
 	PathStandby    = "/v1/admin/standby"
 	PathPromote    = "/v1/admin/standby/promote"
 	PathSuspension = "/v1/admin/suspension"
+	PathSwitchover = "/v1/admin/switchover"
 	PathChanges    = "/v1/admin/changes"
 	PathArchives   = "/v1/admin/archives" // a slash and an archive's name follow
 	PathTokens     = "/v1/auth/tokens"    // a slash and a token's id follow
@@ -116,6 +117,7 @@ const (
 	QueryFrom        = "from"      // of a standby's step: the cursor of its last restore point
 	QueryTo          = "to"        // of a standby's step: the cursor of the next one
 	QueryTime        = "time"      // of a standby's step: the time of the next one
+	QueryForce       = "force"     // of a resume: even after a switchover
 	QueryBrief       = "brief"     // of a standby's state: ask only partition 0, and count no keys
 	QueryAt          = "at"        // of a promotion: the cursor of the last restore point
 

@@ -77,11 +77,11 @@ func TestNodeThatMissedTheResumeRefusesNoReads(t *testing.T) {
 		c := newTestCluster(t, 3, slowCopies)
 		c.suspend(0)
 		time.Sleep(5 * time.Second)
-		c.missesAndReturns(func() { eventually(t, func() error { return c.nodes[0].restores.Resume(t.Context()) }) })
+		c.missesAndReturns(func() { eventually(t, func() error { return c.nodes[0].restores.Resume(t.Context(), false) }) })
 	})
 }
 
-// "suspend --undo" tells the operator to check "ringkv status" at each standby. After the seal, the promotion cannot be taken back.
+// After the seal, the promotion cannot be taken back.
 func TestHealthShowsAnInterruptedPromotion(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		p := newStandbyPair(t, 3, func(*Config) {})

@@ -49,7 +49,7 @@ func TestSuspensionAtEveryStepOfATransaction(t *testing.T) {
 							name, at, committed, archived, m.archive.header.Suspension, id)
 					}
 				}
-				m.must("resume", m.nodes[0].restores.Resume(t.Context()))
+				m.must("resume", m.nodes[0].restores.Resume(t.Context(), false))
 			}
 		}
 	})
@@ -109,7 +109,7 @@ func TestInterruptedSuspension(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n, a := c.nodes[0], c.beginArchive()
 		first := c.suspend(0)
-		c.must("resume", n.restores.Resume(t.Context()))
+		c.must("resume", n.restores.Resume(t.Context(), false))
 		suspendOne := func(p ring.PartitionID, epoch uint64) {
 			cmd := command.Append(nil, &command.Command{Kind: command.KindSuspend, Level: feature.Suspension, Epoch: epoch})
 			_, err := n.store.ApplyLocal(t.Context(), p, cmd)
@@ -119,7 +119,7 @@ func TestInterruptedSuspension(t *testing.T) {
 			}
 		}
 		suspendOne(0, 1<<40+1)
-		c.must("resume", n.restores.Resume(t.Context()))
+		c.must("resume", n.restores.Resume(t.Context(), false))
 		c.must("put", c.put(0, "k"))
 		suspendOne(2, 1<<41+1)
 		id := c.suspend(0)
@@ -138,7 +138,7 @@ func TestSuspensionAndRestoreExcludeEachOther(t *testing.T) {
 		if _, err := n.restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{}); !errors.Is(err, worker.ErrSuspended) || n.Restoring() {
 			t.Errorf("got %v, want ErrSuspended; restoring: %t", err, n.Restoring())
 		}
-		c.must("resume", n.restores.Resume(t.Context()))
+		c.must("resume", n.restores.Resume(t.Context(), false))
 		c.interruptRestore(file)
 		if _, err := n.restores.Suspend(t.Context()); !errors.Is(err, worker.ErrRestoring) || n.Suspended() {
 			t.Errorf("got %v, want ErrRestoring; suspended: %t", err, n.Suspended())

@@ -279,7 +279,7 @@ func TestVacuumOfAClusterThatRefusesClients(t *testing.T) {
 		c.suspend(0)
 		c.completes(c.start(withWait))
 		c.wantErased(deletedMark)
-		c.must("resume", c.nodes[0].restores.Resume(c.t.Context()))
+		c.must("resume", c.nodes[0].restores.Resume(c.t.Context(), false))
 
 		c.putAndDelete(deletedMark)
 		c.interruptRestore(c.backupWithResponse(responseMark, time.Second).Bytes())

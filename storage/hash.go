@@ -79,6 +79,9 @@ func (h *stateHasher) meta(m *layout.Meta) {
 	if len(m.Timelines) > 0 { // and for these
 		h.buf = layout.AppendTimelines(h.buf, m.Timelines)
 	}
+	if m.Switchover != (layout.Switchover{}) {
+		h.buf = m.Switchover.Append(h.buf)
+	}
 	h.add(m.ExpiryThreshold.Key, h.buf)
 }
 

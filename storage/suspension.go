@@ -11,17 +11,38 @@ func (p *Partition) Suspended() bool { return p.meta.Mode() == layout.Suspended 
 
 // suspend applies a KindSuspend. The epoch never falls, so a late copy of a command neither ends a suspension nor brings one back. A
 // partition that is being restored cannot be suspended, because it must take the remaining steps.
-func (p *Partition) suspend(epoch uint64) command.Result {
+func (p *Partition) suspend(c *command.Command) command.Result {
 	res := command.Result{Status: command.StatusEpoch}
 	if p.Restoring() {
-		if layout.Suspends(epoch) {
+		if layout.Suspends(c.Epoch) {
 			return command.Result{Status: command.StatusRestoring}
 		}
 		res.Count = command.RestoreLoading
 	}
-	p.meta.Suspension = max(p.meta.Suspension, epoch)
+	p.changeSuspension(c)
 	res.Version = command.Version(p.meta.Suspension)
+	res.Successor = p.meta.Switchover.Successor
 	return res
+}
+
+// changeSuspension lets either a resume or the record of a successor win, whichever the log has first. So the standby that was recorded
+// has every write, and is the only cluster that serves.
+func (p *Partition) changeSuspension(c *command.Command) {
+	m := &p.meta
+	switch {
+	case c.Epoch < m.Suspension:
+	case m.Switchover.Successor != "" && c.Switchover != command.SwitchoverForce:
+	case c.Switchover == command.SwitchoverCancel && !m.Switchover.Cancelable:
+	case c.Switchover == command.SwitchoverRecord:
+		if c.Epoch == m.Suspension && p.Suspended() {
+			m.Switchover = layout.Switchover{Successor: c.Successor}
+		}
+	case c.Epoch > m.Suspension:
+		m.Switchover = layout.Switchover{Cancelable: c.Switchover == command.SwitchoverBegin && !p.Suspended()}
+		m.Suspension = c.Epoch
+	case c.Switchover == command.NoSwitchover: // an operator suspends a cluster that a switchover has suspended
+		m.Switchover.Cancelable = false
+	}
 }
 
 // refusesSuspended reports whether a suspended partition refuses a command. It refuses a transaction by a vote instead, because only that

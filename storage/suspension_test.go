@@ -44,3 +44,50 @@ func TestLateSuspendsChangeNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestSwitchoverSteps(t *testing.T) {
+	const (
+		plain  = command.NoSwitchover
+		begin  = command.SwitchoverBegin
+		cancel = command.SwitchoverCancel
+		record = command.SwitchoverRecord
+		force  = command.SwitchoverForce
+	)
+	r := writtenReplica(t)
+	for _, step := range []struct {
+		name          string
+		kind          command.SwitchoverStep
+		epoch         uint64
+		successor     string
+		want          command.Version
+		wantSuccessor string
+	}{
+		{"a record without a suspension", record, 0, "a", 0, ""},
+		{"a begin", begin, 3, "", 3, ""},
+		{"a cancellation", cancel, 4, "", 4, ""},
+		{"a late record", record, 3, "a", 4, ""},
+		{"a late begin", begin, 3, "", 4, ""},
+		{"an operator's suspension", plain, 7, "", 7, ""},
+		{"a begin in it", begin, 7, "", 7, ""},
+		{"its cancellation", cancel, 8, "", 7, ""},
+		{"a record for a later suspension", record, 9, "a", 7, ""},
+		{"a record", record, 7, "a", 7, "a"},
+		{"another record", record, 7, "b", 7, "a"},
+		{"a resume after the record", plain, 8, "", 7, "a"},
+		{"a cancellation after the record", cancel, 8, "", 7, "a"},
+		{"a late forced resume", force, 4, "", 7, "a"},
+		{"a forced resume", force, 8, "", 8, ""},
+	} {
+		c := command.Command{Kind: command.KindSuspend, Level: feature.Switchovers, Epoch: step.epoch, Switchover: step.kind, Successor: step.successor}
+		if step.kind == plain {
+			c.Level = feature.Suspension
+		}
+		before, had := r.hash(), r.p.Meta().Switchover
+		if res := r.apply(&c); res.Version != step.want || res.Successor != step.wantSuccessor {
+			t.Errorf("%s leaves epoch %d and the successor %q, want %d and %q", step.name, res.Version, res.Successor, step.want, step.wantSuccessor)
+		}
+		if r.p.Meta().Switchover != had && r.hash() == before {
+			t.Errorf("the hash does not cover %s", step.name)
+		}
+	}
+}

@@ -222,6 +222,24 @@ var steps = map[string]step{
 		_, err := c.Suspend(ctx)
 		return expect(err, api.ErrNoRoute)
 	}},
+	"Switchover": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.Switchover(ctx)
+		return expect(err, api.ErrNoRoute)
+	}},
+	"BeginSwitchover": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.BeginSwitchover(ctx)
+		return expect(err, api.ErrNoRoute)
+	}},
+	"CancelSwitchover": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.CancelSwitchover(ctx)
+		return expect(err, api.ErrNoRoute)
+	}},
+	"RecordSuccessor": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.RecordSuccessor(ctx, api.Switchover{}), api.ErrNoRoute)
+	}},
+	"ForceEndSuspension": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.ForceEndSuspension(ctx), api.ErrNoRoute)
+	}},
 	"EndSuspension": {call: func(ctx context.Context, c *client.Client) error { return expect(c.EndSuspension(ctx), api.ErrNoRoute) }},
 	"GiveUpRestore": {call: func(ctx context.Context, c *client.Client) error { return expect(c.GiveUpRestore(ctx), api.ErrNoRoute) }},
 	"DrainNode":     {call: tell((*client.Client).DrainNode)},

@@ -40,10 +40,11 @@ func noAnswer(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) 
 
 // changesWithoutUpload are the calls that change the cluster, and have neither an upload nor a time limit.
 var changesWithoutUpload = map[string]func(context.Context, *client.Client) error{
-	"GiveUpRestore": func(ctx context.Context, c *client.Client) error { return c.GiveUpRestore(ctx) },
-	"EndSuspension": func(ctx context.Context, c *client.Client) error { return c.EndSuspension(ctx) },
-	"Suspend":       func(ctx context.Context, c *client.Client) error { _, err := c.Suspend(ctx); return err },
-	"GiveUpLoss":    func(ctx context.Context, c *client.Client) error { _, err := c.GiveUpLoss(ctx, "id"); return err },
+	"GiveUpRestore":   func(ctx context.Context, c *client.Client) error { return c.GiveUpRestore(ctx) },
+	"EndSuspension":   func(ctx context.Context, c *client.Client) error { return c.EndSuspension(ctx) },
+	"Suspend":         func(ctx context.Context, c *client.Client) error { _, err := c.Suspend(ctx); return err },
+	"GiveUpLoss":      func(ctx context.Context, c *client.Client) error { _, err := c.GiveUpLoss(ctx, "id"); return err },
+	"RecordSuccessor": func(ctx context.Context, c *client.Client) error { return c.RecordSuccessor(ctx, api.Switchover{}) },
 	"PromoteStandby": func(ctx context.Context, c *client.Client) error {
 		_, err := c.PromoteStandby(ctx, "at", api.Promotion{})
 		return err

@@ -2373,7 +2373,7 @@ paths:
     put:
       operationId: suspend
       tags: [cluster]
-      summary: Suspend the cluster for a switchover
+      summary: Suspend the cluster
       description: |
         From now on requests for keys and locks get 503 `suspended`, even after restarts, and watches end. Backups and archives go on, and
         their headers carry the ID. A cluster that is suspended keeps its ID, so the request can be retried. After 504, only some
@@ -2396,13 +2396,104 @@ paths:
       operationId: resume
       tags: [cluster]
       summary: End a suspension
-      description: Never do this once a standby is promoted, because both clusters would take writes. The request can be retried.
+      description: |
+        The cluster refuses after a switchover. It cannot know of a failover, after which both clusters would take writes. The request can
+        be retried.
+      parameters:
+        - name: force
+          in: query
+          description: Resume even after a switchover, or without partition 0. It is for a standby that is lost for good.
+          schema: {type: boolean}
       responses:
         "204": {description: No partition is suspended.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
-        "409": {$ref: "#/components/responses/UpgradePendingWrite"}
+        "409": {$ref: "#/components/responses/SwitchoverConflict"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+
+  /v1/admin/switchover:
+    get:
+      operationId: switchover
+      tags: [cluster]
+      summary: The state of a switchover at its source
+      description: These four operations are the steps of `ringkv switchover`. They need feature level 18, and can be retried.
+      responses:
+        "200":
+          description: The state.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Switchover"}
+              example: {suspension: "5170394821", successor: 0b9c2a6e-6f0d-4b53-9a51-0c8f3f1d7e42}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/UpgradePending"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    post:
+      operationId: beginSwitchover
+      tags: [cluster]
+      summary: Suspend the cluster for a switchover
+      description: It works like `PUT /v1/admin/suspension`, but suspends nothing unless all partitions answer.
+      responses:
+        "200":
+          description: All partitions are suspended.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Switchover"}
+              example: {suspension: "5170394821"}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409": {$ref: "#/components/responses/SwitchoverConflict"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+    put:
+      operationId: recordSuccessor
+      tags: [cluster]
+      summary: Record the standby that takes over
+      description: Promote the standby only after this has succeeded, and at a restore point that carries the suspension.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Switchover"}
+            example: {suspension: "5170394821", successor: 0b9c2a6e-6f0d-4b53-9a51-0c8f3f1d7e42}
+      responses:
+        "200":
+          description: The cluster accepts no other successor, and resumes only by force.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Switchover"}
+              example: {suspension: "5170394821", successor: 0b9c2a6e-6f0d-4b53-9a51-0c8f3f1d7e42}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409": {$ref: "#/components/responses/SwitchoverConflict"}
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+    delete:
+      operationId: cancelSwitchover
+      tags: [cluster]
+      summary: Cancel a switchover
+      description: It resumes the cluster if a switchover has suspended it, and no successor is recorded.
+      responses:
+        "200":
+          description: The state afterwards.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Switchover"}
+              example: {}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409": {$ref: "#/components/responses/SwitchoverConflict"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -3188,6 +3279,20 @@ components:
             code: conflict
             retryable: true
             outcome: aborted
+    SwitchoverConflict:
+      description: >-
+        `conflict`: a standby has taken over, or the suspension has ended. `upgrade_pending`: the cluster's feature level is too low.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+            title: Upgrade not finished
+            status: 409
+            detail: this request is possible once the upgrade of the cluster is finished
+            code: upgrade_pending
+            retryable: false
+            outcome: aborted
     NotEmpty:
       description: |
         `not_empty`: the cluster has keys, or another backup is being restored. `would_repeat`: an import would make a consumer group
@@ -3491,6 +3596,11 @@ components:
       required: [id]
       properties:
         id: {type: string, description: A file of an archive that carries it lacks no acknowledged write.}
+    Switchover:
+      type: object
+      properties:
+        suspension: {type: string, description: The ID of the suspension. It is absent if the cluster is not suspended.}
+        successor: {type: string, maxLength: 64, description: The `cluster_id` of the only cluster that may take over.}
     Restored:
       type: object
       required: [keys, bytes]

@@ -35,6 +35,7 @@ var (
 	backupParams  = paramNames{api.QueryPrefix}
 	importParams  = paramNames{api.QueryPrefix, api.QueryInto, api.QueryAllowRepeats}
 	stepParams    = paramNames{api.QueryFrom, api.QueryTo, api.QueryTime}
+	resumeParams  = paramNames{api.QueryForce}
 	standbyParams = paramNames{api.QueryBrief}
 	promoteParams = paramNames{api.QueryAt}
 	lockParams    = paramNames{api.QueryToken}

@@ -146,6 +146,7 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 			"DELETE /v1/admin/archives/{name}",
 			"GET " + api.PathStandby, "POST " + api.PathStandby, "PUT " + api.PathStandby, "POST " + api.PathPromote,
 			"PUT " + api.PathSuspension, "DELETE " + api.PathSuspension,
+			"GET " + api.PathSwitchover, "POST " + api.PathSwitchover, "PUT " + api.PathSwitchover, "DELETE " + api.PathSwitchover,
 			"POST /v1/admin/restore", "DELETE /v1/admin/restore", "GET " + api.PathDiagnostics, "GET " + api.PathProfile,
 		},
 	} {

@@ -79,6 +79,7 @@ var asked = []struct {
 	{command: "archive forget", args: "archive forget none", code: cli.ExitError, unsafe: true},
 	{command: "standby run", args: "standby run never-created", code: cli.ExitError},
 	{command: "standby promote", args: "standby promote never-created --yes", code: cli.ExitError},
+	{command: "switchover", args: "switchover never-created --from NODES", code: cli.ExitError}, // the same cluster
 	{command: "token create", args: "token create x --admin", unsafe: true},
 	{command: "token list", args: "token list"},
 	{command: "token limit", args: "token limit 0000000000000001 --max-work 5"},
@@ -146,7 +147,7 @@ func TestFrozenFirstNode(t *testing.T) {
 				if c.unsafe && midway {
 					want = cli.ExitUnknown
 				}
-				if got := a.main(strings.Fields(c.args)); got != want {
+				if got := a.main(strings.Fields(strings.Replace(c.args, "NODES", a.Getenv(cli.NodesVariable), 1))); got != want {
 					t.Errorf("exit code %d, want %d:\n%s", got, want, &out)
 				}
 			})

@@ -83,7 +83,7 @@ groups:
           summary: The cluster is suspended.
           description: >-
             Run "ringkv status" at each standby. If one was promoted, stop this cluster. Only if no standby has taken over, finish the
-            switchover with "ringkv standby promote --planned". Do not resume this cluster once a promotion has begun.
+            switchover with "ringkv switchover".
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-cluster-is-suspended
 
       - alert: RingkvNodeDown

@@ -26,7 +26,7 @@ const base = "../../deploy/kubernetes"
 type manifests struct {
 	set      apps.StatefulSet
 	client   apps.Deployment // the archiver, or the standby's follower
-	promote  batch.CronJob
+	jobs     map[string]batch.CronJob
 	budget   policy.PodDisruptionBudget
 	services map[string]core.Service
 }
@@ -46,16 +46,17 @@ func build(t *testing.T, components ...string) *manifests {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &manifests{services: make(map[string]core.Service)}
+	m := &manifests{jobs: make(map[string]batch.CronJob), services: make(map[string]core.Service)}
 	for _, r := range resources.Resources() {
 		text, err := r.AsYAML()
 		if err != nil {
 			t.Fatal(err)
 		}
 		var service core.Service
+		var job batch.CronJob
 		kinds := map[string]any{
 			"apps/v1 StatefulSet": &m.set, "policy/v1 PodDisruptionBudget": &m.budget, "v1 Service": &service, "apps/v1 Deployment": &m.client,
-			"batch/v1 CronJob": &m.promote,
+			"batch/v1 CronJob": &job,
 		}
 		kind := r.GetApiVersion() + " " + r.GetKind()
 		if kinds[kind] == nil {
@@ -63,6 +64,9 @@ func build(t *testing.T, components ...string) *manifests {
 		}
 		if err := yaml.UnmarshalStrict(text, kinds[kind]); err != nil {
 			t.Fatalf("%s %s: %v", kind, r.GetName(), err)
+		}
+		if job.Name != "" {
+			m.jobs[job.Name] = job
 		}
 		if service.Name != "" {
 			m.services[service.Name] = service

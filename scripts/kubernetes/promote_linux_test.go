@@ -12,12 +12,23 @@ import (
 	"testing"
 	"time"
 
+	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 )
 
 // TestPromotionRunsOnlyOnRequest shows that neither "kubectl apply" nor a retry starts a promotion.
 func TestPromotionRunsOnlyOnRequest(t *testing.T) {
-	cron := build(t, "standby").promote.Spec
+	forEachJob(t, func(t *testing.T, _ *manifests, cron batch.CronJobSpec) { checkRunsOnlyOnRequest(t, cron) })
+}
+
+func forEachJob(t *testing.T, test func(*testing.T, *manifests, batch.CronJobSpec)) {
+	m := build(t, "standby")
+	for _, name := range []string{"ringkv-promote", "ringkv-switchover"} {
+		t.Run(name, func(t *testing.T) { test(t, m, m.jobs[name].Spec) })
+	}
+}
+
+func checkRunsOnlyOnRequest(t *testing.T, cron batch.CronJobSpec) {
 	if cron.Suspend == nil || !*cron.Suspend {
 		t.Error("the CronJob is not suspended")
 	}
@@ -49,7 +60,7 @@ func findInGuide(t *testing.T, guide, pattern string) (found []string) {
 func TestCleanUpKeepsTheLogOfThePromotion(t *testing.T) {
 	for _, guide := range promotionGuides {
 		for _, command := range findInGuide(t, guide, "(kubectl delete [^`\n]*cronjob[^`\n]*)") {
-			if command != "kubectl delete cronjob/ringkv-promote --cascade=orphan" {
+			if command != "kubectl delete cronjob/ringkv-promote cronjob/ringkv-switchover --cascade=orphan" {
 				t.Errorf("%s: %q deletes the Job too, or keeps the follower", guide, command)
 			}
 		}
@@ -58,7 +69,7 @@ func TestCleanUpKeepsTheLogOfThePromotion(t *testing.T) {
 
 // requested returns the variables that the guides set for a failover, with the changes.
 func requested(t *testing.T, changes ...string) map[string]string {
-	const pattern = `kubectl set env --local -f - -o yaml (.*) \| kubectl create`
+	const pattern = `kubectl set env --local -f - -o yaml (MODE=.*) \| kubectl create`
 	words := findInGuide(t, promotionGuides[0], pattern)[0]
 	if other := findInGuide(t, promotionGuides[1], pattern)[0]; other != words {
 		t.Errorf("the guides set %q and %q", words, other)
@@ -75,10 +86,13 @@ func requested(t *testing.T, changes ...string) map[string]string {
 	return set
 }
 
-// TestPromotionIsLikeTheFollower shows that the Job has the follower's image, secrets, nodes and limits, and labels of its own.
+// TestPromotionIsLikeTheFollower shows that each Job has the follower's image, secrets, nodes and limits, and labels of its own.
 func TestPromotionIsLikeTheFollower(t *testing.T) {
-	m := build(t, "standby")
-	follower, job := m.client.Spec.Template, m.promote.Spec.JobTemplate.Spec.Template
+	forEachJob(t, checkLikeTheFollower)
+}
+
+func checkLikeTheFollower(t *testing.T, m *manifests, cron batch.CronJobSpec) {
+	follower, job := m.client.Spec.Template, cron.JobTemplate.Spec.Template
 	const name = "app.kubernetes.io/name"
 	if job.Labels[name] == follower.Labels[name] || job.Labels[name] == m.set.Spec.Template.Labels[name] {
 		t.Errorf("the Job's pod has the labels %v", job.Labels)
@@ -100,7 +114,9 @@ const testKey = "AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJ
 func TestPromotion(t *testing.T) {
 	c := newCluster(t)
 	m := build(t, "standby", "standby-encrypted")
-	follower, job := m.client.Spec.Template.Spec.Containers[0], m.promote.Spec.JobTemplate.Spec.Template.Spec.Containers[0]
+	follower := m.client.Spec.Template.Spec.Containers[0]
+	promote := m.jobs["ringkv-promote"].Spec.JobTemplate.Spec.Template.Spec.Containers[0]
+	switchover := m.jobs["ringkv-switchover"].Spec.JobTemplate.Spec.Template.Spec.Containers[0]
 	key, target := filepath.Join(c.dir, "archive.key"), filepath.Join(c.dir, "archive")
 	if err := os.WriteFile(key, []byte(testKey), 0o600); err != nil {
 		t.Fatal(err)
@@ -110,16 +126,18 @@ func TestPromotion(t *testing.T) {
 	source.background(source.command("archive", "run", target, "--key-file", key, "--max-lag", "10s")) // each check waits for half of it
 	source.await("", "archive", "extract", target, filepath.Join(c.dir, "first.backup"), "--at", "latest", "--key-file", key)
 
-	lost := filepath.Join(c.dir, "lost")
+	lost, from := filepath.Join(c.dir, "lost"), "SOURCE="+source.node
+	late := "REQUESTED_AT=" + time.Now().Add(-3*time.Hour).Format(time.RFC3339)
 	for i, way := range []struct {
 		name, target string
-		set          func() map[string]string
+		job          core.Container
+		set          map[string]string
 	}{
-		{"failover", target, func() map[string]string { return requested(t) }},
-		{"the commands of 0.8.0", target, func() map[string]string { return map[string]string{"MODE": "--yes"} }},
-		{"forced", t.TempDir(), func() map[string]string { return requested(t, "FORCE=true") }},
-		{"without archive", lost, func() map[string]string { return requested(t, "FROM=--without-archive") }},
-		{"switchover", target, func() map[string]string { return requested(t, "MODE=--planned="+source.await("", "suspend")) }},
+		{"failover", target, promote, requested(t)},
+		{"the commands of 0.8.0", target, promote, map[string]string{"MODE": "--yes"}},
+		{"forced", t.TempDir(), promote, requested(t, "FORCE=true")},
+		{"without archive", lost, promote, requested(t, "FROM=--without-archive")},
+		{"switchover", target, switchover, requested(t, from)},
 	} {
 		standby := c.startSite(2 + i)
 		stop := standby.background(standby.container(follower, target, nil))
@@ -127,17 +145,20 @@ func TestPromotion(t *testing.T) {
 		stop()
 		for _, try := range []struct {
 			name, says string
+			job        core.Container
 			set        map[string]string
 		}{
-			{"the unchanged Job", "dry run", nil},
-			{"the check before a switchover", "dry run", requested(t, "MODE=--planned=next", "DRY_RUN=true")},
-			{"a pod that was pending", "promoted nothing", requested(t, "REQUESTED_AT="+time.Now().Add(-3*time.Hour).Format(time.RFC3339))},
+			{"the unchanged failover", "dry run", promote, nil},
+			{"the unchanged switchover", "--from", switchover, nil},
+			{"the rehearsal of a switchover", "dry run", switchover, requested(t, from, "DRY_RUN=true")},
+			{"a failover that was pending", "promoted nothing", promote, requested(t, late)},
+			{"a switchover that was pending", "promoted nothing", switchover, requested(t, from, late)},
 		} {
-			if out, err := standby.container(job, target, try.set).CombinedOutput(); (err == nil) != (try.says == "dry run") || !strings.Contains(string(out), try.says) {
+			if out, err := standby.container(try.job, target, try.set).CombinedOutput(); (err == nil) != (try.says == "dry run") || !strings.Contains(string(out), try.says) {
 				t.Fatalf("%s: %v\n%s", try.name, err, out)
 			}
 		}
-		if out, err := standby.container(job, way.target, way.set()).CombinedOutput(); err != nil || !strings.Contains(string(out), "promoted with") {
+		if out, err := standby.container(way.job, way.target, way.set).CombinedOutput(); err != nil || !strings.Contains(string(out), "promoted with") {
 			t.Fatalf("%s: %v\n%s", way.name, err, out)
 		}
 		standby.await("hello", "get", "greeting")

@@ -62,7 +62,7 @@ func Append(dst []byte, c *Command) []byte {
 	case KindExpire, KindPurge, KindGC, KindExpireLeases:
 		return binary.AppendUvarint(dst, uint64(c.Limit))
 	case KindSuspend:
-		return binary.AppendUvarint(dst, c.Epoch)
+		return appendSwitchover(binary.AppendUvarint(dst, c.Epoch), c)
 	case KindTimeline:
 		return binary.AppendUvarint(dst, uint64(c.Timeline))
 	}
@@ -267,6 +267,9 @@ func (d *Decoder) rest(c *Command, txn *Txn) {
 		c.Restore = d.restore(c.Level)
 	case c.Kind == KindSuspend && c.Level >= feature.Suspension:
 		c.Epoch = d.Uvarint()
+		if c.Level >= feature.Switchovers {
+			d.switchover(c)
+		}
 	case c.Kind == KindTimeline && c.Level >= feature.Timelines:
 		c.Timeline = d.Uint32()
 	case c.Kind == KindCheck, c.Kind == KindGiveUp && c.Level >= feature.LostKeys:

@@ -83,6 +83,9 @@ type Command struct {
 
 	// Epoch, of a suspend, orders suspensions and their ends: an odd one suspends, and an even one resumes. 0 only reads the state.
 	Epoch uint64
+	// Switchover and Successor, of a suspend, are its step in a switchover, and the ID of the cluster that takes over; since level 18.
+	Switchover SwitchoverStep
+	Successor  string
 
 	Timeline uint32 // timeline: a random ID
 }

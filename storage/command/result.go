@@ -66,6 +66,8 @@ type Result struct {
 	Txn     *TxnReply     // StatusTxn, StatusBlocked
 	Lease   *LeaseReply   // StatusLease
 	Standby *StandbyReply // StatusRestored and StatusConditionFailed, for a step of a standby
+	// Successor, for StatusEpoch, is the ID of the cluster that takes over from this one; "" if none is recorded.
+	Successor string
 	// Waited says that the command has waited for a lock. Only callbacks without a context get it; it is not encoded.
 	Waited bool
 	// Examined is the length of the stored values that a transaction has parsed or rewritten without returning them, for the estimate of
@@ -89,6 +91,9 @@ func AppendResult(dst []byte, r Result) []byte {
 	if r.Standby != nil {
 		dst = appendStandbyReply(dst, r.Standby)
 	}
+	if r.Successor != "" {
+		dst = codec.AppendBytes(dst, []byte(r.Successor))
+	}
 	return dst
 }
 
@@ -110,6 +115,9 @@ func DecodeResult(b []byte) (Result, error) {
 	}
 	if len(d.Rest) > 0 && (r.Status == StatusRestored || r.Status == StatusConditionFailed) {
 		r.Standby = d.standbyReply()
+	}
+	if len(d.Rest) > 1 && r.Status == StatusEpoch {
+		r.Successor = string(d.Bytes())
 	}
 	if err := d.Finish(); err != nil {
 		return Result{}, Malformed("result", err)

@@ -13,8 +13,10 @@ func (c *Command) Valid() bool {
 		return false
 	}
 	switch c.Kind {
-	case KindExpire, KindPurge, KindGC, KindExpireLeases, KindCheck, KindGiveUp, KindSuspend, KindTimeline:
+	case KindExpire, KindPurge, KindGC, KindExpireLeases, KindCheck, KindGiveUp, KindTimeline:
 		return true
+	case KindSuspend:
+		return c.validSwitchover()
 	case KindPut:
 		return validKey(c.Key) && len(c.Value) <= MaxValueBytes && len(c.ContentType) <= MaxContentTypeBytes &&
 			c.TTL <= MaxTTL && !(c.KeepTTL && c.TTL != 0)

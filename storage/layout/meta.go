@@ -12,7 +12,7 @@ import (
 )
 
 // Format 1 has no Longest, format 2 no expiry threshold, format 3 no Restore, format 4 no standby and no suspension, and format 5 no
-// timelines. A partition gets the lowest format from 3 on that holds its state, so that older builds understand it.
+// timelines and no switchover. A partition gets the lowest format from 3 on that holds its state, so that older builds understand it.
 const (
 	metaFormat           = 6
 	metaWithoutTimelines = 5
@@ -45,13 +45,14 @@ func AppendMeta(dst []byte, m *Meta) []byte {
 	}
 	if format > metaWithoutTimelines {
 		dst = AppendTimelines(dst, m.Timelines)
+		dst = m.Switchover.Append(dst)
 	}
 	return codec.AppendBytes(codec.AppendBytes(dst, m.ExpiryThreshold.Key), m.Conf)
 }
 
 func (m *Meta) format() byte {
 	switch {
-	case len(m.Timelines) > 0:
+	case len(m.Timelines) > 0, m.Switchover != Switchover{}:
 		return metaFormat
 	case m.Restore.Standby, m.Suspension != 0:
 		return metaWithoutTimelines
@@ -93,6 +94,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 		}
 		if format > metaWithoutTimelines {
 			m.Timelines = DecodeTimelines(&d.Decoder)
+			m.Switchover = Switchover{Cancelable: d.Enum(1) == 1, Successor: string(d.Bytes())}
 		}
 		if key := d.Bytes(); len(key) > 0 {
 			m.ExpiryThreshold.Key = slices.Clone(key)
@@ -167,10 +169,24 @@ type Meta struct {
 
 	// Suspension is the highest epoch of a command.KindSuspend. See Suspends.
 	Suspension uint64
+	Switchover Switchover // zero unless partition 0 is suspended
 
 	// Timelines are those of the last terms that a backup has seen, the oldest first. Copies of a Meta share the slice, so it is replaced
 	// and never changed.
 	Timelines []Timeline
+}
+
+// Switchover is what partition 0 knows of a switchover in its present suspension; since feature.Switchovers.
+type Switchover struct {
+	// Cancelable says that a switchover has begun the suspension, and may end it again. A suspension that an operator has asked for may
+	// keep the cluster from serving beside a standby that has taken over in a failover.
+	Cancelable bool
+	Successor  string // the ID of the one cluster that may take over; "" if none is recorded
+}
+
+// Append appends the encoding of s.
+func (s Switchover) Append(dst []byte) []byte {
+	return codec.AppendBytes(append(dst, codec.BoolByte(s.Cancelable)), []byte(s.Successor))
 }
 
 // Restore is the backup that was restored last, or is being restored.

@@ -57,7 +57,7 @@ func checkPromotion(status standby.Status, p *standby.Promotion) error {
 	case !counts.Exact:
 		return fmt.Errorf("%w: a step was under way while the keys were counted; try again", standby.ErrConflict)
 	case counts.Keys != p.Keys || counts.Bytes != p.Bytes:
-		return fmt.Errorf("%w: it has %d keys of %d bytes, and the source had %d of %d; to accept that, promote it with --force",
+		return fmt.Errorf("%w: it has %d keys of %d bytes, and the source had %d of %d",
 			standby.ErrCountsDiffer, counts.Keys, counts.Bytes, p.Keys, p.Bytes)
 	}
 	return nil

@@ -7,16 +7,20 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 var (
-	// ErrConflict is returned for a step or a promotion that does not suit the state of the standby. The text says what that is.
+	// ErrConflict is returned for a request that does not suit the state of a standby or of a switchover. The text says what that is.
 	ErrConflict = errors.New("conflict")
 	// ErrCountsDiffer is returned for a promotion if the standby has other counts than its restore point. Nothing was done.
 	ErrCountsDiffer = errors.New("the standby differs from its restore point")
 	// ErrNewerSource is returned for a step from a cluster with a higher feature level. Nothing was done.
 	ErrNewerSource = errors.New("the source has a higher feature level than the standby")
 )
+
+// MaxSuccessorBytes limits Switchover.Successor.
+const MaxSuccessorBytes = command.MaxSuccessorBytes
 
 // MaxClockSkew is how far a restore point may lie in the future without a warning.
 const MaxClockSkew = 5 * time.Second
@@ -75,4 +79,10 @@ type Promotion struct {
 	DryRun bool
 	// RefuseTokens, if set, is the error for a promotion that has Tokens. Nothing is done then.
 	RefuseTokens error
+}
+
+// Switchover is the state of a switchover at its source.
+type Switchover struct {
+	Suspension string // the ID; "" if partition 0 is not suspended
+	Successor  string // the ID of the cluster that takes over; "" if none is recorded
 }

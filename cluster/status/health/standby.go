@@ -43,7 +43,7 @@ func checkStandby(f *Facts) (Check, []Problem) {
 		return Check{"standby", Warning, "its promotion is not complete"}, []Problem{{
 			Code: "standby_promoting", State: Warning, Summary: "The promotion of the standby has begun, and is not complete.",
 			Effect: "It can't be taken back, and keys can't be used until it is complete.",
-			Steps:  []Step{{Text: `If "ringkv standby promote" has ended, run it again. Don't resume the source.`}},
+			Steps:  []Step{{Text: `If "ringkv standby promote" or "ringkv switchover" has ended, run it again. Don't resume the source.`}},
 		}}
 	case standby.Undoing, standby.None:
 		return Check{"standby", Warning, "it is being given up"}, []Problem{{
@@ -101,8 +101,7 @@ func (s *Standby) failingSteps() []Step {
 	switch {
 	case strings.HasPrefix(s.Problem, standby.SourceSuspended):
 		return s.ifSourceIsLost(
-			Step{Text: `If the source runs and no other standby has taken over, finish the switchover with "ringkv standby promote --planned". ` +
-				`At the source, "ringkv suspend" prints the ID again.`},
+			Step{Text: `If the source runs and no other standby has taken over, finish the switchover with "ringkv switchover".`},
 			Step{Text: "Only if another standby has taken over and has an archive, rebuild this one: " + rebuild + " with that archive."},
 		)
 	case strings.Contains(s.Problem, standby.CountsDiffer):
@@ -143,9 +142,9 @@ func checkSuspension(f *Facts) (Check, []Problem) {
 	return Check{"suspension", Outage, "suspended"}, []Problem{{
 		Code: "suspended", State: Outage, Summary: "The cluster is suspended.", Effect: "Keys and locks can't be used. Archiving goes on.",
 		Steps: []Step{
-			{Text: `If no standby has taken over, switch over: pass the ID that "ringkv suspend" prints to "ringkv standby promote --planned".`},
-			{Text: "If a standby was promoted, stop this cluster. Don't resume it, or both would take writes."},
-			{Text: `To cancel, stop "ringkv standby promote", check that no standby's promotion has begun, and run "ringkv suspend --undo".`},
+			{Text: `If no standby has taken over, switch over with "ringkv switchover". That also finishes an interrupted switchover.`},
+			{Text: "If a standby has taken over, stop this cluster."},
+			{Text: `To serve clients here again, run "ringkv suspend --undo", but never after a failover. It refuses after a switchover.`},
 		},
 	}}
 }

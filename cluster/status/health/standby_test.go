@@ -55,7 +55,7 @@ func TestStepsOfAStandby(t *testing.T) {
 		"no counts":     {health.Standby{Loaded: true, Problem: "it has no space left"}, "fix the error", false},
 		"half loaded":   {health.Standby{Loaded: true, Age: time.Hour, HalfLoaded: true}, "ringkv salvage", false},
 		"counts differ": {health.Standby{Loaded: true, Problem: "it has 2 keys of 9 bytes, but the source had 1 of 4"}, "archive verify", true},
-		"suspended":     {health.Standby{Loaded: true, Problem: suspended}, "promote --planned", true},
+		"suspended":     {health.Standby{Loaded: true, Problem: suspended}, "ringkv switchover", true},
 		"being undone":  {health.Standby{Loaded: true, State: standby.Undoing}, "ringkv salvage", true},
 	} {
 		f := cluster(3)

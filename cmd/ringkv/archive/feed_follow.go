@@ -178,6 +178,9 @@ func (f *feed) pauseAfter(ctx context.Context, err error) error {
 	if !f.Follow || ctx.Err() != nil || (isLasting(err) || f.standby != nil && !f.promotes) && !f.awaitsCopy(err) {
 		return err
 	}
+	if err := f.checkPatience(err); err != nil {
+		return err
+	}
 	f.warnOfSilence(err)
 	if !routine.Sleep(ctx, pollEvery) {
 		return ctx.Err()

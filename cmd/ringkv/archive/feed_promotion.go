@@ -57,6 +57,9 @@ func (f *feed) passLastFiles(ctx context.Context, idle noStepError) (reached boo
 			return false, err
 		}
 		if !arrived || f.at.suspension != f.planned && !hasLaterBackup {
+			if err := f.checkPatience(idle); err != nil {
+				return false, err
+			}
 			return false, f.wait(ctx, idle)
 		}
 	}
@@ -69,6 +72,15 @@ func (f *feed) passLastFiles(ctx context.Context, idle noStepError) (reached boo
 		f.log.Warn("the archive's newest files cannot be restored, so their writes are lost", "error", idle.error)
 	}
 	return true, nil
+}
+
+// checkPatience ends a switchover that has to wait later than --max-lag after the suspension, because neither site serves clients
+// meanwhile. It limits no loading.
+func (f *feed) checkPatience(cause error) error {
+	if f.planned == "" || time.Since(f.plannedAt) <= f.maxLag {
+		return nil
+	}
+	return fmt.Errorf("the source's last writes have not arrived within the archive's --max-lag of %v: %v", f.maxLag, cause)
 }
 
 func (f *feed) hasLaterBackup() bool {
@@ -90,12 +102,11 @@ func (f *feed) hasSuspensionArrived(ctx context.Context) (arrived bool, err erro
 	case newest.suspension == f.planned:
 		return true, nil
 	case f.passed:
-		return false, fmt.Errorf(`%w: restore point %s does not carry it. Run "ringkv suspend" there again, and give --planned the new ID`,
-			ErrResumed, describe(newest.File))
+		return false, fmt.Errorf("%w: restore point %s does not carry it", ErrResumed, describe(newest.File))
 	case time.Now().After(f.logAt):
 		f.logAt = time.Now().Add(f.maxLag / 2)
-		f.log.Info(`waiting for a restore point that carries the suspension: the archiver must run, and "ringkv suspend" must print this ID`,
-			"planned", f.planned, "newest", FormatTime(newest.Time), "newest_carries", newest.suspension)
+		f.log.Info("waiting for a restore point that carries the suspension: the archiver must run",
+			"suspension", f.planned, "newest", FormatTime(newest.Time), "newest_carries", newest.suspension)
 	}
 	return false, nil
 }

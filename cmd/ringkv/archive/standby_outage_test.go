@@ -53,7 +53,7 @@ func TestSwitchoverOutlastsAFailedPoll(t *testing.T) {
 		cfg := s.config()
 		cfg.Target = ownTarget{cfg.Target, failsOnceIn(2 * time.Second)}
 		time.AfterFunc(3*time.Second, func() { w.cluster.suspend("planned") })
-		if _, err := archive.Promote(t.Context(), cfg, archive.PromoteOptions{Planned: "planned"}); err != nil {
+		if _, err := archive.Promote(t.Context(), cfg, archive.PromoteOptions{Suspension: "planned"}); err != nil {
 			t.Errorf("the switchover has ended: %v", err)
 		}
 	})
@@ -180,7 +180,7 @@ func TestPlannedPromotionNoticesAResumeThatAFollowerHasLoaded(t *testing.T) {
 		}}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
-		if _, err := archive.Promote(ctx, cfg, archive.PromoteOptions{Planned: "planned"}); !errors.Is(err, archive.ErrResumed) {
+		if _, err := archive.Promote(ctx, cfg, archive.PromoteOptions{Suspension: "planned"}); !errors.Is(err, archive.ErrResumed) {
 			t.Errorf("got %v, want ErrResumed", err)
 		}
 	})

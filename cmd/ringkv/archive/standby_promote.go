@@ -22,15 +22,19 @@ const (
 // ErrResumed is returned when the archive shows that the source has taken writes again after the planned suspension.
 var ErrResumed = errors.New("the source was resumed after that suspension")
 
-// PromoteOptions are the flags of "ringkv standby promote".
+// PromoteOptions are the options of a promotion.
 type PromoteOptions struct {
-	Planned string // the ID of a suspension that the newest restore point must carry; "" for a failover
-	DryRun  bool   // load the remaining steps and make all checks, but do not promote
-	Force   bool   // promote even if the counts differ; in a failover, even if the archive is damaged or lost
-	// BeforeSwitchover makes a DryRun without Planned also wait for a new restore point, and refuse what only a failover accepts.
-	BeforeSwitchover bool
-	// WithoutArchive promotes the standby as it is. It needs no Target, and excludes Planned.
+	DryRun bool // load the remaining steps and make all checks, but do not promote
+	Force  bool // in a failover, promote even if the counts differ, or the archive is damaged or lost
+	// WithoutArchive promotes the standby as it is, in a failover. It needs no Target.
 	WithoutArchive bool
+
+	// Only Switchover sets the next three. Without its record at the source, a restore point with the suspension may still lack writes.
+	Source     string // the ID of the cluster that the archive must be of
+	Suspension string // the ID of a suspension that the newest restore point must carry
+	// BeforeSwitchover makes a DryRun also wait for a new restore point, and refuse what only a failover accepts.
+	BeforeSwitchover bool
+
 	// Confirm, if set, is called after all checks. An error ends the command before the seal. The promotion may take a later restore point.
 	Confirm func(Promoted) error
 }
@@ -59,8 +63,8 @@ type promoter struct {
 // Errors: those of RunStandby and Confirm, ErrResumed, api.ErrConditionFailed if the counts differ, and those of any request.
 func Promote(ctx context.Context, cfg StandbyConfig, opts PromoteOptions) (_ Promoted, err error) {
 	p := &promoter{standby: standby{StandbyConfig: cfg}, PromoteOptions: opts}
-	steps := stepper{standby: p, log: cfg.Logger, promotes: true, planned: opts.Planned, logAt: time.Now().Add(progressEvery)}
-	if p.feed, err = newStepFeed(steps, opts.Planned != ""); err != nil {
+	steps := stepper{standby: p, log: cfg.Logger, promotes: true, planned: opts.Suspension, plannedAt: time.Now(), logAt: time.Now().Add(progressEvery)}
+	if p.feed, err = newStepFeed(steps, opts.Suspension != ""); err != nil {
 		return Promoted{}, err
 	}
 	refusals := failureLog{log: cfg.Logger, failed: "the promotion will be retried", recovered: "the promotion goes on"}
@@ -88,7 +92,7 @@ func Promote(ctx context.Context, cfg StandbyConfig, opts PromoteOptions) (_ Pro
 			if err := p.Confirm(result); err != nil {
 				return Promoted{}, err
 			}
-			p.Confirm = nil
+			p.Confirm, p.feed.plannedAt = nil, time.Now()
 		}
 	}
 }
@@ -117,7 +121,7 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	case err == nil, p.BeforeSwitchover:
 	case !already:
 		request, err = p.afterFailure(ctx, err)
-	case p.Planned == "" && !errors.Is(err, ErrOtherSource):
+	case p.Suspension == "" && !errors.Is(err, ErrOtherSource):
 		err = nil // the archive is not needed any more
 	}
 	if err != nil {
@@ -129,7 +133,7 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	if already {
 		return result, nil
 	}
-	if at.suspension != "" && p.Planned == "" {
+	if at.suspension != "" && p.Suspension == "" {
 		p.Logger.Warn("the source is suspended: if another site has taken over, this standby lacks all writes since then", "suspension", at.suspension)
 	}
 	result.FirstVersion, err = p.seal(ctx, request)
@@ -178,16 +182,20 @@ func (p *promoter) prepare(ctx context.Context) (api.Promotion, error) {
 	if p.WithoutArchive {
 		return p.asItIs(ctx)
 	}
-	if _, err := p.open(ctx); err != nil {
+	source, err := p.open(ctx)
+	if err != nil {
 		return api.Promotion{}, err
+	}
+	if p.Source != "" && p.Source != source {
+		return api.Promotion{}, fmt.Errorf("%v is the archive of cluster %s, but --from names cluster %s", p.Target, source, p.Source)
 	}
 	if err := p.feed.seek(ctx, p.applied(), cursorOf(p.state.Applying)); err != nil {
 		return api.Promotion{}, err
 	}
 	if p.state.State != api.StandbyFollowing {
-		if at, known := p.feed.current(); known && p.Planned != "" && at.suspension != p.Planned {
+		if at, known := p.feed.current(); known && p.Suspension != "" && at.suspension != p.Suspension {
 			return api.Promotion{}, fmt.Errorf("an earlier command has promoted restore point %s, which does not carry suspension %s, "+
-				"so writes may be lost. If it was interrupted, finish it without --planned", describe(at.File), p.Planned)
+				`so writes may be lost. If it was interrupted, finish it with "ringkv standby promote"`, describe(at.File), p.Suspension)
 		}
 		return p.feed.promotion(ctx)
 	}
@@ -212,7 +220,7 @@ func (p *promoter) prepare(ctx context.Context) (api.Promotion, error) {
 // afterFailure names the way out if the archive cannot bring a failover further. The standby may be the only copy then. Force takes that
 // way only if files are damaged or gone: an unreachable archive may return, with later writes.
 func (p *promoter) afterFailure(ctx context.Context, cause error) (api.Promotion, error) {
-	if p.WithoutArchive || errors.Is(cause, api.ErrConflict) || errors.Is(cause, ErrOtherSource) || errors.Is(cause, ErrEnded) || p.Planned != "" {
+	if p.WithoutArchive || errors.Is(cause, api.ErrConflict) || errors.Is(cause, ErrOtherSource) || errors.Is(cause, ErrEnded) || p.Suspension != "" {
 		return api.Promotion{}, cause
 	}
 	if errors.As(cause, new(requestError)) && !isTargetError(cause) && !isArchiveLoss(cause) { // the standby has failed, not the archive
@@ -270,6 +278,9 @@ func (p *promoter) seal(ctx context.Context, request api.Promotion) (api.Version
 	request.DryRun = p.DryRun || p.Confirm != nil
 	state, err := p.Cluster.PromoteStandby(ctx, at, request)
 	if errors.Is(err, api.ErrConditionFailed) {
+		if p.Source != "" {
+			return 0, fmt.Errorf("%w\n%s", err, RebuildAdvice)
+		}
 		if !p.Force {
 			return 0, fmt.Errorf("%w\nRestore the archive into a new cluster, or add --force to promote these keys anyway", err)
 		}

@@ -216,7 +216,7 @@ func TestInterruptedPromotionKeepsItsRestorePoint(t *testing.T) {
 		sealed := s.status.Applied.Time
 		w.work(3)
 		s.followsFor(time.Minute)
-		if _, err := s.promote(archive.PromoteOptions{Planned: "other"}); err == nil || s.status.State != api.StandbyPromoting {
+		if _, err := s.promote(archive.PromoteOptions{Suspension: "other"}); err == nil || s.status.State != api.StandbyPromoting {
 			t.Errorf("a failover has passed as a switchover: %v", err)
 		}
 		if result, err := s.promote(archive.PromoteOptions{}); err != nil || !result.At.Time.Equal(sealed) {
@@ -363,7 +363,7 @@ func TestStandbyOfAnEndedArchive(t *testing.T) {
 		s.followerFails(archive.ErrEnded, "The standby stays")
 		s.isCurrent()
 		w.newStandby().followerFails(archive.ErrEnded, "nothing to follow")
-		s.promotionFails(archive.PromoteOptions{Planned: "any"}, archive.ErrEnded, "")
+		s.promotionFails(archive.PromoteOptions{Suspension: "any"}, archive.ErrEnded, "")
 		s.promotesToLatest(archive.PromoteOptions{})
 	})
 }
@@ -381,7 +381,7 @@ func TestPlannedPromotion(t *testing.T) {
 			time.AfterFunc(20*time.Second, func() { w.cluster.suspend("") })
 			time.AfterFunc(30*time.Second, func() { w.cluster.put("last", "write", 0) })
 			time.AfterFunc(30*time.Second+time.Millisecond, func() { w.cluster.suspend("planned") })
-			s.promotesToLatest(archive.PromoteOptions{Planned: "planned"})
+			s.promotesToLatest(archive.PromoteOptions{Suspension: "planned"})
 			w.isCurrent()
 			if s.keys["last"].value != "write" {
 				t.Errorf("the standby lacks the last write: %v", s.keys)
@@ -394,7 +394,7 @@ func TestPlannedPromotion(t *testing.T) {
 			w.pass(w.Interval)
 			w.cluster.suspend("")
 			w.work(1)
-			s.promotionFails(archive.PromoteOptions{Planned: "planned", Force: true}, archive.ErrResumed, "")
+			s.promotionFails(archive.PromoteOptions{Suspension: "planned"}, archive.ErrResumed, "")
 		})
 	})
 	t.Run("passes a gap", func(t *testing.T) {
@@ -403,7 +403,7 @@ func TestPlannedPromotion(t *testing.T) {
 			w.cluster.suspend("planned")
 			w.loseChangeLogs(true)
 			time.AfterFunc(10*time.Second, w.running[0].cancel)
-			s.promotesToLatest(archive.PromoteOptions{Planned: "planned"})
+			s.promotesToLatest(archive.PromoteOptions{Suspension: "planned"})
 			w.isCurrent()
 		})
 	})
@@ -455,7 +455,7 @@ func TestSwitchoverPassesAGapAtOnce(t *testing.T) {
 		w.work(2)
 		w.cluster.suspend("planned")
 		began := time.Now()
-		s.promotesToLatest(archive.PromoteOptions{Planned: "planned"})
+		s.promotesToLatest(archive.PromoteOptions{Suspension: "planned"})
 		if took := time.Since(began); took > 2*w.Interval {
 			t.Errorf("the promotion has waited for %v", took)
 		}

@@ -23,7 +23,7 @@ func TestPlannedPromotionNoticesAResumeDuringItsSteps(t *testing.T) {
 			w.cluster.suspend("")
 			w.cluster.put("payment", "acknowledged", 0)
 		})
-		_, err := s.promote(archive.PromoteOptions{Planned: "planned"})
+		_, err := s.promote(archive.PromoteOptions{Suspension: "planned"})
 		_, archived := w.restore(archive.When{}).keys["payment"]
 		_, promoted := s.keys["payment"]
 		if !errors.Is(err, archive.ErrResumed) {
@@ -39,7 +39,7 @@ func TestSecondStandbyWarnsAfterASwitchover(t *testing.T) {
 		p := second.follow()
 		defer p.kill()
 		w.cluster.suspend("planned")
-		first.promotesToLatest(archive.PromoteOptions{Planned: "planned"})
+		first.promotesToLatest(archive.PromoteOptions{Suspension: "planned"})
 		w.pass(time.Hour)
 		second.change(func() {
 			if age := time.Since(second.status.Applied.Time); age <= second.maxLag && second.problem == "" {

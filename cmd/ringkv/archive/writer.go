@@ -239,7 +239,7 @@ func (w *writer) takeChanges(ctx context.Context) error {
 
 // isUnchanged reports whether a stream has nothing that the last file lacks. If no entry was applied, its records are repeated ones.
 func (w *writer) isUnchanged(s *stream) bool {
-	if s.file.Header.Suspension != w.suspension { // a planned promotion waits for this file
+	if s.file.Header.Suspension != w.suspension { // a switchover waits for this file
 		return false
 	}
 	if !fieldindex.SameDefinitions(s.file.Header.Indexes, w.indexes) { // a create or a drop raises no number

@@ -198,8 +198,7 @@ func (a *App) Explain(err error, addrs []string) error {
 	case errors.Is(err, api.ErrRestoring):
 		return fmt.Errorf("%w\n\"ringkv status\" says what the cluster waits for", err)
 	case errors.Is(err, api.ErrSuspended):
-		return fmt.Errorf("%w\nIf a standby has taken over, name it with --node. To cancel instead, stop \"ringkv standby promote\", "+
-			"check that no standby's promotion has begun, and run \"ringkv suspend --undo\"", err)
+		return fmt.Errorf("%w\nIf a standby has taken over, name it with --node. Otherwise \"ringkv status\" says how to go on", err)
 	case errors.Is(err, api.ErrNotEmpty):
 		return fmt.Errorf("%w\nRestore into a new cluster before clients write to it, or add keys to this one with --prefix, --database or --all-keys", err)
 	}

@@ -16,7 +16,7 @@ type app struct{ *cli.App }
 // AddCommands adds this package's commands to the root command.
 func AddCommands(root *cobra.Command, shared *cli.App) {
 	a := &app{shared}
-	cli.AddTo(root, cli.GroupCluster, a.backupCommand(), a.archiveCommand(), a.standbyCommand(), a.suspendCommand(),
-		a.restoreCommand(), a.salvageCommand(), a.checkCommand())
+	cli.AddTo(root, cli.GroupCluster, a.backupCommand(), a.archiveCommand(), a.standbyCommand(), a.switchoverCommand(),
+		a.suspendCommand(), a.restoreCommand(), a.salvageCommand(), a.checkCommand())
 	cli.AddTo(root, cli.GroupKeys, a.exportCommand(), a.importCommand())
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -104,14 +103,9 @@ const promoteLong = `Load the remaining restore points, and let the standby serv
 be undone. "ringkv standby run" may still be running. If this command is
 interrupted, run it again.
 
-In a failover, the writes after the newest restore point are lost. Nothing stops
-the source, so the command asks whether its clients are stopped.
-
-Before a switchover, run the command with "--planned next --dry-run" while the
-source still serves. That also waits for one new restore point, and fails if none
-arrives within the archiver's --max-lag. Then run "ringkv suspend" at the source,
-and give its ID to --planned. The command waits until the archive has all writes.
-Never resume the source after that.
+This is a failover: the writes after the newest restore point are lost. Nothing
+stops the source, so the command asks whether its clients are stopped. If the
+source still runs, use "ringkv switchover", which loses no write.
 
 --requested-at is for a scheduler that may start the command late, when the
 source has returned. Give it the time of your decision. The command then refuses
@@ -131,8 +125,6 @@ No flag promotes a restore point that is half loaded. If the archive is lost,
 ` + targetHelp
 
 const (
-	// nextSuspension stands for the ID of a suspension that has not begun.
-	nextSuspension = "next"
 	// requestedNow is the default of --requested-at, with which the command may begin at any time.
 	requestedNow = "now"
 	// maxStartDelay is how long after --requested-at a promotion may begin. It covers the pull of an image, and no work of the promotion.
@@ -147,63 +139,48 @@ type promoteFlags struct {
 	requestedAt string
 }
 
-// check returns the usage error of the flags, and completes the options.
-func (f *promoteFlags) check(hasTarget, planned bool) error {
-	f.Planned = strings.TrimSpace(f.Planned)
-	switch {
-	case f.WithoutArchive == hasTarget:
-		return errors.New("give either TARGET, or --without-archive if the archive is lost or cannot be reached")
-	case planned && f.WithoutArchive:
-		return errors.New("--planned excludes --without-archive: only the archive shows that no write is lost")
-	case planned && f.Planned == "":
-		return errors.New(`--planned needs the ID that "ringkv suspend" has printed`)
-	case planned && f.yes:
-		return errors.New("--planned excludes --yes: a switchover asks no question")
-	case f.Planned == nextSuspension && !f.DryRun:
-		return errors.New(`--planned next needs --dry-run. For the switchover itself, give the ID that "ringkv suspend" prints`)
-	case f.Planned == nextSuspension:
-		f.Planned, f.BeforeSwitchover = "", true
-	}
-	return f.checkStart()
+func addRequestedAt(cmd *cobra.Command, requestedAt *string) {
+	cmd.Flags().StringVar(requestedAt, "requested-at", requestedNow, "promote nothing if the command begins more than 10 minutes after this `TIME`")
 }
 
 // checkStart refuses a promotion that begins long after it was requested. A time far in the future would turn that check off.
-func (f *promoteFlags) checkStart() error {
-	if f.requestedAt == requestedNow {
+func checkStart(requestedAt string, dryRun bool) error {
+	if requestedAt == requestedNow {
 		return nil
 	}
-	at, err := units.Time(f.requestedAt, "the output of date -u +%FT%TZ")
+	at, err := units.Time(requestedAt, "the output of date -u +%FT%TZ")
 	if err != nil {
 		return fmt.Errorf("--requested-at: %w", err)
 	}
-	if f.DryRun || time.Since(at).Abs() <= maxStartDelay {
+	if dryRun || time.Since(at).Abs() <= maxStartDelay {
 		return nil
 	}
 	return fmt.Errorf("--requested-at %s is more than %.0f minutes from now, so this command has promoted nothing. If you still want the promotion, "+
-		"give the current time. In a Kubernetes Job, set REQUESTED_AT=$(date -u +%%FT%%TZ)", f.requestedAt, maxStartDelay.Minutes())
+		"give the current time. In a Kubernetes Job, set REQUESTED_AT=$(date -u +%%FT%%TZ)", requestedAt, maxStartDelay.Minutes())
 }
 
 func (a *app) standbyPromoteCommand() *cobra.Command {
 	var f promoteFlags
 	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "promote TARGET|--without-archive",
-		Short: "Let a standby take over",
+		Short: "Let a standby take over from a lost source",
 		Long:  promoteLong,
 		Example: cli.Examples("ringkv standby promote /mnt/safe/ringkv --node b1:8080 --dry-run", "ringkv standby promote /mnt/safe/ringkv --node b1:8080",
-			"ringkv standby promote /mnt/safe/ringkv --node b1:8080 --planned next --dry-run",
-			`ringkv standby promote /mnt/safe/ringkv --node b1:8080 --planned "$ID"`, "ringkv standby promote --without-archive --node b1:8080"),
+			"ringkv standby promote --without-archive --node b1:8080"),
 		Args:              cli.UsageArgs(cobra.MaximumNArgs(1)),
 		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			planned := cmd.Flags().Changed("planned")
-			if err := f.check(len(args) > 0, planned); err != nil {
+			if f.WithoutArchive == (len(args) > 0) {
+				return cli.UsageError(cmd, errors.New("give either TARGET, or --without-archive if the archive is lost or cannot be reached"))
+			}
+			if err := checkStart(f.requestedAt, f.DryRun); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			if !planned && !f.yes {
+			if !f.yes {
 				f.Confirm = func(p archive.Promoted) error { return a.confirmFailover(cmd.Context(), p) }
 			}
-			err := a.withStandby(cmd, args, &f.archiveFlags, func(ctx context.Context, c *client.Client, cfg archive.StandbyConfig) error {
-				if f.WithoutArchive || planned {
+			return a.withStandby(cmd, args, &f.archiveFlags, func(ctx context.Context, c *client.Client, cfg archive.StandbyConfig) error {
+				if f.WithoutArchive {
 					a.warnOfStandby(ctx, c)
 				}
 				p, err := archive.Promote(ctx, cfg, f.PromoteOptions)
@@ -215,14 +192,9 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 				}
 				return a.printPromoted(p, f.DryRun)
 			})
-			if err != nil && f.Planned != "" {
-				_, _ = fmt.Fprintln(a.Stderr, stillSuspended)
-			}
-			return err
 		},
 	})
-	cmd.Flags().StringVar(&f.Planned, "planned", "", "switch over without loss: wait for the suspension with this `ID`. With --dry-run, the ID may be \"next\"")
-	cmd.Flags().StringVar(&f.requestedAt, "requested-at", requestedNow, "promote nothing if the command begins more than 10 minutes after this `TIME`")
+	addRequestedAt(cmd, &f.requestedAt)
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "fail over without a question: the clients of the source are stopped")
 	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "load the remaining restore points and make all checks, but do not promote")
 	cmd.Flags().BoolVar(&f.Force, "force", false, "promote even if the counts of keys differ, or the archive is damaged or lost")
@@ -231,10 +203,6 @@ func (a *app) standbyPromoteCommand() *cobra.Command {
 	f.addKeyFile(cmd)
 	return cmd
 }
-
-// stillSuspended goes with each error of a switchover, because the guide suspends the source in the same command line.
-const stillSuspended = `The source stays suspended. Correct the cause of the error below, and then run this command again. To cancel ` +
-	`instead, check that "ringkv status" at the standby shows a standby whose promotion has not begun, and run "ringkv suspend --undo" at the source.`
 
 // warnOfStandby repeats the standby's warnings. Only they tell of a source that was suspended long ago, and of counts that differ
 // from a lost archive's.
@@ -269,10 +237,10 @@ func (a *app) confirmFailover(ctx context.Context, p archive.Promoted) error {
 		return err
 	}
 	return errors.New("nothing was promoted. Stop the clients and answer yes, or give --yes. If the source still serves clients, " +
-		`"ringkv suspend" and --planned lose no write`)
+		`"ringkv switchover" loses no write`)
 }
 
-// promotedJSON is the JSON of "standby promote".
+// promotedJSON is the JSON of "standby promote" and "switchover".
 type promotedJSON struct {
 	Time         string      `json:"time"`
 	Number       uint64      `json:"number"`

@@ -31,8 +31,8 @@ func (a *app) undoRestore(ctx context.Context, c *client.Client, yes bool) error
 	return c.GiveUpRestore(ctx)
 }
 
-// undoSuspension resumes the cluster. It has no connection to its standbys, so only the operator knows whether one has taken over.
-func (a *app) undoSuspension(ctx context.Context, c *client.Client, yes bool) error {
+// undoSuspension resumes the cluster. It has no connection to its standbys, so only the operator knows of a failover.
+func (a *app) undoSuspension(ctx context.Context, c *client.Client, yes, force bool) error {
 	s, err := c.StandbyProgress(ctx)
 	if err != nil {
 		return err
@@ -40,9 +40,11 @@ func (a *app) undoSuspension(ctx context.Context, c *client.Client, yes bool) er
 	if s.State != api.StandbyNone && s.State != api.StandbyPromoted {
 		return errors.New("this cluster is a standby, and is not suspended: give --node the nodes of the source")
 	}
+	if force {
+		return c.ForceEndSuspension(ctx)
+	}
 	if !yes {
-		a.Warn(`if a standby has been promoted, both clusters will take writes. Stop "ringkv standby promote", and check "ringkv status" ` +
-			"at each standby")
+		a.Warn("if a standby has taken over in a failover, both clusters will take writes")
 		if err := a.Confirm(ctx, "Resume this cluster?"); err != nil {
 			return err
 		}

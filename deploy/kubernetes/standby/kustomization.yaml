@@ -13,12 +13,12 @@
 #     kubectl set env --local -f - -o yaml MODE=--yes REQUESTED_AT="$(date -u +%FT%TZ)" | kubectl create -f -
 #   kubectl logs -f job/promote-1 | tee promote-1.log
 #
-# promote.yaml has the other variables. A failed Job is not retried: create another one, with a new name. After the promotion, replace this
-# component by archiver, with its secrets and a new target, and run these commands. The CronJob owns the Jobs, so --cascade=orphan keeps
-# their logs:
+# promote.yaml has the other variables, and switchover.yaml is for a source that still runs. A failed Job is not retried: create another
+# one, with a new name. After the promotion, replace this component by archiver, with its secrets and a new target, and run these commands.
+# The CronJobs own the Jobs, so --cascade=orphan keeps their logs:
 #
 #   kubectl delete deployment/ringkv-standby
-#   kubectl delete cronjob/ringkv-promote --cascade=orphan
+#   kubectl delete cronjob/ringkv-promote cronjob/ringkv-switchover --cascade=orphan
 #
 # "ringkv restore --undo" deletes the standby's keys, so use it only while the source runs. Kubernetes restarts the loader after any
 # exit, and it would load an emptied cluster again. So run this first, and wait until its pod is gone:
@@ -29,3 +29,4 @@ kind: Component
 resources:
 - deployment.yaml
 - promote.yaml
+- switchover.yaml

@@ -1,4 +1,4 @@
-# The template of the Job that promotes the standby. kustomization.yaml has the commands. It is a CronJob because "kubectl create job" copies
+# The template of the Job that fails over to the standby. kustomization.yaml has the commands. It is a CronJob because "kubectl create job" copies
 # only that kind. It never runs by itself, and without a change of MODE it promotes nothing.
 apiVersion: batch/v1
 kind: CronJob
@@ -41,9 +41,9 @@ spec:
             env:
             - name: FROM # or --without-archive
               value: $(STANDBY_TARGET)
-            - name: MODE # --yes for a failover, because a Job has no terminal; --planned=ID for a switchover
+            - name: MODE # --yes for a failover, because a Job has no terminal
               value: --dry-run
-            - name: DRY_RUN # true makes any MODE a dry run, such as --planned=next
+            - name: DRY_RUN # true makes any MODE a dry run
               value: "false"
             - name: REQUESTED_AT # set it to when you create the Job; a pod that starts more than 10 minutes later promotes nothing
               value: now

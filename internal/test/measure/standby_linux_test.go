@@ -1,6 +1,8 @@
 package measure
 
 import (
+	"bufio"
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -44,13 +46,8 @@ func TestStandby(t *testing.T) {
 	a, second, follower := startStandby(t, first, c)
 	measureFollowing(t, c, a, follower)
 
-	began := time.Now()
-	id, err := first.Command(t.Context(), first.Nodes, "suspend").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	a.Must(follower.Fleet, "standby", "promote", a.Target, "--planned", strings.TrimSpace(string(id)))
-	payFirst(t, second, `switchover, from "ringkv suspend"`, began)
+	began := switchOver(t, a, follower.Fleet, first)
+	payFirst(t, second, "switchover, from the suspension", began)
 	loseSite(a)
 
 	a, third, follower := startStandby(t, follower.Fleet, second)
@@ -206,4 +203,22 @@ func TestStandbyMemory(t *testing.T) {
 	if small, large := peak(*standbyKeys/10), peak(*standbyKeys); large > 2*small {
 		t.Errorf("ten times the keys take %.2f times the memory", float64(large)/float64(small))
 	}
+}
+
+// switchOver runs a switchover, and returns when it has logged the suspension. The rehearsal before that is no downtime.
+func switchOver(t *testing.T, a *fleet.Archiver, standby, source *fleet.Fleet) (suspended time.Time) {
+	cmd := a.Command(standby, "switchover", a.Target, "--from", source.Nodes[0].HTTP)
+	log, err := cmd.StderrPipe()
+	if err := cmp.Or(err, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	for lines := bufio.NewScanner(log); lines.Scan(); {
+		if strings.Contains(lines.Text(), "the source is suspended") {
+			suspended = time.Now()
+		}
+	}
+	if err := cmd.Wait(); err != nil || suspended.IsZero() {
+		t.Fatalf("the switchover has logged its suspension at %v, and ended with %v", suspended, err)
+	}
+	return suspended
 }

@@ -44,6 +44,7 @@ func TestReleasedManual(t *testing.T) {
 	}
 	for i, b := range breaks {
 		subtests.run(fmt.Sprint("without break ", i+1), func(t *testing.T) {
+			tier.Search(t) // each line of the list repeats a whole lesson
 			at := slices.IndexFunc(lessons, func(l lesson) bool { return slices.Contains(l.files, b.File) })
 			if at < 0 {
 				t.Fatalf("%s has no example that this test runs: delete its line in %s", b.File, release.BreaksFile)

@@ -78,7 +78,7 @@ func TestReleasedStandby(t *testing.T) {
 		follower.Start()
 		awaitStandby(f, a.Last().Truncate(time.Millisecond))
 		follower.End(syscall.SIGTERM)
-		a.Must(f, "standby", "promote", a.Target, "--planned", s.Suspension)
+		a.Must(f, "standby", "promote", a.Target, "--yes")
 		wantKeys(f, s.Keys)
 		s.Tokens.check(f)
 	})
@@ -100,11 +100,9 @@ func TestReleasedSitesContinue(t *testing.T) {
 		follower.Start()
 		awaitStandby(f, a.AwaitMoment(c))
 		want := describeKeys(source)
-		next, err := c.Suspend(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		a.Must(f, "standby", "promote", a.Target, "--planned", next.ID)
+		a.Must(f, "upgrade", "finish")
+		source.Ringkv("upgrade", "finish")
+		a.Must(f, "switchover", a.Target, "--from", source.Nodes[0].HTTP)
 		wantKeys(f, want)
 		wantFollowerExit(follower, 0, "was promoted")
 	})

@@ -106,7 +106,7 @@ func TestStandbyCommands(t *testing.T) {
 	other, otherClient := fleet.StartCluster(t, 1, "--partitions", "2")
 	f, standby := fleet.StartCluster(t, 1, "--partitions", "4")
 	dir := t.TempDir()
-	a, foreign := source.NewArchiver(dir, dir, "--interval", "100ms"), other.NewArchiver(t.TempDir(), "", "--interval", "100ms")
+	a, foreign := source.NewArchiver(dir, dir, "--interval", "100ms", "--max-lag", "10s"), other.NewArchiver(t.TempDir(), "", "--interval", "100ms")
 	a.Start()
 	foreign.Start()
 	foreign.AwaitMoment(otherClient)
@@ -123,7 +123,10 @@ func TestStandbyCommands(t *testing.T) {
 	}
 	expect(f, "", 1, "there is no archive", "standby", "run", t.TempDir())
 	expect(f, "", 2, "--max-lag", "standby", "run", dir, "--max-lag", "0s")
-	expect(f, "", 2, "excludes", "standby", "promote", dir, "--planned", "1", "--yes")
+	from := "--from=" + source.Nodes[0].HTTP
+	expect(f, "", 2, "give --from the nodes of the source", "switchover", dir)
+	expect(f, "", 1, "not a standby", "switchover", dir, from)
+	expect(source, "", 1, "name the same cluster", "switchover", dir, from)
 	expect(f, "", 1, "not a standby", "standby", "promote", dir, "--yes")
 	expect(source, "", 1, "it is the source", "standby", "run", dir)
 	expect(other, "", 1, "without keys", "standby", "run", dir)
@@ -140,7 +143,8 @@ func TestStandbyCommands(t *testing.T) {
 	expect(f, "", 1, "nothing was promoted", "standby", "promote", dir)
 	expect(f, "no\n", 1, "Are all clients of the source stopped?", "standby", "promote", dir)
 	expect(f, "", 0, "can be promoted", "standby", "promote", dir, "--dry-run")
-	expect(f, "", 2, "needs --dry-run", "standby", "promote", dir, "--planned", "next")
+	expect(f, "", 1, "but --from names cluster", "switchover", dir, "--from", other.Nodes[0].HTTP)
+	expect(f, "", 2, "has promoted nothing", "switchover", dir, from, "--requested-at", time.Now().Add(-time.Hour).Format(time.RFC3339))
 	expect(f, "", 2, "--requested-at", "standby", "promote", dir, "--yes", "--requested-at", "soon")
 	for _, distance := range []time.Duration{-11 * time.Minute, time.Hour} {
 		expect(f, "", 2, "has promoted nothing", "standby", "promote", dir, "--yes", "--requested-at", time.Now().Add(distance).Format(time.RFC3339))
@@ -163,7 +167,6 @@ func TestStandbyCommands(t *testing.T) {
 	expect(f, "", 0, "--force waives the rest of the archive", "standby", "promote", dir, "--dry-run", "--force")
 	expect(f, "", 2, "give either TARGET", "standby", "promote", "--yes")
 	expect(f, "", 2, "give either TARGET", "standby", "promote", dir, "--without-archive", "--yes")
-	expect(f, "", 2, "excludes", "standby", "promote", "--without-archive", "--planned", "1")
 	expect(f, "", 0, "access tokens are lost", "standby", "promote", "--without-archive", "--dry-run")
 	expect(f, "no\n", 1, "but the source had", "standby", "promote", "--without-archive")
 	expect(f, "", 1, "this cluster is a standby", "suspend")
@@ -183,14 +186,16 @@ func TestStandbyCommands(t *testing.T) {
 	if _, err := c.Put(t.Context(), "last", []byte("write")); err != nil {
 		t.Fatal(err)
 	}
-	id, err := a.Command(source, "suspend").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	expect(f, "", 0, "promoted with 2 keys", "standby", "promote", dir, "--planned", strings.TrimSpace(string(id)))
+	expect(f, "", 0, "promoted with 2 keys", "switchover", dir, from)
 	expect(f, "", 0, "write", "get", "last")
+	expect(f, "", 0, "already promoted", "switchover", dir, from)
+	expect(other, "", 1, "Only one standby may take over", "switchover", dir, from)
 	expect(source, "", 2, "both clusters will take writes", "suspend", "--undo")
-	expect(source, "", 0, string(id), "suspend") // a new suspension would have another ID
+	expect(source, "", 6, "has taken over in a switchover", "suspend", "--undo", "--yes")
+	expect(source, "", 2, "only for --undo", "suspend", "--force")
+	expect(source, "", 1, "suspended", "get", "last", "--timeout", "1s")
+	expect(source, "", 0, "", "suspend", "--undo", "--force")
+	expect(source, "", 0, "write", "get", "last")
 	wantFollowerExit(follower, 0, "was promoted")
 	expect(f, "", 0, "already promoted", "standby", "promote", dir)
 	expect(f, "", 0, `"promoted":true`, "standby", "promote", dir, "--json")

@@ -21,7 +21,6 @@ import (
 
 const (
 	failoverGuide    = "docs/failover.md"
-	switchoverGuide  = "docs/switchover.md"
 	standbyReference = "docs/standby-reference.md"
 )
 
@@ -88,8 +87,7 @@ func TestFailoverAfterALostArchive(t *testing.T) {
 func testFailoverAfterALostArchive(t *testing.T) {
 	s := newTwoSites(t)
 	s.run("rm -r archive-a && mkdir archive-a && ringkv put shop/lost 7 --node 127.0.0.1:8081", 0, "")
-	s.run("ringkv standby promote archive-a --node 127.0.0.1:9081 --planned next --dry-run --force", 1, "there is no archive")
-	s.run("ringkv standby promote mistyped --node 127.0.0.1:9081 --planned 1234", 1, "Correct the cause of the error below")
+	s.run("ringkv switchover archive-a --from 127.0.0.1:8081 --node 127.0.0.1:9081", 1, "there is no archive")
 	promoted := s.run("ringkv standby promote archive-a --node 127.0.0.1:9081 --yes --force", 0, "access tokens are lost")
 	number := regexp.MustCompile(`number (\d+),`).FindStringSubmatch(promoted)
 
@@ -175,25 +173,5 @@ func loadHalfAStep(t *testing.T, c *client.Client, version command.Version) {
 	step := api.StandbyStep{From: s.Applied.Cursor, To: api.StandbyPoint{Cursor: "next", Time: time.Now()}}
 	if _, err := c.LoadStandby(t.Context(), step, bytes.NewReader(body.Bytes()[:body.Len()-10])); !errors.Is(err, api.ErrInvalid) {
 		t.Fatalf("a step without its end: %v", err)
-	}
-}
-
-// Before each line of the guides that suspends a source for a switchover, the last promotion is a dry run of the same one.
-func TestGuideTriesEachSwitchoverFirst(t *testing.T) {
-	switchovers := 0
-	for _, page := range manual(checkout).pages(t) {
-		previous := ""
-		for _, line := range regexp.MustCompile(`(?m)ringkv standby promote .*$`).FindAllString(readFile(t, page), -1) {
-			if promote, _, suspends := strings.Cut(line, ` "$(ringkv suspend`); suspends {
-				switchovers++
-				if previous != promote+" next --dry-run" {
-					t.Errorf("%s: no dry run precedes %s", page, promote)
-				}
-			}
-			previous = line
-		}
-	}
-	if switchovers < 3 {
-		t.Errorf("found %d switchovers, want at least 3", switchovers)
 	}
 }

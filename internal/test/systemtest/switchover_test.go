@@ -1,7 +1,6 @@
 package systemtest
 
 import (
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -55,11 +54,7 @@ func TestSwitchoverToMorePartitions(t *testing.T) {
 func (l *load) switchOver(a *fleet.Archiver, standby *fleet.Fleet) {
 	t := l.f.T
 	t.Helper()
-	id, err := a.Command(l.f, "suspend").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Log(a.Must(standby, "standby", "promote", a.Target, "--planned", strings.TrimSpace(string(id))))
+	t.Log(a.Must(standby, "switchover", a.Target, "--from", l.f.Nodes[0].HTTP))
 	l.Close()
 	closed := l.trace.Now() // a read that begins now must see every acknowledged write
 	l.sawRestored(standby, closed, closed+time.Millisecond)

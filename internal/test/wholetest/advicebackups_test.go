@@ -153,16 +153,12 @@ func stallSwitchover(a *adviser) {
 	s := a.addStandby()
 	a.world = s.source
 	a.write() // the standby lacks these writes when the source is suspended
-	suspend := func() string {
-		suspension, err := s.source.operator().Suspend(a.within(patience))
-		a.must(err)
-		return suspension.ID
-	}
-	suspend()
+	_, err := s.source.operator().BeginSwitchover(a.within(patience))
+	a.must(err)
 	a.world = s.standby
-	a.remedies[`"ringkv standby promote --planned"`] = func() {
+	a.remedies[`"ringkv switchover"`] = func() {
 		a.world = s.standby
-		a.promote(s.archive, archive.PromoteOptions{Planned: suspend()})
+		a.switchOver(s.archive)
 	}
 }
 
@@ -190,7 +186,7 @@ func interruptPromotion(a *adviser) {
 	for delay := time.Duration(0); a.interrupt(delay, promote).State == api.StandbyFollowing && !a.failed(); delay += time.Millisecond {
 		a.event("the promotion had not begun after %v", delay)
 	}
-	a.remedies[`If "ringkv standby promote" has ended, run it again`] = s.promoteAsTold
+	a.remedies[`If "ringkv standby promote" or "ringkv switchover" has ended, run it again`] = s.promoteAsTold
 }
 
 func interruptUndo(a *adviser) {

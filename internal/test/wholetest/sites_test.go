@@ -127,6 +127,13 @@ func (w *world) promote(a *siteArchive, opts archive.PromoteOptions) archive.Pro
 	return p
 }
 
+// switchOver runs "ringkv switchover" from the archive's source to w.
+func (w *world) switchOver(a *siteArchive) {
+	p, err := archive.Switchover(w.within(5*time.Minute), a.config(w, w.operator()), a.source.operator(), false)
+	w.must(err)
+	w.event("switched over: %+v", p)
+}
+
 // backupContents describes each key, idempotency key and access token of a backup, and returns the TTLs of the keys apart.
 func backupContents(file []byte) (all map[string]string, ttls map[string]time.Duration, err error) {
 	r, err := backupfile.NewReader(bytes.NewReader(file))

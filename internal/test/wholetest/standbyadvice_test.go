@@ -149,14 +149,14 @@ func TestStandbyWithTheOnlyCopyIsNotAdvisedToDeleteIt(t *testing.T) {
 	})
 }
 
-// The first "promote --planned" has failed, for example for a wrong target. No site serves clients, and the standby is complete.
+// A switchover was killed after its first step. No site serves clients, and the standby is complete.
 func TestStandbyInASlowSwitchoverIsAdvisedToFinishIt(t *testing.T) {
 	withFollowedArchive(t, func(w, standby *world, _ *siteArchive, _ *failingBucket, _ func()) {
-		_, err := w.operator().Suspend(w.within(patience))
+		_, err := w.operator().BeginSwitchover(w.within(patience))
 		w.must(err)
 		w.pass(2 * time.Minute)
 		h := standby.healthAt(standby.nodes[0])
-		if steps := stepsOf(&h); !strings.Contains(steps, "promote") {
+		if steps := stepsOf(&h); !strings.Contains(steps, "ringkv switchover") {
 			w.fail("no step finishes the switchover: %s", steps)
 		}
 	})

@@ -7,12 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -39,12 +42,9 @@ func testSwitchoverAndBack(t *testing.T, nodes, partitions, otherPartitions int)
 			defer to.end()
 			stopFollower := to.follow(a, to.operator())
 			to.awaitStandby()
-			w.pass(a.Interval * 3 / 4) // so that the archive lacks some payments
 
 			began := time.Now()
-			suspension, err := from.operator().Suspend(w.within(time.Minute))
-			w.must(err)
-			to.promote(a, archive.PromoteOptions{Planned: suspension.ID})
+			to.switchOver(a)
 			w.event("the switchover has taken %v, after %d payments", time.Since(began), pay.count()-paid)
 			w.pass(3 * time.Second)
 			stopPaying()
@@ -143,11 +143,114 @@ func TestSwitchoverFromDistantNodes(t *testing.T) {
 		standby.awaitStandby()
 		stop()
 		began := time.Now()
-		suspension, err := w.operator().Suspend(w.within(time.Minute))
+		_, err := w.operator().BeginSwitchover(w.within(time.Minute)) // so the command skips its rehearsal, which is no downtime
 		w.must(err)
-		standby.promote(a, archive.PromoteOptions{Planned: suspension.ID})
+		standby.switchOver(a)
 		if w.event("the switchover has taken %v", time.Since(began)); time.Since(began) > 5*time.Second {
 			w.fail("that is too long")
 		}
+	})
+}
+
+// withStandbyOf plays with a source whose archiver runs, and a standby that is up to date.
+func withStandbyOf(t *testing.T, level feature.Level, play func(w, standby *world, a *siteArchive, stopArchiver func())) {
+	runScript(t, quick(shape{seed: 1, nodes: 2, replicas: 2, partitions: 2}), func(w *world) {
+		w.foundingLevel = level
+		w.form()
+		w.must(w.await(w.allReady))
+		w.must(w.nodes[0].admin.HoldUpgrade(w.within(patience), true))
+		a := w.newArchive()
+		a.MaxLag = 10 * time.Second
+		stopArchiver := a.start()
+		defer stopArchiver()
+		standby := w.newSite(1, 1, 2)
+		defer standby.end()
+		defer standby.follow(a, standby.operator())()
+		standby.awaitStandby()
+		play(w, standby, a, stopArchiver)
+	})
+}
+
+// switchoverFails requires an error that has a text, and a source that serves clients or not.
+func (w *world) switchoverFails(a *siteArchive, text string, serves bool) {
+	source := a.source.operator()
+	_, err := archive.Switchover(w.within(5*time.Minute), a.config(w, w.operator()), source, false)
+	if err == nil || !strings.Contains(err.Error(), text) {
+		w.fail("the switchover has ended with %v, want %q", err, text)
+	}
+	if _, err := source.Put(w.within(patience), "probe", nil); (err == nil) != serves {
+		w.fail("a put at the source: %v; want it served: %t", err, serves)
+	}
+}
+
+func TestSwitchoverWaitsForItsLevel(t *testing.T) {
+	withStandbyOf(t, feature.Switchovers-1, func(w, standby *world, a *siteArchive, _ func()) {
+		standby.switchoverFails(a, "ringkv upgrade finish", true)
+		if _, err := w.operator().BeginSwitchover(w.within(patience)); !errors.Is(err, api.ErrUpgradePending) {
+			w.fail("the first step alone: %v", err)
+		}
+		_, err := w.operator().Suspend(w.within(patience))
+		w.must(err)
+		w.must(w.operator().ForceEndSuspension(w.within(patience)))
+	})
+}
+
+// The archive's newest file carries a suspension that was canceled. The archiver is down, and the source has acknowledged another write.
+func TestSwitchoverAfterACanceledOneLosesNoWrite(t *testing.T) {
+	withStandbyOf(t, feature.Newest, func(w, standby *world, a *siteArchive, stopArchiver func()) {
+		c := w.operator()
+		canceled, err := c.BeginSwitchover(w.within(patience))
+		w.must(err)
+		standby.awaitStandby()
+		stopArchiver()
+		w.must(c.EndSuspension(w.within(patience)))
+		_, err = c.Put(w.within(patience), "order/1", []byte("paid"))
+		w.must(err)
+
+		canceled.Successor = "late"
+		if err := c.RecordSuccessor(w.within(patience), canceled); !errors.Is(err, api.ErrConflict) {
+			w.fail("the record for a canceled suspension: %v", err)
+		}
+		standby.switchoverFails(a, "no new restore point", true)
+		_, err = c.BeginSwitchover(w.within(patience)) // of a command that was killed
+		w.must(err)
+		standby.switchoverFails(a, "The source serves clients", true)
+
+		defer a.start()()
+		standby.switchOver(a)
+		if item, err := standby.operator().Get(w.within(patience), "order/1"); err != nil || string(item.Value) != "paid" {
+			w.fail("the promoted standby has %+v: %v", item, err)
+		}
+		w.loseSite()
+		for _, n := range w.nodes {
+			w.start(n)
+		}
+		w.must(w.await(w.allReady))
+		if err := c.EndSuspension(w.within(patience)); !errors.Is(err, api.ErrConflict) {
+			w.fail("a resume after a restart: %v", err)
+		}
+	})
+}
+
+// An operator suspends a source because another standby has taken over in a failover. No failed switchover may let it serve again.
+func TestSwitchoverEndsOnlyItsOwnSuspension(t *testing.T) {
+	withStandbyOf(t, feature.Newest, func(w, standby *world, a *siteArchive, stopArchiver func()) {
+		stopArchiver()
+		_, err := w.operator().BeginSwitchover(w.within(patience))
+		w.must(err)
+		_, err = w.operator().Suspend(w.within(patience))
+		w.must(err)
+		standby.switchoverFails(a, `"ringkv suspend" has asked for that`, false)
+	})
+}
+
+// The operator has given up a killed switchover, and has failed over to the same standby.
+func TestSwitchoverResumesNoSourceBesideAFailover(t *testing.T) {
+	withStandbyOf(t, feature.Newest, func(w, standby *world, a *siteArchive, stopArchiver func()) {
+		stopArchiver()
+		_, err := w.operator().BeginSwitchover(w.within(patience))
+		w.must(err)
+		standby.promote(a, archive.PromoteOptions{})
+		standby.switchoverFails(a, "has been promoted", false)
 	})
 }
