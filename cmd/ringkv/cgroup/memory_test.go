@@ -1,6 +1,7 @@
 package cgroup
 
 import (
+	"runtime/debug"
 	"testing"
 	"testing/fstest"
 )
@@ -49,6 +50,26 @@ func TestLimitsOfVersion1InContainers(t *testing.T) {
 		}
 		if got := MemoryLimit(root); got != 1<<30 {
 			t.Errorf("%s: %d, want 1 GiB", tc.name, got)
+		}
+	}
+}
+
+func TestLimitHeap(t *testing.T) {
+	before := debug.SetMemoryLimit(-1)
+	for name, tc := range map[string]struct {
+		memory  int64
+		environ []string
+		want    int64
+	}{
+		"a container":      {500 << 20, nil, 400 << 20},
+		"no limit":         {0, nil, before},
+		"the user's limit": {500 << 20, []string{"GOMEMLIMIT=1GiB"}, before},
+	} {
+		undo := LimitHeap(tc.memory, tc.environ)
+		got := debug.SetMemoryLimit(-1)
+		undo()
+		if got != tc.want {
+			t.Errorf("%s: %d, want %d", name, got, tc.want)
 		}
 	}
 }

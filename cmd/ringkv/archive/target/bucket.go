@@ -186,7 +186,8 @@ func (b *bucket) explain(answer minio.ErrorResponse) *refusal {
 		r.transient = true
 	case strings.Contains(code, "Quota"), status == http.StatusInsufficientStorage: // some servers say so with 403
 		r.kind = syscall.ENOSPC
-	case status == http.StatusUnauthorized, is("ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "InvalidSecurity", "SignatureDoesNotMatch"):
+	case status == http.StatusUnauthorized, is("ExpiredToken", "InvalidToken", "TokenRefreshRequired"),
+		is("InvalidAccessKeyId", "InvalidSecurity", "SignatureDoesNotMatch"):
 		r.kind, r.text = ErrCredentials, r.text+": check the credentials"
 	case status == http.StatusForbidden:
 		r.kind, r.text = fs.ErrPermission, r.text+": check the credentials, their permissions to list, get, put and delete objects "+
