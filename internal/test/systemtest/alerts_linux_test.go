@@ -42,11 +42,11 @@ func TestAlerts(t *testing.T) {
 	c := f.Client()
 	t.Cleanup(func() { _ = c.Close() })
 	w.prometheus = newPrometheus(f)
-	w.neglectVacuum(c) // first, because a vacuum waits for the responses of the later steps
 	w.interruptRestore(c)
 	w.neglectStandby(c)
 	w.suspend(c)
 	w.starveIndex()
+	w.neglectVacuum(c) // before any step stores a response, for which a vacuum would wait
 	w.storeTables(c)
 	endFailure := w.failJob()
 	endThrottling := w.throttle(f.Nodes[0])
