@@ -41,6 +41,17 @@ func TestGroupIsLostOnlyIfNoReplicaDisagrees(t *testing.T) {
 	}
 }
 
+// Nodes 2 and 3 are down, so only the new voters have a majority.
+func TestReplacementNeedsAMajorityOfTheFormerVoters(t *testing.T) {
+	placed := []replica.ID{replica.MakeID(1, 1), replica.MakeID(2, 1), replica.MakeID(4, 1)}
+	s := &meta.State{Placement: [][]replica.ID{placed}, MetaVoters: placed[:1]}
+	joint := worker.GroupMembers{Voters: []ring.NodeID{1, 2, 4}, Incoming: []ring.NodeID{4}, Outgoing: []ring.NodeID{3}}
+	needing, _ := groupsOf(s, 3, map[ring.PartitionID][]worker.GroupMembers{0: {joint}}, map[ring.NodeID]bool{1: true, 4: true})
+	if !slices.Equal(needing, []ring.PartitionID{0}) {
+		t.Errorf("groups %v need the node", needing)
+	}
+}
+
 // An idle group of the first release can stay in a joint configuration for ever. Node 3 is dead.
 func TestJointGroupIsLeftToItsLeaderUnlessItIsDamaged(t *testing.T) {
 	placed := []replica.ID{replica.MakeID(1, 1), replica.MakeID(2, 1), replica.MakeID(3, 1)}

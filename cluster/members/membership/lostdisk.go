@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/status/monitor"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -119,10 +120,9 @@ func groupsOf(
 		case !votes(&target, id) && !slices.ContainsFunc(reports, func(g worker.GroupMembers) bool { return votes(&g, id) }):
 			return
 		}
-		// A report does not have all voters of the outgoing half of a joint configuration. The leader's confirmation needs both halves,
-		// but does not tell whether the replicas that give it are healthy.
+		// A group that changes its members beside a damaged replica keeps the old disk until the change has ended.
 		if slices.ContainsFunc(reports, func(g worker.GroupMembers) bool {
-			return g.Joint && len(g.Damaged) > 0 || !replica.HasQuorum(g.Voters, runs)
+			return g.Joint && len(g.Damaged) > 0 || !monitor.HasQuorum(&g, runs)
 		}) {
 			needing = append(needing, p)
 		} else {
@@ -142,10 +142,10 @@ func withoutHealthyMajority(
 ) (out []ring.PartitionID) {
 	tooFew := func(g worker.GroupMembers) bool {
 		healthy := make(map[ring.NodeID]bool)
-		for _, id := range g.Voters {
+		for _, id := range slices.Concat(g.Voters, g.Outgoing) {
 			healthy[id] = runs[id] && !slices.Contains(g.Damaged, id)
 		}
-		return !replica.HasQuorum(g.Voters, healthy)
+		return !monitor.HasQuorum(&g, healthy)
 	}
 	for _, p := range groups {
 		if slices.ContainsFunc(reported[p], tooFew) {

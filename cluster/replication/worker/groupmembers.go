@@ -112,7 +112,8 @@ func (g *group) describeLed(m *GroupMembers) {
 // forgets that at every check of the quorum.
 func (g *group) behind() []ring.NodeID {
 	var out []ring.NodeID
-	for _, v := range slices.Concat(g.rep.Conf().GetVoters(), g.rep.Conf().GetLearners()) {
+	conf := g.rep.Conf()
+	for _, v := range slices.Concat(conf.GetVoters(), replica.Without(conf.GetVotersOutgoing(), conf.GetVoters()...), conf.GetLearners()) {
 		id := replica.ID(v)
 		if id == g.rep.ID() {
 			continue

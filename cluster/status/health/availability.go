@@ -74,16 +74,7 @@ func (f *Facts) noQuorumForGood(n int) Problem {
 
 // whichToStart names the nodes of which each one brings all lost partitions back, or else all that are down.
 func (f *Facts) whichToStart(lost []*Partition, down []int) string {
-	var enough []int
-	for _, i := range down {
-		helps := func(p *Partition) bool {
-			return slices.Contains(p.Voters, i) && f.running(p.Voters)+1 >= p.majority()
-		}
-		if !slices.ContainsFunc(lost, func(p *Partition) bool { return !helps(p) }) {
-			enough = append(enough, i)
-		}
-	}
-	switch names := f.names(enough); len(names) {
+	switch names := f.names(f.enoughToStart(lost, down)); len(names) {
 	case 0:
 		return fmt.Sprintf("Start %s. Each one makes more keys available.", list(f.names(down), "and"))
 	case 1:
@@ -225,8 +216,8 @@ func (f *Facts) available() bool {
 func (f *Facts) fragile() (partitions, left int) {
 	for i := range f.Partitions {
 		p := &f.Partitions[i]
-		switch n := f.complete(p); {
-		case n == 0 || f.LostMajority(p) || n > p.majority():
+		switch n, spare := p.weakest(func(i int) bool { return f.isCopy(p, i) }); {
+		case n == 0 || f.LostMajority(p) || spare > 0:
 		case partitions == 0 || n < left:
 			partitions, left = 1, n
 		case n == left:

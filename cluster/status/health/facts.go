@@ -128,10 +128,13 @@ type Partition struct {
 	Left     int   // further voters, on nodes that were replaced
 	Outgoing []int // others whose votes count as well until a change of the members has ended
 	Incoming []int // those among Voters that got their votes by that change
-	Behind   []int // those among Voters that do not have everything yet
+	Behind   []int // members that do not have everything yet
 	Damaged  []int // members whose replicas are known to be damaged
 	Target   []int // where its replicas belong
 	Assumed  bool  // no member has answered, and Voters are those of Target
+
+	// FormerLeft is Left for the voters before the change of the members that is under way.
+	FormerLeft int
 }
 
 // State tells how bad something is.

@@ -1,19 +1,6 @@
 package health
 
-import (
-	"slices"
-	"time"
-)
-
-// LostMajority reports whether too few voters of a partition run to elect a leader or to accept a write.
-func (f *Facts) LostMajority(p *Partition) bool { return f.running(p.Voters) < p.majority() }
-
-// majority is how many of Voters must run. A voter on a node that was replaced counts until the group has removed it. If even all of
-// Voters are too few, the partition is abandoned, and the result is their number.
-func (p *Partition) majority() int { return max(1, min((len(p.Voters)+p.Left)/2+1, len(p.Voters))) }
-
-// abandoned reports whether a partition can never elect a leader, because half of its voters or more were replaced.
-func (p *Partition) abandoned() bool { return p.Leader < 0 && p.Left > 0 && p.Left >= len(p.Voters) }
+import "slices"
 
 // countIf returns how many elements match.
 func countIf[T any](all []T, match func(T) bool) (n int) {
@@ -39,14 +26,19 @@ func (f *Facts) running(nodes []int) int {
 	return countIf(nodes, func(i int) bool { return f.Nodes[i].Alive })
 }
 
-// current is the number of replicas of a partition that run and get all writes. They may be damaged.
+// isCurrent reports whether a voter of a partition runs and gets all writes. It may be damaged.
+func (f *Facts) isCurrent(p *Partition, node int) bool {
+	return f.Nodes[node].Alive && !slices.Contains(p.Behind, node)
+}
+
+// current is the number of such replicas of a partition, without the outgoing ones.
 func (f *Facts) current(p *Partition) int {
-	return countIf(p.Voters, func(i int) bool { return f.Nodes[i].Alive && !slices.Contains(p.Behind, i) })
+	return countIf(p.Voters, func(i int) bool { return f.isCurrent(p, i) })
 }
 
 // isCopy reports whether a voter of a partition runs and has everything. A damaged replica votes, but is no copy.
 func (f *Facts) isCopy(p *Partition, node int) bool {
-	return f.Nodes[node].Alive && !slices.Contains(p.Behind, node) && !slices.Contains(p.Damaged, node)
+	return f.isCurrent(p, node) && !slices.Contains(p.Damaged, node)
 }
 
 // complete is the number of copies of a partition.
@@ -56,7 +48,8 @@ func (f *Facts) complete(p *Partition) int {
 
 // onlyDamaged reports whether voters of a partition run, but damage leaves no copy among them.
 func (f *Facts) onlyDamaged(p *Partition) bool {
-	return f.complete(p) == 0 && slices.ContainsFunc(p.Voters, func(i int) bool { return f.Nodes[i].Alive && slices.Contains(p.Damaged, i) })
+	return slices.ContainsFunc(p.Damaged, func(i int) bool { return f.Nodes[i].Alive && p.votes(i) }) &&
+		!slices.ContainsFunc(slices.Concat(p.Voters, p.Outgoing), func(i int) bool { return f.isCopy(p, i) })
 }
 
 // partitionsWhere returns the partitions that match.
@@ -113,23 +106,4 @@ func (f *Facts) names(nodes []int) []string {
 		out[i] = f.Nodes[n].Name
 	}
 	return out
-}
-
-// majorityLostAt is when the first of these partitions lost its majority; zero if that is not known.
-func (f *Facts) majorityLostAt(partitions []*Partition) time.Time {
-	var first time.Time
-	for _, p := range partitions {
-		var ends []time.Time
-		for _, i := range p.Voters {
-			if n := &f.Nodes[i]; !n.Alive && !n.LastSeen.IsZero() {
-				ends = append(ends, n.LastSeen)
-			}
-		}
-		slices.SortFunc(ends, time.Time.Compare)
-		fatal := max(0, len(p.Voters)-p.majority()) // so many may end before
-		if fatal < len(ends) && (first.IsZero() || ends[fatal].Before(first)) {
-			first = ends[fatal]
-		}
-	}
-	return first
 }

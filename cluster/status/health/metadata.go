@@ -30,6 +30,8 @@ func checkMetadata(f *Facts) (Check, []Problem) {
 
 // startMetadataVoters says which of the voters that are down bring the majority of the metadata group back.
 func (f *Facts) startMetadataVoters(down []int) string {
-	oneIsEnough := f.running(f.Metadata.Voters)+1 >= f.Metadata.majority()
-	return "Start " + list(f.names(down), either(oneIsEnough, "or", "and")) + "."
+	if enough := f.enoughToStart([]*Partition{&f.Metadata}, down); len(enough) > 0 {
+		return "Start " + list(f.names(enough), "or") + "."
+	}
+	return "Start " + list(f.names(down), "and") + "."
 }

@@ -39,6 +39,6 @@ func salvage(down int) string {
 // downVoters are the nodes that are down, and that these partitions need.
 func (f *Facts) downVoters(partitions []*Partition) []int {
 	return f.nodesWhere(func(i int, n *Node) bool {
-		return !n.Alive && slices.ContainsFunc(partitions, func(p *Partition) bool { return slices.Contains(p.Voters, i) })
+		return !n.Alive && slices.ContainsFunc(partitions, func(p *Partition) bool { return p.votes(i) })
 	})
 }

@@ -60,13 +60,18 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 // weakGroups finds groups that tolerate too few failures although no partition lacks a replica. A voter on a node that was removed
 // raises the majority without helping to reach it: with three running voters of four, all three are needed.
 func (f *Facts) weakGroups() []Problem {
-	needAll := f.partitionsWhere(func(p *Partition) bool { return !p.abandoned() && f.current(p) <= p.majority() })
+	needAll := f.partitionsWhere(f.needsEveryVoter)
+	hasMetadata := len(f.Metadata.Voters) > 0 && !f.metadataLost()
+	metadataShort := hasMetadata && f.current(&f.Metadata) < f.Replicas
+	if hasMetadata && !metadataShort && f.needsEveryVoter(&f.Metadata) {
+		needAll = append(needAll, &f.Metadata)
+	}
 	p := Problem{Code: "few_replicas", State: Warning, Steps: []Step{{Text: "Don't stop a node until this problem clears."}}}
 	switch {
 	case f.Replicas > 2 && len(needAll) > 0:
 		p.Summary = fmt.Sprintf("The loss of one node would stop %s.", f.describeGroups(needAll))
 		p.Effect = "Voters that are behind or on removed nodes count toward the majority until they are replaced."
-	case len(f.Metadata.Voters) > 0 && !f.metadataLost() && f.current(&f.Metadata) < f.Replicas:
+	case metadataShort:
 		p.Summary = fmt.Sprintf("The metadata group has fewer than %s.", count(f.Replicas, "replica"))
 		p.Effect = "If it loses its majority, nodes can't be added, removed or replaced."
 	default:
@@ -129,9 +134,8 @@ func moving(f *Facts) string {
 func tolerance(f *Facts) string {
 	replicas, spare := f.Replicas, f.Replicas
 	for i := range f.Partitions {
-		n := f.complete(&f.Partitions[i])
-		replicas = min(replicas, n)
-		spare = min(spare, n-len(f.Partitions[i].Voters)/2-1)
+		replicas = min(replicas, f.complete(&f.Partitions[i]))
+		spare = min(spare, f.spareCopies(&f.Partitions[i]))
 	}
 	have := fmt.Sprintf("Every partition has %s", count(replicas, "replica"))
 	switch {

@@ -117,8 +117,8 @@ func diskLow(f *Facts, node, refusing int) Problem {
 func (f *Facts) refusesPuts() int {
 	return countIf(f.Partitions, func(p Partition) bool {
 		low := countIf(p.Voters, func(v int) bool { return f.Nodes[v].Alive && f.Nodes[v].diskLevel() > 0 })
-		stores := countIf(p.Voters, func(v int) bool { return f.Nodes[v].Alive && f.Nodes[v].diskLevel() < 2 })
-		return !f.LostMajority(&p) && RefusesPuts(len(p.Voters), low, stores)
+		stores := func(v int) bool { return f.Nodes[v].Alive && f.Nodes[v].diskLevel() < 2 }
+		return !f.LostMajority(&p) && (RefusesPuts(len(p.Voters), low, countIf(p.Voters, stores)) || !p.hasMajority(stores))
 	})
 }
 

@@ -2,7 +2,6 @@ package health
 
 import (
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -80,13 +79,12 @@ func (f *Facts) isSlow(node int) bool {
 
 // isSlowed reports whether a partition is available, and every majority of it has a slow node.
 func (f *Facts) isSlowed(p *Partition) bool {
-	well := countIf(p.Voters, func(i int) bool { return f.Nodes[i].Alive && !f.isSlow(i) })
-	return !f.LostMajority(p) && well < p.majority()
+	return !f.LostMajority(p) && !p.hasMajority(func(i int) bool { return f.Nodes[i].Alive && !f.isSlow(i) })
 }
 
 // slowedBy counts the slowed partitions on a slow node.
 func (f *Facts) slowedBy(node int) int {
-	return countIf(f.Partitions, func(p Partition) bool { return f.isSlow(node) && slices.Contains(p.Voters, node) && f.isSlowed(&p) })
+	return countIf(f.Partitions, func(p Partition) bool { return f.isSlow(node) && p.votes(node) && f.isSlowed(&p) })
 }
 
 func sickNode(f *Facts, node int) Problem {

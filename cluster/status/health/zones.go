@@ -155,8 +155,11 @@ func (f *Facts) dependent(counts func(p *Partition, node int) bool) (groups []*P
 			}
 			return f.Nodes[node].Zone, counts(p, node)
 		}
-		voters := slices.Concat(p.Voters, slices.Repeat([]int{left}, p.Left))
-		vital := VitalZones(locate, voters, FormerVoters(voters, p.Incoming, p.Outgoing))
+		var sets [][]int
+		for _, s := range p.voterSets() {
+			sets = append(sets, slices.Concat(s.nodes, slices.Repeat([]int{left}, s.left)))
+		}
+		vital := VitalZones(locate, sets...)
 		if len(vital) > 0 {
 			groups = append(groups, p)
 		}

@@ -4,8 +4,20 @@ import (
 	"context"
 
 	"github.com/ringkv/ringkv/cluster/replication/executor"
+	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/status/health"
+	"github.com/ringkv/ringkv/ring"
 )
+
+// HasQuorum reports whether some nodes are a majority of a group. In a joint configuration they must be one of its former voters too.
+func HasQuorum(g *worker.GroupMembers, up map[ring.NodeID]bool) bool {
+	return replica.HasQuorum(g.Voters, up) && replica.HasQuorum(formerVoters(g), up)
+}
+
+func formerVoters(g *worker.GroupMembers) []ring.NodeID {
+	return health.FormerVoters(g.Voters, g.Incoming, g.Outgoing)
+}
 
 // groupsReport is what the worker has said about the members of groups, and the epoch of the cluster state at that time.
 type groupsReport struct {

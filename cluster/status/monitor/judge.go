@@ -266,7 +266,7 @@ func (m *Monitor) partitions(s *meta.State, answers []answer, index map[ring.Nod
 			}
 			p.Voters, p.Behind = indexes(g.Voters), indexes(g.Behind)
 			p.Outgoing, p.Incoming = indexes(g.Outgoing), indexes(g.Incoming)
-			p.Left = countLeft(s, g.Voters)
+			p.Left, p.FormerLeft = countLeft(s, g.Voters), countLeft(s, formerVoters(&g))
 			if g.Leads {
 				p.Leader = i
 			}

@@ -166,36 +166,39 @@ func (m *Monitor) Local(ctx context.Context) Local {
 			l.unreached++
 		}
 	}
-	voters := make(map[ring.PartitionID][]ring.NodeID)
+	known := make(map[ring.PartitionID]*worker.GroupMembers)
 	for i := range groups {
 		g := &groups[i]
-		voters[g.Partition] = g.Voters
+		known[g.Partition] = g
 		if g.Leads && g.Partition != ring.MetaPartition && complete(g, up) < s.Replicas {
 			l.Short++
 		}
 	}
-	if len(voters[ring.MetaPartition]) == 0 {
-		voters[ring.MetaPartition] = replica.Nodes(s.MetaVoters)
-	}
-	l.MetadataQuorumless = !replica.HasQuorum(voters[ring.MetaPartition], up)
+	l.MetadataQuorumless = !HasQuorum(knownOrPlaced(known[ring.MetaPartition], s.MetaVoters), up)
 	low := m.lowDisk()
 	for p, target := range s.Placement {
 		id := ring.PartitionID(p)
-		if len(voters[id]) == 0 { // without a replica here they are not known, but where they belong
-			voters[id] = replica.Nodes(target)
-		}
-		quorum := replica.HasQuorum(voters[id], up)
+		g := knownOrPlaced(known[id], target)
+		quorum := HasQuorum(g, up)
 		if !up[m.cfg.Router.Leader(id)] {
 			l.Leaderless++
 			if !quorum {
 				l.Quorumless++
 			}
 		}
-		if quorum && refusesPuts(voters[id], up, low) {
+		if quorum && refusesPuts(g.Voters, up, low) {
 			l.Full++
 		}
 	}
 	return l
+}
+
+// knownOrPlaced returns the members of a group. Without a replica here they are not known, so it returns where they belong.
+func knownOrPlaced(known *worker.GroupMembers, placed []replica.ID) *worker.GroupMembers {
+	if known != nil && len(known.Voters) > 0 {
+		return known
+	}
+	return &worker.GroupMembers{Voters: replica.Nodes(placed)}
 }
 
 // lowDisk returns the DiskLevel of the nodes whose disks are nearly full. That of another node is only known to be above 0.

@@ -27,7 +27,7 @@ func countZones(s *meta.State, groups []worker.GroupMembers, up map[ring.NodeID]
 	}
 	for i := range groups {
 		g := &groups[i]
-		if g.Leads && len(health.VitalZones(locate, g.Voters, health.FormerVoters(g.Voters, g.Incoming, g.Outgoing))) > 0 {
+		if g.Leads && len(health.VitalZones(locate, g.Voters, formerVoters(g))) > 0 {
 			c.dependent++
 		}
 	}
