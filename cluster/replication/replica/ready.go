@@ -145,6 +145,7 @@ func (r *Replica) updateRole(s *raft.SoftState) {
 	}
 	if was != raft.StateLeader && r.role == raft.StateLeader {
 		r.transferDelay, r.ledTicks, r.awaitingCampaign = transferInterval, 0, 0
+		clear(r.unindexedMembers) // they were reported in an earlier term, and the builds may have ended since
 		r.recent = recentIndex{older: r.lastIndex(), newer: r.lastIndex()}
 	}
 }

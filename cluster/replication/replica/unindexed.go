@@ -3,7 +3,8 @@ package replica
 import "slices"
 
 // A replica is unindexed while it lacks a field index that has been ready. As a leader it would refuse all queries of that index. So it
-// gets no leadership from an indexed leader, and transfers its own to an indexed voter. It votes and campaigns like any other replica.
+// gets no leadership from an indexed leader, and transfers its own to an indexed voter. It votes like any other replica, and may win an
+// election.
 
 // unindexedFlag stands beside the condition in the answers of an unindexed replica.
 const unindexedFlag = 1 << 8

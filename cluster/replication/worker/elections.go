@@ -44,7 +44,9 @@ type leaderLost struct {
 // campaigner returns whose turn it is at a tick, 0 if the turns have not started. Voters campaign in the order of the
 // placement, which spreads the groups of a lost node over the others. Nodes with different versions of the placement may
 // disagree about the order. So after an election without a winner the order is that of the replica IDs.
-func (l *leaderLost) campaigner(tick int, voters []uint64, placed []replica.ID) replica.ID {
+//
+// The voter last leaves out its first turn, so that all others have theirs before it. The order stays, since they do not know of that.
+func (l *leaderLost) campaigner(tick int, voters []uint64, placed []replica.ID, last replica.ID) replica.ID {
 	if tick < l.from {
 		return 0
 	}
@@ -60,11 +62,20 @@ func (l *leaderLost) campaigner(tick int, voters []uint64, placed []replica.ID) 
 	if l.electionTicks > firstElectionTicks {
 		placed = nil
 	}
+	slices.SortFunc(ids, byPlace(placed))
+	turn := (tick - l.from) / campaignTicks
+	if id := ids[turn%len(ids)]; id != last || turn >= len(ids) || len(ids) == 1 {
+		return id
+	}
+	return 0
+}
+
+// byPlace orders voters as their nodes are placed. Those without a place come last, in the order of their IDs.
+func byPlace(placed []replica.ID) func(a, b replica.ID) int {
 	place := func(id replica.ID) uint { // the maximum for voters without a place
 		return uint(slices.IndexFunc(placed, func(p replica.ID) bool { return p.Node() == id.Node() }))
 	}
-	slices.SortFunc(ids, func(a, b replica.ID) int { return cmp.Or(cmp.Compare(place(a), place(b)), cmp.Compare(a, b)) })
-	return ids[(tick-l.from)/campaignTicks%len(ids)]
+	return func(a, b replica.ID) int { return cmp.Or(cmp.Compare(place(a), place(b)), cmp.Compare(a, b)) }
 }
 
 // unknownNode is leaderLost.node after a start, when the leader is not known.
@@ -144,9 +155,14 @@ func (e *elections) tickLeaderLost(g *group) {
 }
 
 // campaign starts an election if it is this replica's turn. It repeats that at every tick of the turn: voters that have not
-// noticed the loss yet, even if only for a millisecond, refuse their vote. Sick nodes get no turn if the others suffice.
+// noticed the loss yet, even if only for a millisecond, refuse their vote. Sick nodes get no turn if the others suffice. An unindexed
+// replica comes last, because it would refuse queries until it has handed over.
 func (e *elections) campaign(g *group) {
-	if g.leaderLost.campaigner(e.ticks, e.neededVoters(g), e.placement.rankedTarget(g.id).Voters) == g.rep.ID() {
+	var last replica.ID
+	if g.rep.Unindexed(g.rep.ID()) {
+		last = g.rep.ID()
+	}
+	if g.leaderLost.campaigner(e.ticks, e.neededVoters(g), e.placement.rankedTarget(g.id).Voters, last) == g.rep.ID() {
 		g.rep.Campaign()
 	}
 }

@@ -29,6 +29,9 @@ type leader struct {
 	copies    copies
 	paced     paceQueue
 	watched   []uint64 // members that get each commit index at once
+
+	// awaitsIndexedUntil is the tick until which a stopping leader hands over to no unindexed voter. It is 0 before it has met one.
+	awaitsIndexedUntil int
 }
 
 // leaderShared is what the leaders on a node have in common.

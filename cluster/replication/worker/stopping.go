@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"slices"
+
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -34,32 +36,69 @@ func (w *Worker) PrepareStop(connected func(ring.NodeID) bool) (ready bool) {
 // transferForStop starts to transfer a leadership. One that has arrived during the stop goes to a third voter if there is one, because the
 // node that it came from may be stopping too.
 func (w *Worker) transferForStop(g *group, connected func(ring.NodeID) bool) {
-	var third []replica.ID
+	var others []replica.ID
 	for _, v := range g.rep.Conf().GetVoters() {
-		if id := replica.ID(v); id != g.rep.ID() && id != g.formerLeader && connected(id.Node()) {
-			third = append(third, id)
+		if id := replica.ID(v); id != g.rep.ID() && connected(id.Node()) {
+			others = append(others, id)
 		}
 	}
-	if g.rep.Term() == g.stopTerm || len(third) == 0 {
+	if w.transferToIndexed(g, others) {
+		return
+	}
+	if third := g.thirdVoters(others); len(third) == 0 {
 		w.TransferLeadership(g.id)
 	} else if g.transferToFirst(third) {
 		g.schedule()
 	}
 }
 
+// thirdVoters returns some voters without the former leader if the leadership has arrived during the stop, and otherwise none.
+func (g *group) thirdVoters(voters []replica.ID) []replica.ID {
+	if g.rep.Term() == g.stopTerm {
+		return nil
+	}
+	return replica.Without(voters, g.formerLeader)
+}
+
+// transferToIndexed keeps the leadership from the unindexed voters, which would refuse queries. It starts a transfer to one of the others,
+// or waits for one: in the first ticks of a term, an unindexed voter may be the only one that has answered. Writes wait meanwhile, so it
+// gives up after an election timeout. It reports false then, and if the group has no such choice.
+func (w *Worker) transferToIndexed(g *group, connected []replica.ID) bool {
+	indexed := slices.DeleteFunc(slices.Clone(connected), func(id replica.ID) bool {
+		return g.rep.Unindexed(id) || g.rep.ConditionOf(id) != replica.Healthy
+	})
+	if len(indexed) == 0 || !slices.ContainsFunc(connected, g.rep.Unindexed) {
+		return false
+	}
+	if g.lead.awaitsIndexedUntil == 0 {
+		g.lead.awaitsIndexedUntil = w.ticks + w.cfg.ElectionTicks
+	}
+	waits := w.ticks < g.lead.awaitsIndexedUntil
+	if third := g.thirdVoters(indexed); len(third) > 0 && waits {
+		indexed = third
+	}
+	slices.SortFunc(indexed, byPlace(w.placement.rankedTarget(g.id).Voters))
+	if g.transferToFirst(indexed) {
+		g.schedule()
+		return true
+	}
+	return waits
+}
+
 // delaysStop reports whether a stop would leave the outcome of a write unknown, or the group without a leader. A replica that reaches no
-// majority can change neither by waiting.
+// majority can change neither by waiting. In a joint configuration it needs one of the former voters too.
 func (g *group) delaysStop(connected func(ring.NodeID) bool) bool {
-	voters, up := nodesOf(g.rep.Conf().GetVoters()), make(map[ring.NodeID]bool)
-	for _, id := range voters {
+	voters, former := nodesOf(g.rep.Conf().GetVoters()), nodesOf(g.rep.Conf().GetVotersOutgoing())
+	up := make(map[ring.NodeID]bool)
+	for _, id := range slices.Concat(voters, former) {
 		up[id] = id == g.host.cfg.Node || connected(id)
 	}
-	if !replica.HasQuorum(voters, up) {
+	if !replica.HasQuorum(voters, up) || len(former) > 0 && !replica.HasQuorum(former, up) {
 		return false
 	}
 	if g.rep.HasPending(func(t replica.Tag) bool { return t != nil }) {
 		return true
 	}
 	mayLead := g.rep.Leading() || g.rep.Status().Role == "candidate"
-	return mayLead && len(voters) > 1 && g.rep.Term() < g.stopTerm+stopTerms
+	return mayLead && len(replica.Without(voters, g.host.cfg.Node)) > 0 && g.rep.Term() < g.stopTerm+stopTerms
 }

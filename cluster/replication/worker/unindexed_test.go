@@ -70,3 +70,91 @@ func TestUnindexedLeaderStaysIfNoOtherVoterReachesAMajority(t *testing.T) {
 		t.Errorf("once a voter reaches a majority, asked %v", to)
 	}
 }
+
+// electedBesideUnindexed returns a leader in the first moment of its term. Only one follower has answered so far, and that one lacks an
+// index. The messages to the other one are late.
+func electedBesideUnindexed(t *testing.T, m *testNode, term uint64) (late []*raftpb.Message) {
+	t.Helper()
+	m.worker.Deliver(0, message(raftpb.MsgTimeoutNow, leader, term-1))
+	m.settle()
+	m.worker.Deliver(0, message(raftpb.MsgVoteResp, leader, term))
+	m.settle()
+	m.unindexed = other
+	late = m.takeMessagesTo(leader)
+	m.deliverToFollowers()
+	return late
+}
+
+func (m *testNode) takeMessagesTo(id replica.ID) (taken []*raftpb.Message) {
+	for _, msg := range m.sent {
+		if replica.ID(msg.GetTo()) == id {
+			taken = append(taken, msg)
+		}
+	}
+	m.sent = slices.DeleteFunc(m.sent, func(msg *raftpb.Message) bool { return slices.Contains(taken, msg) })
+	return taken
+}
+
+func (m *testNode) prepareStop() {
+	m.worker.PrepareStop(func(ring.NodeID) bool { return true })
+	m.settle()
+}
+
+func TestStoppingLeaderWaitsForTheIndexedVoter(t *testing.T) {
+	for name, before := range map[string]func(m *testNode) (term uint64){
+		"the stop begins in the first ticks of the term": func(*testNode) uint64 { return 5 },
+		"the leadership arrives during the stop": func(m *testNode) uint64 {
+			m.prepareStop()
+			return 5
+		},
+		"the voter lacked the index in an earlier term": func(m *testNode) uint64 {
+			late := electedBesideUnindexed(t, m, 5)
+			m.sent, m.unindexed = late, leader
+			m.deliverToFollowers()
+			m.worker.Deliver(0, message(raftpb.MsgHeartbeat, leader, 6))
+			m.settle()
+			m.sent = nil
+			return 7
+		},
+	} {
+		m := followerOf(t, leader)
+		late := electedBesideUnindexed(t, m, before(m))
+		m.prepareStop()
+		if to := m.deliverToFollowers(); len(to) > 0 {
+			t.Errorf("%s: before the indexed voter has answered, asked %v", name, to)
+		}
+		m.sent = late
+		m.deliverToFollowers()
+		m.prepareStop()
+		if to := m.deliverToFollowers(); !slices.Equal(to, []replica.ID{leader}) {
+			t.Errorf("%s: asked %v", name, to)
+		}
+	}
+}
+
+// Writes wait as long as the stopping node leads.
+func TestStoppingLeaderGivesUpOnASilentIndexedVoter(t *testing.T) {
+	m := followerOf(t, leader)
+	electedBesideUnindexed(t, m, 5)
+	for tick := range 25 {
+		m.prepareStop()
+		m.takeMessagesTo(leader)
+		if to := m.deliverToFollowers(); len(to) > 0 {
+			if tick < 15 || to[0] != other {
+				t.Errorf("asked %v at tick %d", to, tick)
+			}
+			return
+		}
+		m.worker.Tick(m.now)
+	}
+	t.Error("it has asked nobody")
+}
+
+// An indexed replica would campaign in the first three ticks.
+func TestUnindexedReplicaCampaignsLast(t *testing.T) {
+	m := followerOf(t, leader)
+	m.worker.SetDiskUsage(worker.Low, nil) // so the index is not built
+	m.adoptIndex(1, 1)
+	m.worker.NodeDisconnected(leader.Node())
+	m.wantCampaigns(false, false, false, false, false, false, true, true, true)
+}
