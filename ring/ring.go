@@ -40,6 +40,17 @@ func (r *Ring) Partition(key []byte) PartitionID {
 // HasTag reports whether a key contains a complete hash tag. All keys that begin with such a key are in its partition.
 func HasTag(key []byte) bool { return len(hashed(key)) < len(key) }
 
+// WithPrefix returns a function that reports whether keys with a prefix can be in a partition, in a ring of so many partitions. If that is
+// no valid number, such as 0 for an unknown one, they can be in any.
+func WithPrefix(prefix []byte, partitions int) func(PartitionID) bool {
+	r, err := New(partitions)
+	if err != nil || !HasTag(prefix) {
+		return func(PartitionID) bool { return true }
+	}
+	only := r.Partition(prefix)
+	return func(p PartitionID) bool { return p == only }
+}
+
 // SameTag reports whether two keys have the same hash tag. Then they are in one partition of every ring.
 func SameTag(a, b []byte) bool { return HasTag(a) && HasTag(b) && bytes.Equal(hashed(a), hashed(b)) }
 

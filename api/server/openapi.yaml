@@ -3913,7 +3913,8 @@ components:
                   cpu_throttled, metadata_behind, archive_failing, archive_behind, wrong_address, redis_hangups, vacuum_failed,
                   busy_client, suspended, standby_behind, standby_failing, group_behind, group_stopped,
                   standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone, no_connection,
-                  slowed_writes, refused_connections, index_unavailable and index_stalled. Later versions may have more.
+                  slowed_writes, refused_connections, index_unavailable, index_at_risk and index_stalled. Later versions may
+                  have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}

@@ -13,11 +13,13 @@ type Progress struct {
 	ID ID `json:"id"`
 	// Lacking is the number of the node's replicas whose entries are incomplete.
 	Lacking int `json:"lacking,omitempty"`
+	// Built has the partitions of the other replicas. It is empty if Lacking is 0, and in the reports of release 0.9.0.
+	Built Partitions `json:"built,omitempty"`
 	// Percent is the share of the node's keys that the build has passed. It is 100 only if Lacking is 0.
 	Percent int `json:"percent"`
 	// StalledFor is the time since the node's builds have last advanced. It is 0 if Lacking is 0.
 	StalledFor time.Duration `json:"stalled_for,omitempty"`
-	// RefusingFor is for how long the node has led a partition whose entries are incomplete. It is 0 if it leads none.
+	// RefusingFor is for how long the node has led a partition that queries ask, and whose entries are incomplete. It is 0 if it leads none.
 	RefusingFor time.Duration `json:"refusing_for,omitempty"`
 	// Refusals are the last seconds in which the node has led such a partition. Those before the end of the first build do not count.
 	Refusals Seconds `json:"refusals,omitempty"`
@@ -29,6 +31,30 @@ type Progress struct {
 	Bytes   int64 `json:"bytes,omitempty"`
 	Misfits int   `json:"misfits,omitempty"`
 }
+
+// Lacks reports whether the node's entries of a partition may be incomplete.
+func (p Progress) Lacks(partition int) bool {
+	return p.Unknown || p.Lacking > 0 && !p.Built.Has(partition)
+}
+
+// Partitions is a set of partitions. Each letter stands for four of them: the low four bits say which ones are in the set. That keeps the
+// report of a node small, even with thousands of partitions in each of 64 indexes. The zero value is empty.
+type Partitions string
+
+// PartitionsOf returns the set of some partitions.
+func PartitionsOf(partitions ...int) Partitions {
+	var letters []byte
+	for _, p := range partitions {
+		for len(letters) <= p/4 {
+			letters = append(letters, '@') // it has none of the four bits, and the letters A to O follow it
+		}
+		letters[p/4] |= 1 << (p % 4)
+	}
+	return Partitions(letters)
+}
+
+// Has reports whether the set has a partition.
+func (s Partitions) Has(p int) bool { return p/4 < len(s) && s[p/4]&(1<<(p%4)) != 0 }
 
 // Seconds is a set of the last 32 seconds. Bit 0 is the present second. Since it is relative, the sets of several nodes can be united
 // without a common clock.
@@ -67,6 +93,8 @@ type Status struct {
 	Misfits int
 	// Building has the running nodes that lack the index, by name. The index is ready if there is none.
 	Building map[string]Progress
+	// Unconfirmed has the running nodes that have not said which entries they have: they did not answer in time, or have just started.
+	Unconfirmed []string
 	// Refusals unites those of all nodes, even of the ones that have the index by now.
 	Refusals Seconds
 }

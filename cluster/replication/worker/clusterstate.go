@@ -127,6 +127,14 @@ func (pl *placement) setState(s *meta.State) {
 	}
 }
 
+// partitions returns their number, or 0 while it is not known.
+func (pl *placement) partitions() int {
+	if pl.state == nil {
+		return 0
+	}
+	return pl.state.Partitions
+}
+
 func (pl *placement) target(p ring.PartitionID) replica.Target {
 	if pl.state == nil {
 		return replica.Target{}

@@ -10,6 +10,7 @@ import (
 )
 
 // updateUnindexed tells each replica whether it lacks an index that has been ready, and notes which indexes this node refuses as a leader.
+// Only the partitions that queries ask count. If the prefix of an index has a complete tag, that is one partition.
 func (x *fieldIndexer) updateUnindexed(incomplete []*fieldindex.Index) {
 	refusing := make(map[fieldindex.ID]time.Duration)
 	groups := x.replicas.sorted
@@ -17,9 +18,10 @@ func (x *fieldIndexer) updateUnindexed(incomplete []*fieldindex.Index) {
 	for _, index := range incomplete {
 		lacks := x.batch.FieldIndexes().Lacks(index.ID)
 		hasBeenReady := x.set.HasBeenReady(index.ID)
+		asked := ring.WithPrefix(index.Prefix, x.replicas.placement.partitions())
 		refuses := false
 		for i, g := range groups {
-			if lacks(g.id) {
+			if lacks(g.id) && asked(g.id) {
 				unindexed[i] = unindexed[i] || hasBeenReady
 				refuses = refuses || g.rep.Leading()
 			}
@@ -68,11 +70,13 @@ func (x *fieldIndexer) progress(id fieldindex.ID, groups []*group) fieldindex.Pr
 	out := fieldindex.Progress{ID: id, Percent: 100, Refusals: x.refusals[id].At(now)}
 	lacks := keeper.Lacks(id)
 	var all, done uint64
+	var built []int
 	for _, g := range groups {
 		keys := g.part.Meta().Keys + 1 // an empty partition takes a step too
 		all += keys
 		if !lacks(g.id) {
 			done += keys
+			built = append(built, int(g.id))
 			continue
 		}
 		out.Lacking++
@@ -81,6 +85,7 @@ func (x *fieldIndexer) progress(id fieldindex.ID, groups []*group) fieldindex.Pr
 		}
 	}
 	if out.Lacking > 0 {
+		out.Built = fieldindex.PartitionsOf(built...)
 		out.Percent, out.StalledFor = int(100*done/all), now-x.advancedAt
 	}
 	if since, refusing := x.refusingSince[id]; refusing && out.Lacking > 0 {

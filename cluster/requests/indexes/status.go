@@ -166,6 +166,9 @@ func (r *Registry) statuses(ctx context.Context, set fieldindex.Set, counts bool
 // addTo adds a node's part to the status of an index. A node that does not report the index lacks it. If it does not answer at all, it
 // may just have stopped, so that counts only against a first build. version is that of the set with the index.
 func (a *nodeAnswer) addTo(s *fieldindex.Status, id fieldindex.ID, version uint64) {
+	if a.report == nil || a.report.Starting && a.report.Version < version {
+		s.Unconfirmed = append(s.Unconfirmed, a.node)
+	}
 	if a.report == nil {
 		if !s.HasBeenReady {
 			s.Building[a.node] = fieldindex.Progress{ID: id}

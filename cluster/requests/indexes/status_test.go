@@ -11,16 +11,17 @@ func TestANodeThatDoesNotReportAnIndex(t *testing.T) {
 	for name, c := range map[string]struct {
 		report            *report
 		building, unknown bool
+		unconfirmed       bool
 	}{
-		"it does not answer":     {nil, false, false},
-		"it has missed a create": {&report{Version: version - 1}, true, true},
-		"it has just started":    {&report{Version: version - 1, Starting: true}, true, false},
-		"it has heard of a drop": {&report{Version: version + 1}, true, false},
+		"it does not answer":     {nil, false, false, true},
+		"it has missed a create": {&report{Version: version - 1}, true, true, false},
+		"it has just started":    {&report{Version: version - 1, Starting: true}, true, false, true},
+		"it has heard of a drop": {&report{Version: version + 1}, true, false, false},
 	} {
 		s := fieldindex.Status{HasBeenReady: true, Building: map[string]fieldindex.Progress{}}
 		(&nodeAnswer{"n1", c.report}).addTo(&s, id, version)
-		if p, building := s.Building["n1"]; building != c.building || p.Unknown != c.unknown {
-			t.Errorf("%s: %+v", name, s.Building)
+		if p, building := s.Building["n1"]; building != c.building || p.Unknown != c.unknown || (len(s.Unconfirmed) > 0) != c.unconfirmed {
+			t.Errorf("%s: %+v", name, s)
 		}
 	}
 }

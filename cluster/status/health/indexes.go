@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/ring"
 )
 
 const (
@@ -15,8 +16,9 @@ const (
 	stallLimit = 5 * time.Minute
 )
 
-// checkIndexes finds field indexes that refuse queries after they have been ready, and first builds that stand still. The cause is usually
-// a node, and concerns all its indexes, so each kind is one problem. A cluster without indexes does not list this check.
+// checkIndexes finds field indexes that refuse queries after they have been ready, those that would after one stop, and first builds that
+// stand still. The cause is usually a node, and concerns all its indexes, so each kind is one problem. A cluster without indexes does not
+// list this check.
 func checkIndexes(f *Facts) (Check, []Problem) {
 	if len(f.Indexes) == 0 {
 		return Check{}, nil
@@ -45,6 +47,10 @@ func checkIndexes(f *Facts) (Check, []Problem) {
 		summary += fmt.Sprintf(", %d unavailable", len(unavailable.names))
 		problems = append(problems, indexUnavailable(f, &unavailable))
 	}
+	if risk := f.findIndexRisk(f.neededIndexes(unavailable.names...)); risk.partitions > 0 {
+		summary += fmt.Sprintf(", %d at risk", len(risk.names))
+		problems = append(problems, indexAtRisk(f, &risk))
+	}
 	if len(stalled.names) > 0 {
 		summary += fmt.Sprintf(", %d stalled", len(stalled.names))
 		problems = append(problems, indexStalled(f, &stalled))
@@ -56,9 +62,19 @@ func checkIndexes(f *Facts) (Check, []Problem) {
 // between such nodes, each of them refuses only briefly, so the refusals of all nodes count.
 func (f *Facts) refusesQueries(node int, x *fieldindex.Status, p fieldindex.Progress) bool {
 	if p.Unknown {
-		return f.leads(node) > 0
+		return f.leadsAny(node, ring.WithPrefix(x.Prefix, len(f.Partitions)))
 	}
 	return p.RefusingFor >= refusalLimit || p.Refusals.JustNow() && x.Refusals.Total() >= refusalLimit
+}
+
+// leadsAny reports whether a node leads one of the partitions that match.
+func (f *Facts) leadsAny(node int, match func(ring.PartitionID) bool) bool {
+	for i := range f.Partitions {
+		if f.Partitions[i].Leader == node && match(ring.PartitionID(i)) {
+			return true
+		}
+	}
+	return false
 }
 
 // indexTrouble is the indexes that have one kind of problem, and the nodes that cause it.

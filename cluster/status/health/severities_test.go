@@ -67,6 +67,7 @@ var onlyAlerts = []string{"RingkvNoNodeAnswers", "RingkvReplacedReplicas", "Ring
 var withoutAlert = []string{
 	"metadata_behind warning", "wrong_address warning", "slowed_writes warning",
 	"busy_client warning", "standby_clock warning", "standby_promoting warning", "standby_undoing warning",
+	"index_at_risk warning",
 }
 
 // TestSeveritiesAgree shows that every problem has the same severity on the dashboard, in "ringkv status", and as an alert.
@@ -148,6 +149,9 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.Archives = []backups.Archive{{Name: "a", Problem: "full backups fail"}} },
 	func(f *health.Facts) { f.ConsumerGroups = append(f.ConsumerGroups, group("a/", time.Hour, 1, 0, 1)) },
 	func(f *health.Facts) { f.Indexes = append(f.Indexes, readyIndex("a", builds{"n1": refusing})) },
+	func(f *health.Facts) {
+		f.Indexes = append(f.Indexes, readyIndex("a", builds{"n1": stalled, "n2": stalled}))
+	},
 	func(f *health.Facts) { f.Indexes = append(f.Indexes, newIndex("a", builds{"n1": stalled})) },
 	func(f *health.Facts) { f.Nodes[1].Figures.FailingJobs = []jobs.Failure{{Job: jobs.Scrub}} },
 	func(f *health.Facts) { f.Nodes[1].Figures.ThrottledFor = time.Hour },

@@ -15,6 +15,8 @@ func (f *Facts) drainSteps(node int, text string) []Step {
 	switch {
 	case n.Draining:
 		return nil
+	case f.queriesNeed(node):
+		return []Step{{Text: refusal + `Wait until the other nodes have built their indexes. "ringkv index list" shows the progress.`}}
 	case f.canDrain(node):
 		return []Step{{Text: text, Action: "drain " + n.Name}}
 	case f.canDrain(node, n.Zone):
@@ -86,9 +88,13 @@ func (f *Facts) startMissingNodes(missing int) Step {
 	return step
 }
 
-// restartSteps gives a step that restarts nodes. While a voter is down, a restart could leave its group without a majority.
+// restartSteps gives a step that restarts nodes. While a voter is down, a restart could leave its group without a majority. While
+// replicas lack an index, it could leave a partition without a leader that answers queries.
 func (f *Facts) restartSteps(text string) []Step {
 	steps := []Step{{Text: text}}
+	if f.findIndexRisk(f.neededIndexes()).partitions > 0 {
+		steps = slices.Insert(steps, 0, Step{Text: "Don't restart a node while too few replicas have the indexes."})
+	}
 	down := f.names(f.nodesWhere(func(i int, n *Node) bool { return !n.Alive && (f.replicasOn(i) > 0 || f.Metadata.votes(i)) }))
 	if len(down) > 0 {
 		wait := fmt.Sprintf("Don't restart a running node while %s %s down.", list(down, "and"), are(len(down)))
