@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
@@ -17,6 +18,7 @@ func adviceAboutIndexes() []adviceCase {
 			skips: []string{"Free space on the disk of n3, or enlarge it. A build"},
 		},
 		{name: "the only replica lacks an index", zones: "---", replicas: 1, codes: []string{"index_unavailable"}, cause: missCreateWithoutSpace},
+		{name: "only one replica has an index", zones: "---", replicas: 3, codes: []string{"index_at_risk"}, cause: loseEntriesTwice},
 	}
 }
 
@@ -36,6 +38,15 @@ func stallFirstBuild(a *adviser) {
 	a.pass(time.Second)
 	a.indexWrites()
 	a.pass(5 * time.Minute)
+}
+
+// loseEntriesTwice has n2 build slowly, and n3 not at all.
+func loseEntriesTwice(a *adviser) {
+	a.createIndex(byRank("written/"))
+	a.nodes[2].disk.free.Store(minFreeBytes - 1<<20)
+	a.pass(5 * time.Second)
+	a.onWorker(a.nodes[2], (*worker.Worker).RebuildFieldIndexes)
+	a.run(a.discardEntries(a.nodes[1]))
 }
 
 // missCreateWithoutSpace has n3 return with a nearly full disk, after the other nodes have built an index.

@@ -12,10 +12,15 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
+	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/indexing"
+	"github.com/ringkv/ringkv/storage/writeback"
 )
 
 // maxProbed is the most partitions to which the oracle sends gets and a transaction. A listing asks all.
@@ -82,10 +87,11 @@ var (
 		},
 	}
 	missingReplicas = &cause{kind: "replicas are missing", codes: []string{"few_replicas"}}
+	fragileQueries  = &cause{kind: "queries depend on one node or zone", codes: []string{"index_at_risk", "index_unavailable"}}
 )
 
 // checkGroups returns an error if a cluster with three or more replicas and domains has a raft group that would not survive the loss
-// of one domain.
+// of one domain. A partition must also keep a voter that can answer queries.
 func (o *oracle) checkGroups(by domain) error {
 	running := map[ring.NodeID]*observed{}
 	var s *meta.State // the newest
@@ -111,9 +117,17 @@ func (o *oracle) checkGroups(by domain) error {
 	}
 	for _, p := range slices.Sorted(maps.Keys(led)) {
 		for _, name := range slices.Sorted(maps.Keys(domains)) {
-			if !slices.ContainsFunc(led[p], func(g worker.GroupMembers) bool { return o.survives(g, domains[name], running) }) {
+			if !slices.ContainsFunc(led[p], func(g worker.GroupMembers) bool { return o.survives(g, domains[name], nil, running) }) {
 				g := led[p][0]
 				return fmt.Errorf("%w: group %d needs %s: %+v", by.causeOf(name, len(g.Voters)-len(g.Behind) < s.Replicas), p, name, g)
+			}
+		}
+	}
+	unindexed := o.unindexed(running, s.Partitions)
+	for _, p := range slices.Sorted(maps.Keys(unindexed)) {
+		for _, name := range slices.Sorted(maps.Keys(domains)) {
+			if !slices.ContainsFunc(led[p], func(g worker.GroupMembers) bool { return o.survives(g, domains[name], unindexed[p], running) }) {
+				return fmt.Errorf("%w: those of partition %d need %s, because the nodes %v lack an index", fragileQueries, p, name, unindexed[p])
 			}
 		}
 	}
@@ -134,15 +148,63 @@ func (o *oracle) ledGroups(running map[ring.NodeID]*observed) map[ring.Partition
 }
 
 // survives reports whether some voter could lead a group without the lost nodes: it and a majority run, are up to date, and reach each other.
-func (o *oracle) survives(g worker.GroupMembers, lost []ring.NodeID, running map[ring.NodeID]*observed) bool {
-	left := slices.DeleteFunc(slices.Clone(g.Voters), func(id ring.NodeID) bool {
-		return running[id] == nil || slices.Contains(slices.Concat(lost, g.Behind, g.Damaged), id)
-	})
-	return slices.ContainsFunc(left, func(leader ring.NodeID) bool {
-		followers := slices.DeleteFunc(slices.Clone(left), func(id ring.NodeID) bool {
-			a, b := running[leader].ip, running[id].ip
-			return o.w.net.Link(a, b).Cut || o.w.net.Link(b, a).Cut
+// In a joint configuration it needs a majority of the former voters too. unfit are nodes that vote, but should not lead.
+func (o *oracle) survives(g worker.GroupMembers, lost, unfit []ring.NodeID, running map[ring.NodeID]*observed) bool {
+	former := append(replica.Without(g.Voters, g.Incoming...), g.Outgoing...)
+	isLeft := func(id ring.NodeID) bool {
+		return running[id] != nil && !slices.Contains(slices.Concat(lost, g.Behind, g.Damaged), id)
+	}
+	hasMajority := func(leader ring.NodeID, voters []ring.NodeID) bool {
+		followers := slices.DeleteFunc(slices.Clone(voters), func(id ring.NodeID) bool {
+			return !isLeft(id) || o.w.net.Link(running[leader].ip, running[id].ip).Cut || o.w.net.Link(running[id].ip, running[leader].ip).Cut
 		})
-		return 2*len(followers) > len(g.Voters)
+		return 2*len(followers) > len(voters)
+	}
+	return slices.ContainsFunc(g.Voters, func(leader ring.NodeID) bool {
+		return isLeft(leader) && !slices.Contains(unfit, leader) && hasMajority(leader, g.Voters) && hasMajority(leader, former)
 	})
+}
+
+// unindexed returns, for each partition, the nodes that would refuse a query if they led it. It reads their engines as a query does, and
+// uses neither their reports nor what the leaders know of them.
+func (o *oracle) unindexed(running map[ring.NodeID]*observed, partitions int) map[ring.PartitionID][]ring.NodeID {
+	var newest fieldindex.Set
+	for _, p := range running {
+		if known := p.node.Load().Indexes().Known(); known.Version > newest.Version {
+			newest = known
+		}
+	}
+	ready := slices.DeleteFunc(slices.Clone(newest.Indexes), func(x *fieldindex.Index) bool { return !newest.HasBeenReady(x.ID) })
+	if len(ready) == 0 {
+		return nil
+	}
+	nodes := map[ring.PartitionID][]ring.NodeID{}
+	for id, p := range running {
+		ctx, cancel := context.WithTimeout(o.ctx, patience)
+		// The engine is open as long as the worker runs. Of a node that does not answer the run cannot tell.
+		refused, _ := executor.Ask(ctx, partOf[executor.Executor](p.process, "executor"), func(*worker.Worker) []ring.PartitionID {
+			return p.refusedPartitions(ready, partitions)
+		})
+		cancel()
+		for _, partition := range refused {
+			nodes[partition] = append(nodes[partition], id)
+		}
+	}
+	return nodes
+}
+
+// refusedPartitions returns the partitions that a query of one of the indexes asks, and whose entries are incomplete in this engine.
+func (p *process) refusedPartitions(indexes []*fieldindex.Index, partitions int) (refused []ring.PartitionID) {
+	v := partOf[writeback.Engine](p, "engine").View()
+	defer v.Close()
+	keys, _ := ring.New(partitions) // the cluster runs with that number
+	for partition := range ring.PartitionID(partitions) {
+		if slices.ContainsFunc(indexes, func(x *fieldindex.Index) bool {
+			_, err := indexing.NewReader(v).Check(x.ID, []ring.PartitionID{partition})
+			return errors.Is(err, fieldindex.ErrBuilding) && (!ring.HasTag(x.Prefix) || keys.Partition(x.Prefix) == partition)
+		}) {
+			refused = append(refused, partition)
+		}
+	}
+	return refused
 }

@@ -64,6 +64,7 @@ func actions() []action {
 		{"one-fault", (*world).oneFault},
 		{vacuumAction, (*world).vacuumWhole},
 		{pauseAction, (*world).pauseOne},
+		{loseEntries, (*world).loseEntries},
 	}
 }
 

@@ -189,9 +189,9 @@ func (s *indexScene) zeroSectorOf(n *node, text []byte) {
 }
 
 // discardEntries makes a node lack its indexes until release is called.
-func (s *indexScene) discardEntries(n *node) (release func()) {
-	release = s.holdBuilds(n)
-	s.onWorker(n, (*worker.Worker).RebuildFieldIndexes)
+func (w *world) discardEntries(n *node) (release func()) {
+	release = w.holdBuilds(n)
+	w.onWorker(n, (*worker.Worker).RebuildFieldIndexes)
 	return release
 }
 

@@ -4,6 +4,7 @@ package wholetest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -57,10 +58,15 @@ func (w *world) createIndex(x api.Index) {
 func postponeBuilds(wk *worker.Worker, partitions int, d time.Duration) {
 	indexer := reflect.ValueOf(wk).Elem().FieldByName("fields")
 	now := time.Duration(indexer.FieldByName("replicas").Elem().FieldByName("now").Int())
-	postponed := *(*map[ring.PartitionID]time.Duration)(indexer.FieldByName("postponed").Addr().UnsafePointer())
 	for p := range partitions {
-		postponed[ring.PartitionID(p)] = now + d
+		postponedBuilds(wk)[ring.PartitionID(p)] = now + d
 	}
+}
+
+// postponedBuilds returns the worker's own map of the times until which partitions wait.
+func postponedBuilds(wk *worker.Worker) map[ring.PartitionID]time.Duration {
+	postponed := reflect.ValueOf(wk).Elem().FieldByName("fields").FieldByName("postponed")
+	return *(*map[ring.PartitionID]time.Duration)(postponed.Addr().UnsafePointer())
 }
 
 // slowBuilds may delay the builds of a node, and may make it discard its entries as after damage. The data of a run is indexed within a
@@ -79,6 +85,42 @@ func (w *world) slowBuilds(step int) {
 			wk.RebuildFieldIndexes()
 		}
 	})
+}
+
+const loseEntries = "lose-entries"
+
+// loseEntries takes the entries from all but one or two nodes of a whole cluster, one after the other. Each discards them, or gets a new
+// disk. The builds then wait for so long that health must show if queries depend on one node.
+func (w *world) loseEntries() bool {
+	spared, order, newDisks := pick(w.rng, 1, 1, 2), w.rng.Perm(w.maxNodes()), w.rng.Uint64() // makeWhole draws a varying number of times
+	if !w.indexed || w.ruined || w.flipped != nil || !w.mayWait() || !w.makeWhole() {
+		return false
+	}
+	order = slices.DeleteFunc(order, func(i int) bool { return i >= len(w.nodes) || !w.nodes[i].takesReplicas() })
+	for _, i := range order[min(spared, len(order)):] {
+		if w.failed() {
+			break
+		}
+		if n := w.nodes[i]; newDisks>>i&1 == 1 && min(w.replicas, len(order)) >= 3 && n.isSettled() {
+			defer w.replaceDiskWithoutBuilds(n)()
+		} else {
+			w.event("%v discards its entries, and its builds wait", n)
+			defer w.discardEntries(n)()
+		}
+	}
+	w.pass(oracleGrace + 6*oracleInterval)
+	return true
+}
+
+// replaceDiskWithoutBuilds returns when a node has received its replicas again. It indexes none until release is called.
+func (w *world) replaceDiskWithoutBuilds(n *node) (release func()) {
+	w.event("%v starts with a new disk, and its builds wait", n)
+	w.kill(n, true)
+	w.giveEmptyDisk(n)
+	w.start(n)
+	release = w.holdBuilds(n)
+	w.must(w.await(func() error { return cmp.Or(w.checkReady(n), w.checkMembers(n)) }))
+	return release
 }
 
 // queryProbes asks all partitions for a page of probeIndex, if the run has indexes.

@@ -162,19 +162,19 @@ func (s *indexScene) prefixLedBy(n *node) string {
 }
 
 // holdBuilds keeps a node from indexing any partition until release is called.
-func (s *indexScene) holdBuilds(n *node) (release func()) {
+func (w *world) holdBuilds(n *node) (release func()) {
 	for n.process.node.Load() == nil {
 		time.Sleep(10 * time.Microsecond) // on synctest's clock
 	}
 	postpone := func(d time.Duration) {
-		s.onWorker(n, func(wk *worker.Worker) { postponeBuilds(wk, s.shape.partitions, d) })
+		w.onWorker(n, func(wk *worker.Worker) { postponeBuilds(wk, w.shape.partitions, d) })
 	}
 	postpone(time.Hour)
 	return func() { postpone(0) }
 }
 
-func (s *indexScene) onWorker(n *node, do func(*worker.Worker)) {
-	s.must(errorOf(executor.Ask(s.within(patience), partOf[executor.Executor](n.process, "executor"), func(wk *worker.Worker) bool {
+func (w *world) onWorker(n *node, do func(*worker.Worker)) {
+	w.must(errorOf(executor.Ask(w.within(patience), partOf[executor.Executor](n.process, "executor"), func(wk *worker.Worker) bool {
 		do(wk)
 		return true
 	})))
