@@ -136,11 +136,11 @@ func TestStoppingLeaderWaitsForTheIndexedVoter(t *testing.T) {
 func TestStoppingLeaderGivesUpOnASilentIndexedVoter(t *testing.T) {
 	m := followerOf(t, leader)
 	electedBesideUnindexed(t, m, 5)
-	for tick := range 25 {
+	for tick := range 2 * m.electionTicks {
 		m.prepareStop()
 		m.takeMessagesTo(leader)
 		if to := m.deliverToFollowers(); len(to) > 0 {
-			if tick < 15 || to[0] != other {
+			if tick < m.electionTicks || to[0] != other {
 				t.Errorf("asked %v at tick %d", to, tick)
 			}
 			return
@@ -152,8 +152,9 @@ func TestStoppingLeaderGivesUpOnASilentIndexedVoter(t *testing.T) {
 
 // An indexed replica would campaign in the first three ticks.
 func TestUnindexedReplicaCampaignsLast(t *testing.T) {
-	m := followerOf(t, leader)
+	m := newSurvivor(t, follower, electionTicks)
 	m.worker.SetDiskUsage(worker.Low, nil) // so the index is not built
+	m.worker.Tick(m.now)
 	m.adoptIndex(1, 1)
 	m.worker.NodeDisconnected(leader.Node())
 	m.wantCampaigns(false, false, false, false, false, false, true, true, true)
