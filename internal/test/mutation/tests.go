@@ -79,6 +79,7 @@ func tests() []test {
 		scripted("TestDropTakesEffectAtALaggingNode"),
 		scripted("TestNameIsCreatedAgainWhileANodeIsDown"),
 		scripted("TestHealthNamesAnIndexThatRefusesQueries"),
+		scripted("TestHealthForetellsWhetherAStopFailsQueries"),
 	}
 }
 

@@ -108,6 +108,7 @@ func (w *world) loseEntries() bool {
 			defer w.discardEntries(n)()
 		}
 	}
+	w.destroyed = false // all replicas have arrived, so the oracle may demand that health names the indexes
 	w.pass(oracleGrace + 6*oracleInterval)
 	return true
 }
