@@ -9,6 +9,8 @@ type Restored struct {
 	Bytes uint64 `json:"bytes"` // of keys and values
 	// Skipped is how many keys an import left as they were, because they existed.
 	Skipped uint64 `json:"skipped,omitempty"`
+	// Expired is how many keys were left out, because their TTLs have run out since the backup was taken.
+	Expired uint64 `json:"expired,omitempty"`
 	// Indexes is how many indexes a restore into an empty cluster has brought. An import brings none.
 	Indexes int `json:"indexes,omitempty"`
 	// Journals is nil unless an import has something to report about journals.
@@ -28,6 +30,12 @@ type RestoredJournals struct {
 	Entries uint64 `json:"entries,omitempty"`
 	// CounterOmitted says that the prefix has selected entries without their counter, which was not restored.
 	CounterOmitted bool `json:"counter_omitted,omitempty"`
+}
+
+// UndoRequest is the body of DELETE /v1/admin/restore, which only a standby needs.
+type UndoRequest struct {
+	// Standby is the ID of the cluster. It confirms that all keys of this standby shall be deleted.
+	Standby string `json:"standby"`
 }
 
 // ChangesRequest asks for the keys that have changed since a backup.

@@ -109,7 +109,7 @@ func TestRestoreIntoFullDisk(t *testing.T) {
 		if _, err := c.nodes[0].restores.Import(t.Context(), bytes.NewReader(file), opts); !errors.Is(err, diskspace.ErrFull) {
 			t.Errorf("import: %v", err)
 		}
-		c.must("give up", c.nodes[0].restores.GiveUp(t.Context()))
+		c.must("give up", c.nodes[0].restores.GiveUp(t.Context(), ""))
 		c.fill(plenty, 0)
 		_, err := c.nodes[0].restores.Restore(t.Context(), bytes.NewReader(file), backups.RestoreOptions{})
 		c.must("restore", err)

@@ -141,7 +141,7 @@ func TestRestoreAndImportOfABackupWithIndexes(t *testing.T) {
 			t.Errorf("a drop during the restore: %v", err)
 		}
 		to.interruptRestore(file)
-		to.must("undo", to.nodes[0].restores.GiveUp(t.Context()))
+		to.must("undo", to.nodes[0].restores.GiveUp(t.Context(), ""))
 		to.wantDefinitions("after the undo", own)
 
 		_, err := to.nodes[0].restores.Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("parcels/"), Into: []byte("own/")})
@@ -159,7 +159,7 @@ func TestRestoreAndImportOfABackupWithIndexes(t *testing.T) {
 		if done, err := to.restore(file); err != nil || done.Indexes != 1 {
 			t.Fatalf("restore: %+v, %v", done, err)
 		}
-		to.must("an undo without a restore", to.nodes[0].restores.GiveUp(t.Context()))
+		to.must("an undo without a restore", to.nodes[0].restores.GiveUp(t.Context(), ""))
 		to.wantDefinitions("after the restore", parcels)
 		to.wantSortedByDepot("depots", 20)
 	})
@@ -185,9 +185,9 @@ func TestRestoreGoesByTheDefinitionsInTheHeader(t *testing.T) {
 
 		interrupted := backupOfIndexes([]fieldindex.Definition{own})
 		c.interruptRestore(interrupted)
-		c.must("undo", c.nodes[0].restores.GiveUp(t.Context()))
+		c.must("undo", c.nodes[0].restores.GiveUp(t.Context(), ""))
 		c.define(own)
-		c.must("undo again", c.nodes[0].restores.GiveUp(t.Context()))
+		c.must("undo again", c.nodes[0].restores.GiveUp(t.Context(), ""))
 		c.wantDefinitions("after a repeated undo", own)
 	})
 }
@@ -277,7 +277,7 @@ func TestStandbyAdoptsTheDefinitionsOfEachStep(t *testing.T) {
 		}
 		c.wantDefinitions("after three steps", second)
 
-		c.must("undo", c.nodes[0].restores.GiveUp(t.Context()))
+		c.must("undo", c.nodes[0].restores.GiveUp(t.Context(), ""))
 		c.wantDefinitions("after the undo", own)
 		p.applied = ""
 		p.step(0)

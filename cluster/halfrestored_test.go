@@ -48,7 +48,7 @@ func TestUndoEndsTwoRestoresThatSharedThePartitions(t *testing.T) {
 				return err == nil && res.Status == command.StatusRestored
 			})
 		}
-		if err := n.restores.GiveUp(t.Context()); err != nil || n.Restoring() {
+		if err := n.restores.GiveUp(t.Context(), ""); err != nil || n.Restoring() {
 			t.Errorf("the undo: %v; clients still wait: %t", err, n.Restoring())
 		}
 	})

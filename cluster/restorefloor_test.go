@@ -33,3 +33,25 @@ func TestSecondRestoreRepeatsNoVersionOrToken(t *testing.T) {
 		}
 	})
 }
+
+// Each cluster is restored from the first backup, or from that of the cluster before it.
+func TestFencingTokensRiseWhicheverBackupIsRestored(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		onePartition := func(c *Config) { c.Partitions = 1 }
+		oldest := newTestCluster(t, 1, onePartition).backup("")
+		var newest []byte
+		var last command.Version
+		for i, file := range []*[]byte{&oldest, &newest, &oldest, &newest, &newest, &newest, &newest, &newest, &oldest} {
+			c := newTestCluster(t, 1, onePartition)
+			_, err := c.nodes[0].restores.Restore(t.Context(), bytes.NewReader(*file), backups.RestoreOptions{})
+			c.must("restore", err)
+			l, err := c.nodes[0].AcquireLock(t.Context(), keys.LockRequest{Name: []byte("l"), Owner: "o", TTL: time.Minute})
+			c.must("lock", err)
+			if l.Token <= last || l.Token >= 1<<53 {
+				t.Fatalf("restore %d: fencing token %d after %d", i, l.Token, last)
+			}
+			last, newest = l.Token, c.backup("")
+			time.Sleep(time.Millisecond) // in virtual time a whole restore can take no time
+		}
+	})
+}

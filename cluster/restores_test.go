@@ -130,7 +130,7 @@ func TestGiveUpRestore(t *testing.T) {
 		if _, err := c.nodes[0].restores.Restore(t.Context(), bytes.NewReader(file[:len(file)-1]), backups.RestoreOptions{}); !errors.Is(err, backups.ErrBadBackup) {
 			t.Fatalf("a backup that was cut off: %v", err)
 		}
-		c.must("give up", c.nodes[0].restores.GiveUp(t.Context()))
+		c.must("give up", c.nodes[0].restores.GiveUp(t.Context(), ""))
 		if n := c.count(); n != 0 {
 			t.Errorf("%d keys are left", n)
 		}

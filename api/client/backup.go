@@ -31,16 +31,32 @@ func (c *Client) Backup(ctx context.Context, prefix string) (_ io.ReadCloser, er
 }
 
 // Restore restores a backup into a cluster without keys. After an error the same backup may be sent again, or GiveUpRestore deletes what
-// came; until then keys and locks cannot be used. Errors: *Error, with api.ErrNotEmpty, ErrInvalid for an invalid backup.
-func (c *Client) Restore(ctx context.Context, backup io.Reader) (_ api.Restored, err error) {
+// came; until then keys and locks cannot be used. TTLs are shortened by the age of the backup, and keys that have expired since are left
+// out. Errors: *Error, with api.ErrNotEmpty, ErrInvalid for an invalid backup.
+func (c *Client) Restore(ctx context.Context, backup io.Reader) (api.Restored, error) {
+	return c.RestoreWith(ctx, backup, RestoreOptions{})
+}
+
+// RestoreOptions are the options of RestoreWith.
+type RestoreOptions struct {
+	// KeepTTL gives the keys the TTLs that they have in the backup, even if they have expired since. Nodes of 0.9.0 refuse it.
+	KeepTTL bool
+}
+
+// RestoreWith is Restore with options.
+func (c *Client) RestoreWith(ctx context.Context, backup io.Reader, opts RestoreOptions) (_ api.Restored, err error) {
 	ctx, o := c.observe(ctx, "restore", "")
 	defer o.end(&err)
-	return c.restore(ctx, api.PathRestore, backup)
+	target := api.PathRestore
+	if opts.KeepTTL {
+		target += "?" + api.QueryKeepTTL + "=true"
+	}
+	return c.restore(ctx, target, backup)
 }
 
 // ImportBackup writes the keys of a backup that begin with prefix, with into in its place if that is not "", beside those that the
 // cluster has. Keys that exist are left as they are, but the counter of a journal rises to the backup's. Nothing is written before the
-// backup is verified.
+// backup is verified. Unless the keys get another prefix, their TTLs are shortened as by Restore.
 //
 // A journal that has started again since the backup is not restored, and that is no error: check the result's Journals.
 //
@@ -55,6 +71,8 @@ type ImportBackupOptions struct {
 	Prefix, Into string // as for ImportBackup
 	// AllowRepeats restores even if a consumer group would repeat effects.
 	AllowRepeats bool
+	// KeepTTL is as in RestoreOptions.
+	KeepTTL bool
 }
 
 // ImportBackupWith is ImportBackup with options.
@@ -67,6 +85,9 @@ func (c *Client) ImportBackupWith(ctx context.Context, backup io.Reader, opts Im
 	q := url.Values{api.QueryPrefix: {opts.Prefix}, api.QueryInto: {opts.Into}}
 	if opts.AllowRepeats {
 		q.Set(api.QueryAllowRepeats, "true")
+	}
+	if opts.KeepTTL {
+		q.Set(api.QueryKeepTTL, "true")
 	}
 	return c.restore(ctx, api.PathRestore+"?"+q.Encode(), backup)
 }
@@ -84,9 +105,28 @@ func (c *Client) restore(ctx context.Context, target string, backup io.Reader) (
 	return done, nil
 }
 
-// GiveUpRestore ends an interrupted restore and deletes what it brought. Errors: *Error, with ErrUnknownOutcome if it may have done so.
-func (c *Client) GiveUpRestore(ctx context.Context) error {
-	resp, err := c.stream(ctx, "undo restore", http.MethodDelete, api.PathRestore, nil)
+// GiveUpRestore ends an interrupted restore and deletes what it brought. Errors: *Error, with api.ErrNotEmpty at a standby, and
+// ErrUnknownOutcome if it may have done so.
+func (c *Client) GiveUpRestore(ctx context.Context) error { return c.undoRestore(ctx, nil) }
+
+// GiveUpStandby deletes all keys of a standby, which is then an empty cluster. After the loss of its source, they may be the only copy.
+// So clusterID must be the standby's own, as Cluster returns it. Errors: *Error, with api.ErrNotEmpty for another ID or after a
+// promotion has begun, and ErrUnknownOutcome if it may have deleted keys.
+func (c *Client) GiveUpStandby(ctx context.Context, clusterID string) (err error) {
+	ctx, o := c.observe(ctx, "undo restore", "")
+	defer o.end(&err)
+	if clusterID == "" {
+		return &Error{Op: "undo restore", Err: fmt.Errorf("%w: the ID of the standby's cluster is empty", ErrInvalid)}
+	}
+	body, err := json.Marshal(api.UndoRequest{Standby: clusterID})
+	if err != nil {
+		return &Error{Op: "undo restore", Err: err}
+	}
+	return c.undoRestore(ctx, jsonBody{bytes.NewReader(body)})
+}
+
+func (c *Client) undoRestore(ctx context.Context, body io.Reader) error {
+	resp, err := c.stream(ctx, "undo restore", http.MethodDelete, api.PathRestore, body)
 	if err != nil {
 		return err
 	}

@@ -191,6 +191,10 @@ var steps = map[string]step{
 		_, err := c.Restore(ctx, strings.NewReader("x"))
 		return expect(err, api.ErrNoRoute)
 	}},
+	"RestoreWith": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.RestoreWith(ctx, strings.NewReader("x"), client.RestoreOptions{KeepTTL: true})
+		return expect(err, api.ErrNoRoute)
+	}},
 	"ImportBackup": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {
 		_, err := c.ImportBackup(ctx, strings.NewReader("x"), "a/", "b/")
 		return expect(err, api.ErrNoRoute)
@@ -241,6 +245,9 @@ var steps = map[string]step{
 		return expect(c.ForceEndSuspension(ctx), api.ErrNoRoute)
 	}},
 	"EndSuspension": {call: func(ctx context.Context, c *client.Client) error { return expect(c.EndSuspension(ctx), api.ErrNoRoute) }},
+	"GiveUpStandby": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.GiveUpStandby(ctx, "c0ffee"), api.ErrNoRoute)
+	}},
 	"GiveUpRestore": {call: func(ctx context.Context, c *client.Client) error { return expect(c.GiveUpRestore(ctx), api.ErrNoRoute) }},
 	"DrainNode":     {call: tell((*client.Client).DrainNode)},
 	"RefillNode":    {call: tell((*client.Client).RefillNode)},

@@ -27,7 +27,7 @@ func (c *Client) StandbyProgress(ctx context.Context) (api.Standby, error) {
 // LoadStandby takes a standby to another restore point. For the first step, body is a backup, and the cluster must have no keys.
 // For a later one it is a file of changes without whole partitions. Each record must say how its key is at step.To.
 //
-// After an error, call Standby: a step that is Applying must be repeated before any other. GiveUpRestore gives the standby up. It
+// After an error, call Standby: a step that is Applying must be repeated before any other. GiveUpStandby gives the standby up. It
 // needs the permission admin.
 //
 // Errors: *Error, with ErrConflict if the standby is not at step.From or has begun another step, api.ErrNotEmpty, ErrInvalid for an

@@ -40,6 +40,7 @@ func noAnswer(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) 
 
 // changesWithoutUpload are the calls that change the cluster, and have neither an upload nor a time limit.
 var changesWithoutUpload = map[string]func(context.Context, *client.Client) error{
+	"GiveUpStandby":   func(ctx context.Context, c *client.Client) error { return c.GiveUpStandby(ctx, "c0ffee") },
 	"GiveUpRestore":   func(ctx context.Context, c *client.Client) error { return c.GiveUpRestore(ctx) },
 	"EndSuspension":   func(ctx context.Context, c *client.Client) error { return c.EndSuspension(ctx) },
 	"Suspend":         func(ctx context.Context, c *client.Client) error { _, err := c.Suspend(ctx); return err },

@@ -56,8 +56,8 @@ func (b *fakeBackups) Import(ctx context.Context, backup io.Reader, opts backups
 	return done, err
 }
 
-func (b *fakeBackups) GiveUpRestore(context.Context) error { return nil }
-func (b *fakeBackups) Restoring() bool                     { return false }
+func (b *fakeBackups) GiveUpRestore(context.Context, string) error { return nil }
+func (b *fakeBackups) Restoring() bool                             { return false }
 
 // TestStalledBackupsEnd lets a client take or send nothing. After a minute the node must have given up.
 func TestStalledBackupsEnd(t *testing.T) {

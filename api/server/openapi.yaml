@@ -2148,8 +2148,11 @@ paths:
       summary: Restore a backup into an empty cluster
       description: |
         Until the backup is complete and verified, requests for keys and locks get 503 `restoring`. After an interruption the same backup
-        may be sent again. Restored keys keep their versions. Those of later writes, and new fencing tokens, begin at least 2^40
-        above the backup's highest, plus the microseconds since the backup, so that a second restore of one file reuses none.
+        may be sent again. Restored keys keep their versions. Those of later writes, and new fencing tokens, begin at the
+        microseconds since 1970 and above the backup's highest, so that a later restore reuses none.
+
+        TTLs are shortened by the age of the backup, and keys that have expired since are left out. They stay as they are with `keepttl`,
+        with another prefix in `into`, and if the backup has no plausible time.
 
         With `prefix` or `into` it is an import beside what is there: only absent keys are written, with new versions, after the whole
         backup is verified. Clients go on. The counter of a journal rises to the backup's, and is written before the entries. Nothing is
@@ -2169,6 +2172,10 @@ paths:
         - name: allow_repeats
           in: query
           description: Import even if a consumer group would repeat effects.
+          schema: {type: boolean, default: false}
+        - name: keepttl
+          in: query
+          description: Give the keys the TTLs that they have in the backup, even if they have expired since.
           schema: {type: boolean, default: false}
       requestBody:
         required: true
@@ -2196,7 +2203,18 @@ paths:
       summary: Cancel an interrupted restore, or give a standby up
       description: |
         Deletes the keys restored so far, and makes a restore that still runs fail. The request can be retried. The status is 409 once the
-        restore has stored all keys: send the backup again to finish it.
+        restore has stored all keys: send the backup again to finish it. A standby answers 409 unless the body names it.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                standby:
+                  type: string
+                  description: The `cluster_id` of this cluster. It confirms that all keys of the standby shall be deleted.
+            example: {standby: 17d5b38d-93a2-4871-8056-a35244f30203}
       responses:
         "204": {description: No backup is being restored.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
@@ -3608,6 +3626,7 @@ components:
         keys: {type: integer}
         bytes: {type: integer, description: Of keys and values.}
         skipped: {type: integer, description: "With `prefix` or `into`: keys that existed and were left as they are."}
+        expired: {type: integer, description: Keys that were left out because they have expired since the backup.}
         indexes: {type: integer, description: "Without `prefix` and `into`: the indexes that the backup has brought, if any."}
         journals:
           type: object

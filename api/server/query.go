@@ -33,7 +33,7 @@ var (
 	statsParams   = paramNames{api.QueryMinutes}
 	watchParams   = paramNames{api.QueryPrefix, api.QueryCursor, api.QueryKey, api.QueryInitial}
 	backupParams  = paramNames{api.QueryPrefix}
-	importParams  = paramNames{api.QueryPrefix, api.QueryInto, api.QueryAllowRepeats}
+	importParams  = paramNames{api.QueryPrefix, api.QueryInto, api.QueryAllowRepeats, api.QueryKeepTTL}
 	stepParams    = paramNames{api.QueryFrom, api.QueryTo, api.QueryTime}
 	resumeParams  = paramNames{api.QueryForce}
 	standbyParams = paramNames{api.QueryBrief}

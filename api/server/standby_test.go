@@ -70,10 +70,18 @@ func TestStandbyRoutes(t *testing.T) {
 			{"POST", step + "to=a", stepFile(t, backupfile.Header{Level: 200}, "x"), 409, "upgrade the standby first"},
 			{"GET", api.PathStandby, "", 200, `{"state":"none"}`},
 
+			{"POST", step + "to=a", x, 200, `"state":"following"`},
+			{"DELETE", api.PathRestore, `{"standby":"` + n.ClusterID() + `"}`, 204, ""},
+			{"GET", api.PathKV + "/x", "", 404, ""},
+
 			{"POST", step + "to=a", x, 200, `"state":"following","applied":{"cursor":"a","time":"2000-01-01T00:00:00Z"}`},
 			{"GET", api.PathKV + "/x", "", 503, `"restoring"`},
 			{"GET", api.PathKV + "/x?consistency=stale", "", 503, `"restoring"`},
 			{"POST", api.PathRestore + "?into=a", x, 409, "it is a standby"},
+			{"DELETE", api.PathRestore, "", 409, "it is a standby"},
+			{"DELETE", api.PathRestore, `{"standby":""}`, 409, "it is a standby"},
+			{"DELETE", api.PathRestore, `{"standby":"c0ffee"}`, 409, "another cluster"},
+			{"DELETE", api.PathRestore, `{"standby":true}`, 400, "standby"},
 			{"POST", step + "to=a", x, 409, "the standby is at a"},
 			{"POST", step + "from=a&to=b", stepFile(t, backupfile.Header{Whole: []uint32{0}}, "y"), 400, "without whole partitions"},
 			{"POST", step + "from=a&to=b", y[:len(y)-1], 400, "incomplete"},

@@ -44,6 +44,10 @@ func TestExtractLeavesOutADamagedFile(t *testing.T) {
 	if string(got) != want || !strings.Contains(notes, damaged) || !strings.Contains(out, "restore point 2026-12-27T05:05:13.348Z") {
 		t.Errorf("to a file: %d bytes, want %d, %v\n%s%s", len(got), len(want), err, out, notes)
 	}
+	if _, notes := run(2, "extract", dir, file, "--at", "latest"); !strings.Contains(notes, "--overwrite") {
+		t.Errorf("to a file that exists: %s", notes)
+	}
+	run(0, "extract", dir, file, "--at", "latest", "--overwrite")
 	run(1, "verify", dir)
 }
 

@@ -21,7 +21,7 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
-// backupJob runs "ringkv backup" against a node that sends an empty backup.
+// backupJob runs "ringkv backup" against a node that sends a given backup.
 type backupJob struct {
 	t      *testing.T
 	node   string
@@ -29,29 +29,98 @@ type backupJob struct {
 	stdout io.Writer
 }
 
-func newBackupJob(t *testing.T) *backupJob {
+// backupWith returns a backup whose manifest counts some keys.
+func backupWith(t *testing.T, h backupfile.Header, keys uint64) []byte {
+	t.Helper()
 	var file bytes.Buffer
-	w, err := backupfile.NewWriter(&file, backupfile.Header{ID: 1})
-	if err != nil || w.Close(0, nil) != nil {
+	h.ID = 1
+	w, err := backupfile.NewWriter(&file, h)
+	if err != nil || w.Write(&backupfile.Records{Keys: keys}) != nil || w.Close(0, nil) != nil {
 		t.Fatal(err)
 	}
+	return file.Bytes()
+}
+
+func newBackupJob(t *testing.T) *backupJob {
+	j := &backupJob{t: t, backup: backupWith(t, backupfile.Header{}, 0), stdout: io.Discard}
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(api.HeaderCluster, "c0ffee")
 		if r.URL.Path == api.PathBackup {
 			w.Header().Set(api.HeaderContentType, api.TypeBackup)
-			_, _ = w.Write(file.Bytes())
+			_, _ = w.Write(j.backup)
 		}
 	}))
 	t.Cleanup(node.Close)
-	return &backupJob{t: t, node: node.Listener.Addr().String(), backup: file.Bytes(), stdout: io.Discard}
+	j.node = node.Listener.Addr().String()
+	return j
 }
 
-func (j *backupJob) run(target string) {
+func (j *backupJob) try(args ...string) (code int, stderr string) {
+	var notes strings.Builder
+	a := &app{App: &cli.App{Stdout: j.stdout, Stderr: &notes}}
+	return a.main(append([]string{"backup", "--node", j.node}, args...)), notes.String()
+}
+
+func (j *backupJob) run(args ...string) {
 	j.t.Helper()
-	var stderr strings.Builder
-	a := &app{App: &cli.App{Stdout: j.stdout, Stderr: &stderr}}
-	if code := a.main([]string{"backup", "--node", j.node, target}); code != cli.ExitOK {
-		j.t.Fatalf("exit code %d: %s", code, &stderr)
+	if code, stderr := j.try(args...); code != cli.ExitOK {
+		j.t.Fatalf("exit code %d: %s", code, stderr)
+	}
+}
+
+func TestBackupReplacesOnlyItsOwnEarlierResult(t *testing.T) {
+	whole := func(cluster string, restore, number, keys uint64) []byte {
+		at := backupfile.Position{Cluster: cluster, Restore: restore, Partitions: []backupfile.PartitionPosition{{Applied: number}}}
+		return backupWith(t, backupfile.Header{Cluster: cluster, Position: at.Append(nil), Number: number}, keys)
+	}
+	part := func(prefix string, keys uint64) []byte {
+		return backupWith(t, backupfile.Header{Cluster: "a", Prefix: []byte(prefix)}, keys)
+	}
+	good := whole("a", 0, 10, 3)
+	for name, c := range map[string]struct {
+		old, next       []byte
+		prefix, refusal string
+	}{
+		"an earlier backup":          {old: good, next: whole("a", 0, 11, 1)},
+		"the same state":             {old: good, next: good},
+		"an earlier one of a prefix": {old: part("shop/", 2), next: part("shop/", 1), prefix: "shop/"},
+		"both have no keys":          {old: whole("a", 0, 10, 0), next: whole("a", 0, 11, 0)},
+		"an empty file":              {next: good},
+		"another cluster":            {old: good, next: whole("b", 0, 11, 5), refusal: "of cluster a, not of cluster b"},
+		"a prefix for all keys":      {old: good, next: part("shop/", 2), prefix: "shop/", refusal: `of all keys, not of the prefix "shop/"`},
+		"all keys for a prefix":      {old: part("shop/", 2), next: good, refusal: `of the prefix "shop/", not of all keys`},
+		"a misspelled prefix":        {old: part("shop/", 2), next: part("shpo/", 0), prefix: "shpo/", refusal: `not of the prefix "shpo/"`},
+		"an emptied cluster":         {old: good, next: whole("a", 0, 11, 0), refusal: "the new backup has none"},
+		"an emptied prefix":          {old: part("shop/", 2), next: part("shop/", 0), prefix: "shop/", refusal: "the new backup has none"},
+		"a restored cluster":         {old: good, next: whole("a", 7, 11, 3), refusal: "before a restore"},
+		"a rolled back cluster":      {old: good, next: whole("a", 0, 9, 3), refusal: "a later state"},
+		"a salvaged file":            {old: backupWith(t, backupfile.Header{Cluster: "a"}, 3), next: good, refusal: "from a salvage"},
+		"a secret":                   {old: []byte("a secret\n"), next: good, refusal: "no readable backup"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j, dir := newBackupJob(t), t.TempDir()
+			j.backup = c.next
+			path, link := filepath.Join(dir, "file"), filepath.Join(dir, "link")
+			if err := errors.Join(os.WriteFile(path, c.old, 0o600), os.Symlink("file", link)); err != nil {
+				t.Fatal(err)
+			}
+			args := []string{link}
+			if c.prefix != "" {
+				args = append(args, "--prefix", c.prefix)
+			}
+			if c.refusal != "" {
+				if code, stderr := j.try(args...); code != cli.ExitUsage || !strings.Contains(stderr, c.refusal) {
+					t.Errorf("exit code %d: %s", code, stderr)
+				}
+				wantFileContent(t, path, string(c.old))
+				args = append(args, "--overwrite")
+			}
+			j.run(args...)
+			wantFileContent(t, path, string(c.next))
+			if left, err := os.ReadDir(dir); err != nil || len(left) != 2 {
+				t.Errorf("files: %v, %v", left, err)
+			}
+		})
 	}
 }
 

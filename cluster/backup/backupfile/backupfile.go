@@ -91,6 +91,9 @@ type Header struct {
 	// feature level 17. An empty slice means that there are none.
 	Indexes []fieldindex.Definition `json:"indexes,omitzero"`
 
+	// KeepTTL says that the sender of the backup has chosen its TTLs, so a restore does not shorten them. No stored file has it.
+	KeepTTL bool `json:"keep_ttl,omitempty"`
+
 	// Only in changes:
 	After uint64   `json:"after,omitempty"` // the number of the position since which they are
 	Whole []uint32 `json:"whole,omitempty"` // partitions of which the file has all keys and idempotency keys, in ascending order

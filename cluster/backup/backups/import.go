@@ -35,6 +35,17 @@ type ImportOptions struct {
 	Prefix, Into []byte
 	// AllowRepeats imports even if a consumer group would repeat effects.
 	AllowRepeats bool
+	// KeepTTL gives the keys the TTLs that they have in the backup, even if they have expired since. So does another prefix in Into.
+	KeepTTL bool
+}
+
+// aging returns how an import shortens the TTLs of a backup, nil if they stay. No client takes a copy under another prefix for valid.
+func (o *ImportOptions) aging(h *backupfile.Header) *backupfile.Aging {
+	aging := agingOf(h, o.KeepTTL || !bytes.Equal(o.Prefix, o.Into))
+	if aging != nil {
+		aging.Marks = liverestore.HasEntryForm // they show which keys are journals
+	}
+	return aging
 }
 
 // selection is the keys of a spooled backup that begin with prefix, with into in its place.
@@ -42,6 +53,7 @@ type selection struct {
 	file         *os.File
 	prefix, into []byte
 	header       backupfile.Header // set by eachItem
+	aging        *backupfile.Aging // applies to items; nil if TTLs stay
 }
 
 // Import writes the keys of a backup that opts selects. Keys that exist are left as they are, except the
@@ -68,7 +80,7 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, opts ImportOption
 	if err := s.eachItem(checkKeyLength); err != nil {
 		return Restored{}, err
 	}
-	done, err := r.write(ctx, s, opts.AllowRepeats)
+	done, err := r.write(ctx, s, opts)
 	switch {
 	case err != nil && done.Keys > 0:
 		err = fmt.Errorf("%w: %d keys were written; send the backup again for the others: %s", router.ErrUnknownOutcome, done.Keys, err.Error())
@@ -78,11 +90,11 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, opts ImportOption
 	return done, err
 }
 
-func (r *Restorer) write(ctx context.Context, s *selection, allowRepeats bool) (Restored, error) {
+func (r *Restorer) write(ctx context.Context, s *selection, opts ImportOptions) (Restored, error) {
 	var restarted []string
 	live := r.newLiveCluster()
 	cfg := liverestore.Config{
-		Cluster: live, Workers: live.writers, TempDir: r.cfg.DataDir, AllowRepeats: allowRepeats,
+		Cluster: live, Workers: live.writers, TempDir: r.cfg.DataDir, AllowRepeats: opts.AllowRepeats,
 		Prefix: string(s.prefix), Into: string(s.into), BackupPrefix: string(s.header.Prefix),
 		CheckSpace: func() error { return checkSpace(r.cfg.DiskUsage) },
 		Restarted: func(key string) {
@@ -91,12 +103,14 @@ func (r *Restorer) write(ctx context.Context, s *selection, allowRepeats bool) (
 			}
 		},
 	}
-	whole := &selection{file: s.file}
+	whole := &selection{file: s.file, aging: opts.aging(&s.header)}
+	s.aging = opts.aging(&s.header)
 	if err := liverestore.Check(ctx, cfg, whole.items); err != nil {
 		return Restored{}, err
 	}
 	res, err := liverestore.Run(ctx, cfg, s.items)
 	done := Restored{Keys: res.Keys, Bytes: res.Bytes, Skipped: res.Skipped}
+	done.Expired, _ = s.aging.Expired()
 	if res.Restarted > 0 || res.Entries > 0 || res.CounterOmitted {
 		slices.Sort(restarted)
 		done.Journals = &ImportedJournals{Restarted: restarted, RestartedCount: res.Restarted, Entries: res.Entries, CounterOmitted: res.CounterOmitted}
@@ -169,6 +183,9 @@ func (s *selection) eachItem(fn func(it *command.RestoredItem) error) error {
 func (s *selection) items(yield func(liverestore.Item, error) bool) {
 	stopped := errors.New("stopped")
 	err := s.eachItem(func(it *command.RestoredItem) error {
+		if !s.aging.Shorten(it) {
+			return nil
+		}
 		item := liverestore.Item{
 			Key: string(it.Key), Value: slices.Clone(it.Value), ContentType: it.ContentType, TTL: time.Duration(it.TTL) * time.Millisecond,
 			Version: uint64(it.Version),

@@ -60,7 +60,7 @@ func TestLateRestoreChangesNoDefinitions(t *testing.T) {
 		registry.beforeReplace = func() {
 			var err error
 			if overtaker == "undo" {
-				err = r.GiveUp(t.Context())
+				err = r.GiveUp(t.Context(), "")
 			} else {
 				_, err = r.Restore(t.Context(), bytes.NewReader(file), RestoreOptions{})
 			}
@@ -81,11 +81,11 @@ func TestRepeatedUndoTakesBackTheDefinitions(t *testing.T) {
 		t.Fatalf("a backup that was cut off: %v", err)
 	}
 	registry.revertErr = errors.New("no leader")
-	if err := r.GiveUp(t.Context()); !errors.Is(err, registry.revertErr) {
+	if err := r.GiveUp(t.Context(), ""); !errors.Is(err, registry.revertErr) {
 		t.Errorf("the first undo: %v", err)
 	}
 	registry.revertErr = nil
-	if err := r.GiveUp(t.Context()); err != nil || registry.reverted != 2 {
+	if err := r.GiveUp(t.Context(), ""); err != nil || registry.reverted != 2 {
 		t.Errorf("the second undo makes %d attempts in all, want 2: %v", registry.reverted, err)
 	}
 }

@@ -19,7 +19,8 @@ import (
 type loader struct {
 	*Restorer
 	id     uint64
-	loaded []bool // partitions that have all their records, after an interruption at the end
+	loaded []bool            // partitions that have all their records, after an interruption at the end
+	aging  *backupfile.Aging // nil if TTLs stay, as in a standby
 }
 
 // loads collects records, and passes them to send in the size of log entries.
@@ -125,7 +126,9 @@ func (l *loader) load(ctx context.Context, file *backupfile.Reader, step command
 		switch {
 		case r.Item != nil:
 			keys++
-			entries.add(rg.Partition(r.Item.Key), r.Encoded)
+			if record := l.aged(r); record != nil {
+				entries.add(rg.Partition(r.Item.Key), record)
+			}
 		case r.Response != nil:
 			entries.add(rg.Partition(r.Response.Hash[:]), r.Encoded)
 		default:
@@ -145,6 +148,17 @@ func (l *loader) load(ctx context.Context, file *backupfile.Reader, step command
 		return badBackup(backupfile.ErrDamaged)
 	}
 	return nil
+}
+
+// aged returns the record of a key with the TTL that is left, or nil if the key has expired.
+func (l *loader) aged(r *command.RestoredRecord) []byte {
+	switch ttl := r.Item.TTL; {
+	case !l.aging.Shorten(r.Item):
+		return nil
+	case r.Item.TTL == ttl:
+		return r.Encoded
+	}
+	return command.AppendRestoredItem(nil, r.Item)
 }
 
 // send loads records into a partition. Short records may replace or delete so many long values that the writes exceed what one log

@@ -63,12 +63,15 @@ func NewRestorer(cfg Config) *Restorer {
 type RestoreOptions struct {
 	// RefuseTokens, if set, is the error for a backup that has access tokens. None of them is stored then.
 	RefuseTokens error
+	// KeepTTL gives the keys the TTLs that they have in the backup, even if they have expired since.
+	KeepTTL bool
 }
 
 // Restored says what a restore brought.
 type Restored struct {
 	Keys, Bytes uint64
 	Skipped     uint64 // keys that an import left as they were
+	Expired     uint64 // keys that were left out, because they have expired since the backup
 	Indexes     int    // that a restore into an empty cluster has brought
 	// Journals is nil unless an import has something to report about journals.
 	Journals *ImportedJournals
@@ -116,7 +119,7 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader, opts RestoreOpti
 	if err != nil {
 		return Restored{}, err
 	}
-	l := loader{Restorer: r, id: id, loaded: make([]bool, partitions)}
+	l := loader{Restorer: r, id: id, loaded: make([]bool, partitions), aging: agingOf(&file.Header, opts.KeepTTL)}
 	if err := l.begin(ctx, states); err != nil {
 		return Restored{}, err
 	}
@@ -131,7 +134,21 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader, opts RestoreOpti
 	if err := l.finish(ctx, file, opts); err != nil {
 		return Restored{}, err
 	}
-	return Restored{Keys: file.Manifest.Keys, Bytes: file.Manifest.Bytes, Indexes: len(file.Header.Indexes)}, nil
+	expired, expiredBytes := l.aging.Expired()
+	done := Restored{Keys: file.Manifest.Keys - expired, Bytes: file.Manifest.Bytes - expiredBytes, Expired: expired}
+	done.Indexes = len(file.Header.Indexes)
+	return done, nil
+}
+
+// agingOf returns how the TTLs of a backup are shortened, nil if they stay.
+//
+// The command of release 0.9.0 chooses the TTLs for a prefix of an archive, but cannot say so in the header. Shortening them again would
+// lose keys. Only such a backup has both a prefix and a time with a fraction of a second.
+func agingOf(h *backupfile.Header, keepTTL bool) *backupfile.Aging {
+	if keepTTL || len(h.Prefix) > 0 && h.Created.Nanosecond() != 0 {
+		return nil
+	}
+	return backupfile.NewAging(h, time.Now)
 }
 
 // floor returns the number above which new versions begin. highest and created are those of a backup.

@@ -15,9 +15,9 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// errIsStandby is returned for a restore or an import into a standby.
+// errIsStandby is returned for a restore or an import into a standby, and for an undo that does not name it.
 var errIsStandby = fmt.Errorf(`%w: it is a standby; if its source is lost, promote it with "ringkv standby promote"; `+
-	`only if its source runs, delete its keys with %s`, ErrNotEmpty, undoCommand)
+	`only if its source runs, delete its keys with "ringkv restore --undo"`, ErrNotEmpty)
 
 // refuseStandby returns errIsStandby if the cluster is one. Writes to a standby get an error that asks for a retry, and it lasts.
 func (r *Restorer) refuseStandby(ctx context.Context) error {
@@ -244,7 +244,7 @@ func (s *Standby) begin(ctx context.Context) (uint64, error) {
 			return err
 		}
 		return fmt.Errorf("%w: partition %d has got a key, or another restore has begun; if other partitions are a standby, end that with %s",
-			ErrNotEmpty, p, undoCommand)
+			ErrNotEmpty, p, `"ringkv restore --undo"`)
 	})
 }
 

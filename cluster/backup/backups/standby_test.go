@@ -86,7 +86,7 @@ func TestRestoreAndStandbyExcludeEachOther(t *testing.T) {
 	}
 	refuses(command.RestoreBegin, command.RestoreLoad, command.RestoreSeal, command.RestoreFinish)
 
-	c.must(s.r.GiveUp(t.Context()))
+	c.must(s.r.GiveUp(t.Context(), c.id()))
 	cut := p.step(newSourcePoint(), false)
 	cut.Truncate(cut.Len() - 1)
 	if _, err := s.r.Restore(t.Context(), cut, RestoreOptions{}); !errors.Is(err, ErrBadBackup) {
@@ -131,7 +131,7 @@ func TestPromotionStoresTokensUntilClientsMayRevokeThem(t *testing.T) {
 	try(s, errors.New("no credential"), standby.Following, false)
 	try(c.node(failingTarget{c, 0, command.StandbySeal}), nil, standby.Following, false)
 	try(c.node(failingTarget{c, 0, command.StandbyFinish}), nil, standby.Promoting, true)
-	if err := s.r.GiveUp(t.Context()); !errors.Is(err, ErrNotEmpty) {
+	if err := s.r.GiveUp(t.Context(), c.id()); !errors.Is(err, ErrNotEmpty) {
 		t.Errorf("an undo after the seal: %v", err)
 	}
 	try(c.node(failingTarget{c, 1, command.StandbyFinish}), nil, standby.Promoting, true)

@@ -192,7 +192,7 @@ func (m *standbyModel) start(i int) {
 			return err
 		}
 	case n >= 195:
-		request = func(ctx context.Context, s *Standby) error { return s.r.GiveUp(ctx) }
+		request = func(ctx context.Context, s *Standby) error { return s.r.GiveUp(ctx, m.id()) }
 	case n < 10*index:
 		promotion := applied.promotion()
 		promotion.Force = n%2 == 0
@@ -302,7 +302,7 @@ func (m *standbyModel) finish() {
 	status, err := s.Status(ctx)
 	m.must(err)
 	if status.State != standby.Promoting && status.Applied.Cursor == "" || status.State == standby.Undoing {
-		m.must(s.r.GiveUp(ctx))
+		m.must(s.r.GiveUp(ctx, m.id()))
 		if difference := m.contents().difference(m.points[0]); difference != "" {
 			m.t.Fatalf("%s: the standby is undone, but %s", m.name, difference)
 		}

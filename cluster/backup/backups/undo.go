@@ -20,16 +20,23 @@ const maxUndos = 64
 var errTooLateToUndo = fmt.Errorf("%w: the restore has stored all keys, and cannot be undone; unless it is still running or has succeeded, "+
 	`send the backup again to finish it, or for a standby repeat "ringkv standby promote"`, ErrNotEmpty)
 
-// GiveUp ends a standby, or a restore that was interrupted, and deletes what it brought. A restore that is still running fails, or else GiveUp does.
-// Errors: ErrNotEmpty if a part of the keys is in use already.
-func (r *Restorer) GiveUp(ctx context.Context) error {
+// GiveUp ends a restore that was interrupted, and deletes what it brought. A restore that is still running fails, or else GiveUp does.
+// A standby may have the only copy of its keys, so GiveUp ends one only if confirmed is the ID of this cluster. Otherwise confirmed is "".
+// Errors: ErrNotEmpty if a part of the keys is in use already, or if confirmed does not fit.
+func (r *Restorer) GiveUp(ctx context.Context, confirmed string) error {
 	partitions := r.cluster.partitions()
 	if partitions == 0 {
 		return router.ErrNotMember
 	}
+	if confirmed != "" && confirmed != r.cluster.id() {
+		return fmt.Errorf("%w: the request names the standby %.64q, which is another cluster; check the address", ErrNotEmpty, confirmed)
+	}
 	states, err := r.states(ctx, partitions)
 	if err != nil {
 		return err
+	}
+	if confirmed == "" && isStandby(states[decider]) && states[decider].Count&command.RestoreGivenUp == 0 {
+		return errIsStandby
 	}
 	var ended []command.Version // restores that 0.2.0 or 0.3.0 began at once can share the partitions
 	for i := range states {

@@ -31,7 +31,7 @@ func TestUndoOfOnePartitionTakesFewRoundTrips(t *testing.T) {
 			c.run(0, &command.Command{Kind: command.KindRestore, Restore: &step})
 		}
 		loaded, began := len(c.contents().keys), time.Now()
-		c.must(c.node(distantCluster{c}).r.GiveUp(t.Context()))
+		c.must(c.node(distantCluster{c}).r.GiveUp(t.Context(), ""))
 		if left := len(c.contents().keys); loaded != 6400 || left > 0 || c.parts[0].Restoring() {
 			t.Errorf("%d of %d keys are left; restoring: %t", left, loaded, c.parts[0].Restoring())
 		}

@@ -18,7 +18,7 @@ func (r *Report) Text(nodes []*Node, now time.Time) string {
 	for _, n := range nodes {
 		fmt.Fprintf(&b, "- %s\n", sourceLine(r, n, now))
 	}
-	missing, doubtful := r.missing(nodes), r.doubtful()
+	missing, doubtful := append(r.losses(nodes), r.lastWrites()...), r.doubtful()
 	if len(missing) == 0 {
 		b.WriteString("Nothing is missing.\n")
 	}
@@ -59,8 +59,22 @@ func sourceLine(r *Report, n *Node, now time.Time) string {
 	return fmt.Sprintf("%s, last written %s (%v ago): %s", n.Name, n.LastWrite.Format(time.DateTime), now.Sub(n.LastWrite).Round(time.Second), text)
 }
 
-// missing returns a line for everything that the backup may lack.
-func (r *Report) missing(nodes []*Node) (lines []string) {
+// FoundLoss reports whether the directories show that the backup lacks something. The last writes of the lost nodes do not count, because
+// nothing shows whether there were any. nodes are those that Salvage got.
+func (r *Report) FoundLoss(nodes []*Node) bool { return len(r.losses(nodes)) > 0 }
+
+// lastWrites returns a line if the directories have no majority of some partition's replicas.
+func (r *Report) lastWrites() []string {
+	p := taken(r, func(t *Taken) bool { return !t.Whole })
+	if len(p) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("Writes that only lost nodes had, in %s: usually the most recent ones. "+
+		"If a node stopped long before the others, all later ones.", partitions(p))}
+}
+
+// losses returns a line for each sign that the backup lacks something.
+func (r *Report) losses(nodes []*Node) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	if lost := slices.DeleteFunc(slices.Clone(r.Missing), isMeta); len(lost) > 0 {
 		add("ALL KEYS of %s, of which no directory has a replica. The cluster has %d partitions.", partitions(lost), r.Partitions)
@@ -90,10 +104,6 @@ func (r *Report) missing(nodes []*Node) (lines []string) {
 	if p := taken(r, func(t *Taken) bool { return t.Restoring }); len(p) > 0 {
 		add("Keys of %s: a backup was being restored, or the cluster was a standby. Restore that backup or its archive instead. "+
 			"If that is lost, use this file, but check its data: keys may be missing, and transactions may be torn.", partitions(p))
-	}
-	if p := taken(r, func(t *Taken) bool { return !t.Whole }); len(p) > 0 {
-		add("Writes that only lost nodes had, in %s: usually the most recent ones. If a node stopped long before the others, all later ones.",
-			partitions(p))
 	}
 	for i := range r.Txns {
 		switch t := &r.Txns[i]; {

@@ -123,13 +123,13 @@ func (f *feed) promotion(ctx context.Context) (api.Promotion, error) {
 	if err != nil {
 		return api.Promotion{}, err
 	}
-	highest, err := f.archive.highestOf(ctx, f.later())
+	later, err := f.archive.hindsightOf(ctx, f.later())
 	if err != nil {
 		return api.Promotion{}, err
 	}
-	created, raise := f.archive.versionBase(f.at.Time)
-	request := api.Promotion{Keys: want.Keys, Bytes: want.Bytes, HighestVersion: max(highest, f.at.manifest.HighestVersion) + raise, Created: created}
-	for _, t := range f.at.manifest.Tokens {
+	request := api.Promotion{Keys: want.Keys, Bytes: want.Bytes, Created: f.at.Time}
+	request.HighestVersion = f.archive.raise(later.highest(f.at.manifest), f.at.Time)
+	for _, t := range later.tokens(f.at.manifest) {
 		request.Tokens = append(request.Tokens, api.PromotionToken(t))
 	}
 	return request, nil

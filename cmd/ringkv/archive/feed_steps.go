@@ -314,7 +314,7 @@ func (f *feed) stepWriter(to point, deleted [][]byte, fill func(context.Context,
 		if err != nil {
 			return err
 		}
-		out := &backupWriter{Writer: file, age: func() command.Millis { return 0 }, zstd: f.zstd, flushed: time.Now()}
+		out := &backupWriter{Writer: file, zstd: f.zstd, flushed: time.Now()}
 		if err := eachDeletion(deleted, out.add); err != nil {
 			return err
 		}
@@ -325,8 +325,7 @@ func (f *feed) stepWriter(to point, deleted [][]byte, fill func(context.Context,
 		if err := out.flush(); err != nil {
 			return err
 		}
-		_, raise := f.archive.versionBase(to.Time)
-		return out.Close(manifest.HighestVersion+raise, nil)
+		return out.Close(f.archive.raise(manifest.HighestVersion, to.Time), nil)
 	}
 }
 

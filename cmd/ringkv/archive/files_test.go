@@ -281,6 +281,24 @@ func TestRestoresOfTwoMomentsRepeatNoVersion(t *testing.T) {
 	})
 }
 
+// The versions of a restored cluster begin at the clock. A restore of its archive must not lead ahead of the clock.
+func TestVersionsFromTheClockAreNotRaised(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.start()
+		w.work(10)
+		w.cluster.change(func() { w.cluster.version = uint64(time.Now().UnixMicro()) })
+		w.work(1)
+		w.stop()
+		_, file, err := w.extract(archive.When{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, r, _ := readBackup(file); r.Manifest.HighestVersion != w.cluster.version {
+			t.Errorf("the highest version is %d, want %d", r.Manifest.HighestVersion, w.cluster.version)
+		}
+	})
+}
+
 func TestPrefixOfAMoment(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.cluster.tokens = []string{"token"}
@@ -307,35 +325,26 @@ func TestPrefixOfAMoment(t *testing.T) {
 	})
 }
 
-func TestShortenedTTLs(t *testing.T) {
+func TestRestorePointLacksRevokedTokens(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		for key, ttl := range map[string]time.Duration{"shop/code": time.Minute, "shop/hat": 0, "other": time.Second} {
-			w.cluster.put(key, "x", ttl)
-		}
+		w.cluster.tokens = []string{"kept", "revoked"}
 		w.start()
-		w.work(5)
-		for age, want := range map[time.Duration]string{
-			-time.Hour:               "code 50s, hat 0s, 0 expired",
-			20 * time.Second:         "code 30s, hat 0s, 0 expired",
-			49999 * time.Millisecond: "code 1ms, hat 0s, 0 expired",
-			50 * time.Second:         "hat 0s, 1 expired",
-		} {
-			m, err := w.open().Moment(archive.When{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			m.ShortenTTLs(func() time.Time { return m.Time.Add(age) })
-			var file bytes.Buffer
-			written, err := m.Write(t.Context(), &file, "shop/", nil)
-			var items []string
-			for it, bad := range archive.Items(&file, "shop/", "") {
-				err = errors.Join(err, bad)
-				items = append(items, fmt.Sprint(it.Key, " ", it.TTL))
-			}
-			slices.Sort(items)
-			if got := fmt.Sprintf("%s, %d expired", strings.Join(items, ", "), written.Expired); got != want || err != nil {
-				t.Errorf("after %v: %s, %v; want %s", age, got, err, want)
-			}
+		w.work(3)
+		before := w.open().Spans()[0].To
+		w.cluster.change(func() { w.cluster.tokens = []string{"kept", "new"} })
+		w.work(3)
+		when, err := archive.ParseWhen(archive.FormatTime(before))
+		if err != nil {
+			t.Fatal(err)
+		}
+		m, err := w.open().Moment(when)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var file bytes.Buffer
+		written, err := m.Write(t.Context(), &file, "", nil)
+		if s, _, _ := readBackup(file.Bytes()); err != nil || !slices.Equal(s.tokens, []string{"kept"}) || written.RevokedTokens != 1 {
+			t.Errorf("tokens %q, %+v, %v", s.tokens, written, err)
 		}
 	})
 }

@@ -13,8 +13,11 @@ import (
 // Contents counts the keys of a moment.
 type Contents struct {
 	Keys, Bytes uint64 // Bytes of keys and values
-	Expired     uint64 // further keys, which Moment.ShortenTTLs has left out
-	Indexes     int    // only from Moment.Write: the definitions in the header
+
+	// Only from Moment.Write:
+	Indexes       int  // definitions in the header
+	RevokedTokens int  // access tokens that were left out, because they were revoked or have expired since
+	TokensInDoubt bool // the archive's newest files are damaged, and may have revoked further tokens
 }
 
 func (c *Contents) add(it *command.RestoredItem) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
@@ -24,11 +23,9 @@ type Moment struct {
 	index    int  // of the file that was selected
 	byNumber bool // it was selected by its number
 	chain    []File
-	checked  bool             // Write need not call Check
-	now      func() time.Time // see ShortenTTLs; nil if TTLs stay
+	checked  bool // Write need not call Check
 
 	selects func(key []byte) bool // nil selects all keys
-	marks   func(key []byte) bool // see MarkExpired; may be nil
 }
 
 // Moment selects a moment. It reads no file. Errors: ErrNoMoment.
@@ -57,26 +54,13 @@ func (m *Moment) Stored() (files int, bytes int64) {
 // SkipCheck makes Write read the files only once. It is for a caller that can discard the result, and call Check and Write after a *FileError.
 func (m *Moment) SkipCheck() { m.checked = true }
 
-// ShortenTTLs makes Write subtract the moment's age from the TTL of each key, and leave out the keys that have expired. now is the wall
-// clock. Write reads it for each key, since a merge may take hours.
-func (m *Moment) ShortenTTLs(now func() time.Time) { m.now = now }
-
-// MarkExpired makes Write keep the expired keys for which marks is true, with a TTL of 1 ms. They still count as expired.
-func (m *Moment) MarkExpired(marks func(key []byte) bool) { m.marks = marks }
-
-// Select makes Write leave out the keys for which selects is false. They do not count as expired either.
+// Select makes Write leave out the keys for which selects is false.
 func (m *Moment) Select(selects func(key []byte) bool) { m.selects = selects }
 
-// age returns by how much TTLs are shortened. A clock that is behind the archiver's lengthens none.
-func (m *Moment) age() command.Millis {
-	if m.now == nil {
-		return 0
-	}
-	return command.Millis(max(m.now().Sub(m.Time), 0).Milliseconds())
-}
-
-// Write writes the moment as a backup. With a prefix, that has only the keys which begin with it. After an error the backup lacks its
-// manifest, so that no restore takes it. Write cannot go around a damaged file once it has begun, so it calls Check unless the caller has.
+// Write writes the moment as a backup. With a prefix, that has only the keys which begin with it. It lacks the access tokens that
+// the archive's newest file lacks. After an error the backup lacks its manifest, so that no restore takes it.
+//
+// Write cannot go around a damaged file once it has begun, so it calls Check unless the caller has.
 // Errors: those of Check, and of w.
 func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress Progress) (Contents, error) {
 	if !m.checked {
@@ -96,17 +80,16 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 	if h.Prefix = []byte(prefix); prefix != "" {
 		h.Keys, h.Bytes, h.Indexes = 0, 0, nil
 	}
-	highest, err := m.archive.highestOf(ctx, m.archive.files[m.index+1:])
+	later, err := m.archive.hindsightOf(ctx, m.archive.files[m.index+1:])
 	if err != nil {
 		return Contents{}, err
 	}
-	var raise uint64
-	h.Created, raise = m.archive.versionBase(m.Time)
-	out, err := newBackupWriter(w, h, m.age)
+	h.Created = m.Time
+	out, err := newBackupWriter(w, h)
 	if err != nil {
 		return Contents{}, err
 	}
-	out.selects, out.marks = m.selects, m.marks
+	out.selects = m.selects
 	out.written.Indexes = len(h.Indexes)
 	manifest, _, err := m.archive.merge(ctx, m.chain, progress, sink{out.add, out.flushIfDue})
 	if err == nil {
@@ -118,29 +101,22 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 	if prefix != "" {
 		manifest.Tokens = nil
 	}
-	return out.written, out.Close(max(highest, manifest.HighestVersion)+raise, manifest.Tokens)
+	tokens := later.tokens(manifest)
+	out.written.RevokedTokens = len(manifest.Tokens) - len(tokens)
+	out.written.TokensInDoubt = len(tokens) > 0 && later.damaged > 0
+	return out.written, out.Close(m.archive.raise(later.highest(manifest), m.Time), tokens)
 }
 
-// versionBase returns Created for the backup of a moment, and by how much to raise its highest version. A restore raises versions by the
-// microseconds since Created. With those before it, every moment counts from the archive's start.
-func (a *Archive) versionBase(moment time.Time) (created time.Time, raise uint64) {
-	sinceStart := max(moment.Sub(a.label.Started), 0)
-	return a.label.Started.Add(sinceStart), uint64(sinceStart.Microseconds())
-}
-
-// highestOf returns the highest version of the newest intact file among those after a moment, 0 if there is none. Clients may still hold
-// the fencing tokens of that time. Damage there must not prevent the restore of an earlier moment.
-func (a *Archive) highestOf(ctx context.Context, later []File) (uint64, error) {
-	for _, file := range slices.Backward(later) {
-		manifest, err := a.readManifest(ctx, file.named())
-		if err == nil {
-			return manifest.HighestVersion, nil
-		}
-		if !isDueToFiles(err) {
-			return 0, withoutFile(ctx, err)
-		}
+// raise returns the highest version for the backup of a moment. A restore that does not begin at the clock's microseconds raises versions
+// by those since Created. With those before it, every moment counts from the archive's start.
+//
+// The versions of a restored cluster have begun at the clock. Raising those could put them ahead of it, and the next restore of an
+// older backup would then begin lower.
+func (a *Archive) raise(highest uint64, moment time.Time) uint64 {
+	if clock := uint64(max(moment.UnixMicro(), 0)); clock/2 < highest && highest < clock {
+		return highest
 	}
-	return 0, nil
+	return highest + uint64(max(moment.Sub(a.label.Started), 0).Microseconds())
 }
 
 // readManifest verifies a file.
@@ -158,8 +134,6 @@ type backupWriter struct {
 	*backupfile.Writer
 	prefix  []byte
 	selects func(key []byte) bool // may be nil
-	marks   func(key []byte) bool // may be nil
-	age     func() command.Millis
 	zstd    *backupfile.Compressor
 	records []byte
 	block   backupfile.Records // counts records
@@ -167,13 +141,13 @@ type backupWriter struct {
 	written Contents
 }
 
-func newBackupWriter(w io.Writer, h backupfile.Header, age func() command.Millis) (*backupWriter, error) {
+func newBackupWriter(w io.Writer, h backupfile.Header) (*backupWriter, error) {
 	zstd, err := backupfile.NewCompressor()
 	if err != nil {
 		return nil, err
 	}
 	file, err := backupfile.NewWriter(w, h)
-	return &backupWriter{Writer: file, prefix: h.Prefix, age: age, zstd: zstd, flushed: time.Now()}, err
+	return &backupWriter{Writer: file, prefix: h.Prefix, zstd: zstd, flushed: time.Now()}, err
 }
 
 func (w *backupWriter) add(r *command.RestoredRecord) error {
@@ -193,20 +167,7 @@ func (w *backupWriter) add(r *command.RestoredRecord) error {
 }
 
 func (w *backupWriter) addItem(it *command.RestoredItem) {
-	expired := false
-	if it.TTL > 0 {
-		age := w.age()
-		expired = it.TTL <= age
-		it.TTL -= min(age, it.TTL-1)
-	}
-	if expired {
-		w.written.Expired++
-	} else {
-		w.written.add(it)
-	}
-	if expired && (w.marks == nil || !w.marks(it.Key)) {
-		return
-	}
+	w.written.add(it)
 	w.records = command.AppendRestoredItem(w.records, it)
 	w.block.Keys++
 	w.block.Bytes += uint64(len(it.Key) + len(it.Value))

@@ -296,14 +296,29 @@ func (w *world) restore(when archive.When) modelCut {
 	}
 	var want modelCut
 	w.cluster.change(func() { want = w.cluster.cuts[r.Header.ID] })
+	wantTokens := w.withoutRevoked(want.tokens)
 	for what, equal := range map[string]bool{
-		"keys": maps.Equal(got.keys, want.keys), "idempotency keys": maps.Equal(got.responses, want.responses), "tokens": slices.Equal(got.tokens, want.tokens),
+		"keys": maps.Equal(got.keys, want.keys), "idempotency keys": maps.Equal(got.responses, want.responses), "tokens": slices.Equal(got.tokens, wantTokens),
 	} {
 		if !equal {
 			w.t.Fatalf("a moment has other %s than the cluster had: %s has\n%v, want\n%v", what, m.Name, got, want.state)
 		}
 	}
 	return want
+}
+
+// withoutRevoked returns those tokens that the cluster still had at the archive's latest restore point.
+func (w *world) withoutRevoked(tokens []string) []string {
+	if len(tokens) == 0 {
+		return nil
+	}
+	var valid []string
+	w.cluster.change(func() { valid = w.cluster.tokens })
+	if _, file, err := w.extract(archive.When{}); err == nil {
+		_, r, _ := readBackup(file)
+		w.cluster.change(func() { valid = w.cluster.cuts[r.Header.ID].tokens })
+	}
+	return slices.DeleteFunc(slices.Clone(tokens), func(token string) bool { return !slices.Contains(valid, token) })
 }
 
 // isCurrent requires that the latest moment has the cluster's keys, and that the archive verifies.

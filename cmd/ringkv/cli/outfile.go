@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -9,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -30,7 +33,7 @@ func isFile(name string, want fs.FileInfo) bool {
 	return err == nil && os.SameFile(info, want)
 }
 
-// IsInside reports whether ToFile would write a name in a directory, or below it.
+// IsInside reports whether an OutFile would write a name in a directory, or below it.
 func IsInside(name, dir string) bool {
 	want, err := os.Stat(dir)
 	if err != nil {
@@ -45,21 +48,87 @@ func IsInside(name, dir string) bool {
 	return true
 }
 
-// ToFile has write fill the file with a name. It follows symbolic links. A regular file is replaced only once the new one is
-// complete and durable; a pipe or a device gets the bytes as they come.
-func ToFile(ctx context.Context, name string, write func(io.Writer) error) error {
-	info, err := os.Stat(name)
+// OutFile is a file to which a command writes its result. It holds the rule for all commands: existing data is replaced only if it is
+// the command's own earlier result, or with --overwrite.
+type OutFile struct {
+	Name string
+	// MayReplace returns nil if existing data is the command's own earlier result. Otherwise its error says what the data is, as in
+	// "it is no backup". If MayReplace is nil, no data is replaced.
+	MayReplace func(existing io.Reader) error
+
+	overwrite *bool // nil if the command has no such flag
+}
+
+// AddOverwrite gives a command the flag --overwrite for this file.
+func (f *OutFile) AddOverwrite(cmd *cobra.Command) {
+	f.overwrite = cmd.Flags().Bool("overwrite", false, "replace an existing file, whatever it contains")
+}
+
+// Check returns an error if Write would refuse the file. A command calls it to fail before long work.
+func (f *OutFile) Check() error {
+	if f.overwrite != nil && *f.overwrite {
+		return nil
+	}
+	info, err := os.Stat(f.Name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return ReplaceFile(followLinks(name), write)
+		return nil
+	case err != nil:
+		return err
+	case !storesData(info.Mode()):
+		return nil
+	}
+	file, err := os.Open(f.Name)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }()
+	existing := bufio.NewReader(file)
+	switch _, err := existing.Peek(1); {
+	case errors.Is(err, io.EOF): // an empty file, as from mktemp, has nothing to lose
+		return nil
+	case err != nil:
+		return err
+	case f.MayReplace == nil:
+		return f.refusal(f.Name + " exists")
+	}
+	if err := f.MayReplace(existing); err != nil {
+		return f.refusal(fmt.Sprintf("%s exists, and %v", f.Name, err))
+	}
+	return nil
+}
+
+func (f *OutFile) refusal(reason string) error {
+	remedy := "move it away, or use another name"
+	if f.overwrite != nil {
+		remedy += ". If you no longer need it, add --overwrite"
+	}
+	return &CodedError{Code: ExitUsage, Err: fmt.Errorf("%s: %s", reason, remedy)}
+}
+
+// storesData reports whether a file keeps what is written to it, as a regular file or a disk does.
+func storesData(mode fs.FileMode) bool {
+	return mode&(fs.ModeNamedPipe|fs.ModeCharDevice|fs.ModeSocket) == 0
+}
+
+// Write has write fill the file. It follows symbolic links. A regular file is replaced only once the new one is complete and durable;
+// a pipe or a device gets the bytes as they come.
+func (f *OutFile) Write(ctx context.Context, write func(io.Writer) error) error {
+	if err := f.Check(); err != nil {
+		return err
+	}
+	info, err := os.Stat(f.Name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return f.replace(followLinks(f.Name), write)
 	case err != nil:
 		return err
 	}
 	// A link in /proc may lead to a regular file that has no path.
-	if path := followLinks(name); info.Mode().IsRegular() && isFile(path, info) {
-		return ReplaceFile(path, write)
+	if path := followLinks(f.Name); info.Mode().IsRegular() && isFile(path, info) {
+		return f.replace(path, write)
 	}
-	return writeInPlace(ctx, name, info.Mode(), write)
+	return writeInPlace(ctx, f.Name, info.Mode(), write)
 }
 
 // followLinks returns the path that a symbolic link leads to. Unlike filepath.EvalSymlinks it accepts one that does not exist yet.
@@ -79,23 +148,26 @@ func followLinks(path string) string {
 	return path
 }
 
-// ReplaceFile writes a temporary file that only its owner can read, and renames it. Its name is unique, so of several jobs with one
+// replace writes a temporary file that only its owner can read, and renames it. Its name is unique, so of several jobs with one
 // path each leaves a complete file.
-func ReplaceFile(path string, write func(io.Writer) error) error {
+func (f *OutFile) replace(path string, write func(io.Writer) error) error {
 	dir, base := filepath.Split(path)
 	dir = cmp.Or(dir, ".")
-	f, err := os.CreateTemp(dir, base+".*.incomplete")
+	temp, err := os.CreateTemp(dir, base+".*.incomplete")
 	if err != nil {
 		return err
 	}
-	if err = write(f); err == nil {
-		err = f.Sync()
+	if err = write(temp); err == nil {
+		err = temp.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
+	if err = errors.Join(err, temp.Close()); err == nil {
+		err = f.Check() // writing may take hours, in which another file may have got the name
+	}
+	if err == nil {
+		err = os.Rename(temp.Name(), path)
 	}
 	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
+		return errors.Join(err, os.Remove(temp.Name()))
 	}
 	if err := userfile.SyncDir(dir); err != nil {
 		return fmt.Errorf("%s is written, but a crash may undo that: %w", path, err)
@@ -114,7 +186,7 @@ func writeInPlace(ctx context.Context, name string, mode fs.FileMode, write func
 	if !stop() {
 		return context.Cause(ctx)
 	}
-	if onDisk := mode&(fs.ModeNamedPipe|fs.ModeCharDevice) == 0; err == nil && onDisk {
+	if err == nil && storesData(mode) {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())

@@ -17,9 +17,10 @@ func TestTwoJobsWithOneFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			path := filepath.Join(dir, "file")
-			err := ToFile(t.Context(), path, func(w io.Writer) error {
+			file := OutFile{Name: path, MayReplace: func(io.Reader) error { return nil }}
+			err := file.Write(t.Context(), func(w io.Writer) error {
 				_, before := io.WriteString(w, "first")
-				second := ToFile(t.Context(), path, func(w io.Writer) error {
+				second := file.Write(t.Context(), func(w io.Writer) error {
 					_, err := io.WriteString(w, "the job that began later")
 					return errors.Join(err, failure)
 				})
@@ -42,6 +43,14 @@ func TestTwoJobsWithOneFile(t *testing.T) {
 	}
 }
 
+func TestFileThatAppearsMeanwhileStays(t *testing.T) {
+	file := OutFile{Name: filepath.Join(t.TempDir(), "file")}
+	err := file.Write(t.Context(), func(io.Writer) error { return os.WriteFile(file.Name, []byte("foreign"), 0o600) })
+	if got, _ := os.ReadFile(file.Name); err == nil || string(got) != "foreign" {
+		t.Errorf("the file has %q: %v", got, err)
+	}
+}
+
 func TestInterruptEndsWaitForPipe(t *testing.T) {
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
@@ -49,7 +58,7 @@ func TestInterruptEndsWaitForPipe(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := ToFile(ctx, pipe, func(io.Writer) error { return nil }); !errors.Is(err, context.Canceled) {
+	if err := (&OutFile{Name: pipe}).Write(ctx, func(io.Writer) error { return nil }); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 	reader, err := os.Open(pipe) // ends the goroutine that opens the pipe

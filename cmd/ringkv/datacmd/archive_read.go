@@ -223,32 +223,49 @@ func (a *app) writeMoment(ctx context.Context, m *archive.Moment, w io.Writer, p
 	_, stored := m.Stored()
 	p := a.newArchiveProgress(done, stored)
 	written, err := m.Write(ctx, w, prefix, p.read)
-	if p.End(); err == nil && prefix != "" && written.Keys+written.Expired == 0 {
+	if p.End(); err == nil && prefix != "" && written.Keys == 0 {
 		_, _ = fmt.Fprintf(a.Stderr, "the restore point contains no key that begins with %q: check --prefix and --database, or give --at an earlier time\n", prefix)
 	}
 	return written, err
 }
 
+// noteTokens says what has become of the access tokens of a whole restore point.
+func (a *app) noteTokens(written archive.Contents) {
+	if written.RevokedTokens > 0 {
+		_, _ = fmt.Fprintf(a.Stderr, "left out %s, revoked or expired since the restore point\n", cli.Counted(written.RevokedTokens, "access token"))
+	}
+	if written.TokensInDoubt {
+		a.Warn(`the archive's newest files are damaged, so a token whose revocation only they have is valid again: check "ringkv token list"`)
+	}
+}
+
 func (a *app) archiveExtractCommand() *cobra.Command {
 	f := archiveFlags{times: durations}
+	var file cli.OutFile
 	cmd := &cobra.Command{
 		Use:   "extract TARGET FILE|- --at TIME",
 		Short: "Write a restore point of an archive as a backup",
 		Long: `Write a restore point of an archive to a file, or with - to standard output. The
 result is an ordinary backup, and is not encrypted. This needs no cluster.
 
-FILE is replaced only when the backup is complete.`,
+The command refuses an existing FILE, unless you add --overwrite. FILE is then
+replaced only when the backup is complete.`,
 		Example:           cli.Examples("ringkv archive extract /mnt/safe/ringkv noon.backup --at 2030-01-31T12:00:00Z"),
 		Args:              cli.UsageArgs(cobra.ExactArgs(2)),
 		ValidArgsFunction: cli.CompleteFiles,
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.extract(cmd, args[0], args[1], &f) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			file.Name = args[1]
+			return a.extract(cmd, args[0], &file, &f)
+		},
 	}
+	file.AddOverwrite(cmd)
 	f.addAt(cmd)
 	f.addKeyFile(cmd)
 	return cmd
 }
 
-func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) error {
+func (a *app) extract(cmd *cobra.Command, from string, file *cli.OutFile, f *archiveFlags) error {
+	name := file.Name
 	piped, notes := name == cli.Stream || a.IsStdout(name), a.Stdout
 	if piped {
 		notes = a.Stderr
@@ -262,6 +279,7 @@ func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) er
 	var written archive.Contents
 	write := func(out io.Writer) (err error) {
 		written, err = a.writeMoment(cmd.Context(), m, out, "", "merged")
+		a.noteTokens(written)
 		return err
 	}
 	checkAndWrite := func(out io.Writer) error {
@@ -278,11 +296,11 @@ func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) er
 	needsCheck := err == nil && !info.Mode().IsRegular()
 	if !needsCheck {
 		m.SkipCheck()
-		err = cli.ToFile(cmd.Context(), name, write)
+		err = file.Write(cmd.Context(), write)
 		needsCheck = errors.As(err, new(*archive.FileError))
 	}
 	if needsCheck {
-		err = cli.ToFile(cmd.Context(), name, checkAndWrite)
+		err = file.Write(cmd.Context(), checkAndWrite)
 	}
 	if err != nil {
 		return fmt.Errorf("no backup was written: %w", err)

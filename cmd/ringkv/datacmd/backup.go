@@ -1,6 +1,7 @@
 package datacmd
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 func (a *app) backupCommand() *cobra.Command {
 	var prefix string
+	var file cli.OutFile
 	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "backup FILE|-",
 		Short: "Back up the whole cluster to a file",
@@ -26,17 +28,21 @@ The backup is a consistent snapshot of the whole cluster. Clients can read and
 write while it is taken.
 It needs the permission "backup", from "ringkv token create NAME --backup".
 
+An existing FILE must be an earlier backup of the same cluster and prefix,
+unless you add --overwrite. A backup without keys replaces none that has keys.
 FILE is replaced only when the backup is complete. Symbolic links are followed.
 If the command fails while it writes to standard output, a pipe or a device, do
 not use what was written. Output for a slow reader is buffered in TMPDIR.`,
-		Example: cli.Examples("ringkv backup ringkv.backup", "ringkv backup - | ssh safe 'cat > ringkv.backup'", "ringkv backup verify ringkv.backup"),
+		Example: cli.Examples("ringkv backup ringkv.backup", `ringkv backup - | ssh safe "cat > $(date +%FT%T).backup"`, "ringkv backup verify ringkv.backup"),
 		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.backup(ctx, c, prefix, args[0])
+			file.Name = args[0]
+			return a.backup(ctx, c, prefix, file)
 		}),
 		ValidArgsFunction: cli.CompleteFiles,
 	})
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this prefix, without idempotency keys, access tokens and indexes")
+	file.AddOverwrite(cmd)
 	cmd.AddCommand(a.verifyCommand())
 	return cmd
 }
@@ -69,26 +75,50 @@ func (a *app) verifyCommand() *cobra.Command {
 }
 
 // backup writes a backup to a file, and verifies it on the way.
-func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string) error {
-	var h backupfile.Header
-	var m backupfile.Manifest
-	fetch := func(out io.Writer) error {
-		in, err := c.Backup(ctx, prefix)
+func (a *app) backup(ctx context.Context, c *client.Client, prefix string, file cli.OutFile) error {
+	b := &newBackup{prefix: prefix}
+	if file.Name == cli.Stream || a.IsStdout(file.Name) {
+		return a.fetchBackup(ctx, c, b, a.Stdout, func() error { return nil })
+	}
+	file.MayReplace = b.mayReplace
+	if err := file.Write(ctx, func(out io.Writer) error { return a.fetchBackup(ctx, c, b, out, file.Check) }); err != nil {
+		return fmt.Errorf("no backup was written: %w", err)
+	}
+	return a.Printf("%s: %s\n", file.Name, contentsWithIndexes(b.manifest.Keys, b.manifest.Bytes, len(b.header.Indexes)))
+}
+
+// fetchBackup copies a backup from the cluster to out, and describes it in b. It calls check once b has the header, before the first write.
+func (a *app) fetchBackup(ctx context.Context, c *client.Client, b *newBackup, out io.Writer, check func() error) error {
+	return cli.WithBacklog(ctx, out, 0, func(out io.Writer) error {
+		body, err := c.Backup(ctx, b.prefix)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = in.Close() }()
-		h, m, err = a.checkBackup(io.TeeReader(in, out), "written")
+		defer func() { _ = body.Close() }()
+		in, header, err := peekHeader(body)
+		if err != nil {
+			return cutStream(err)
+		}
+		b.header = header
+		if err := check(); err != nil {
+			return err
+		}
+		_, manifest, err := a.checkBackup(io.TeeReader(in, out), "written")
+		b.manifest = &manifest
 		return cutStream(err)
+	})
+}
+
+// peekHeader returns the header of a backup. whole yields the backup from its start, even after an error.
+func peekHeader(backup io.Reader) (whole io.Reader, _ *backupfile.Header, _ error) {
+	var start bytes.Buffer
+	file, err := backupfile.NewReader(io.TeeReader(backup, &start))
+	whole = io.MultiReader(&start, backup)
+	if err != nil {
+		return whole, nil, err
 	}
-	write := func(out io.Writer) error { return cli.WithBacklog(ctx, out, 0, fetch) }
-	if name == cli.Stream || a.IsStdout(name) {
-		return write(a.Stdout)
-	}
-	if err := cli.ToFile(ctx, name, write); err != nil {
-		return fmt.Errorf("no backup was written: %w", err)
-	}
-	return a.Printf("%s: %s\n", name, contentsWithIndexes(m.Keys, m.Bytes, len(h.Indexes)))
+	defer file.Close()
+	return whole, &file.Header, nil
 }
 
 // cutStream explains the end of a backup that comes from a node and not from a file.

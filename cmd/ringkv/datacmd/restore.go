@@ -1,7 +1,6 @@
 package datacmd
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/liverestore"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive/target"
@@ -63,9 +61,10 @@ undo a FLUSHDB. Database 0 contains all keys that are in no other database.
 --prefix and --into then name prefixes within that database. --all-keys selects
 all databases.
 
-With --at and --prefix, --database or --all-keys, TTLs are shortened by the age
-of the restore point. Keys that have expired since then are skipped. With
---keep-ttl or --into, keys get the TTLs that they had at the restore point.
+TTLs are shortened by the age of the backup or restore point. Keys that have
+expired since then are skipped. With --keep-ttl or --into, keys get the TTLs
+that they had at that time. From an archive, the cluster gets no access token
+whose revocation the archive contains.
 
 ` + targetHelp
 
@@ -129,7 +128,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&move.allowRepeats, "allow-repeats", false, "restore even if a consumer group would repeat effects")
 	cmd.Flags().IntVar(&database, "database", 0, "add only the keys of this Redis database, 0 to 15, to the existing data")
 	cmd.Flags().BoolVar(&move.allKeys, "all-keys", false, "add the keys of all Redis databases to the existing data")
-	cmd.Flags().BoolVar(&move.keepTTL, "keep-ttl", false, "use the TTLs of the restore point, even for keys that have expired since")
+	cmd.Flags().BoolVar(&move.keepTTL, "keep-ttl", false, "use the TTLs of the backup or restore point, even for keys that have expired since")
 	cmd.Flags().BoolVar(&undo, "undo", false, "cancel an interrupted restore, and delete its keys")
 	cmd.Flags().BoolVar(&yes, "yes", false, "with --undo: delete the keys of a standby without a question")
 	from.addAt(cmd)
@@ -201,9 +200,6 @@ func (m move) selects(key []byte) bool { return !m.database0 || keyformat.RedisD
 
 func (m move) isPartial() bool { return m.prefix != "" || m.into != "" || m.allKeys || m.database0 }
 
-// shortensTTLs reports whether the keys of a moment return to where clients use them. An expired session or lock must not be valid there.
-func (m move) shortensTTLs() bool { return m.isPartial() && m.into == "" && !m.keepTTL }
-
 // writesItems reports whether the command writes the keys itself. A node's import replaces no key, and selects only by a prefix.
 func (m move) writesItems() bool {
 	return m.overwrite || m.database0 || m.allKeys && m.into == ""
@@ -241,7 +237,9 @@ func (a *app) verifyFirst(name string, backup io.ReadSeeker, m *move) error {
 // restoreVerified restores a backup that the command has verified, or that a node verifies.
 func (a *app) restoreVerified(ctx context.Context, c *client.Client, in io.Reader, length int64, m move) error {
 	if file, ok := in.(*os.File); ok { // the command writes the keys itself only from a file
-		readFile := func(check func(io.Reader) error) error { return check(io.NewSectionReader(file, 0, math.MaxInt64)) }
+		readFile := func(check func(io.Reader) error) error {
+			return check(m.age(io.NewSectionReader(file, 0, math.MaxInt64)))
+		}
 		if err := a.checkRestoreRights(ctx, c, &m, readFile); err != nil {
 			return err
 		}
@@ -275,19 +273,11 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 		return fmt.Errorf("%w\nNothing was restored", err)
 	}
 	moment.Select(m.selects)
-	if m.shortensTTLs() {
-		moment.ShortenTTLs(time.Now)
-		moment.MarkExpired(liverestore.HasEntryForm) // they show which keys are journals
-		if ahead := time.Until(moment.Time); ahead > time.Second {
-			_, _ = fmt.Fprintf(a.Stderr, "the restore point is %v ahead of this machine's clock, so TTLs are not shortened\n",
-				ahead.Round(time.Second))
-		}
-	}
-	readMoment := func(check func(io.Reader) error) error { return checkMerged(ctx, moment, m.prefix, check) }
+	readMoment := func(check func(io.Reader) error) error { return m.checkMerged(ctx, moment, m.prefix, check) }
 	if err := a.checkRestoreRights(ctx, c, &m, readMoment); err != nil {
 		return m.adviseMoment(err, f.at, moment)
 	}
-	readAll := func(check func(io.Reader) error) error { return checkMerged(ctx, moment, "", check) }
+	readAll := func(check func(io.Reader) error) error { return m.checkMerged(ctx, moment, "", check) }
 	if err := m.checkGroups(ctx, c, readAll); err != nil { // a node gets only the keys with the prefix, so it cannot see the other positions
 		return m.adviseMoment(err, f.at, moment)
 	}
@@ -308,8 +298,8 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	_ = backup.Close()
 	failed := <-merged
 	if err == nil {
-		if written.Expired > 0 {
-			report.addf("skipped %d keys that have expired since the restore point; --keep-ttl restores them", written.Expired)
+		if !m.isPartial() {
+			a.noteTokens(written)
 		}
 		return a.printReport(report)
 	}
@@ -320,11 +310,11 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 }
 
 // checkMerged calls check with a backup of the keys of a moment that have a prefix.
-func checkMerged(ctx context.Context, moment *archive.Moment, prefix string, check func(backup io.Reader) error) error {
+func (m move) checkMerged(ctx context.Context, moment *archive.Moment, prefix string, check func(backup io.Reader) error) error {
 	backup, w := io.Pipe()
 	checked := make(chan error, 1)
 	go func() {
-		checked <- check(backup)
+		checked <- check(m.age(backup))
 		_ = backup.Close() // ends the merge
 	}()
 	_, err := moment.Write(ctx, w, prefix, nil)
@@ -358,20 +348,25 @@ func (m move) adviseMoment(err error, at string, moment *archive.Moment) error {
 }
 
 // send sends a backup to the cluster, and reports what that brought.
-func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
-	backup, indexes := peekIndexes(backup)
-	if m.isPartial() && len(indexes) > 0 {
-		defer report.addf(indexesLeftOutNote, indexNames(indexes))
+func (m move) send(ctx context.Context, c *client.Client, source io.Reader, report *restoreReport) error {
+	backup := m.age(source)
+	var indexes []fieldindex.Definition
+	if backup.header != nil {
+		indexes = backup.header.Indexes
 	}
-	switch {
-	case m.writesItems():
-		return m.writeItems(ctx, c, backup, report)
-	case m.isPartial():
-		done, err := c.ImportBackupWith(ctx, backup, client.ImportBackupOptions{Prefix: m.prefix, Into: m.into, AllowRepeats: m.allowRepeats})
-		report.addf("restored %s; %d existed and were left as they are", contents(done.Keys, done.Bytes), done.Skipped)
-		report.addJournals(done.Journals)
+	restore := m.restoreWhole
+	if m.isPartial() {
+		restore = m.restorePart
+	}
+	if err := restore(ctx, c, backup, indexes, report); err != nil {
 		return err
 	}
+	m.reportTTLs(backup, report)
+	return nil
+}
+
+// restoreWhole restores a backup into an empty cluster. indexes are those of the backup.
+func (move) restoreWhole(ctx context.Context, c *client.Client, backup io.Reader, indexes []fieldindex.Definition, report *restoreReport) error {
 	own, _ := c.Indexes(ctx) // a cluster that cannot list them is restored all the same
 	done, err := c.Restore(ctx, backup)
 	report.addf("restored %s", contentsWithIndexes(done.Keys, done.Bytes, done.Indexes))
@@ -383,24 +378,28 @@ func (m move) send(ctx context.Context, c *client.Client, backup io.Reader, repo
 	return err
 }
 
-// peekIndexes returns the definitions in the header of a backup. whole yields the backup from its start.
-func peekIndexes(backup io.Reader) (whole io.Reader, _ []fieldindex.Definition) {
-	var header bytes.Buffer
-	file, err := backupfile.NewReader(io.TeeReader(backup, &header))
-	whole = io.MultiReader(&header, backup)
-	if err != nil {
-		return whole, nil // the restore names what is wrong
+// restorePart adds the selected keys of a backup to a live cluster. indexes are those of the backup.
+func (m move) restorePart(ctx context.Context, c *client.Client, backup io.Reader, indexes []fieldindex.Definition, report *restoreReport) error {
+	write := m.importItems
+	if m.writesItems() {
+		write = m.writeItems
 	}
-	defer file.Close()
-	return whole, file.Header.Indexes
+	if err := write(ctx, c, backup, report); err != nil || len(indexes) == 0 {
+		return err
+	}
+	own, err := c.Indexes(ctx)
+	if err == nil { // without the list, nothing is known to be absent
+		report.addAbsentIndexes(indexes, own)
+	}
+	return nil
 }
 
-func indexNames(indexes []fieldindex.Definition) string {
-	names := make([]string, len(indexes))
-	for i := range indexes {
-		names[i] = string(cli.AppendPlain(nil, indexes[i].Name))
-	}
-	return strings.Join(names, ", ")
+// importItems has a node write the selected keys.
+func (m move) importItems(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
+	done, err := c.ImportBackupWith(ctx, backup, client.ImportBackupOptions{Prefix: m.prefix, Into: m.into, AllowRepeats: m.allowRepeats})
+	report.addf("restored %s; %d existed and were left as they are", contents(done.Keys, done.Bytes), done.Skipped)
+	report.addJournals(done.Journals)
+	return err
 }
 
 // checkGroups returns an error if a restore into a live cluster would make a consumer group repeat effects. readBackup must call its

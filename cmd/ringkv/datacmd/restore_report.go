@@ -1,6 +1,7 @@
 package datacmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/liverestore"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
 // maxJournalsInError is how many journals the error of a restore names. The others get lines of their own before it.
@@ -26,7 +28,10 @@ const (
 	counterOmittedNote = "the prefix omits the counter of a journal, so its entries were restored as ordinary keys: " +
 		"for the whole journal, give its key as the prefix, without the last \"/\""
 
+	expiredNote = "skipped %d keys that have expired since the restore point; %s restores them"
+
 	indexesLeftOutNote = "a restore into a live cluster changes no index, so those of the backup were not created: %s"
+	indexesDifferNote  = "the cluster keeps its own definitions of these indexes, which differ from those of the backup: %s"
 	indexDroppedNote   = "the cluster's own index %s was dropped, because the backup has none of that name"
 
 	leftOutAdvice = "Nothing of them was restored, because that would mix two histories. " +
@@ -81,6 +86,32 @@ func (r *restoreReport) addJournals(j *api.RestoredJournals) {
 	if j.CounterOmitted {
 		r.lines = append(r.lines, counterOmittedNote)
 	}
+}
+
+// addAbsentIndexes names the indexes of a backup that a live cluster does not have in that form.
+func (r *restoreReport) addAbsentIndexes(backup []fieldindex.Definition, own []api.IndexStatus) {
+	var absent, different []string
+	for _, d := range backup {
+		name := string(cli.AppendPlain(nil, d.Name))
+		switch i := slices.IndexFunc(own, func(x api.IndexStatus) bool { return x.Name == d.Name }); {
+		case i < 0:
+			absent = append(absent, name)
+		case !isDefinedAs(own[i].Index, d):
+			different = append(different, name)
+		}
+	}
+	if len(absent) > 0 {
+		r.addf(indexesLeftOutNote, strings.Join(absent, ", "))
+	}
+	if len(different) > 0 {
+		r.addf(indexesDifferNote, strings.Join(different, ", "))
+	}
+}
+
+func isDefinedAs(x api.Index, d fieldindex.Definition) bool {
+	return x.Prefix == string(d.Prefix) && slices.EqualFunc(x.Fields, d.Fields, func(own api.IndexField, f fieldindex.Field) bool {
+		return own.Field == f.Pointer && cmp.Or(fieldindex.Type(own.Type), fieldindex.Text) == f.Type
+	})
 }
 
 // restartedText names the journals that have started again, and says what to do.

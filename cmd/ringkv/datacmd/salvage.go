@@ -1,6 +1,7 @@
 package datacmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +13,8 @@ import (
 )
 
 func (a *app) salvageCommand() *cobra.Command {
-	var out, temp string
+	var temp string
+	var file cli.OutFile
 	cmd := &cobra.Command{
 		Use:   "salvage DIR...",
 		Short: "Make a backup from the data directories of stopped nodes",
@@ -26,30 +28,50 @@ of each partition. If that replica is damaged, the other replicas and the raft
 log fill its gaps. Standard error says what may be missing or outdated. Restore
 the file into a new cluster with "ringkv restore".
 
+The exit code is 4 if the backup was written, but the command has found a loss.
+With exit code 0, the last writes may still be missing, if only the lost nodes
+had them.
+
+The command refuses an existing output file, unless you add --overwrite.
 Nothing is written to the directories. The command works on a copy, which needs
 as much free space as the data.`,
-		Example:           cli.Examples("ringkv salvage /var/lib/ringkv > ringkv.backup", "ringkv salvage -o ringkv.backup /mnt/n1/ringkv /mnt/n2/ringkv"),
+		Example:           cli.Examples("ringkv salvage /var/lib/ringkv -o salvaged.backup", "ringkv salvage -o salvaged.backup /mnt/n1/ringkv /mnt/n2/ringkv"),
 		Args:              cli.UsageArgs(cobra.MinimumNArgs(1)),
 		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, dirs []string) error {
-			toStdout := out == "" || a.IsStdout(out)
-			if toStdout && output.IsTerminal(a.Stdout) {
+			if a.isToStdout(&file) && output.IsTerminal(a.Stdout) {
 				return cli.UsageError(cmd, errors.New("a backup is not for a terminal: name a file with --output"))
 			}
-			write := func(w io.Writer) error { return a.salvage(cmd.Context(), dirs, temp, w) }
-			if toStdout {
-				return write(a.Stdout)
-			}
-			if err := cli.ToFile(cmd.Context(), out, write); err != nil {
-				return fmt.Errorf("no backup was written: %w", err)
-			}
-			return nil
+			return a.salvageTo(cmd.Context(), dirs, temp, &file)
 		},
 	}
-	cmd.Flags().StringVarP(&out, "output", "o", "", "file to write (default: standard output)")
+	cmd.Flags().StringVarP(&file.Name, "output", "o", "", "file to write (default: standard output)")
+	file.AddOverwrite(cmd)
 	tempFlag(cmd, &temp)
 	cli.FileFlags(cmd, "output")
 	return cmd
+}
+
+func (a *app) isToStdout(file *cli.OutFile) bool { return file.Name == "" || a.IsStdout(file.Name) }
+
+// salvageTo writes the backup. It reports a loss only afterwards, because the backup has all that is left.
+func (a *app) salvageTo(ctx context.Context, dirs []string, temp string, file *cli.OutFile) error {
+	foundLoss := false
+	write := func(w io.Writer) (err error) {
+		foundLoss, err = a.salvage(ctx, dirs, temp, w)
+		return err
+	}
+	if a.isToStdout(file) {
+		if err := write(a.Stdout); err != nil {
+			return err
+		}
+	} else if err := file.Write(ctx, write); err != nil {
+		return fmt.Errorf("no backup was written: %w", err)
+	}
+	if foundLoss {
+		return &cli.CodedError{Code: cli.ExitCondition, Err: errors.New(`the backup was written and can be restored, but it lacks data: see "What may be missing" above`)}
+	}
+	return nil
 }
 
 func tempFlag(cmd *cobra.Command, temp *string) {

@@ -13,7 +13,7 @@ import (
 )
 
 // salvage writes a backup of what the nodes' directories have, and reports on standard error what it may lack.
-func (a *app) salvage(ctx context.Context, dirs []string, temp string, w io.Writer) (err error) {
+func (a *app) salvage(ctx context.Context, dirs []string, temp string, w io.Writer) (foundLoss bool, err error) {
 	var nodes []*offline.Node
 	defer func() {
 		for _, n := range nodes {
@@ -26,7 +26,7 @@ func (a *app) salvage(ctx context.Context, dirs []string, temp string, w io.Writ
 			if len(dirs) > 1 {
 				err = fmt.Errorf("%w\nIf you leave it out, the other directories may be enough", err)
 			}
-			return err
+			return false, err
 		}
 		nodes = append(nodes, n)
 	}
@@ -34,11 +34,11 @@ func (a *app) salvage(ctx context.Context, dirs []string, temp string, w io.Writ
 	r, err := offline.Salvage(ctx, nodes, io.MultiWriter(w, p))
 	p.End()
 	if err != nil {
-		return err
+		return false, err
 	}
 	has := contentsWithIndexes(r.Keys, r.Bytes, r.Indexes)
 	_, _ = fmt.Fprintf(a.Stderr, "Salvaged %s.\n%s", has, r.Text(nodes, time.Now())) // the backup is complete without it
-	return nil
+	return r.FoundLoss(nodes), nil
 }
 
 // openStopped copies the directory of a stopped node and opens the copy.

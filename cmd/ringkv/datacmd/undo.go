@@ -14,21 +14,31 @@ var errYesWithoutUndo = errors.New("--yes is only for --undo: leave it out")
 
 // undoRestore cancels a restore, or gives a standby up. After the loss of the source and its archive, a standby is the only copy.
 func (a *app) undoRestore(ctx context.Context, c *client.Client, yes bool) error {
-	if yes {
-		return c.GiveUpRestore(ctx)
+	cluster, err := c.Cluster(ctx) // before the question, so that the answer applies to no other cluster
+	if err != nil {
+		return err
 	}
 	s, err := c.StandbyProgress(ctx)
 	if err != nil {
 		return err
 	}
-	if s.State == api.StandbyFollowing && s.Applied != nil {
-		a.Warn(fmt.Sprintf("this cluster is a standby with the data of %s. If its source and the archive are lost, it has the only copy",
-			archive.FormatTime(s.Applied.Time)))
+	if s.State != api.StandbyFollowing && s.State != api.StandbyPromoting {
+		return c.GiveUpRestore(ctx)
+	}
+	if !yes && s.State == api.StandbyFollowing { // the cluster refuses once a promotion has begun
+		a.Warn(fmt.Sprintf("this cluster is a standby with %s. If its source and the archive are lost, it has the only copy", standbyData(&s)))
 		if err := a.Confirm(ctx, "Delete all its keys?"); err != nil {
 			return err
 		}
 	}
-	return c.GiveUpRestore(ctx)
+	return c.GiveUpStandby(ctx, cluster.ClusterID)
+}
+
+func standbyData(s *api.Standby) string {
+	if s.Applied == nil {
+		return "a part of its first restore point"
+	}
+	return "the data of " + archive.FormatTime(s.Applied.Time)
 }
 
 // undoSuspension resumes the cluster. It has no connection to its standbys, so only the operator knows of a failover.

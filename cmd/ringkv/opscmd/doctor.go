@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -81,8 +80,11 @@ func (a *app) doctor(cmd *cobra.Command, path string, profile time.Duration) err
 	if profile != 0 && (profile < time.Second || profile > api.MaxProfileSeconds*time.Second) {
 		return cli.UsageError(cmd, fmt.Errorf("--profile %v: must be from 1s to %ds", profile, api.MaxProfileSeconds))
 	}
-	if _, err := os.Lstat(path); err == nil && path != "-" {
-		return cli.UsageError(cmd, fmt.Errorf("%s exists: name a new file", path))
+	file, toStdout := cli.OutFile{Name: path}, path == cli.Stream || a.IsStdout(path)
+	if !toStdout {
+		if err := file.Check(); err != nil {
+			return err
+		}
 	}
 	tlsConfig, token, err := a.Credentials()
 	if err != nil {
@@ -100,13 +102,13 @@ func (a *app) doctor(cmd *cobra.Command, path string, profile time.Duration) err
 		return fmt.Errorf("%w: %s: %s\nName a running node with --node. Secured ones need --secret-file, or --ca and --token-file",
 			client.ErrUnavailable, nodes[0].addr, strings.Join(nodes[0].missing, "; "))
 	}
-	if path == "-" {
+	if toStdout {
 		if err := r.write(a.Stdout); err != nil {
 			return err
 		}
 		return printReport(a.Stderr, r, "The file")
 	}
-	if err := cli.ReplaceFile(path, r.write); err != nil {
+	if err := file.Write(cmd.Context(), r.write); err != nil {
 		return err
 	}
 	return printReport(a.Stdout, r, path)

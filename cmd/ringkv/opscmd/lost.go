@@ -21,7 +21,7 @@ func (a *app) lostCommand() *cobra.Command {
 		Short: "Show the keys that all replicas have lost, and accept their loss",
 		Long: `Show the keys that damaged partitions have lost on all their replicas. Requests
 for these keys fail, and so do backups. Without --yes, the command changes
-nothing.
+nothing, and exits with 4 if it shows a damaged partition.
 
 With --yes, accept the loss: the keys are dropped, and can be written again.
 This cannot be undone. Every key that some replica can still read is kept, and
@@ -76,14 +76,22 @@ func (a *app) lost(ctx context.Context, c *client.Client, ids []string, yes bool
 		return err
 	}
 	switch refused := len(losses) - len(ids); {
-	case !yes && len(ids) > 0:
-		return a.Printf("Nothing was changed. To accept this loss permanently: ringkv lost %s --yes\n", strings.Join(ids, " "))
 	case !yes:
-		return nil
+		return a.leaveLosses(ids)
 	case refused > 0:
 		return errors.Join(a.giveUpLosses(ctx, c, ids), fmt.Errorf("no loss was accepted in %s; see above", cli.Counted(refused, "partition")))
 	}
 	return a.giveUpLosses(ctx, c, ids)
+}
+
+// leaveLosses ends a command that has only shown losses. ids are those that can be accepted.
+func (a *app) leaveLosses(ids []string) error {
+	if len(ids) > 0 {
+		if err := a.Printf("Nothing was changed. To accept this loss permanently: ringkv lost %s --yes\n", strings.Join(ids, " ")); err != nil {
+			return err
+		}
+	}
+	return cli.CommandExit(cli.ExitCondition) // the output has the reason
 }
 
 // salvageAdvice returns lines that say what "ringkv salvage" would save of the lost keys. It is empty if no key is lost.

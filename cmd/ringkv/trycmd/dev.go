@@ -139,7 +139,7 @@ func (a *app) dev(ctx context.Context, f *devFlags) (err error) {
 	}
 	var access devAccess
 	if f.secure {
-		if access, err = secureDev(dir, nodes); err != nil {
+		if access, err = secureDev(ctx, dir, nodes); err != nil {
 			return err
 		}
 	}

@@ -1,14 +1,18 @@
 package trycmd
 
 import (
+	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
 	"github.com/ringkv/ringkv/internal/secret"
 )
@@ -24,7 +28,7 @@ type devAccess struct {
 }
 
 // secureDev secures the nodes with the secret in dir, which it creates if there is none, and writes the files for clients.
-func secureDev(dir string, nodes []localcluster.Node) (devAccess, error) {
+func secureDev(ctx context.Context, dir string, nodes []localcluster.Node) (devAccess, error) {
 	dir, err := filepath.Abs(dir) // so that the commands work in every directory
 	if err != nil {
 		return devAccess{}, err
@@ -47,7 +51,12 @@ func secureDev(dir string, nodes []localcluster.Node) (devAccess, error) {
 		{a.curlFile, fmt.Sprintf("cacert = \"%s\"\nheader = \"Authorization: Bearer %s\"\n", quoted, password)},
 		{a.passwordFile, password + "\n"},
 	} {
-		if err := os.WriteFile(file.path, []byte(file.text), 0o600); err != nil {
+		out := cli.OutFile{Name: file.path, MayReplace: func(existing io.Reader) error { return checkDerived(existing, secrets) }}
+		err := out.Write(ctx, func(w io.Writer) error {
+			_, err := io.WriteString(w, file.text)
+			return err
+		})
+		if err != nil {
 			return devAccess{}, err
 		}
 	}
@@ -55,6 +64,20 @@ func secureDev(dir string, nodes []localcluster.Node) (devAccess, error) {
 		nodes[i].Flags = append(nodes[i].Flags, "--secret-file", a.secretFile)
 	}
 	return a, nil
+}
+
+// checkDerived returns an error unless a file has the password or the certificate of one of the secrets, as those of an earlier run do.
+func checkDerived(file io.Reader, secrets []secret.Secret) error {
+	text, err := io.ReadAll(io.LimitReader(file, 1<<20))
+	if err != nil {
+		return err
+	}
+	for _, s := range secrets {
+		if bytes.Contains(text, []byte(s.Operator())) || bytes.Contains(text, secret.CA([]secret.Secret{s})) {
+			return nil
+		}
+	}
+	return errors.New("it was not made from the cluster.secret beside it")
 }
 
 // ownSecrets reads the secret file of a local cluster, and first creates it if there is none.

@@ -3,6 +3,8 @@ package trycmd
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 )
 
@@ -24,6 +26,25 @@ func TestDevEndsQuietly(t *testing.T) {
 		cluster.ended <- errors.New("node n3 has left the cluster")
 		if err := untilStopped(ctx, cluster, 3, true); err != nil || cluster.printed != "\nstopping all nodes\n" {
 			t.Fatalf("untilStopped returned %v and printed %q", err, cluster.printed)
+		}
+	}
+}
+
+func TestSecureDevReplacesOnlyItsOwnFiles(t *testing.T) {
+	for _, name := range []string{"ca.pem", "curl.conf", "password"} {
+		dir := t.TempDir()
+		for range 2 {
+			if _, err := secureDev(t.Context(), dir, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte("foreign"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := secureDev(t.Context(), dir, nil)
+		if got, _ := os.ReadFile(path); err == nil || string(got) != "foreign" {
+			t.Errorf("%s has %.20q: %v", name, got, err)
 		}
 	}
 }

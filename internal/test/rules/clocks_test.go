@@ -21,7 +21,8 @@ var timeless = []string{"ring", "txn",
 // wallClocks are the files that may convert wall-clock time to a number, and what for. Correctness must not depend on it, with
 // the exceptions that docs/configuration.md states.
 var wallClocks = map[string]string{
-	"cluster/backup/backups/floor.go":         "the exception: the first version after a restore, so that a second restore of a file repeats none",
+	"cluster/backup/backups/floor.go":         "the exception: the first version after a restore, so that a later restore repeats none",
+	"cmd/ringkv/archive/moment.go":            "the same exception: whether the versions in an archive have begun at the clock",
 	"cluster/requests/reports/reports.go":     "the lag in a report, for a warning and a metric",
 	"cluster/backup/backups/standby.go":       "the time of a standby's data, for a warning and a metric",
 	"storage/changelog/names.go":              "how long the names of changed keys stay; without them an archive copies more",

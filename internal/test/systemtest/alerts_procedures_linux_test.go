@@ -57,7 +57,8 @@ func (w *alertWatch) neglectStandby(c *client.Client) {
 	}
 	w.wants("RingkvStandbyBehind")
 	w.wants("RingkvStandbyFailing")
-	if err := c.GiveUpRestore(t.Context()); err != nil {
+	own, err := c.Cluster(t.Context())
+	if err := errors.Join(err, c.GiveUpStandby(t.Context(), own.ClusterID)); err != nil {
 		t.Fatal(err)
 	}
 }

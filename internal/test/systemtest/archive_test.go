@@ -180,7 +180,7 @@ func checkMoments(a *fleet.Archiver, l *load) (moments int) {
 	t, file := a.Fleet.T, filepath.Join(a.Fleet.T.TempDir(), "moment.backup")
 	for _, name := range a.Files() {
 		number, _, _ := strings.Cut(filepath.Base(name), "-")
-		out, err := a.Command(a.Fleet, "archive", "extract", a.Target, file, "--at", number).CombinedOutput()
+		out, err := a.Command(a.Fleet, "archive", "extract", a.Target, file, "--at", number, "--overwrite").CombinedOutput()
 		if err != nil && strings.Contains(string(out), "full backup is not complete") {
 			continue
 		} else if err != nil {

@@ -46,7 +46,7 @@ func testLostKeyIsGivenUp(t *testing.T, kind rot.Kind) {
 	const salvage = `"ringkv salvage" .* save .*\n.*\n`
 	backup := filepath.Join(t.TempDir(), "ringkv.backup")
 	want(false, advice, "get", "{a}/long")
-	want(true, `^partition \d+: would drop 1 key, keeping 1\n  key "\{a\}/long"\n`+salvage+`Nothing was changed\..*ringkv lost \d+-\w{12} --yes\n$`,
+	want(false, `^partition \d+: would drop 1 key, keeping 1\n  key "\{a\}/long"\n`+salvage+`Nothing was changed\..*ringkv lost \d+-\w{12} --yes\n$`,
 		"lost")
 	want(false, advice, "delete", "{a}/long")
 	want(false, "", "backup", backup)

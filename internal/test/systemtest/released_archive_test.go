@@ -94,7 +94,7 @@ func wantRestored(a *fleet.Archiver, at string, want, replies map[string]string)
 	redis := openRedisPort(f)
 	f.StartReady(0)
 	defer f.Nodes[0].Kill()
-	a.Must(f, "restore", a.Target, "--at", at)
+	a.Must(f, "restore", a.Target, "--at", at, "--keep-ttl")
 	if got := describeKeys(f); !maps.Equal(got, want) {
 		t.Errorf("restored at %s:\n%q\nwant\n%q", at, got, want)
 	}

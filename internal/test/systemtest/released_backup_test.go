@@ -27,7 +27,7 @@ func TestReleasedBackups(t *testing.T) {
 			file, keys := releasedBackup(t, dir)
 			f, _ := fleet.StartCluster(t, 1, "--partitions", "2")
 			f.Ringkv("backup", "verify", file)
-			f.Ringkv("restore", file)
+			f.Ringkv("restore", file, "--keep-ttl")
 			wantKeys(f, keys)
 		})
 	}

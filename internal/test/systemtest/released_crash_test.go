@@ -164,18 +164,19 @@ func TestReleasedInterruptedRestore(t *testing.T) {
 	t.Parallel()
 	withReleasedCrashes(t, crashInRestore, func(t *testing.T, dir string, r *crashRecord) {
 		for _, end := range []struct {
-			name, argument string
-			keys           map[string]string
+			name string
+			args []string
+			keys map[string]string
 		}{
-			{"finish", filepath.Join(dir, restoredFile), r.Keys},
-			{"undo", "--undo", nil},
+			{"finish", []string{"restore", filepath.Join(dir, restoredFile), "--keep-ttl"}, r.Keys},
+			{"undo", []string{"restore", "--undo"}, nil},
 		} {
 			t.Run(end.name, func(t *testing.T) {
 				f, c := openCrash(t, dir)
 				if _, err := f.ClientOf(0).Get(t.Context(), bulkKey(0)); !errors.Is(err, api.ErrRestoring) {
 					t.Errorf("a get during the restore: %v, want it refused", err)
 				}
-				f.Ringkv("restore", end.argument)
+				f.Ringkv(end.args...)
 				wantKeys(f, end.keys)
 				for i := range bulkKeys {
 					if _, err := c.Put(t.Context(), bulkKey(i), []byte("new")); err != nil {

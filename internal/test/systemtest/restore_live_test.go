@@ -70,7 +70,7 @@ func TestRestoreUndoesFlush(t *testing.T) {
 
 	file := filepath.Join(t.TempDir(), "moment.backup")
 	a.Must(f, "archive", "extract", dir, file, "--at", "latest")
-	if report := a.Must(f, "restore", file, "--all-keys"); !strings.Contains(report, "restored 1 keys; 5 existed") {
+	if report := a.Must(f, "restore", file, "--all-keys"); !strings.Contains(report, "restored 0 keys; 5 existed and were left as they are\nskipped 1 keys") {
 		t.Errorf("from a backup file: %s", report)
 	}
 }
@@ -106,10 +106,10 @@ func TestRestoreOfOneDatabase(t *testing.T) {
 	}{
 		{moment, "--database 0", "skipped 1 keys", ":1 :40 :0, " + untouched + ", " + untouched},
 		{moment, "--database 0 --overwrite", "restored 2 keys", ":1 :100 :0, " + untouched + ", " + untouched},
-		{backup, "--database 0 --overwrite", "restored 3 keys", ":1 :100 :0, " + untouched + ", " + untouched},
+		{backup, "--database 0 --overwrite", "restored 2 keys", ":1 :100 :0, " + untouched + ", " + untouched},
 		{moment, "--database 0 --into old:", "restored 3 keys", ":0 :40 :1, " + untouched + ", " + untouched},
 		{moment, "--database 1", "skipped 1 keys", untouched + ", :1 :40 :0, " + untouched},
-		{backup, "--database 012 --overwrite", "restored 3 keys", untouched + ", " + untouched + ", :1 :100 :0"},
+		{backup, "--database 012 --overwrite --keep-ttl", "restored 3 keys", untouched + ", " + untouched + ", :1 :100 :0"},
 		{moment, "--database 1 --prefix bal --overwrite", "restored 1 keys", untouched + ", :0 :100 :0, " + untouched},
 		{moment, "--database 1 --into old:", "restored 3 keys", untouched + ", :0 :40 :1, " + untouched},
 		{moment, "--all-keys --overwrite", "restored 6 keys", ":1 :100 :0, :1 :100 :0, :1 :100 :0"},

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -52,8 +53,13 @@ func testSalvageDrill(t *testing.T) {
 	left := old.Nodes[l.faults.IntN(3)]
 	was := hashOf(t, left.Dir)
 	file := filepath.Join(t.TempDir(), "ringkv.backup")
-	out, err := exec.Command(fleet.Binary(t), "salvage", left.Dir, "-o", file).CombinedOutput()
-	if err != nil {
+	salvage := exec.Command(fleet.Binary(t), "salvage", left.Dir, "-o", file)
+	out, err := salvage.CombinedOutput()
+	wantCode := 0
+	if regexp.MustCompile(`is partially applied|was left out|Answers for`).Match(out) { // the kills may have hit a commit
+		wantCode = 4
+	}
+	if salvage.ProcessState.ExitCode() != wantCode {
 		t.Fatalf("salvage: %v\n%s", err, out)
 	}
 	t.Logf("%s", out)
@@ -142,7 +148,7 @@ func TestStoppedDirectories(t *testing.T) {
 	var released []run
 	for i, archive := range archives {
 		if filepath.Base(archive) == "damaged.tar.gz" {
-			released = append(released, run{fmt.Sprintf("salvage released%d -o a", i), 0, `may be missing or outdated: "value/lost"`},
+			released = append(released, run{fmt.Sprintf("salvage released%d -o a", i), 4, `may be missing or outdated: "value/lost"`},
 				run{fmt.Sprintf("check released%d", i), 1, "partition 0: a damaged table"})
 			continue
 		}
@@ -156,14 +162,14 @@ func TestStoppedDirectories(t *testing.T) {
 		{"salvage released0 empty -o a", 1, "is empty"},
 		{"salvage none -o a", 1, "no such file"},
 		{"salvage " + running.Nodes[0].Dir + " -o a", 1, "stop it first"},
-		{"salvage bad-log -o a", 0, "The newest writes of n1"},
+		{"salvage bad-log -o a", 4, "The newest writes of n1"},
 		{"salvage no-name -o a", 0, "Nothing is missing."},
 		{"salvage bad-table -o a", 0, "000002.sst is damaged at offset"},
 		{"salvage log-bit -o a", 0, "Nothing is missing."},
 		{"salvage bad-state -o a", 0, "Nothing is missing."},
-		{"salvage zero-log -o a", 0, "The newest writes of n1"},
+		{"salvage zero-log -o a", 4, "The newest writes of n1"},
 		{"salvage zero-state -o a", 0, "Nothing is missing."},
-		{"salvage zero-table -o a", 0, "000002.sst is damaged at offset"},
+		{"salvage zero-table -o a", 4, "000002.sst is damaged at offset"},
 		{"check zero-log", 1, "0000000001.seg is damaged"},
 		{"check zero-state", 1, "STATE is damaged"},
 		{"check zero-table", 1, "000002.sst is damaged at offset"},
@@ -174,6 +180,7 @@ func TestStoppedDirectories(t *testing.T) {
 		{"check no-name", 1, "node.json is damaged"},
 		{"check " + running.Nodes[0].Dir, 1, "stop it first"},
 	}...) {
+		_ = os.Remove(at("a")) // of the last salvage
 		cmd := exec.Command(fleet.Binary(t), strings.Fields(c.args)...)
 		cmd.Dir = dir
 		out, _ := cmd.CombinedOutput()

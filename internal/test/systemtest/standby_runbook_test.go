@@ -137,7 +137,7 @@ func testSalvageOfAHalfLoadedStandby(t *testing.T) {
 	restored, c := fleet.StartCluster(t, 1, "--partitions", "2")
 	s.actual = append(s.actual, "site-b", s.standby.Nodes[0].Dir, "127.0.0.1:9082", restored.Nodes[0].HTTP)
 	salvage := s.commands(standbyReference, "If a restore point is half loaded", 4)
-	s.run(salvage[0], 0, "transactions may be torn")
+	s.run(salvage[0], 4, "transactions may be torn")
 	for _, line := range salvage[1:] {
 		s.run(line, 0, "")
 	}

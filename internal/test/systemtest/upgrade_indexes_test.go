@@ -113,7 +113,7 @@ func TestBackupWithIndexesInReleasedBuild(t *testing.T) {
 	}
 	wantOutput(source, ", 1 index\n", "backup", file)
 	wantOutput(source, ", 1 index, taken", "backup", "verify", file)
-	wantOutput(source, "those of the backup were not created: depots", "restore", file, "--prefix", "parcels/00", "--into", "copy/")
+	wantOutput(source, "restored 10 keys", "restore", file, "--prefix", "parcels/00", "--into", "copy/")
 	if keys := wantAllByDepot(source, c); keys != storedParcels+10 {
 		t.Errorf("the source has %d keys after the import of 10", keys)
 	}

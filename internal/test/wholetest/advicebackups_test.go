@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"maps"
 	"strings"
 	"time"
 
@@ -192,16 +193,38 @@ func interruptPromotion(a *adviser) {
 func interruptUndo(a *adviser) {
 	s := a.addStandby()
 	s.stopFollower()
+	own, err := a.at().admin.Cluster(a.within(time.Minute))
+	a.must(err)
 	undo := func(ctx context.Context, c archive.StandbyCluster) {
 		noticed, _ := c.(*noticedCluster)
 		routine.Signal(noticed.sent)
-		_ = noticed.GiveUpRestore(ctx)
+		_ = noticed.GiveUpStandby(ctx, own.ClusterID)
 	}
-	for delay := time.Duration(0); a.interrupt(delay, undo).State == api.StandbyFollowing && !a.failed(); delay += time.Millisecond {
-		a.event("the undo had not begun after %v", delay)
+	// The other partitions follow the first after one fsync. A loss of power keeps a random part of what is not synced, so it may keep all.
+	for delay, attempts := time.Duration(0), 0; attempts < 100 && !a.failed(); attempts++ {
+		state := a.interrupt(delay, undo).State
+		if state == api.StandbyUndoing {
+			break
+		}
+		a.event("the standby was %s after %v", state, delay)
+		if state == api.StandbyFollowing {
+			delay += time.Millisecond
+			continue
+		}
+		stopFollower := a.world.follow(s.archive, a.operator())
+		a.awaitStandby()
+		stopFollower()
+		delay -= time.Millisecond
 	}
+	atSource := maps.Clone(a.written)
 	a.remedies[`if "ringkv restore --undo" has ended, run it again`] = func() {
 		a.must(a.at().admin.GiveUpRestore(a.within(time.Minute)))
+		for key := range a.written { // a partition whose undo was complete has taken writes, and a new standby needs an empty cluster
+			if _, ok := atSource[key]; !ok {
+				a.must(a.at().admin.Delete(a.within(time.Minute), key))
+			}
+		}
+		a.written = atSource
 		a.returnToSource(s)
 	}
 }
