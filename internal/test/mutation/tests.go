@@ -53,6 +53,7 @@ func tests() []test {
 		rapid("cluster/replication/readindex", "TestReadsAreLinearizable"),
 		rapid("cluster/replication/lockqueue", "TestNoDeadlock"),
 		rapid("cmd/ringkv/archive", "TestMomentsAgainstModel"),
+		once("cluster/backup/backups", "TestRecordOfASuccessorIsFinal"),
 		once("cluster/replication/replica", "TestNoStepGivesAZoneHalfOfTheVotes"),
 		once("cluster/replication/keyread", "TestEveryHazardAtEveryStep"),
 		once("api/redis/keyspace", "TestEveryQueueIsSerial"),
