@@ -16,6 +16,7 @@ const switchoverPoll = 200 * time.Millisecond
 // reachNewest loads steps up to the newest restore point. In a switchover it waits until that carries the suspension.
 func (f *feed) reachNewest(ctx context.Context) error {
 	polledAt := f.at.Name
+	f.unloadable = nil
 	f.passed = f.passed || f.at.suspension == f.planned
 	for reached := false; !reached; {
 		f.hurry()
@@ -69,7 +70,7 @@ func (f *feed) passLastFiles(ctx context.Context, idle noStepError) (reached boo
 	case hasLaterBackup:
 		return false, f.loadNewest(ctx, errors.New("the archive's last full backup has vanished: run the command again"))
 	case !errors.Is(idle.error, errNoNewFile):
-		f.log.Warn("the archive's newest files cannot be restored, so their writes are lost", "error", idle.error)
+		f.unloadable = idle.error
 	}
 	return true, nil
 }

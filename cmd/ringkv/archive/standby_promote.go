@@ -46,6 +46,7 @@ type Promoted struct {
 	Suspension   string        // the ID that At carries, if that is known
 	Keys         uint64        // of the restore point; 0 if Already
 	FirstVersion api.Version   // 0 before the seal
+	Unloadable   error         // why the archive's newest files cannot be restored, so that their writes are lost; nil if there are none
 	Already      bool          // the promotion was complete before this call
 }
 
@@ -132,6 +133,9 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	result.Age = p.age()
 	if already {
 		return result, nil
+	}
+	if p.Source == "" { // a switchover waits for all writes
+		result.Unloadable = p.feed.unloadable
 	}
 	if at.suspension != "" && p.Suspension == "" {
 		p.Logger.Warn("the source is suspended: if another site has taken over, this standby lacks all writes since then", "suspension", at.suspension)

@@ -106,7 +106,7 @@ func TestStandbyFollowsAReplicatedBucket(t *testing.T) {
 	}
 }
 
-// This test passes. One file has not arrived, but ten minutes of later ones have. It logs what a failover then says.
+// One file has not arrived, but ten minutes of later ones have. A failover must report their loss.
 func TestFailoverBeforeALateFile(t *testing.T) {
 	withStandby(t, func(t *testing.T, w *world, s *standby) {
 		missing := ""
@@ -122,7 +122,9 @@ func TestFailoverBeforeALateFile(t *testing.T) {
 		cfg := s.config()
 		cfg.Target = r.memory
 		result, err := archive.Promote(t.Context(), cfg, archive.PromoteOptions{})
-		t.Logf("promoted %v back, error %v; %s is missing\n%s", time.Since(result.At.Time).Round(time.Second), err, missing, &s.log)
+		if err != nil || result.Unloadable == nil {
+			t.Errorf("%s is missing, and the result is %+v, %v\n%s", missing, result, err, &s.log)
+		}
 	})
 }
 

@@ -170,7 +170,7 @@ func TestPromotionBeforeAGapThatNothingCloses(t *testing.T) {
 		w.work(3)
 		w.stop()
 		result, err := s.promote(archive.PromoteOptions{})
-		if err != nil || !result.At.Time.Equal(before) || !strings.Contains(s.log.String(), "their writes are lost") {
+		if err != nil || !result.At.Time.Equal(before) || result.Unloadable == nil {
 			t.Errorf("promoted at %v, want %v: %v\n%s", result.At.Time, before, err, &s.log)
 		}
 	})

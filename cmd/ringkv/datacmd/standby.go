@@ -114,7 +114,8 @@ to begin more than 10 minutes later, but does not limit its own duration.
 The exit code is 4 if the standby differs from its restore point in the number
 or size of its keys, or if the archive no longer has that restore point.
 --force promotes it anyway, even if the archive is damaged, deleted or has ended,
-and prints each check that it waives.
+and prints each check that it waives. If a missing file only keeps the archive's
+newest files from being loaded, the command promotes, and then exits with 4.
 
 If the archive cannot be reached, --without-archive promotes the standby as it
 is. The source's access tokens are then lost.
@@ -228,6 +229,9 @@ func describePromoted(p archive.Promoted) string {
 
 // confirmFailover asks whether the old site has stopped. Without an answer, nothing is promoted.
 func (a *app) confirmFailover(ctx context.Context, p archive.Promoted) error {
+	if p.Unloadable != nil {
+		a.Warn(lossOf(p).Error())
+	}
 	agreed, err := a.Ask(ctx, describePromoted(p)+"\nLater writes will be lost. If clients still write to the source, the two sites will diverge.\n"+
 		"Are all clients of the source stopped?")
 	if !output.IsTerminal(a.Stdin) { // no echo has ended the line
@@ -258,5 +262,12 @@ func (a *app) printPromoted(p archive.Promoted, dryRun bool) error {
 		outcome = "dry run: the standby can be promoted, with " + keys
 	}
 	result := promotedJSON{archive.FormatTime(p.At.Time), p.At.Number, p.Suspension, p.Already || !dryRun, p.FirstVersion}
-	return a.PrintResult(result, "%s\n%s\n", describePromoted(p), outcome)
+	if err := a.PrintResult(result, "%s\n%s\n", describePromoted(p), outcome); err != nil || p.Unloadable == nil {
+		return err
+	}
+	return &cli.CodedError{Code: cli.ExitCondition, Err: lossOf(p)}
+}
+
+func lossOf(p archive.Promoted) error {
+	return fmt.Errorf("the archive's newest files cannot be restored, so this restore point lacks their writes: %v", p.Unloadable)
 }
