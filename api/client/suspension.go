@@ -23,7 +23,8 @@ func (c *Client) EndSuspension(ctx context.Context) error {
 	return c.endSuspension(ctx, api.PathSuspension)
 }
 
-// ForceEndSuspension is EndSuspension even after a switchover. It is for a standby that is lost for good.
+// ForceEndSuspension is EndSuspension even after a switchover. It is for a standby that is lost for good, and for a cluster whose
+// partition 0 has no leader.
 func (c *Client) ForceEndSuspension(ctx context.Context) error {
 	return c.endSuspension(ctx, api.PathSuspension+"?"+api.QueryForce)
 }
@@ -42,7 +43,8 @@ func (c *Client) Switchover(ctx context.Context) (api.Switchover, error) {
 	return fetchUntimed[api.Switchover](ctx, c, "switchover", http.MethodGet, api.PathSwitchover, nil)
 }
 
-// BeginSwitchover is Suspend, but CancelSwitchover may end a suspension that it begins. Errors: as Suspend, and ErrUpgradePending.
+// BeginSwitchover is Suspend, but CancelSwitchover may end a suspension that it begins. Errors: as Suspend, ErrUpgradePending, and
+// ErrConflict if ForceEndSuspension has missed the record of a successor.
 func (c *Client) BeginSwitchover(ctx context.Context) (api.Switchover, error) {
 	return fetchUntimed[api.Switchover](ctx, c, "begin switchover", http.MethodPost, api.PathSwitchover, nil)
 }

@@ -2455,7 +2455,9 @@ paths:
       operationId: beginSwitchover
       tags: [cluster]
       summary: Suspend the cluster for a switchover
-      description: It works like `PUT /v1/admin/suspension`, but suspends nothing unless all partitions answer.
+      description: >-
+        It works like `PUT /v1/admin/suspension`, but suspends nothing unless all partitions answer. Once a successor is recorded, it only
+        returns the state.
       responses:
         "200":
           description: All partitions are suspended.

@@ -42,7 +42,8 @@ func switchoverOf(res command.Result) standby.Switchover {
 }
 
 // BeginSwitchover suspends the cluster, beginning with partition 0. Unlike Suspend, it does nothing unless all partitions answer, because
-// the switchover could not finish. Errors: as Suspend, and keys.ErrUpgradePending.
+// the switchover could not finish. Once a successor is recorded, it changes nothing, and needs only partition 0.
+// Errors: as Suspend, standby.ErrConflict, and keys.ErrUpgradePending.
 func (r *Restorer) BeginSwitchover(ctx context.Context) (standby.Switchover, error) {
 	if err := r.checkSwitchovers(); err != nil {
 		return standby.Switchover{}, err
@@ -51,14 +52,24 @@ func (r *Restorer) BeginSwitchover(ctx context.Context) (standby.Switchover, err
 	if err != nil {
 		return standby.Switchover{}, err
 	}
+	state := switchoverOf(e.results[decider])
 	switch failed := e.failed(); {
+	case state.Successor != "" && e.deciderLags():
+		return standby.Switchover{}, fmt.Errorf("%w: the cluster was resumed by force while partition 0 had no leader, so it may have "+
+			"newer writes than cluster %s. Resume that partition too with %s", standby.ErrConflict, state.Successor, forceCommand)
+	case state.Successor != "":
+		return state, nil
 	case len(failed) > 0:
 		return standby.Switchover{}, fmt.Errorf("%w: %v", router.ErrUnavailable, failed[0])
 	case e.restoring():
 		return standby.Switchover{}, worker.ErrRestoring
 	}
 	epoch := e.next(true)
-	if err := e.decide(ctx, command.Command{Epoch: epoch, Switchover: command.SwitchoverBegin}); err != nil {
+	step, err := e.firstStep(ctx)
+	if err != nil {
+		return standby.Switchover{}, err
+	}
+	if err := e.decide(ctx, command.Command{Epoch: epoch, Switchover: step}); err != nil {
 		return standby.Switchover{}, err
 	}
 	if err := e.raise(ctx, epoch); err != nil {
@@ -67,8 +78,24 @@ func (r *Restorer) BeginSwitchover(ctx context.Context) (standby.Switchover, err
 	return switchoverOf(e.results[decider]), nil
 }
 
-// RecordSuccessor stores the one cluster that may take over in a suspension. No partition resumes before partition 0. So if the record is
-// accepted, none has resumed since it was suspended, and a restore point with the suspension's ID has every acknowledged write.
+// deciderLags reports whether another partition has a higher epoch than partition 0.
+func (e *epochs) deciderLags() bool { return uint64(e.results[decider].Version) < e.highest() }
+
+// firstStep returns the step with which a switchover suspends partition 0. Only an operator suspends other partitions before that one, and
+// such a suspension must not become cancelable.
+func (e *epochs) firstStep(ctx context.Context) (command.SwitchoverStep, error) {
+	if !e.deciderLags() || !layout.Suspends(e.highest()) {
+		return command.SwitchoverBegin, nil
+	}
+	err := e.decide(ctx, command.Command{}) // reads it again: another switchover may have begun while the others answered
+	if err != nil || e.deciderLags() {
+		return command.NoSwitchover, err
+	}
+	return command.SwitchoverBegin, nil
+}
+
+// RecordSuccessor stores the one cluster that may take over in a suspension. No partition resumes before partition 0, except by force.
+// So if the record is accepted, a restore point with the suspension's ID has every acknowledged write.
 // Errors: standby.ErrConflict, keys.ErrUpgradePending, and those of a write.
 func (r *Restorer) RecordSuccessor(ctx context.Context, want standby.Switchover) (standby.Switchover, error) {
 	if err := r.checkSwitchovers(); err != nil {

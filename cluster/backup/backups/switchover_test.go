@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/standby"
+	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/internal/test/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -121,4 +122,98 @@ func raceSwitchovers(ctx context.Context, c *tardyCluster) map[standby.Switchove
 	callers.Wait()
 	c.late.Wait()
 	return records
+}
+
+// partlyDownCluster has one partition without a leader.
+type partlyDownCluster struct {
+	*memoryCluster
+	leaderless ring.PartitionID
+}
+
+func (c partlyDownCluster) apply(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
+	if p == c.leaderless {
+		return command.Result{}, errors.New("no leader")
+	}
+	return c.memoryCluster.apply(ctx, p, cmd)
+}
+
+// recordStandby takes the steps of a switchover at its source.
+func (c *memoryCluster) recordStandby() standby.Switchover {
+	r := c.node(c).r
+	s, err := r.BeginSwitchover(c.t.Context())
+	c.must(err)
+	s.Successor = "b"
+	_, err = r.RecordSuccessor(c.t.Context(), s)
+	c.must(err)
+	return s
+}
+
+// After a failover the old site returns without partition 0, and the operator suspends the others.
+func TestCancelEndsNoSuspensionThatMissedPartition0(t *testing.T) {
+	c := newMemoryCluster(t, 4)
+	if _, err := c.node(partlyDownCluster{c, decider}).r.Suspend(t.Context()); !errors.Is(err, router.ErrUnknownOutcome) {
+		t.Fatalf("a suspension without partition 0: %v", err)
+	}
+	r := c.node(c).r
+	_, err := r.BeginSwitchover(t.Context())
+	c.must(err)
+	if s, err := r.CancelSwitchover(t.Context()); err != nil || s.Suspension == "" || !c.parts[1].Suspended() {
+		t.Errorf("the cancellation has ended the operator's suspension: %+v, %v", s, err)
+	}
+}
+
+// No site serves until the command is repeated, and the standby has all writes already.
+func TestRecordedSwitchoverIsRepeatedWithoutSomePartitions(t *testing.T) {
+	c := newMemoryCluster(t, 4)
+	want := c.recordStandby()
+	if got, err := c.node(partlyDownCluster{c, 2}).r.BeginSwitchover(t.Context()); err != nil || got != want {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+}
+
+// Partition 0 returns with its record, after the others were resumed by force and have taken writes.
+func TestRecordIsOutdatedByAForcedResumeOfTheOthers(t *testing.T) {
+	c := newMemoryCluster(t, 4)
+	c.recordStandby()
+	if err := c.node(partlyDownCluster{c, decider}).r.Resume(t.Context(), true); !errors.Is(err, router.ErrUnknownOutcome) {
+		t.Fatalf("a forced resume without partition 0: %v", err)
+	}
+	r := c.node(c).r
+	if _, err := r.BeginSwitchover(t.Context()); !errors.Is(err, standby.ErrConflict) || c.parts[1].Suspended() {
+		t.Errorf("a switchover that cannot finish: %v; it has suspended the others: %t", err, c.parts[1].Suspended())
+	}
+	c.must(r.Resume(t.Context(), true))
+	c.recordStandby()
+}
+
+// lateReadCluster calls a function when partition 0 has answered for the first time, and before the others get their command.
+type lateReadCluster struct {
+	*memoryCluster
+	meanwhile func()
+	called    chan struct{}
+	once      sync.Once
+}
+
+func (c *lateReadCluster) apply(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
+	if p == decider {
+		defer c.once.Do(func() {
+			c.meanwhile()
+			close(c.called)
+		})
+	} else {
+		<-c.called
+	}
+	return c.memoryCluster.apply(ctx, p, cmd)
+}
+
+// The second terminal finds partition 0 serving, and the other one suspended. It must not take that for an operator's suspension.
+func TestSuspensionOfTwoSwitchoversIsCancelable(t *testing.T) {
+	c := newMemoryCluster(t, 2)
+	r := c.node(c).r
+	second := &lateReadCluster{memoryCluster: c, called: make(chan struct{}), meanwhile: func() { _, _ = r.BeginSwitchover(t.Context()) }}
+	_, err := c.node(second).r.BeginSwitchover(t.Context())
+	c.must(err)
+	if s, err := r.CancelSwitchover(t.Context()); err != nil || s.Suspension != "" {
+		t.Errorf("the cancellation has left %+v: %v", s, err)
+	}
 }
