@@ -58,6 +58,10 @@ type promoter struct {
 	// A dry run before a switchover waits for a restore point after newestAtStart. Both fields outlast a failed attempt.
 	newestAtStart cursor
 	waitUntil     time.Time
+
+	// caughtUp says that an attempt has got as far as the seal. Later restore points are then no progress: a standby that lacks a partition
+	// still loads those that change no key, and a suspended source would wait for it for ever.
+	caughtUp bool
 }
 
 // Promote loads the remaining steps of a standby, and promotes it. A follower may run meanwhile. After any error it may be called again.
@@ -70,9 +74,9 @@ func Promote(ctx context.Context, cfg StandbyConfig, opts PromoteOptions) (_ Pro
 	}
 	refusals := failureLog{log: cfg.Logger, failed: "the promotion will be retried", recovered: "the promotion goes on"}
 	for conflicts := 0; ; {
-		before := p.applied()
+		before, caughtUp := p.applied(), p.caughtUp
 		result, err := p.attempt(ctx)
-		if p.applied() != before || err == nil {
+		if p.applied() != before && !caughtUp || err == nil {
 			refusals.note(ctx, nil)
 		}
 		switch {
@@ -140,6 +144,7 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	if at.suspension != "" && p.Suspension == "" {
 		p.Logger.Warn("the source is suspended: if another site has taken over, this standby lacks all writes since then", "suspension", at.suspension)
 	}
+	p.caughtUp = true
 	result.FirstVersion, err = p.seal(ctx, request)
 	return result, err
 }

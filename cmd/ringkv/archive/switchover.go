@@ -32,7 +32,9 @@ type SwitchoverError struct {
 }
 
 func (e *SwitchoverError) Error() string { return e.Cause.Error() + "\n" + e.State }
-func (e *SwitchoverError) Unwrap() error { return e.Cause }
+
+// Is takes the place of Unwrap. With --json, a node's problem document among the causes would be printed in place of State.
+func (e *SwitchoverError) Is(target error) bool { return errors.Is(e.Cause, target) }
 
 // switchover is the state of Switchover. All lasting state is in the two clusters.
 type switchover struct {
@@ -166,8 +168,8 @@ func (s *switchover) cancel(ctx context.Context) string {
 		return chosen
 	}
 	if s.isSealed(ctx) {
-		return "The source stays suspended, because the cluster in --node has been promoted. If that is not its standby, run this command " +
-			"again with the right --node"
+		return "The cluster in --node has been promoted, so this command does not resume the source. " + again + ". If that cluster is " +
+			"not the source's standby, correct --node"
 	}
 	var state api.Switchover
 	err := s.askSource(ctx, func() (err error) {

@@ -21,7 +21,9 @@ both clusters would take writes, so the command asks. Without a terminal it
 changes nothing, unless --yes is given.
 
 After a switchover, --undo is refused. If all nodes of the cluster that has taken
-over are stopped for good, add --force. That cluster's new writes are then lost.`
+over are stopped for good, add --force. That cluster's new writes are then lost.
+Only partition 0 knows of a switchover, so --undo also needs --force while that
+partition has no leader.`
 
 func (a *app) suspendCommand() *cobra.Command {
 	var undo, yes, force bool

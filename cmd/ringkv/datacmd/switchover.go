@@ -3,9 +3,11 @@ package datacmd
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
@@ -63,6 +65,7 @@ func (a *app) switchoverCommand() *cobra.Command {
 func (a *app) switchOver(cmd *cobra.Command, args []string, f *archiveFlags, from cli.NodeList, dryRun bool) error {
 	atSource := *a.App
 	atSource.Nodes = from
+	atSource.Timeouts.OnOutage = func(error) {} // its warning names --node, and the switchover logs what it retries
 	source, err := atSource.DirectClient()
 	if err != nil {
 		return cli.UsageError(cmd, err)
@@ -73,7 +76,7 @@ func (a *app) switchOver(cmd *cobra.Command, args []string, f *archiveFlags, fro
 		a.warnOfStandby(ctx, c)
 		promoted, err := archive.Switchover(ctx, cfg, source, dryRun)
 		if errors.As(err, new(*archive.SourceError)) {
-			failure = a.Explain(err, from)
+			failure = a.explainSource(err, from)
 			return nil
 		}
 		if err != nil {
@@ -82,4 +85,12 @@ func (a *app) switchOver(cmd *cobra.Command, args []string, f *archiveFlags, fro
 		return a.printPromoted(promoted, dryRun)
 	})
 	return errors.Join(failure, err)
+}
+
+// explainSource is Explain for an error of the source. If no node responds, that would advise to change --node, or to start a new cluster.
+func (a *app) explainSource(err error, from cli.NodeList) error {
+	if errors.Is(err, client.ErrUnavailable) && !errors.As(err, new(*api.Problem)) && a.ExplainTLS(err) == nil {
+		return fmt.Errorf("%w\nIf other nodes of the source run, name one with --from", err)
+	}
+	return a.Explain(err, from)
 }

@@ -43,12 +43,8 @@ func standbyData(s *api.Standby) string {
 
 // undoSuspension resumes the cluster. It has no connection to its standbys, so only the operator knows of a failover.
 func (a *app) undoSuspension(ctx context.Context, c *client.Client, yes, force bool) error {
-	s, err := c.StandbyProgress(ctx)
-	if err != nil {
+	if err := refuseStandby(ctx, c); err != nil {
 		return err
-	}
-	if s.State != api.StandbyNone && s.State != api.StandbyPromoted {
-		return errors.New("this cluster is a standby, and is not suspended: give --node the nodes of the source")
 	}
 	if force {
 		return c.ForceEndSuspension(ctx)
@@ -60,4 +56,17 @@ func (a *app) undoSuspension(ctx context.Context, c *client.Client, yes, force b
 		}
 	}
 	return c.EndSuspension(ctx)
+}
+
+// refuseStandby fails for a standby, whose resume would succeed and leave the source suspended. Only partition 0 can tell. If a node says
+// that it has no leader, the resume itself decides: it is forced, or its refusal names the way out.
+func refuseStandby(ctx context.Context, c *client.Client) error {
+	s, err := c.StandbyProgress(ctx)
+	switch {
+	case errors.As(err, new(*api.Problem)) && (errors.Is(err, api.ErrUnavailable) || errors.Is(err, api.ErrUnknownOutcome)):
+		return nil
+	case err == nil && s.State != api.StandbyNone && s.State != api.StandbyPromoted:
+		return errors.New("this cluster is a standby, and is not suspended: give --node the nodes of the source")
+	}
+	return err
 }

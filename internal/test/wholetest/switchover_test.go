@@ -254,3 +254,30 @@ func TestSwitchoverResumesNoSourceBesideAFailover(t *testing.T) {
 		standby.switchoverFails(a, "has been promoted", false)
 	})
 }
+
+// A standby's partition loses its leader after the rehearsal. The files of the suspended source change no key, so they still get loaded.
+func TestSwitchoverGivesUpOnAStandbyWithoutAPartition(t *testing.T) {
+	playScript(t, quick(shape{seed: 1, nodes: 1, replicas: 1, partitions: 2}), func(w *world) {
+		a := w.newArchive()
+		a.MaxLag = 10 * time.Second
+		defer a.start()()
+		standby := w.newSite(1, 1, 2)
+		defer standby.end()
+		defer standby.follow(a, standby.operator())()
+		standby.awaitStandby()
+		_, err := w.operator().BeginSwitchover(w.within(patience))
+		w.must(err)
+		ctx := w.within(3 * time.Minute)
+		_, err = archive.Switchover(ctx, a.config(standby, uncountableStandby{standby.operator()}), w.operator(), false)
+		if ctx.Err() != nil || err == nil || !strings.Contains(err.Error(), "The source serves clients") {
+			w.fail("the switchover has ended with %v; it had to be interrupted: %t", err, ctx.Err() != nil)
+		}
+	})
+}
+
+// uncountableStandby fails the one request of a promotion that needs all partitions.
+type uncountableStandby struct{ *client.Client }
+
+func (uncountableStandby) PromoteStandby(context.Context, string, api.Promotion) (api.Standby, error) {
+	return api.Standby{}, fmt.Errorf("%w: partition 1 has no leader", api.ErrUnavailable)
+}
