@@ -19,8 +19,9 @@ type BackgroundWriter interface {
 	// OwesBackground reports whether background work may take a step although the engine is congested. So it also ends beside clients that
 	// keep the engine congested.
 	OwesBackground() bool
-	// InBackground calls write, and counts the commits that it makes as background work.
-	InBackground(write func() error) error
+	// InBackground calls write, and counts the commits that it makes as background work. With usesShare they also use up what
+	// OwesBackground allows. Work that has a limit of its own must leave that to the rest.
+	InBackground(usesShare bool, write func() error) error
 }
 
 // Throttler is an Engine whose commits wait while its merges are far behind. Any goroutine may call these methods.

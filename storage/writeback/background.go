@@ -8,7 +8,8 @@ const clientBytesPerShare = 8
 
 // background is the share of background work in a congested engine.
 type background struct {
-	writing bool // InBackground is running
+	writing   bool // InBackground is running
+	usesShare bool // its argument
 	// credit is the bytes that background work may still commit. The step that uses it up makes it negative. It stays within an eighth of
 	// a memtable in both directions, so neither side saves up for a burst.
 	credit int
@@ -34,8 +35,8 @@ func (e *Engine) Congested() bool {
 func (e *Engine) OwesBackground() bool { return e.background.credit > 0 }
 
 // InBackground implements engine.BackgroundWriter.
-func (e *Engine) InBackground(write func() error) error {
-	e.background.writing = true
+func (e *Engine) InBackground(usesShare bool, write func() error) error {
+	e.background.writing, e.background.usesShare = true, usesShare
 	defer func() { e.background.writing = false }()
 	return write()
 }
@@ -48,7 +49,9 @@ func (e *Engine) countCommit(size, growth int) {
 		b.credit = min(b.credit+size/clientBytesPerShare, limit)
 		return
 	}
-	b.credit = max(b.credit-size, -limit)
+	if b.usesShare {
+		b.credit = max(b.credit-size, -limit)
+	}
 	if e.throttler != nil && growth > 0 {
 		e.throttler.Prepay(growth)
 	}

@@ -59,8 +59,8 @@ func (w *unitWriter) write(commits int) {
 }
 
 // step makes one commit of background work.
-func (w *unitWriter) step() {
-	err := w.InBackground(func() error {
+func (w *unitWriter) step(usesShare bool) {
+	err := w.InBackground(usesShare, func() error {
 		w.write(1)
 		return nil
 	})
@@ -72,7 +72,7 @@ func (w *unitWriter) step() {
 func TestBackgroundWorkLeavesRoomBesideASlowFlush(t *testing.T) {
 	w := newUnitWriter(t)
 	for !w.Congested() && w.keys < 1000 {
-		w.step()
+		w.step(true)
 	}
 	if w.inner.prepaid != w.keys*unitBytes {
 		t.Errorf("%d bytes are prepaid for %d steps", w.inner.prepaid, w.keys)
@@ -92,13 +92,14 @@ func TestBackgroundWorkGetsItsShare(t *testing.T) {
 	w := newUnitWriter(t)
 	takeShare := func() (steps int) {
 		for ; w.OwesBackground() && steps < 1000; steps++ {
-			w.step()
+			w.step(true)
 		}
 		return steps
 	}
 	steps := 0
 	for range 800 {
 		w.write(1)
+		w.step(false) // a purge neither earns a share nor uses it
 		steps += takeShare()
 	}
 	if steps != 100 {

@@ -126,7 +126,7 @@ func (a *applier) commit() (*applied, error) {
 // no commit wait for their merges.
 func (a *applier) commitToEngine() error {
 	if 2*a.applied.purgeBytes > a.batch.Size() {
-		return a.background.write(a.batch.Commit)
+		return a.background.write(false, a.batch.Commit)
 	}
 	return a.batch.Commit()
 }

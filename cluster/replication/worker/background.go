@@ -29,15 +29,15 @@ func (b *background) step(steps func() error) error {
 	if b.look(); b.paused {
 		return nil
 	}
-	return b.write(steps)
+	return b.write(true, steps)
 }
 
-// write calls commit, and counts what that writes as background work.
-func (b *background) write(commit func() error) error {
+// write calls commit, and counts what that writes as background work. See engine.BackgroundWriter for usesShare.
+func (b *background) write(usesShare bool, commit func() error) error {
 	if b.engine == nil {
 		return commit()
 	}
-	return b.engine.InBackground(commit)
+	return b.engine.InBackground(usesShare, commit)
 }
 
 // hasBackgroundSteps reports whether stepBackground has something to do in this tick.

@@ -14,14 +14,15 @@ type congestedEngine struct {
 	congested         bool
 	owedSteps         int
 	inBackground      bool
+	usesShare         bool
 	backgroundCommits int
 }
 
 func (e *congestedEngine) Congested() bool      { return e.congested }
 func (e *congestedEngine) OwesBackground() bool { return e.owedSteps > 0 }
 
-func (e *congestedEngine) InBackground(write func() error) error {
-	e.inBackground = true
+func (e *congestedEngine) InBackground(usesShare bool, write func() error) error {
+	e.inBackground, e.usesShare = true, usesShare
 	defer func() { e.inBackground = false }()
 	return write()
 }
@@ -36,6 +37,8 @@ type congestedBatch struct {
 func (b congestedBatch) Commit() error {
 	if b.e.inBackground {
 		b.e.backgroundCommits++
+	}
+	if b.e.inBackground && b.e.usesShare {
 		b.e.owedSteps = max(b.e.owedSteps-1, 0)
 	}
 	return b.Batch.Commit()
@@ -114,17 +117,32 @@ func TestPurgesOnlyKeepUpWithWritersWhileTheEngineIsCongested(t *testing.T) {
 	}
 	e.congested = true
 	m.passTime(3 * time.Second)
-	if left := m.unpurged(); left != keys {
-		t.Fatalf("%d of %d keys are left without writes", left, keys)
+	before := m.unpurged()
+	if gone := keys - before; gone == 0 || gone > 2*64 { // the writers may all be at partitions that other nodes lead
+		t.Fatalf("%d keys were purged in two seconds without writes, want up to 64 a second", gone)
 	}
 	for i := range writes {
 		m.askAndSettle(put(1, fmt.Sprint("new", i), "v"))
 	}
-	if gone := keys - m.unpurged(); gone < writes-64 || gone > writes || e.backgroundCommits == 0 {
+	if gone := before - m.unpurged(); gone < writes-64 || gone > writes+64 || e.backgroundCommits == 0 {
 		t.Errorf("%d keys were purged beside %d writes, in %d commits of background work", gone, writes, e.backgroundCommits)
 	}
 	e.congested = false
 	if m.passTime(2 * time.Second); m.unpurged() > 0 {
 		t.Errorf("%d keys are left after the congestion", m.unpurged())
+	}
+}
+
+// Beside short values with a TTL, purges write more than the share of background work. They would leave nothing for an installation.
+func TestPurgesLeaveTheShareToOtherJobs(t *testing.T) {
+	m, e := newCongestedNode(t)
+	m.bootstrap()
+	m.open()
+	m.settle()
+	m.putTTL("k", time.Second)
+	e.owedSteps = 1000
+	m.passTime(5 * time.Second)
+	if m.unpurged() > 0 || e.owedSteps != 1000 {
+		t.Errorf("%d keys are left, and purges have used %d steps of the share", m.unpurged(), 1000-e.owedSteps)
 	}
 }

@@ -11,8 +11,9 @@ import (
 // purgeTime. Without requests, if the disk fills up, or if ranges and listings may have to step over expired keys, they run as fast
 // as possible. An idle partition without expired keys writes no entries.
 //
-// While the engine is congested, purges only keep up with the writers: each write allows one key, or as many as it has created. Purges do
-// not use the engine's share for background work, because they spend it only a round trip after they have asked.
+// While the engine is congested, purges only keep up with the writers: each write allows one key, or as many as it has created. They
+// also keep purgeFloor, because the writers may all be at partitions that other nodes lead. Purges do not use the engine's share for
+// background work, because they would spend it only a round trip after they have asked.
 const (
 	purgeTime  = 180 // seconds
 	purgeFloor = 64  // minimum rate in keys per second
@@ -87,7 +88,7 @@ func (j *janitor) purge(groups []*group, usage DiskUsage) {
 	}
 	switch j.background.look(); {
 	case j.background.congested:
-		p.allowance = min(p.allowance+float64(written), purgeMost)
+		p.allowance = min(p.allowance+float64(written)+purgeFloor*passed.Seconds(), purgeMost)
 	case j.purgeFast(usage):
 		p.allowance = purgeMost
 	default:
