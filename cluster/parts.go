@@ -113,7 +113,7 @@ func (n *Node) buildUpkeep() {
 func (n *Node) buildIndexes() {
 	n.indexes = indexes.New(indexes.Config{
 		Router: n.router, Executor: n.executor, Store: n.store, View: n.engine.View, Alive: n.liveness.Alive,
-		Behind: n.tokens.Behind,
+		Level: n.peers.ClusterLevel, Behind: n.tokens.Behind,
 	})
 	n.queries = indexes.NewReader(indexes.ReaderConfig{
 		Router: n.router, Executor: n.executor, Lister: n.lister, Known: n.indexes.Known, Corrupt: n.scrubber.Report, Logger: n.logger,

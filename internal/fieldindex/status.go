@@ -13,7 +13,7 @@ type Progress struct {
 	ID ID `json:"id"`
 	// Lacking is the number of the node's replicas whose entries are incomplete.
 	Lacking int `json:"lacking,omitempty"`
-	// Built has the partitions of the other replicas. It is empty if Lacking is 0, and in the reports of release 0.9.0.
+	// Built has the partitions of the other replicas. It is empty if Lacking is 0, and in the reports below feature level 18.
 	Built Partitions `json:"built,omitempty"`
 	// Percent is the share of the node's keys that the build has passed. It is 100 only if Lacking is 0.
 	Percent int `json:"percent"`

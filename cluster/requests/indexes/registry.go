@@ -21,6 +21,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
@@ -44,6 +45,7 @@ type Config struct {
 	Store    *keys.Store
 	View     func() engine.View
 	Alive    func(id ring.NodeID) bool // whether some node reaches another one
+	Level    func() feature.Level      // of the cluster
 	// Behind returns for how long this node's replica of the metadata group has lacked a change that the leader has.
 	Behind func() time.Duration
 }

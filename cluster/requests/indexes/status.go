@@ -9,6 +9,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/indexing"
@@ -45,7 +46,18 @@ func (r *Registry) answer(ctx context.Context, _ ring.PartitionID, q question) (
 		set = r.refresh(soon)
 	}
 	progress, err := r.Local(ctx, q.Counts)
-	return report{Version: set.Version, Indexes: progress, Starting: !r.trusted.Load()}, err
+	return report{Version: set.Version, Indexes: atLevel(progress, r.cfg.Level()), Starting: !r.trusted.Load()}, err
+}
+
+// atLevel removes from a node's progress what a cluster at some feature level does not send. Without Built, a node that lacks an index
+// anywhere counts as lacking it everywhere, so health errs towards a warning.
+func atLevel(progress []fieldindex.Progress, level feature.Level) []fieldindex.Progress {
+	if level < feature.IndexedPartitions {
+		for i := range progress {
+			progress[i].Built = ""
+		}
+	}
+	return progress
 }
 
 // Local returns how far this node is with each index that it knows. It asks no other node. Bytes and Misfits are set only with counts.

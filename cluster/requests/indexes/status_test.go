@@ -1,8 +1,11 @@
 package indexes
 
 import (
+	"encoding/json"
+	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
@@ -22,6 +25,19 @@ func TestANodeThatDoesNotReportAnIndex(t *testing.T) {
 		(&nodeAnswer{"n1", c.report}).addTo(&s, id, version)
 		if p, building := s.Building["n1"]; building != c.building || p.Unknown != c.unknown || (len(s.Unconfirmed) > 0) != c.unconfirmed {
 			t.Errorf("%s: %+v", name, s)
+		}
+	}
+}
+
+func TestAReportNamesIndexedPartitionsOnlyFromTheirLevel(t *testing.T) {
+	for level, named := range map[feature.Level]bool{feature.IndexedPartitions - 1: false, feature.IndexedPartitions: true} {
+		progress := atLevel([]fieldindex.Progress{{ID: 7, Lacking: 1, Built: fieldindex.PartitionsOf(0)}}, level)
+		message, err := json.Marshal(report{Indexes: progress})
+		if err != nil || strings.Contains(string(message), `"built"`) != named {
+			t.Errorf("level %d: the report is %s, %v", level, message, err)
+		}
+		if p := progress[0]; p.Lacks(0) == named || !p.Lacks(1) {
+			t.Errorf("level %d: %+v lacks partition 0: %t, and partition 1: %t", level, p, p.Lacks(0), p.Lacks(1))
 		}
 	}
 }
