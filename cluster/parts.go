@@ -176,7 +176,7 @@ func (n *Node) backupConfig() backups.Config {
 		Name: n.cfg.Name, DataDir: n.cfg.DataDir, Router: n.router, Executor: n.executor, Store: n.store, Txns: n.txns, Tokens: n.tokens,
 		Indexes: n.indexes, Lister: n.lister, Changes: n.changes, View: n.engine.View, AppliedIndexes: n.watches.AppliedIndexes,
 		Member: n.proc.IsMember, Level: n.peers.ClusterLevel, Memory: n.memory, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
-		Context: n.ctx, Go: n.tasks.Go, Logger: n.logger, Suspended: n.Suspended,
+		Context: n.ctx, Go: n.tasks.Go, Logger: n.logger, Suspended: n.Suspended, DisksFull: n.disk.Full,
 	}
 }
 

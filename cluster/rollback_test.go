@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -222,5 +223,21 @@ func TestTimelinesWaitForTheirLevel(t *testing.T) {
 		if next := r.mustCut(old); next.Lineages == nil || !r.precedes(old, next) {
 			t.Errorf("after the rise of the level, the changes have the lineages %x, or do not continue the archive", next.Lineages)
 		}
+	})
+}
+
+// Full disks take no log entry, so the first backup of a term gets no timeline. Another cut would not help.
+func TestBackupNamesFullDisksThatTakeNoTimeline(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.backup("prefix/") // waits for the leaders
+		c.fill(none, 0, 1, 2)
+		err := c.nodes[0].backups.Write(t.Context(), nil, func() io.Writer { return io.Discard })
+		if !errors.Is(err, diskspace.ErrFull) {
+			t.Errorf("the backup ended with %v", err)
+		}
+		c.fill(tight, 0, 1, 2)
+		c.backup("")
 	})
 }

@@ -46,6 +46,7 @@ type Config struct {
 	Suspended func() bool          // as far as this node knows
 	Memory    *budget.Budget
 	DiskUsage func() worker.DiskUsage
+	DisksFull func(p ring.PartitionID) bool       // reports whether a partition takes no log entry for lack of space
 	Corrupt   func(p ring.PartitionID, err error) // is called when a view has damaged data
 
 	Context context.Context // ends when the node stops

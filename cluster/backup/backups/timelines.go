@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/internal/codec"
@@ -47,9 +48,13 @@ func (t *taken) traceAtNode(ctx context.Context, node ring.NodeID, led []worker.
 			return fmt.Errorf("timelines of partition %d from node %d: %w", l.Partition, node, err)
 		}
 		t.lineages[l.Partition] = lineage
-		if !complete {
-			lacking = append(lacking, l)
+		if complete {
+			continue
 		}
+		if t.cfg.DisksFull(l.Partition) { // the entry would not commit, and each attempt would add another to the leader's log
+			return fmt.Errorf("%w: partition %d cannot log the timeline of the backup; free space on its nodes", diskspace.ErrFull, l.Partition)
+		}
+		lacking = append(lacking, l)
 	}
 	if len(lacking) == 0 {
 		return nil
