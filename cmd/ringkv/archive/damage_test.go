@@ -204,3 +204,24 @@ func TestArchiverPassesAnUnreadableLastFile(t *testing.T) {
 		})
 	}
 }
+
+// A revocation raises no number, so the file before the damaged one stands in for it.
+func TestDamagedRevocationLeavesTheTokensInDoubt(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, w *world, damage func(string)) {
+		w.cluster.tokens = []string{"token"}
+		w.start()
+		w.work(1)
+		w.cluster.change(func() { w.cluster.tokens = nil })
+		w.pass(w.Interval)
+		w.stop()
+		last := w.target.names(".changes")[1]
+		damage(last)
+		m, err := w.open().Moment(archive.Number(numberOf(last)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if written, err := m.Write(t.Context(), io.Discard, "", nil); err != nil || !written.TokensInDoubt {
+			t.Errorf("the revoked token returns without a warning: %+v, %v", written, err)
+		}
+	})
+}

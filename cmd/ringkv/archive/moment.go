@@ -80,7 +80,8 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 	if h.Prefix = []byte(prefix); prefix != "" {
 		h.Keys, h.Bytes, h.Indexes = 0, 0, nil
 	}
-	later, err := m.archive.hindsightOf(ctx, m.archive.files[m.index+1:])
+	// After Check, an earlier file may stand in for the one that was selected. That one then counts among the later files.
+	later, err := m.archive.hindsightOf(ctx, m.archive.files[m.archive.indexOf(m.Name)+1:])
 	if err != nil {
 		return Contents{}, err
 	}
