@@ -2259,7 +2259,8 @@ paths:
       description: |
         The first step makes a cluster without keys a standby. Its body has all keys. Requests for keys and locks then get 503 `restoring`
         until the promotion. The body of a later step is a file of changes without `whole` partitions. Each record must say how its key is
-        at `to`. A step that has begun must be repeated until it is complete. `DELETE /v1/admin/restore` gives the standby up.
+        at `to`. A step that has begun must be repeated until it is complete. `DELETE /v1/admin/restore` gives the standby up,
+        if its body names the standby.
       parameters:
         - name: from
           in: query

@@ -44,7 +44,7 @@ Exit codes:
        archive; tail: a trimmed or changed journal; journal: one that has
        stopped or was skipped; restore: a journal that has started again;
        standby run and standby promote: the standby was undone, or no longer
-       matches its archive; salvage and lost: data is lost
+       matches its archive; salvage, lost and standby promote: data is lost
   5    outcome unknown: the write may be applied now or later, or not at all
   6    conflict with other writers of the same keys; nothing was written, and a
        retry may succeed

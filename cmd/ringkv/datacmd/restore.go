@@ -62,9 +62,9 @@ undo a FLUSHDB. Database 0 contains all keys that are in no other database.
 all databases.
 
 TTLs are shortened by the age of the backup or restore point. Keys that have
-expired since then are skipped. With --keep-ttl or --into, keys get the TTLs
-that they had at that time. From an archive, the cluster gets no access token
-whose revocation the archive contains.
+expired since then are skipped. With --keep-ttl, or with another prefix in
+--into, keys get the TTLs that they had at that time. From an archive, the
+cluster gets no access token whose revocation the archive contains.
 
 ` + targetHelp
 
