@@ -29,20 +29,33 @@ func (p *Partition) suspend(c *command.Command) command.Result {
 // has every write, and is the only cluster that serves.
 func (p *Partition) changeSuspension(c *command.Command) {
 	m := &p.meta
+	if !allowsSuspend(m, c) {
+		return
+	}
 	switch {
-	case c.Epoch < m.Suspension:
-	case m.Switchover.Successor != "" && c.Switchover != command.SwitchoverForce:
-	case c.Switchover == command.SwitchoverCancel && !m.Switchover.Cancelable:
 	case c.Switchover == command.SwitchoverRecord:
-		if c.Epoch == m.Suspension && p.Suspended() {
-			m.Switchover = layout.Switchover{Successor: c.Successor}
-		}
+		m.Switchover = layout.Switchover{Successor: c.Successor}
 	case c.Epoch > m.Suspension:
 		m.Switchover = layout.Switchover{Cancelable: c.Switchover == command.SwitchoverBegin && !p.Suspended()}
 		m.Suspension = c.Epoch
 	case c.Switchover == command.NoSwitchover: // an operator suspends a cluster that a switchover has suspended
 		m.Switchover.Cancelable = false
 	}
+}
+
+// allowsSuspend reports whether a KindSuspend may change anything.
+func allowsSuspend(m *layout.Meta, c *command.Command) bool {
+	switch {
+	case c.Epoch < m.Suspension: // a read, or a late copy
+		return false
+	case m.Switchover.Successor != "": // that cluster may serve by now
+		return c.Switchover == command.SwitchoverForce
+	case c.Switchover == command.SwitchoverCancel:
+		return m.Switchover.Cancelable
+	case c.Switchover == command.SwitchoverRecord:
+		return c.Epoch == m.Suspension && m.Mode() == layout.Suspended
+	}
+	return true
 }
 
 // refusesSuspended reports whether a suspended partition refuses a command. It refuses a transaction by a vote instead, because only that

@@ -72,7 +72,11 @@ func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer
 		return err
 	}
 	t, err := b.settledCut(ctx, s, prefix)
-	for until := time.Now().Add(b.cfg.cutTime()); errors.Is(err, errNoTimeline) && time.Now().Before(until) && routine.Sleep(ctx, router.MaxPause); {
+	until := time.Now().Add(b.cfg.cutTime())
+	for errors.Is(err, errNoTimeline) && time.Now().Before(until) {
+		if !routine.Sleep(ctx, router.MaxPause) {
+			break
+		}
 		t, err = b.settledCut(ctx, s, prefix)
 	}
 	if err != nil {
