@@ -277,7 +277,7 @@ func TestStandbyAdoptsTheDefinitionsOfEachStep(t *testing.T) {
 		}
 		c.wantDefinitions("after three steps", second)
 
-		c.must("undo", c.nodes[0].restores.GiveUp(t.Context(), ""))
+		c.must("undo", c.nodes[0].restores.GiveUp(t.Context(), c.nodes[0].ClusterID()))
 		c.wantDefinitions("after the undo", own)
 		p.applied = ""
 		p.step(0)

@@ -144,6 +144,7 @@ func (n *Node) buildMonitor() {
 		ConsumerGroups: n.consumers.List,
 		Indexes:        n.indexes.Statuses,
 		Standby:        n.standbyHealth,
+		Switchover:     func(ctx context.Context) (standby.Switchover, error) { return n.restores.Switchover(ctx) },
 		StandbyStatus:  func(ctx context.Context) (standby.Status, error) { return n.standby.Progress(ctx) }, // it is built later
 		WrongAddresses: n.addressCheck.Wrong,
 		CPUThrottled:   n.cfg.CPUThrottled,

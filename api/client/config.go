@@ -28,6 +28,10 @@ type Config struct {
 	// other nodes. This suits short-lived programs, and networks in which the nodes' own addresses cannot be reached.
 	Direct bool
 
+	// SameCluster keeps the client at the first cluster that responds. By default it follows another cluster at one of Nodes once its own
+	// no longer responds, as after a restore into new nodes. This suits a program whose requests belong together.
+	SameCluster bool
+
 	// NoMerge sends every call as a request of its own. By default, concurrent calls of Get, Put and Delete to one node share requests.
 	// That takes far less CPU time on both sides.
 	// Set it if a proxy or an HTTPClient must see each key, or each caller's context.

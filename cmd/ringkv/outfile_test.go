@@ -124,6 +124,19 @@ func TestBackupReplacesOnlyItsOwnEarlierResult(t *testing.T) {
 	}
 }
 
+// An archive's full backup has the header of an earlier backup, but later files depend on it.
+func TestBackupReplacesNoFileOfAnArchive(t *testing.T) {
+	at := backupfile.Position{Cluster: "a", Partitions: []backupfile.PartitionPosition{{Applied: 31}}}
+	j, path := newBackupJob(t), filepath.Join(t.TempDir(), "000000000031-0-20300101T000003.013Z.backup")
+	j.backup = backupWith(t, backupfile.Header{Cluster: "a", Position: at.Append(nil), Number: 31}, 3)
+	if err := os.WriteFile(path, j.backup, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, stderr := j.try(path); code != cli.ExitUsage {
+		t.Errorf("exit code %d: %s", code, stderr)
+	}
+}
+
 func wantFileType(t *testing.T, path string, want fs.FileMode) {
 	t.Helper()
 	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != want {

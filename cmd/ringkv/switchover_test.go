@@ -2,7 +2,9 @@ package main
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
@@ -65,5 +67,30 @@ func TestSwitchoverNamesTheFlagOfASourceThatIsDown(t *testing.T) {
 	source.Close()
 	if _, out := runAt(standby, "switchover "+t.TempDir()+" --from "+addr); !strings.Contains(out, "with --from") || strings.Contains(out, "--node") {
 		t.Error(out)
+	}
+}
+
+// --from names two clusters by mistake, and the first one fails after its first answer. No step may reach the other one.
+func TestCommandStaysAtItsFirstCluster(t *testing.T) {
+	var answered, strayed atomic.Bool
+	first := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if answered.Load() {
+			panic(http.ErrAbortHandler)
+		}
+		answered.Store(r.URL.Path == api.PathCluster)
+		w.Header().Set(api.HeaderCluster, "first")
+		_ = cli.WriteJSON(w, api.Cluster{ClusterID: "first"})
+	}))
+	defer first.Close()
+	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.HeaderCluster, "other")
+		if r.URL.Path == api.PathSwitchover {
+			strayed.Store(true)
+		}
+	}))
+	defer other.Close()
+	code, out := runAt(newScriptedNode(t, nil), "switchover "+t.TempDir()+" --from "+first.Listener.Addr().String()+","+other.Listener.Addr().String())
+	if code == cli.ExitOK || !answered.Load() || strayed.Load() {
+		t.Errorf("exit code %d; a step has reached the other cluster: %t\n%s", code, strayed.Load(), out)
 	}
 }

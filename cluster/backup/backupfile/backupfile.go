@@ -86,6 +86,8 @@ type Header struct {
 
 	// Suspension is the ID of the cluster's suspension, if all partitions had logged it. Then the file lacks no acknowledged write.
 	Suspension string `json:"suspension,omitempty"`
+	// Successor is the ID of the cluster that a switchover has chosen in that suspension, if there is one.
+	Successor string `json:"successor,omitempty"`
 
 	// Indexes are the definitions of the cluster's indexes, ordered by name. nil means that they are unknown, as with a Prefix and below
 	// feature level 17. An empty slice means that there are none.

@@ -132,6 +132,7 @@ func (t *taken) header() backupfile.Header {
 	h := backupfile.Header{ID: t.id, Cluster: t.state.ClusterID, Created: time.Now().UTC().Truncate(time.Second)}
 	h.Level = backupfile.HeaderLevel(t.cfg.Level())
 	h.Suspension = t.suspension()
+	h.Successor = t.viewed[decider].Successor
 	h.SetPosition(t.position())
 	return h
 }

@@ -69,6 +69,7 @@ type viewedPartition struct {
 	Position    backupfile.PartitionPosition
 	Restore     uint64 `json:",omitempty"`
 	Suspension  uint64 `json:",omitempty"` // the epoch
+	Successor   string `json:",omitempty"`
 	Timelines   []byte `json:",omitempty"` // by layout.AppendTimelines, if there are any
 
 	node ring.NodeID // that has the view
@@ -279,7 +280,7 @@ func (v *backupView) describe() ([]byte, error) {
 			return nil, worker.ErrRestoring
 		}
 		o := viewedPartition{
-			Partition: part.Partition, Revision: m.Revision, Restore: m.Restore.ID, Suspension: m.Suspension,
+			Partition: part.Partition, Revision: m.Revision, Restore: m.Restore.ID, Suspension: m.Suspension, Successor: m.Switchover.Successor,
 			Position: backupfile.PartitionPosition{Applied: m.Applied, AppliedClock: m.Clock, Clock: part.Clock},
 		}
 		o.Keys, o.Bytes = m.Live()

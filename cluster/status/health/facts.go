@@ -28,6 +28,7 @@ type Facts struct {
 	Vacuums    []vacuumstatus.Vacuum // the oldest first
 	// VacuumFailures are those that no completed vacuum has made up for.
 	VacuumFailures []vacuumstatus.Failure
+	Successor      string  // the ID of the cluster that a switchover has chosen; "" if none is known
 	Standby        Standby // counts only if the Figures of some node say that the cluster is one
 	// ZonesPending says that the placement ignores zones until every node has one.
 	ZonesPending bool

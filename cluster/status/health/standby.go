@@ -139,12 +139,20 @@ func checkSuspension(f *Facts) (Check, []Problem) {
 	if !f.anyNode(func(n *Figures) bool { return n.Suspended }) {
 		return Check{}, nil
 	}
-	return Check{"suspension", Outage, "suspended"}, []Problem{{
+	p := Problem{
 		Code: "suspended", State: Outage, Summary: "The cluster is suspended.", Effect: "Keys and locks can't be used. Archiving goes on.",
 		Steps: []Step{
 			{Text: `If no standby has taken over, switch over with "ringkv switchover". That also finishes an interrupted switchover.`},
 			{Text: "If a standby has taken over, stop this cluster."},
 			{Text: `To serve clients here again, run "ringkv suspend --undo", but never after a failover. It refuses after a switchover.`},
 		},
-	}}
+	}
+	if f.Successor != "" {
+		p.Summary = fmt.Sprintf("The cluster is suspended, and a switchover has chosen cluster %s to take over.", f.Successor)
+		p.Steps = []Step{
+			{Text: `If that cluster is still a standby, run "ringkv switchover" again.`},
+			{Text: "Once it serves your clients and has an archive, stop this cluster."},
+		}
+	}
+	return Check{"suspension", Outage, "suspended"}, []Problem{p}
 }

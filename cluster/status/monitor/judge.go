@@ -132,6 +132,12 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 		f.Standby.State = status.State
 		f.Standby.HalfLoaded = status.Applying.Cursor != ""
 	}
+	if m.cfg.Switchover != nil && slices.ContainsFunc(f.Nodes, func(n health.Node) bool { return n.Figures != nil && n.Figures.Suspended }) {
+		ctx, cancel := context.WithTimeout(m.cfg.Context, time.Second)
+		defer cancel()
+		state, _ := m.cfg.Switchover(ctx) // without an answer, the advice covers both cases
+		f.Successor = state.Successor
+	}
 	if m.cfg.Vacuums != nil {
 		f.Vacuums, f.VacuumFailures = m.cfg.Vacuums(), m.cfg.VacuumFailures()
 	}

@@ -75,7 +75,8 @@ type Config struct {
 	MetadataBehind    func() time.Duration  // see health.Figures
 	CPUThrottled      func() time.Duration  // see cluster.Config
 
-	StandbyStatus func(context.Context) (standby.Status, error) // at partition 0; it costs a log entry
+	Switchover    func(context.Context) (standby.Switchover, error) // at partition 0; it costs a log entry
+	StandbyStatus func(context.Context) (standby.Status, error)     // at partition 0; it costs a log entry
 
 	Indexes func(context.Context) []fieldindex.Status // it asks all nodes, unless there is no index
 

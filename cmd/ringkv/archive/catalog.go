@@ -52,6 +52,9 @@ func parseName(name string) (File, bool) {
 	return f, cmp.Or(badNumber, badAfter, badTime) == nil && after <= number && (!f.Full || after == 0)
 }
 
+// IsFileName reports whether a name, without its folder, is one that an archiver gives.
+func IsFileName(name string) bool { return namePattern.MatchString("0000-00-00/" + name) }
+
 // compareCuts orders files by the cluster's history. An idle cluster keeps its number, so then the time decides.
 func compareCuts(a, b File) int {
 	return cmp.Or(cmp.Compare(a.Number, b.Number), a.Time.Compare(b.Time))

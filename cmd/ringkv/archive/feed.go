@@ -95,12 +95,13 @@ type point struct {
 	position   *backupfile.Position
 	level      uint32
 	suspension string
+	successor  string
 	indexes    []fieldindex.Definition
 	manifest   *backupfile.Manifest // nil unless the file was read to its end
 }
 
 func (r *reader) point() point {
-	return point{r.file, r.Header.ID, r.position, r.Header.Level, r.Header.Suspension, r.Header.Indexes, nil}
+	return point{r.file, r.Header.ID, r.position, r.Header.Level, r.Header.Suspension, r.Header.Successor, r.Header.Indexes, nil}
 }
 
 // presence says whether the archive has the file of the feed's restore point. Only the file of a cursor can be absent.

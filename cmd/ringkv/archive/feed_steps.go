@@ -125,7 +125,7 @@ func (f *feed) advance(ctx context.Context) error {
 func (f *feed) waitForStep(ctx context.Context, cause error) error {
 	switch {
 	case f.end > 0:
-		return fmt.Errorf("%w, because its cluster was restored or rolled back to older data. The standby stays as it is, "+
+		return fmt.Errorf("%w to older data. The standby stays as it is, "+
 			"and may have writes that its source has lost. %s", ErrEnded, RebuildAdvice)
 	case f.isFirst():
 		f.warnOfSilence(cause)

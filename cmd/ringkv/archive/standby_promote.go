@@ -19,7 +19,7 @@ const (
 	retryFor = time.Minute
 )
 
-// ErrResumed is returned when the archive shows that the source has taken writes again after the planned suspension.
+// ErrResumed is returned when the archive shows that the source has taken writes again after the suspension of a switchover.
 var ErrResumed = errors.New("the source was resumed after that suspension")
 
 // PromoteOptions are the options of a promotion.
@@ -68,7 +68,10 @@ type promoter struct {
 // Errors: those of RunStandby and Confirm, ErrResumed, api.ErrConditionFailed if the counts differ, and those of any request.
 func Promote(ctx context.Context, cfg StandbyConfig, opts PromoteOptions) (_ Promoted, err error) {
 	p := &promoter{standby: standby{StandbyConfig: cfg}, PromoteOptions: opts}
-	steps := stepper{standby: p, log: cfg.Logger, promotes: true, planned: opts.Suspension, plannedAt: time.Now(), logAt: time.Now().Add(progressEvery)}
+	steps := stepper{
+		standby: p, log: cfg.Logger, promotes: true,
+		planned: opts.Suspension, plannedAt: time.Now(), logAt: time.Now().Add(progressEvery),
+	}
 	if p.feed, err = newStepFeed(steps, opts.Suspension != ""); err != nil {
 		return Promoted{}, err
 	}
@@ -114,10 +117,14 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	}
 	already := p.state.State == api.StandbyPromoted
 	switch {
-	case p.BeforeSwitchover && (already || p.state.State == api.StandbyPromoting):
+	case p.BeforeSwitchover && already:
+		return Promoted{}, fmt.Errorf("%w: it has been promoted. Check that --from names the source, and --node the standby", ErrNoStandby)
+	case p.BeforeSwitchover && p.state.State == api.StandbyPromoting:
 		return Promoted{}, fmt.Errorf("%w: its promotion has begun. Check --node", ErrNoStandby)
 	case already, p.state.State == api.StandbyPromoting:
 		p.Confirm = nil
+	case p.Source != "" && p.state.State != api.StandbyFollowing:
+		return Promoted{}, fmt.Errorf("%w: check that --from names the source, and --node the standby", ErrNoStandby)
 	case p.state.State != api.StandbyFollowing || p.state.Applied == nil && p.state.Applying == nil:
 		return Promoted{}, fmt.Errorf(`%w: check --node. For a new cluster, use "ringkv restore TARGET --at latest"`, ErrNoStandby)
 	}
@@ -141,12 +148,34 @@ func (p *promoter) attempt(ctx context.Context) (Promoted, error) {
 	if p.Source == "" { // a switchover waits for all writes
 		result.Unloadable = p.feed.unloadable
 	}
-	if at.suspension != "" && p.Suspension == "" {
-		p.Logger.Warn("the source is suspended: if another site has taken over, this standby lacks all writes since then", "suspension", at.suspension)
+	if p.Source == "" && p.state.State == api.StandbyFollowing { // a switchover asks the source itself
+		if err := p.checkSuspension(ctx, &at); err != nil {
+			return Promoted{}, err
+		}
 	}
 	p.caughtUp = true
 	result.FirstVersion, err = p.seal(ctx, request)
 	return result, err
+}
+
+// checkSuspension refuses a failover if the archive shows that a switchover has chosen another standby.
+func (p *promoter) checkSuspension(ctx context.Context, at *point) error {
+	if at.successor == "" {
+		if at.suspension != "" && p.Suspension == "" {
+			p.Logger.Warn("the source is suspended: if another site has taken over, this standby lacks all writes since then", "suspension", at.suspension)
+		}
+		return nil
+	}
+	own, err := p.Cluster.Cluster(ctx)
+	switch {
+	case err != nil || own.ClusterID == at.successor:
+		return err
+	case !p.Force:
+		return fmt.Errorf("a switchover has chosen cluster %s to take over from the source, so this standby lacks all writes since then. "+
+			"Rebuild it from the archive of that cluster. Only if that cluster is stopped for good and has no archive, add --force", at.successor)
+	}
+	p.Logger.Warn("--force waives the switchover to another cluster, whose writes this standby lacks", "cluster", at.successor)
+	return nil
 }
 
 // age returns the age of the standby's restore point, and at least the time since it was loaded.

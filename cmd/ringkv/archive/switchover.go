@@ -64,6 +64,9 @@ func Switchover(ctx context.Context, cfg StandbyConfig, source SourceCluster, dr
 	}
 	promoted, err := s.takeOver(ctx)
 	if err != nil {
+		if ctx.Err() != nil {
+			err = fmt.Errorf("the switchover was interrupted: %w", err)
+		}
 		return Promoted{}, &SwitchoverError{Cause: err, State: s.cancel(context.WithoutCancel(ctx))}
 	}
 	return promoted, nil
@@ -73,7 +76,7 @@ func Switchover(ctx context.Context, cfg StandbyConfig, source SourceCluster, dr
 func (s *switchover) identify(ctx context.Context) error {
 	source, err := s.source.Cluster(ctx)
 	if err != nil {
-		return &SourceError{fmt.Errorf("%w\nIf the source is lost, fail over with \"ringkv standby promote\"", err)}
+		return &SourceError{err}
 	}
 	standby, err := s.Cluster.Cluster(ctx)
 	switch {
@@ -160,7 +163,7 @@ func (s *switchover) askSource(ctx context.Context, request func() error) error 
 // the outcome of a record may be unknown.
 func (s *switchover) cancel(ctx context.Context) string {
 	const (
-		again   = "Correct the cause, and run this command again"
+		again   = "To switch over, run this command again"
 		chosen  = "The source stays suspended, because it has chosen this standby. " + again
 		undoing = `"ringkv suspend --undo" at the source`
 	)

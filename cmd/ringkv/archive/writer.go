@@ -39,6 +39,7 @@ type writer struct {
 	provisional  bool // since can be restored only when the running or next full backup is stored
 	tokens       []backupfile.Token
 	suspension   string                  // the ID in the last file of changes
+	successor    string                  // the cluster that this file names as the source's successor
 	indexes      []fieldindex.Definition // in the last file of changes
 	lastStored   time.Time               // of changes; zero before the first
 	broken       int                     // streams in a row
@@ -230,7 +231,8 @@ func (w *writer) takeChanges(ctx context.Context) error {
 		return err
 	}
 	w.since, w.tokens, w.lastStored, w.stored, w.broken = new(s.cut), s.file.Manifest.Tokens, s.arrived, true, 0
-	w.suspension, w.indexes = s.file.Header.Suspension, s.file.Header.Indexes
+	w.suspension, w.successor = s.file.Header.Suspension, s.file.Header.Successor
+	w.indexes = s.file.Header.Indexes
 	if w.changed += s.Size; !w.provisional {
 		w.restorable(s.arrived)
 	}
@@ -240,6 +242,9 @@ func (w *writer) takeChanges(ctx context.Context) error {
 // isUnchanged reports whether a stream has nothing that the last file lacks. If no entry was applied, its records are repeated ones.
 func (w *writer) isUnchanged(s *stream) bool {
 	if s.file.Header.Suspension != w.suspension { // a switchover waits for this file
+		return false
+	}
+	if s.file.Header.Successor != w.successor { // it keeps other standbys from taking over
 		return false
 	}
 	if !fieldindex.SameDefinitions(s.file.Header.Indexes, w.indexes) { // a create or a drop raises no number

@@ -116,6 +116,7 @@ starts without that flag use the recorded value.
 			if err != nil {
 				return err
 			}
+			a.Endless = true
 			a.Timeouts.OnOutage = func(error) {} // the archiver logs its own failures
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return archive.Run(ctx, archive.Config{Settings: s, Cluster: c, Target: t, Key: key, Logger: a.archiveLogger(), Now: time.Now})

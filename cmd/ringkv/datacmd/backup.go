@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/internal/units"
 )
@@ -80,7 +82,9 @@ func (a *app) backup(ctx context.Context, c *client.Client, prefix string, file 
 	if file.Name == cli.Stream || a.IsStdout(file.Name) {
 		return a.fetchBackup(ctx, c, b, a.Stdout, func() error { return nil })
 	}
-	file.MayReplace = b.mayReplace
+	if !archive.IsFileName(filepath.Base(file.Name)) { // an archive's full backup has the same header, but later files depend on it
+		file.MayReplace = b.mayReplace
+	}
 	if err := file.Write(ctx, func(out io.Writer) error { return a.fetchBackup(ctx, c, b, out, file.Check) }); err != nil {
 		return fmt.Errorf("no backup was written: %w", err)
 	}

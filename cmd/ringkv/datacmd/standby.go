@@ -84,6 +84,7 @@ standby keeps its keys in all these cases. It is also 4 after "restore --undo".
 			if maxLag < time.Second {
 				return cli.UsageError(cmd, fmt.Errorf("--max-lag %v: must be at least 1s, and better not below that of the archiver", maxLag))
 			}
+			a.Endless = true
 			a.Timeouts.OnOutage = func(error) {} // the follower logs its own failures
 			return a.withStandby(cmd, args, &f, func(ctx context.Context, _ *client.Client, cfg archive.StandbyConfig) error {
 				err := archive.RunStandby(ctx, cfg, maxLag)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/signal"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -23,9 +25,10 @@ the standby has all writes, records the standby at the source, and promotes it.
 A promotion cannot be undone.
 
 If the command fails or is interrupted before the record, it resumes the source.
-It waits at most the archiver's --max-lag for the last writes. After the record,
-the source stays suspended, and accepts no other standby. You can run the command
-again after any failure, even if it was killed.
+It waits at most the archiver's --max-lag for the last writes, and a minute for a
+cluster that does not answer. After the record, the source stays suspended, and
+accepts no other standby. You can run the command again after any failure, even
+if it was killed.
 
 ` + targetHelp
 
@@ -63,6 +66,11 @@ func (a *app) switchoverCommand() *cobra.Command {
 }
 
 func (a *app) switchOver(cmd *cobra.Command, args []string, f *archiveFlags, from cli.NodeList, dryRun bool) error {
+	if !signal.Ignored(syscall.SIGHUP) { // a terminal that closes must not leave the source suspended
+		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGHUP)
+		defer stop()
+		cmd.SetContext(ctx)
+	}
 	atSource := *a.App
 	atSource.Nodes = from
 	atSource.Timeouts.OnOutage = func(error) {} // its warning names --node, and the switchover logs what it retries
@@ -89,8 +97,8 @@ func (a *app) switchOver(cmd *cobra.Command, args []string, f *archiveFlags, fro
 
 // explainSource is Explain for an error of the source. If no node responds, that would advise to change --node, or to start a new cluster.
 func (a *app) explainSource(err error, from cli.NodeList) error {
-	if errors.Is(err, client.ErrUnavailable) && !errors.As(err, new(*api.Problem)) && a.ExplainTLS(err) == nil {
-		return fmt.Errorf("%w\nIf other nodes of the source run, name one with --from", err)
+	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, api.ErrWrongCluster) && !errors.As(err, new(*api.Problem)) && a.ExplainTLS(err) == nil {
+		return fmt.Errorf("%w\nIf other nodes of the source run, name one with --from. If the source is lost, use \"ringkv standby promote\"", err)
 	}
 	return a.Explain(err, from)
 }

@@ -281,3 +281,24 @@ type uncountableStandby struct{ *client.Client }
 func (uncountableStandby) PromoteStandby(context.Context, string, api.Promotion) (api.Standby, error) {
 	return api.Standby{}, fmt.Errorf("%w: partition 1 has no leader", api.ErrUnavailable)
 }
+
+// The source and its archive both say who has taken over.
+func TestNoFailoverToASecondStandbyAfterASwitchover(t *testing.T) {
+	withStandbyOf(t, feature.Newest, func(w, standby *world, a *siteArchive, _ func()) {
+		second := w.newSite(2, 1, 2)
+		defer second.end()
+		defer second.follow(a, second.operator())()
+		standby.switchOver(a)
+		w.pass(a.Interval)
+		chosen, err := standby.operator().Cluster(w.within(patience))
+		w.must(err)
+		if h := w.healthAt(w.nodes[0]); !strings.Contains(fmt.Sprint(h.Problems), chosen.ClusterID) {
+			w.fail("the source's health does not name its successor: %+v", h.Problems)
+		}
+		_, err = archive.Promote(w.within(time.Minute), a.config(second, second.operator()), archive.PromoteOptions{})
+		if err == nil || !strings.Contains(err.Error(), chosen.ClusterID) {
+			w.fail("a failover to the second standby: %v", err)
+		}
+		second.promote(a, archive.PromoteOptions{Force: true})
+	})
+}
