@@ -19,7 +19,7 @@ const (
 	maxReferenceWords = 6000
 
 	firstGuides = 5
-	maxWarnings = 33
+	maxWarnings = 29
 )
 
 // A manual has the paths of the pages, by the section of the index that lists them.
