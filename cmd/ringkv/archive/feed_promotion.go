@@ -17,12 +17,12 @@ const switchoverPoll = 200 * time.Millisecond
 func (f *feed) reachNewest(ctx context.Context) error {
 	polledAt := f.at.Name
 	f.unloadable = nil
-	f.passed = f.passed || f.at.suspension == f.planned
+	f.passed = f.passed || f.at.suspension == f.wanted
 	for reached := false; !reached; {
 		f.hurry()
 		err := f.advance(ctx)
 		switch idle, isIdle := errors.AsType[noStepError](err); {
-		case isIdle && f.planned != "" && f.at.Name != polledAt: // the source may have been resumed during the steps
+		case isIdle && f.wanted != "" && f.at.Name != polledAt: // the source may have been resumed during the steps
 			polledAt, err = f.at.Name, f.poll(ctx)
 		case isIdle:
 			reached, err = f.passLastFiles(ctx, idle)
@@ -47,17 +47,17 @@ func (f *feed) hurry() {
 
 // passLastFiles goes on where a follower would wait, and reports whether the standby is where it should be promoted.
 func (f *feed) passLastFiles(ctx context.Context, idle noStepError) (reached bool, err error) {
-	if f.planned == "" && !f.listed { // after a jump of the archiver's clock, only a full listing shows the newest files
+	if f.wanted == "" && !f.listed { // after a jump of the archiver's clock, only a full listing shows the newest files
 		f.listed = true
 		return false, f.list(ctx)
 	}
 	hasLaterBackup := f.hasLaterBackup()
-	if f.planned != "" {
+	if f.wanted != "" {
 		arrived, err := f.hasSuspensionArrived(ctx)
 		if err != nil {
 			return false, err
 		}
-		if !arrived || f.at.suspension != f.planned && !hasLaterBackup {
+		if !arrived || f.at.suspension != f.wanted && !hasLaterBackup {
 			if err := f.checkPatience(idle); err != nil {
 				return false, err
 			}
@@ -78,7 +78,7 @@ func (f *feed) passLastFiles(ctx context.Context, idle noStepError) (reached boo
 // checkPatience ends a switchover that has to wait later than --max-lag after the suspension, because neither site serves clients
 // meanwhile. It limits no loading.
 func (f *feed) checkPatience(cause error) error {
-	if f.planned == "" || time.Since(f.plannedAt) <= f.maxLag {
+	if f.wanted == "" || time.Since(f.wantedSince) <= f.maxLag {
 		return nil
 	}
 	return fmt.Errorf("the source's last writes have not arrived within the archive's --max-lag of %v: %v", f.maxLag, cause)
@@ -88,7 +88,7 @@ func (f *feed) hasLaterBackup() bool {
 	return slices.ContainsFunc(f.later(), func(file File) bool { return file.Full && file.Number <= f.limit() })
 }
 
-// hasSuspensionArrived reports whether the archive's newest file carries the planned suspension.
+// hasSuspensionArrived reports whether the archive's newest file carries the wanted suspension.
 func (f *feed) hasSuspensionArrived(ctx context.Context) (arrived bool, err error) {
 	if f.end > 0 {
 		return false, fmt.Errorf("%w, so it cannot show that no write is lost. Check TARGET", ErrEnded)
@@ -100,14 +100,14 @@ func (f *feed) hasSuspensionArrived(ctx context.Context) (arrived bool, err erro
 		}
 	}
 	switch {
-	case newest.suspension == f.planned:
+	case newest.suspension == f.wanted:
 		return true, nil
 	case f.passed:
 		return false, fmt.Errorf("%w: restore point %s does not carry it", ErrResumed, describe(newest.File))
 	case time.Now().After(f.logAt):
 		f.logAt = time.Now().Add(f.maxLag / 2)
 		f.log.Info("waiting for a restore point that carries the suspension: the archiver must run",
-			"suspension", f.planned, "newest", FormatTime(newest.Time), "newest_carries", newest.suspension)
+			"suspension", f.wanted, "newest", FormatTime(newest.Time), "newest_carries", newest.suspension)
 	}
 	return false, nil
 }

@@ -39,13 +39,13 @@ type stepper struct {
 	zstd      *backupfile.Compressor
 	announced string // the cursor of a step that has begun, and must be completed first
 
-	promotes   bool      // the rest is only for a promotion
-	listed     bool      // a failover has listed all folders once
-	unloadable error     // why a failover cannot load the archive's newest files; nil if it can
-	planned    string    // the ID of the suspension that a switchover waits for
-	plannedAt  time.Time // when the switchover began to wait for it
-	passed     bool      // the feed has been at a restore point with that ID
-	logAt      time.Time // when the switchover logs that it waits
+	promotes    bool      // the rest is only for a promotion
+	listed      bool      // a failover has listed all folders once
+	unloadable  error     // why a failover cannot load the archive's newest files; nil if it can
+	wanted      string    // the ID of the suspension that a switchover waits for
+	wantedSince time.Time // when the switchover began to wait for it
+	passed      bool      // the feed has been at a restore point with that ID
+	logAt       time.Time // when the switchover logs that it waits
 }
 
 func newStepFeed(s stepper, follow bool) (f *feed, err error) {
@@ -335,7 +335,7 @@ func (f *feed) takeStep(ctx context.Context, to point, write bodyWriter) error {
 	if err := f.standby.send(ctx, f.at.Number, api.StandbyPoint{Cursor: f.cursorAt(to).String(), Time: to.Time}, write); err != nil {
 		return err
 	}
-	f.announced, f.passed = "", f.passed || to.suspension == f.planned
+	f.announced, f.passed = "", f.passed || to.suspension == f.wanted
 	if to.Number == f.at.Number {
 		clear(f.failed) // this file replaces none of them
 	}

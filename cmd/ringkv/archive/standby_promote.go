@@ -70,7 +70,7 @@ func Promote(ctx context.Context, cfg StandbyConfig, opts PromoteOptions) (_ Pro
 	p := &promoter{standby: standby{StandbyConfig: cfg}, PromoteOptions: opts}
 	steps := stepper{
 		standby: p, log: cfg.Logger, promotes: true,
-		planned: opts.Suspension, plannedAt: time.Now(), logAt: time.Now().Add(progressEvery),
+		wanted: opts.Suspension, wantedSince: time.Now(), logAt: time.Now().Add(progressEvery),
 	}
 	if p.feed, err = newStepFeed(steps, opts.Suspension != ""); err != nil {
 		return Promoted{}, err
@@ -100,7 +100,7 @@ func Promote(ctx context.Context, cfg StandbyConfig, opts PromoteOptions) (_ Pro
 			if err := p.Confirm(result); err != nil {
 				return Promoted{}, err
 			}
-			p.Confirm, p.feed.plannedAt = nil, time.Now()
+			p.Confirm, p.feed.wantedSince = nil, time.Now()
 		}
 	}
 }
