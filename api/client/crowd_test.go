@@ -108,7 +108,7 @@ func TestCrowdOfWritersKeepsCommitting(t *testing.T) {
 		"one key, a client each":  {1, callers, 30 * time.Second, 80, near},
 		"20 keys, one client":     {20, 1, 6 * time.Second, 200, near},
 		"20 keys, a client each":  {20, callers, 30 * time.Second, 160, near},
-		"one key, one far client": {1, 1, 6 * time.Second, 6, far},
+		"one key, one far client": {1, 1, 6 * time.Second, 8, far},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

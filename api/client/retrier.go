@@ -194,7 +194,7 @@ func (r *retrier) release(ctx context.Context) {
 
 func (r *retrier) releaseSlot() {
 	if r.slot != nil {
-		r.queues.release(r.slot, r.conflicts == r.conflictsBefore)
+		r.queues.release(r.slot, r.computed, r.conflicts == r.conflictsBefore)
 		r.slot = nil
 	}
 }

@@ -27,6 +27,7 @@ type waitQueue struct {
 	keys     []string
 	waiting  []queuedWriter // in order of arrival
 	lastSlot time.Time      // when a writer last got a slot
+	lastRun  time.Duration  // the time that the last holder of a slot took before its commit
 	running  int            // writers that hold a slot
 	limit    float64        // of running: halved after a conflict, grows after a success
 }
@@ -131,11 +132,13 @@ func (q *waitQueues) cancel(w *waitQueue, slot chan struct{}) bool {
 
 // grant gives free slots to the writers that have waited longest, and deletes w if it is empty. q.mu is held.
 //
-// Late writers come last. Otherwise, in a queue that is longer than the timeouts, each would get its slot with too little time to use it.
+// Writers that would be late after a run come last. Otherwise, in a queue that is longer than the timeouts, each would get its slot with too
+// little time to use it.
 func (q *waitQueues) grant(w *waitQueue) {
 	for len(w.waiting) > 0 && w.running < int(w.limit) {
 		w.lastSlot = time.Now()
-		i := max(0, slices.IndexFunc(w.waiting, func(o queuedWriter) bool { return !passed(o.late, w.lastSlot) }))
+		commit := w.lastSlot.Add(w.lastRun)
+		i := max(0, slices.IndexFunc(w.waiting, func(o queuedWriter) bool { return !passed(o.late, commit) }))
 		close(w.waiting[i].slot)
 		w.waiting = slices.Delete(w.waiting, i, i+1)
 		w.running++
@@ -152,13 +155,15 @@ func (q *waitQueues) shrink(w *waitQueue) {
 	w.limit = max(1, w.limit/2)
 }
 
-// release returns a slot. clean says that its writer had no conflict while it held the slot.
-func (q *waitQueues) release(w *waitQueue, clean bool) {
+// release returns a slot. run is the time that its writer took before its commit. clean says that the writer had no conflict while it
+// held the slot.
+func (q *waitQueues) release(w *waitQueue, run time.Duration, clean bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if clean {
 		w.limit += limitGrowth
 	}
+	w.lastRun = run
 	w.running--
 	q.grant(w)
 }

@@ -2969,10 +2969,11 @@ class _WaitQueue:
 
     def __init__(self) -> None:
         self.keys: List[bytes] = []
-        self.waiting: Dict[_Waiter, None] = {}  # They are in the order of arrival.
+        self.waiting: Dict[_Waiter, float] = {}  # They are in the order of arrival. The value is the time after which a commit is late.
         self.running = 0  # So many writers hold a slot.
         self.limit = 1.0  # It limits running. It is halved after a conflict, and grows after a success.
         self.last_slot = time.monotonic()
+        self.last_run = 0.0  # The last holder of a slot took so many seconds before its commit.
 
 
 class _Place:
@@ -3003,7 +3004,7 @@ class _Contention:
             self._pid = os.getpid()
         return self._mutex
 
-    def enter(self, keys: Iterable[bytes], waiter: _Waiter, *, create: bool) -> Optional[_Place]:
+    def enter(self, keys: Iterable[bytes], waiter: _Waiter, late: float, *, create: bool) -> Optional[_Place]:
         """Joins the queue of the first key that has one. With create, keys without a queue get that one, or a new one."""
         with self._locked():
             queue = next((self.queues[key] for key in keys if key in self.queues), None)
@@ -3014,7 +3015,7 @@ class _Contention:
                 self.queues.update(dict.fromkeys(added, queue))
             if not queue:
                 return None
-            queue.waiting[waiter] = None
+            queue.waiting[waiter] = late
             self._grant(queue)
             return _Place(queue, waiter)
 
@@ -3032,25 +3033,32 @@ class _Contention:
             place.clean = False
             place.queue.limit = max(1.0, place.queue.limit / 2)
 
-    def leave(self, place: _Place) -> None:
-        """Gives up a slot, or the wait for one."""
+    def leave(self, place: _Place, run: float) -> None:
+        """Gives up a slot, or the wait for one. The writer took run seconds before its commit."""
         with self._locked():
             queue = place.queue
             if not place.has_slot():
                 del queue.waiting[place.waiter]
                 return
             queue.running -= 1
+            queue.last_run = run
             if place.clean:
                 queue.limit += _LIMIT_GROWTH
             self._grant(queue)
 
     def _grant(self, queue: _WaitQueue) -> None:
-        while queue.waiting and queue.running < int(queue.limit):
-            waiter = next(iter(queue.waiting))
-            del queue.waiting[waiter]
-            queue.running += 1
+        """Gives free slots to the writers that have waited longest.
+
+        Writers that would be late after a run come last. Otherwise, in a queue that is longer than the timeouts, each would get its slot
+        with too little time to use it.
+        """
+        while queue.running < int(queue.limit) and (waiting := queue.waiting.copy()):  # The garbage collector may end a waiting call.
             queue.last_slot = time.monotonic()
-            waiter.set()
+            commit = queue.last_slot + queue.last_run
+            waiter = next((other for other, late in waiting.items() if commit <= late), next(iter(waiting)))
+            if queue.waiting.pop(waiter, None) is not None:
+                queue.running += 1
+                waiter.set()
         if not queue.running:
             self._remove(queue)
 
@@ -3149,7 +3157,7 @@ class _Runs:
             return
         began = time.monotonic()
         self._waited = True
-        self._place = place = self._contention.enter([self._client._prefix + key for key in keys], waiter, create=create)
+        self._place = place = self._contention.enter([self._client._prefix + key for key in keys], waiter, self._late, create=create)
         while place and not place.has_slot():
             seconds = min(self._contention.patience(place), self._late - time.monotonic())
             if seconds <= 0:
@@ -3283,7 +3291,7 @@ class _Runs:
     def _leave_queue(self) -> None:
         place, self._place = self._place, None
         if place:
-            self._contention.leave(place)
+            self._contention.leave(place, self._computed)
 
     def end(self) -> None:
         """Leaves the queue. It does not block."""

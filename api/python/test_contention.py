@@ -179,3 +179,18 @@ class TestContention(GroupTest):
                 self.assertEqual(methods, ["POST", "DELETE"])
 
         asyncio.run(cancel_waiter())
+
+    def test_turn_goes_to_a_call_that_has_time_for_its_function(self):
+        clock = mock.Mock(monotonic=lambda: now)
+        now = 0.0
+        with mock.patch.object(ringkv, "time", clock):
+            first, hurried, patient = (ringkv._Runs(self.kv, limit) for limit in (10, 2, 10))
+            turns = {runs: threading.Event() for runs in (first, hurried, patient)}
+            for runs, turn in turns.items():
+                self.addCleanup(runs.end)
+                next(runs.slot_waits([b"hot"], turn, create=True), None)
+            now = 1.0
+            first.before_commit()
+            first.end()
+        self.assertFalse(turns[hurried].is_set())
+        self.assertTrue(turns[patient].is_set())

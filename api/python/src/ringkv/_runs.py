@@ -87,7 +87,7 @@ class _Runs:
             return
         began = time.monotonic()
         self._waited = True
-        self._place = place = self._contention.enter([self._client._prefix + key for key in keys], waiter, create=create)
+        self._place = place = self._contention.enter([self._client._prefix + key for key in keys], waiter, self._late, create=create)
         while place and not place.has_slot():
             seconds = min(self._contention.patience(place), self._late - time.monotonic())
             if seconds <= 0:
@@ -221,7 +221,7 @@ class _Runs:
     def _leave_queue(self) -> None:
         place, self._place = self._place, None
         if place:
-            self._contention.leave(place)
+            self._contention.leave(place, self._computed)
 
     def end(self) -> None:
         """Leaves the queue. It does not block."""
