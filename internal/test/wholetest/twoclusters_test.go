@@ -3,6 +3,7 @@
 package wholetest
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -125,7 +126,7 @@ func (c *twoClusters) retire(n *node) {
 	n.lost, c.dead = true, append(c.dead, n)
 }
 
-// checkSettled returns an error unless production has n, and no replica on a dead node.
+// checkSettled returns an error unless production has n, all its replicas, and none on a dead node.
 func (c *twoClusters) checkSettled(n *node) error {
 	for _, m := range append([]*node{n}, c.production...) {
 		if err := c.checkReady(m); err != nil {
@@ -140,6 +141,13 @@ func (c *twoClusters) checkSettled(n *node) error {
 		if m.Replicas > 0 && slices.ContainsFunc(c.dead, func(dead *node) bool { return dead.name == m.Name }) {
 			return fmt.Errorf("%s is dead, and has replicas", m.Name)
 		}
+	}
+	health, err := n.admin.Health(c.within(patience))
+	if err != nil {
+		return err
+	}
+	if hasProblem(&health, "few_replicas") { // the moves leave out the metadata group
+		return errors.New("a group lacks a replica")
 	}
 	moves, err := n.admin.Moves(c.within(patience))
 	if len(moves) > 0 {
