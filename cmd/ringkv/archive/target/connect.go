@@ -97,7 +97,7 @@ func newClient(host string, opts minio.Options, dial dialFunc, stall time.Durati
 	if err != nil {
 		return nil, err
 	}
-	opts.Transport = replyChecker{t}
+	opts.Transport = bodyLender{replyChecker{t}}
 	client, err := minio.NewCore(host, &opts)
 	if err != nil {
 		return nil, err

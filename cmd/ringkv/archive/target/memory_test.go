@@ -45,6 +45,7 @@ func discarding(t *testing.T, longest *atomic.Int64) Target {
 // the runtime knows no limit.
 func TestMemoryBesideALargeUpload(t *testing.T) {
 	tier.Long(t)
+	tier.NoRace(t) // it makes a sync.Pool drop buffers at random
 	b := discarding(t, new(atomic.Int64))
 	debug.FreeOSMemory()
 

@@ -48,11 +48,11 @@ func contentMD5(content []byte) string {
 // Put implements Target. It sends the parts itself: the library's PutObject repeats no part for long, and sends none to Google's host.
 func (b *bucket) Put(ctx context.Context, name string, r io.Reader, estimate int64) error {
 	buffer := b.buffers.Get().(*[minPart]byte)
+	defer b.buffers.Put(buffer)
 	u := upload{bucket: b, uploadID: uploadID{key: b.prefix + name}}
 	if err := u.store(ctx, r, buffer[:], min(partSize(estimate), affordablePart())); err != nil {
-		return err // the transport may still read the buffer
+		return err
 	}
-	b.buffers.Put(buffer)
 	b.abortAgain(ctx)
 	return nil
 }
