@@ -14,7 +14,7 @@
 #
 # The base image follows go.mod's Go version; scripts/container-test.sh supplies it itself where no registry can be reached.
 
-FROM golang:1.26.8-alpine AS build
+FROM golang:1.27.5-alpine AS build
 WORKDIR /src
 
 # Modules first: this layer stays valid until go.mod or go.sum change.

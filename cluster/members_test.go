@@ -11,8 +11,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/ringkv/ringkv/cluster/replication/datadir"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
@@ -57,7 +56,7 @@ func (r *roster) firstState(n int) *meta.State {
 		r.must("create identity", err)
 		founders = append(founders, meta.Node{UUID: id.UUID, Name: c.Name, HTTP: c.HTTP, Peer: c.Peer, Gossip: c.Gossip, Zone: c.Zone, Weight: 1})
 	}
-	s, err := meta.Bootstrap(uuid.NewString(), r.configs[1].Partitions, r.configs[1].Replicas, founders...)
+	s, err := meta.Bootstrap(uuid.New().String(), r.configs[1].Partitions, r.configs[1].Replicas, founders...)
 	r.must("bootstrap", err)
 	s.FirstLevel = feature.Newest
 	return s

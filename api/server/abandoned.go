@@ -1,7 +1,7 @@
 package server
 
 import (
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/conns"
@@ -13,7 +13,7 @@ var errClientLeft = detailed{api.ErrUnavailable, traffic.ErrAbandoned.Error()}
 // unlessAbandoned refuses a write whose client has left, and lets the node check that again before it changes the metadata. The routes for
 // keys do not need it: their traffic.Request has the connection, and they are checked where they are handed to a leader.
 func unlessAbandoned(handle echo.HandlerFunc) echo.HandlerFunc {
-	return func(c echo.Context) error {
+	return func(c *echo.Context) error {
 		r := c.Request()
 		if !isWrite(r.Method) {
 			return handle(c)

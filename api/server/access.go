@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/keyformat"
@@ -82,7 +82,7 @@ func authorize(need right, handle echo.HandlerFunc) echo.HandlerFunc {
 	if need == rightAny || need == rightKeys {
 		return handle
 	}
-	return func(c echo.Context) error {
+	return func(c *echo.Context) error {
 		sender := senderOf(c.Request())
 		switch {
 		case sender == nil, sender.Admin, need == rightMonitor && sender.Monitor, need == rightBackup && sender.Backup:

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/strictjson"
@@ -133,7 +133,7 @@ func (d detached) write(w io.Writer, text []byte, buf *[]byte) error {
 }
 
 // writeAnswer sends a JSON answer with status 200. claim has its memory from now on, beside so many other bytes.
-func (b *bodies) writeAnswer(c echo.Context, claim *budget.Claim, other int64, text []byte, values detached) error {
+func (b *bodies) writeAnswer(c *echo.Context, claim *budget.Claim, other int64, text []byte, values detached) error {
 	claim.Set(other + values.memory(text))
 	defer evictIfSlow(c, claim)()
 	if values == nil {
@@ -151,8 +151,8 @@ func (b *bodies) writeAnswer(c echo.Context, claim *budget.Claim, other int64, t
 }
 
 // writeChunk sends a part of a stream, with the header before the first. It fails if the client has disconnected.
-func (b *bodies) writeChunk(c echo.Context, out *http.ResponseController, text []byte, values detached) error {
-	w := c.Response()
+func (b *bodies) writeChunk(c *echo.Context, out *http.ResponseController, text []byte, values detached) error {
+	w := responseOf(c)
 	if !w.Committed {
 		h := w.Header()
 		h[api.HeaderContentType] = []string{api.TypeNDJSON}

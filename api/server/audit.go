@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/secret"
@@ -50,7 +50,7 @@ type series struct {
 	last auditEntry
 }
 
-// The keys of what handlers and problem documents add to an echo.Context for the audit log.
+// The keys of what handlers and problem documents add to an *echo.Context for the audit log.
 const (
 	auditSubject     = "audit-subject"
 	auditSubjectName = "audit-subject-name"
@@ -65,7 +65,7 @@ func isRefusal(status int) bool {
 }
 
 // audit adds a finished request, or an operation of a batch, to the audit log.
-func (s *Server) audit(c echo.Context, m *routeMetrics, status int) {
+func (s *Server) audit(c *echo.Context, m *routeMetrics, status int) {
 	r := c.Request()
 	if s.auditLog.out == nil || !isAudited(m, status) {
 		return
@@ -100,12 +100,12 @@ func isArchiving(e *auditEntry) bool {
 }
 
 // action returns the method and the path of the route. Requests without a valid token were not routed.
-func (s *Server) action(c echo.Context, m *routeMetrics) string {
+func (s *Server) action(c *echo.Context, m *routeMetrics) string {
 	if m != s.metrics.unrouted {
 		return m.method + " " + m.route
 	}
 	r := c.Request()
-	s.echo.Router().Find(r.Method, echo.GetPath(r), c)
+	s.echo.Router().Route(c)
 	if path, ok := s.paths[c.Path()]; ok && (isWrite(r.Method) || r.Method == http.MethodGet || r.Method == http.MethodHead) {
 		return r.Method + " " + path
 	}

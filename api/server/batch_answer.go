@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
@@ -16,7 +16,7 @@ import (
 // batchAnswer sends the results of a batch: as one JSON object at the end, or as they become known.
 type batchAnswer struct {
 	bodies    *bodies
-	c         echo.Context
+	c         *echo.Context
 	claim     *budget.Claim // has the memory of the values until they are sent
 	mediaType string
 	count     int               // of operations
@@ -38,7 +38,7 @@ func acceptsBinaryBatch(h http.Header) bool {
 }
 
 // newBatchAnswer returns the answer to a batch with count operations. The caller must release it.
-func (b *bodies) newBatchAnswer(c echo.Context, claim *budget.Claim, count int) *batchAnswer {
+func (b *bodies) newBatchAnswer(c *echo.Context, claim *budget.Claim, count int) *batchAnswer {
 	a := &batchAnswer{bodies: b, c: c, claim: claim, count: count, results: make([]api.BatchResult, 0, count), buf: b.buffer()}
 	switch h := c.Request().Header; {
 	case acceptsBinaryBatch(h):
@@ -83,7 +83,7 @@ func (a *batchAnswer) send(last bool) error {
 			a.err = a.sendJSON(size > attachedBytes, last)
 		}
 		if a.err == nil && !last {
-			a.err = http.NewResponseController(a.c.Response().Writer).Flush()
+			a.err = http.NewResponseController(responseOf(a.c).ResponseWriter).Flush()
 		}
 		stop()
 	}
@@ -95,7 +95,7 @@ func (a *batchAnswer) send(last bool) error {
 
 // begin sends the header, unless that was done. If the first part is the last one, the response has a length.
 func (a *batchAnswer) begin(last bool, length int64) {
-	w := a.c.Response()
+	w := responseOf(a.c)
 	if w.Committed {
 		return
 	}

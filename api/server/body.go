@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/jsondoc"
@@ -42,7 +42,7 @@ type bodyKind struct {
 }
 
 // readValue reads the body of a PUT. See readBody.
-func (b *bodies) readValue(c echo.Context, claim *budget.Claim, dst []byte, timeout time.Duration) ([]byte, error) {
+func (b *bodies) readValue(c *echo.Context, claim *budget.Claim, dst []byte, timeout time.Duration) ([]byte, error) {
 	if c.Request().Header["Content-Range"] != nil { // RFC 9110, 14.5: a partial body must not replace the value
 		return nil, &api.InvalidError{Where: "header Content-Range", Detail: "is not supported: put the whole value"}
 	}
@@ -58,7 +58,7 @@ func (b *bodies) jsonBody() bodyKind {
 // *api.LimitError, api.ErrRequestTimeout, *api.InvalidError if the body ends early or its framing is invalid, and those of memoryError.
 //
 // A body of a known length takes its memory at once: if many had a part of theirs, they could only go on one after the other.
-func (b *bodies) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, dst []byte) (_ []byte, err error) {
+func (b *bodies) readBody(c *echo.Context, kind bodyKind, claim *budget.Claim, dst []byte) (_ []byte, err error) {
 	r := c.Request()
 	if r.ContentLength > kind.limit {
 		return nil, &api.LimitError{What: kind.name, Limit: kind.limit, Actual: r.ContentLength}
@@ -102,10 +102,10 @@ func (b *bodies) takeBodyMemory(r *http.Request, kind *bodyKind, claim *budget.C
 }
 
 // readPart reads the body until dst has more than size bytes, or to its end.
-func readPart(c echo.Context, claim *budget.Claim, dst []byte, size int64) ([]byte, error) {
+func readPart(c *echo.Context, claim *budget.Claim, dst []byte, size int64) ([]byte, error) {
 	body, evicted := io.Reader(c.Request().Body), func() bool { return false }
 	if claim.Bytes() > budget.Small {
-		conn := http.NewResponseController(c.Response().Writer)
+		conn := http.NewResponseController(responseOf(c).ResponseWriter)
 		pace := claim.PaceBody(ownSocket(c.Request()).ReadWouldBlock, func() { _ = conn.SetReadDeadline(time.Now()) })
 		body, evicted = pacedReader{body, pace}, pace.Stop
 	}

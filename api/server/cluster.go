@@ -7,7 +7,7 @@ import (
 	"encoding/hex"
 	"net/http"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -16,20 +16,20 @@ import (
 type clusterHandler struct{ store Store }
 
 // cluster answers GET /v1/cluster.
-func (h *clusterHandler) cluster(ctx context.Context, c echo.Context) error {
+func (h *clusterHandler) cluster(ctx context.Context, c *echo.Context) error {
 	cluster, err := h.store.Cluster(ctx)
 	cluster.Nodes = orEmpty(cluster.Nodes)
 	return reply(c, &cluster, err)
 }
 
 // moves answers GET /v1/cluster/moves.
-func (h *clusterHandler) moves(ctx context.Context, c echo.Context) error {
+func (h *clusterHandler) moves(ctx context.Context, c *echo.Context) error {
 	moves, err := h.store.Moves(ctx)
 	return reply(c, &api.Moves{Moves: orEmpty(moves)}, err)
 }
 
 // ring answers GET /v1/ring. The entity tag is a hash of the body, because leaders change without a new epoch.
-func (h *clusterHandler) ring(ctx context.Context, c echo.Context) error {
+func (h *clusterHandler) ring(ctx context.Context, c *echo.Context) error {
 	cond, err := parseReadCondition(c.Request().Header)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (h *clusterHandler) ring(ctx context.Context, c echo.Context) error {
 }
 
 // answerTagged sends a body with an entity tag, unless the conditions lead to 304 or 412.
-func answerTagged(c echo.Context, cond *readCondition, tag string, contentType []string, body []byte) error {
+func answerTagged(c *echo.Context, cond *readCondition, tag string, contentType []string, body []byte) error {
 	w := c.Response()
 	status := cond.status(tag)
 	if status == http.StatusPreconditionFailed {
@@ -59,7 +59,7 @@ func answerTagged(c echo.Context, cond *readCondition, tag string, contentType [
 }
 
 // locate answers GET /v1/ring/locate?key=.
-func (h *clusterHandler) locate(c echo.Context) error {
+func (h *clusterHandler) locate(c *echo.Context) error {
 	q := parseQuery(c.Request().URL.RawQuery, locateParams)
 	key := q.get(api.QueryKey)
 	if err := cmp.Or(q.err, checkKey("query parameter key", len(key))); err != nil {

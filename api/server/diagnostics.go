@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/secret"
@@ -29,7 +29,7 @@ type diagnosticsHandler struct {
 }
 
 // getProfile answers GET /v1/admin/profile.
-func (h *diagnosticsHandler) getProfile(c echo.Context) error {
+func (h *diagnosticsHandler) getProfile(c *echo.Context) error {
 	q := parseQuery(c.Request().URL.RawQuery, paramNames{api.QuerySeconds})
 	seconds := q.count(api.QuerySeconds, 0, 1, api.MaxProfileSeconds)
 	err := q.err
@@ -64,7 +64,7 @@ func (h *diagnosticsHandler) profileCPU(ctx context.Context, w io.Writer, d time
 }
 
 // getDiagnostics answers GET /v1/admin/diagnostics.
-func (h *diagnosticsHandler) getDiagnostics(c echo.Context) error {
+func (h *diagnosticsHandler) getDiagnostics(c *echo.Context) error {
 	if err := noQuery(c.Request()); err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/conns"
@@ -126,13 +126,13 @@ func (s *Server) refuseStranger(w http.ResponseWriter, r *http.Request, err erro
 
 // refuse answers a request that reaches no route.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	_ = s.wrap(s.metrics.unrouted, func(echo.Context) error { return err })(s.echo.NewContext(r, w))
+	_ = s.wrap(s.metrics.unrouted, func(*echo.Context) error { return err })(s.echo.NewContext(r, w))
 }
 
 // wrap adds to a handler what all requests have in common: metrics, the Cache-Control header, problem documents for
 // errors, and recovery from panics.
 func (s *Server) wrap(m *routeMetrics, handle echo.HandlerFunc) echo.HandlerFunc {
-	return func(c echo.Context) error {
+	return func(c *echo.Context) error {
 		started := time.Now()
 		s.metrics.inFlight.Inc()
 		traced := s.trace(c, m)
@@ -149,7 +149,7 @@ func (s *Server) wrap(m *routeMetrics, handle echo.HandlerFunc) echo.HandlerFunc
 }
 
 // trace counts a request for its client, and puts the result into its context. It returns nil for the routes of operators.
-func (s *Server) trace(c echo.Context, m *routeMetrics) *traffic.Request {
+func (s *Server) trace(c *echo.Context, m *routeMetrics) *traffic.Request {
 	if !m.traced {
 		return nil
 	}
@@ -169,13 +169,13 @@ func (s *Server) trace(c echo.Context, m *routeMetrics) *traffic.Request {
 }
 
 // finish records the metrics of a request, logs it if it was slow, and recovers from a panic of its handler.
-func (s *Server) finish(c echo.Context, m *routeMetrics, traced *traffic.Request, started time.Time) {
+func (s *Server) finish(c *echo.Context, m *routeMetrics, traced *traffic.Request, started time.Time) {
 	reason := recover()
 	if err, _ := reason.(error); reason != nil && !errors.Is(err, http.ErrAbortHandler) {
 		reason = s.failPanic(c, reason)
 	}
 	s.metrics.inFlight.Dec()
-	status := c.Response().Status
+	status := responseOf(c).Status
 	s.observe(c, m, traced, status, time.Since(started))
 	s.audit(c, m, status)
 	if reason != nil {
@@ -184,7 +184,7 @@ func (s *Server) finish(c echo.Context, m *routeMetrics, traced *traffic.Request
 }
 
 // observe records the metrics of a request, or of a transaction in a batch, and logs it if it was slow.
-func (s *Server) observe(c echo.Context, m *routeMetrics, traced *traffic.Request, status int, took time.Duration) {
+func (s *Server) observe(c *echo.Context, m *routeMetrics, traced *traffic.Request, status int, took time.Duration) {
 	counted := s.countedStatus(c, m, status)
 	m.observe(counted, took)
 	if isSlow(traced, took) {

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/keyformat"
@@ -63,7 +63,7 @@ func isInUse(ctx context.Context, txns Transactor, key *command.IdempotencyKey) 
 }
 
 // markReplayed adds the header of a stored answer.
-func markReplayed(c echo.Context, replayed bool) {
+func markReplayed(c *echo.Context, replayed bool) {
 	if replayed {
 		c.Response().Header()[api.HeaderIdempotencyReplayed] = []string{"true"}
 	}

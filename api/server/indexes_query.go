@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/strictjson"
@@ -29,7 +29,7 @@ func isIndexQuery(path string) bool {
 }
 
 // query answers POST /v1/indexes/NAME/query.
-func (h *indexHandler) query(c echo.Context) error {
+func (h *indexHandler) query(c *echo.Context) error {
 	name, err := h.name(c)
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (h *indexHandler) query(c echo.Context) error {
 // errIndexDropped is returned when the index of a query turns out to be dropped after this node has found it.
 var errIndexDropped = errors.New("the index was dropped")
 
-func (h *indexHandler) answerQuery(c echo.Context, memory *budget.Context, name string, q *api.IndexQuery) error {
+func (h *indexHandler) answerQuery(c *echo.Context, memory *budget.Context, name string, q *api.IndexQuery) error {
 	x, cursor, err := h.resolve(memory, senderOf(c.Request()), name, q)
 	if err != nil {
 		return err

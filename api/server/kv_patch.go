@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/jsondoc"
@@ -19,7 +19,7 @@ import (
 )
 
 // patch answers PATCH /v1/kv/{key}. It runs a transaction that patches the key and then gets it.
-func (h *txnHandler) patch(c echo.Context) error {
+func (h *txnHandler) patch(c *echo.Context) error {
 	ctx := budget.NewContext(c.Request().Context(), h.bodies.memory.Clients) // run replaces its context
 	defer ctx.Claim.Release()
 	held, heldErr := h.reservations.held(c.Request())
@@ -50,7 +50,7 @@ func (h *txnHandler) patch(c echo.Context) error {
 }
 
 // readPatch reads and validates a PATCH, for which claim gets the memory.
-func (h *txnHandler) readPatch(c echo.Context, claim *budget.Claim) (*txn.Request, error) {
+func (h *txnHandler) readPatch(c *echo.Context, claim *budget.Claim) (*txn.Request, error) {
 	r := c.Request()
 	if h.txns == nil {
 		return nil, errNoTransactor
@@ -76,7 +76,7 @@ func (h *txnHandler) readPatch(c echo.Context, claim *budget.Claim) (*txn.Reques
 	return req, nil
 }
 
-func (h *txnHandler) readPatchBody(c echo.Context, claim *budget.Claim, timeout time.Duration) ([]byte, error) {
+func (h *txnHandler) readPatchBody(c *echo.Context, claim *budget.Claim, timeout time.Duration) ([]byte, error) {
 	patch, err := h.bodies.readValue(c, claim, make([]byte, 0, bodyHint(c.Request(), putMemory)), timeout)
 	if err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func mayReadAndWrite(r *http.Request, key []byte) error {
 
 // checkPatchFormat refuses a body that is declared to be another kind of patch. It accepts all other media types, because curl -d sends
 // that of a form.
-func checkPatchFormat(c echo.Context) error {
+func checkPatchFormat(c *echo.Context) error {
 	const remedy = `send a JSON Merge Patch (RFC 7396) as ` + api.TypeMergePatch + `, such as {"status":"paid"}`
 	header := c.Request().Header
 	coding, err := contentCoding(header)

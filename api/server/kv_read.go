@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
@@ -32,7 +32,7 @@ type keyHandler struct {
 }
 
 // get answers GET and HEAD /v1/kv/{key}.
-func (h *keyHandler) get(c echo.Context) error {
+func (h *keyHandler) get(c *echo.Context) error {
 	r := c.Request()
 	key, keyErr := permittedKey(r, keyPrefix, 0, mayRead)
 	q := parseQuery(r.URL.RawQuery, getParams)
@@ -63,7 +63,7 @@ func (h *keyHandler) get(c echo.Context) error {
 
 // answerItem sends item, unless the conditions lead to 304 or 412. For an absent key the status is 404 whatever the
 // conditions are (RFC 9110, 13.2.1).
-func answerItem(c echo.Context, item *keys.Item, cond *readCondition) error {
+func answerItem(c *echo.Context, item *keys.Item, cond *readCondition) error {
 	status := http.StatusOK
 	if cond.match.present || cond.noneMatch.present {
 		status = cond.status(strconv.FormatUint(uint64(item.Version), 10))

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
@@ -45,7 +45,7 @@ type listHandler struct {
 }
 
 // list answers GET /v1/kv.
-func (h *listHandler) list(c echo.Context) error {
+func (h *listHandler) list(c *echo.Context) error {
 	r := c.Request()
 	stream := wantsStream(r.Header[api.HeaderAccept])
 	l, err := parseListing(r.URL.RawQuery, stream)

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -19,8 +19,8 @@ func startHeartbeats(r *echo.Response) (stop func()) {
 	stopped, ended := make(chan struct{}), make(chan struct{})
 	timer := time.AfterFunc(api.LockHeartbeat, func() {
 		defer close(ended)
-		w := r.Writer
-		r.Writer = begunResponse{w}
+		w := r.ResponseWriter
+		r.ResponseWriter = begunResponse{w}
 		w.Header()[api.HeaderContentType] = valueJSON
 		w.Header()[headerNoSniff] = valueNoSniff
 		w.Header().Set(headerBuffering, "no")

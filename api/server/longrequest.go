@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/load/traffic"
@@ -28,7 +28,7 @@ var (
 // longRequest is a request without a time limit: a backup, a restore or a streamed listing. It moves the deadlines of the connection
 // until it is interrupted. Setting them fails only for the ResponseWriters of tests.
 type longRequest struct {
-	c      echo.Context
+	c      *echo.Context
 	conn   *http.ResponseController
 	cancel context.CancelCauseFunc
 	stop   func()
@@ -41,9 +41,9 @@ type longRequest struct {
 
 // beginLong returns a context that ends with the request, when its token is no longer valid, or soon after the server has begun to stop.
 // The caller must call end.
-func (a *access) beginLong(c echo.Context) (context.Context, *longRequest) {
+func (a *access) beginLong(c *echo.Context) (context.Context, *longRequest) {
 	ctx, cancel := context.WithCancelCause(traffic.WithConn(c.Request().Context(), nil)) // it has begun with its first step
-	l := &longRequest{c: c, conn: http.NewResponseController(c.Response().Writer), cancel: cancel}
+	l := &longRequest{c: c, conn: http.NewResponseController(responseOf(c).ResponseWriter), cancel: cancel}
 	stopChecks := a.whileValid(a.credential(c.Request()), func() { l.interrupt(errRevoked) })
 	stopWaiting := context.AfterFunc(a.waitCtx, func() { time.AfterFunc(finishGrace, func() { l.interrupt(errStopped) }) })
 	l.stop = func() {
@@ -96,7 +96,7 @@ func (l *longRequest) end(err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ended = true
-	if l.interrupted == nil || l.c.Response().Committed {
+	if l.interrupted == nil || responseOf(l.c).Committed {
 		return err
 	}
 	_ = l.conn.SetWriteDeadline(time.Now().Add(endGrace))

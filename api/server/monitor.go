@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/status/monitor"
@@ -42,7 +42,7 @@ type monitorHandler struct {
 var errNoMonitor = fmt.Errorf("%w: this node has no monitor", api.ErrNotReady)
 
 // health answers GET /v1/cluster/health.
-func (h *monitorHandler) health(ctx context.Context, c echo.Context) error {
+func (h *monitorHandler) health(ctx context.Context, c *echo.Context) error {
 	health, err := h.monitor.Health(ctx)
 	return reply(c, &health, err)
 }
@@ -51,7 +51,7 @@ func (h *monitorHandler) health(ctx context.Context, c echo.Context) error {
 const defaultMinutes = 15
 
 // stats answers GET /v1/cluster/stats.
-func (h *monitorHandler) stats(c echo.Context) error {
+func (h *monitorHandler) stats(c *echo.Context) error {
 	q := parseQuery(c.Request().URL.RawQuery, statsParams)
 	minutes := q.count(api.QueryMinutes, defaultMinutes, 1, monitor.MaxMinutes)
 	if q.err != nil || h.monitor == nil {
@@ -64,7 +64,7 @@ func (h *monitorHandler) stats(c echo.Context) error {
 }
 
 // hot answers GET /v1/cluster/hot.
-func (h *monitorHandler) hot(ctx context.Context, c echo.Context) error {
+func (h *monitorHandler) hot(ctx context.Context, c *echo.Context) error {
 	hot, err := h.monitor.Hot(ctx, func(key []byte) bool { return mayRead(c.Request(), key) == nil })
 	return reply(c, &hot, err)
 }

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -19,13 +19,13 @@ import (
 var openAPI []byte
 
 // answerAlive answers GET /healthz.
-func answerAlive(_ context.Context, c echo.Context) error {
+func answerAlive(_ context.Context, c *echo.Context) error {
 	return writeBody(c, http.StatusOK, valueJSON, []byte(`{"status":"alive"}`+"\n"))
 }
 
 // answerReady returns the handler of GET /readyz.
 func answerReady(ready func(context.Context) error) timedFunc {
-	return func(ctx context.Context, c echo.Context) error {
+	return func(ctx context.Context, c *echo.Context) error {
 		if err := ready(ctx); err != nil {
 			return notReady(err)
 		}
@@ -42,7 +42,7 @@ func notReady(err error) error {
 }
 
 // answerOpenAPI answers GET /openapi.yaml.
-func answerOpenAPI(_ context.Context, c echo.Context) error {
+func answerOpenAPI(_ context.Context, c *echo.Context) error {
 	return writeBody(c, http.StatusOK, []string{api.TypeYAML}, openAPI)
 }
 

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/conns"
@@ -35,7 +35,7 @@ func clientLeft(ctx context.Context, r *http.Request) bool {
 // countedStatus returns the status under which metrics and health count a request. A request that ends because its client has left is no
 // failure of the node, unless a partition has no majority: impatient clients must not hide that. A transaction that has begun does not end
 // with its client.
-func (s *Server) countedStatus(c echo.Context, m *routeMetrics, status int) int {
+func (s *Server) countedStatus(c *echo.Context, m *routeMetrics, status int) int {
 	switch {
 	case status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout:
 	case !conns.Of(c.Request().Context()).WasAbandoned() && (m.route == api.PathTxn || !clientLeft(s.ctx, c.Request())):

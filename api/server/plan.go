@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
@@ -19,7 +19,7 @@ const (
 )
 
 // plan answers POST /v1/admin/plan, which changes nothing.
-func (h *monitorHandler) plan(ctx context.Context, c echo.Context) error {
+func (h *monitorHandler) plan(ctx context.Context, c *echo.Context) error {
 	req, err := decodeBody(c.Request(), maxPlanBody, decodePlan)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/conns"
@@ -45,7 +45,7 @@ func (h *reservationHandler) available() bool {
 }
 
 // reserve answers POST /v1/reservations.
-func (h *reservationHandler) reserve(c echo.Context) error {
+func (h *reservationHandler) reserve(c *echo.Context) error {
 	r := c.Request()
 	q := parseQuery(r.URL.RawQuery, deleteParams)
 	timeout := q.timeout(h.cfg.RequestTimeout)
@@ -82,7 +82,7 @@ func reservedItems(items []keys.Item) (plain []api.Item) {
 }
 
 // readRequest reads and validates the request.
-func (h *reservationHandler) readRequest(c echo.Context, claim *budget.Claim) (api.ReservationRequest, error) {
+func (h *reservationHandler) readRequest(c *echo.Context, claim *budget.Claim) (api.ReservationRequest, error) {
 	r := c.Request()
 	body, err := h.bodies.readBody(c, h.bodies.jsonBody(), claim, make([]byte, 0, bodyHint(r, txnMemory)))
 	if err != nil {
@@ -150,7 +150,7 @@ func (h *reservationHandler) acquire(ctx context.Context, parts reservedParts, w
 }
 
 // release answers DELETE /v1/reservations/{id}.
-func (h *reservationHandler) release(c echo.Context) error {
+func (h *reservationHandler) release(c *echo.Context) error {
 	r := c.Request()
 	held, err := h.parse("the id of the reservation", strings.TrimPrefix(r.URL.Path, api.PathReservations+"/"))
 	held.end()

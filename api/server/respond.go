@@ -9,7 +9,7 @@ import (
 	"runtime/debug"
 	"strconv"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/secret"
@@ -36,7 +36,7 @@ const (
 )
 
 // writeBody sends a complete response. Set other headers before the call.
-func writeBody(c echo.Context, status int, contentType []string, body []byte) error {
+func writeBody(c *echo.Context, status int, contentType []string, body []byte) error {
 	w := c.Response()
 	h := w.Header()
 	h[api.HeaderContentType] = contentType
@@ -51,7 +51,7 @@ func writeBody(c echo.Context, status int, contentType []string, body []byte) er
 }
 
 // writeJSON sends value as JSON.
-func writeJSON(c echo.Context, status int, value any) error {
+func writeJSON(c *echo.Context, status int, value any) error {
 	body, err := json.Marshal(value)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func writeJSON(c echo.Context, status int, value any) error {
 }
 
 // reply returns err, unless that is nil. Then it sends value with status 200, or status 204 if value is nil.
-func reply(c echo.Context, value any, err error) error {
+func reply(c *echo.Context, value any, err error) error {
 	switch {
 	case err != nil:
 		return err
@@ -81,9 +81,9 @@ func writes(method, path string) bool {
 }
 
 // fail responds with err. If the response has begun, it can only close the connection.
-func (s *Server) fail(c echo.Context, err error) {
+func (s *Server) fail(c *echo.Context, err error) {
 	r := c.Request()
-	if c.Response().Committed {
+	if responseOf(c).Committed {
 		panic(http.ErrAbortHandler)
 	}
 	write := writes(r.Method, r.URL.Path) && !errors.Is(err, api.ErrMethod)
@@ -117,9 +117,9 @@ func (s *Server) problem(r *http.Request, err error, write bool) *api.Problem {
 
 // failPanic responds to a request whose handler panicked with reason. It returns the value to panic with again if the
 // response has begun, else nil.
-func (s *Server) failPanic(c echo.Context, reason any) any {
+func (s *Server) failPanic(c *echo.Context, reason any) any {
 	p := s.panicProblem(c.Request(), reason)
-	if c.Response().Committed {
+	if responseOf(c).Committed {
 		return http.ErrAbortHandler
 	}
 	writeProblem(c, p)
@@ -134,7 +134,7 @@ func (s *Server) panicProblem(r *http.Request, reason any) *api.Problem {
 	return api.NewProblem(api.ErrInternal, writes(r.Method, r.URL.Path))
 }
 
-func writeProblem(c echo.Context, p *api.Problem) {
+func writeProblem(c *echo.Context, p *api.Problem) {
 	if isRefusal(p.Status) || isWrite(c.Request().Method) {
 		c.Set(auditCode, string(p.Code))
 	}
@@ -164,3 +164,6 @@ func mustJSON(value any) []byte {
 	}
 	return text
 }
+
+// responseOf returns what echo knows of the response. The server never replaces the writer of a context.
+func responseOf(c *echo.Context) *echo.Response { return c.Response().(*echo.Response) }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
@@ -23,7 +23,7 @@ const maxSnapshotStreams = 16
 // stream sends a listing page by page: one item per line, and an end line. It sends nothing before the first page is
 // complete, so that errors until then are problem documents. After a later error it closes the connection; the client
 // notices that the end line is missing.
-func (h *listHandler) stream(c echo.Context, l *listRequest) error {
+func (h *listHandler) stream(c *echo.Context, l *listRequest) error {
 	if l.snapshot {
 		defer h.snapshotStreams.Add(-1)
 		if h.snapshotStreams.Add(1) > maxSnapshotStreams {
@@ -37,7 +37,7 @@ func (h *listHandler) stream(c echo.Context, l *listRequest) error {
 	return long.end(h.streamPages(c, l, long))
 }
 
-func (h *listHandler) streamPages(c echo.Context, l *listRequest, long *longRequest) error {
+func (h *listHandler) streamPages(c *echo.Context, l *listRequest, long *longRequest) error {
 	r := c.Request()
 	buf := h.bodies.buffer()
 	defer h.bodies.release(buf)

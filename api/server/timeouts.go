@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -35,11 +35,11 @@ func shortenTimeout(header http.Header, timeout time.Duration) (time.Duration, e
 }
 
 // timedFunc answers a request within the time limit of ctx.
-type timedFunc func(ctx context.Context, c echo.Context) error
+type timedFunc func(ctx context.Context, c *echo.Context) error
 
 // timed returns the handler of a route that has no query parameters and the usual time limit.
 func (c *Config) timed(handle timedFunc) echo.HandlerFunc {
-	return func(e echo.Context) error {
+	return func(e *echo.Context) error {
 		if err := noQuery(e.Request()); err != nil {
 			return err
 		}
@@ -52,13 +52,13 @@ func (c *Config) timed(handle timedFunc) echo.HandlerFunc {
 // extendWriteDeadline sets the deadline for sending the response to WriteTimeout after wait. The default deadline
 // counts from the request's header. There is no read deadline to extend: net/http removes it once the request has
 // been read.
-func (c *Config) extendWriteDeadline(e echo.Context, wait time.Duration) {
-	out := http.NewResponseController(e.Response().Writer)
+func (c *Config) extendWriteDeadline(e *echo.Context, wait time.Duration) {
+	out := http.NewResponseController(responseOf(e).ResponseWriter)
 	_ = out.SetWriteDeadline(time.Now().Add(wait + c.WriteTimeout)) // fails only for the ResponseWriters of tests
 }
 
 // allowTimeout extends the deadline for sending the response if a client has asked for a timeout that is longer than usual.
-func (c *Config) allowTimeout(e echo.Context, timeout time.Duration) {
+func (c *Config) allowTimeout(e *echo.Context, timeout time.Duration) {
 	if timeout > c.RequestTimeout {
 		c.extendWriteDeadline(e, timeout)
 	}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
@@ -49,7 +49,7 @@ type batchedTxn struct {
 }
 
 // batch answers POST /v1/batch/txn.
-func (h *txnBatchHandler) batch(c echo.Context) error {
+func (h *txnBatchHandler) batch(c *echo.Context) error {
 	started, r := time.Now(), c.Request()
 	claim := &budget.Claim{Pool: h.s.bodies.memory.Clients}
 	defer claim.Release()
@@ -85,7 +85,7 @@ func (h *txnBatchHandler) batch(c echo.Context) error {
 
 // readBatch reads and splits a batch. claim gets the memory for the bodies, and the budget.Small bytes that each transaction may use
 // without taking them. A batch does not wait for memory, because its transactions would not if they came alone.
-func (h *txnBatchHandler) readBatch(c echo.Context, claim *budget.Claim) ([]batchwire.Txn, error) {
+func (h *txnBatchHandler) readBatch(c *echo.Context, claim *budget.Claim) ([]batchwire.Txn, error) {
 	r := c.Request()
 	if err := h.txns.checkRequest(r); err != nil {
 		return nil, err
@@ -196,7 +196,7 @@ func takeEnded(part []*batchedTxn, ended <-chan *batchedTxn, left int) []*batche
 }
 
 // record adds a transaction that has ended to metrics and logs.
-func (h *txnBatchHandler) record(c echo.Context, t *batchedTxn, took time.Duration) {
+func (h *txnBatchHandler) record(c *echo.Context, t *batchedTxn, took time.Duration) {
 	if isRefusal(t.head.Status) {
 		c.Set(auditCode, string(t.code))
 		h.s.audit(c, h.route, t.head.Status)
@@ -206,7 +206,7 @@ func (h *txnBatchHandler) record(c echo.Context, t *batchedTxn, took time.Durati
 }
 
 // send sends a part of the response to a batch of count transactions. If the first part is the last one, the response has a length.
-func (h *txnBatchHandler) send(c echo.Context, claim *budget.Claim, part []*batchedTxn, last bool, count int) error {
+func (h *txnBatchHandler) send(c *echo.Context, claim *budget.Claim, part []*batchedTxn, last bool, count int) error {
 	buf := h.s.bodies.buffer()
 	defer h.s.bodies.release(buf)
 	var values detached
@@ -219,9 +219,9 @@ func (h *txnBatchHandler) send(c echo.Context, claim *budget.Claim, part []*batc
 		*buf = appendEnd(*buf, count)
 	}
 	defer evictIfSlow(c, claim)() // claim has more than budget.Small while a transaction is left
-	w := c.Response()
+	w := responseOf(c)
 	if last && !w.Committed {
 		w.Header()[headerContentLength] = []string{strconv.FormatInt(values.length(*buf), 10)}
 	}
-	return h.s.bodies.writeChunk(c, http.NewResponseController(w.Writer), *buf, values)
+	return h.s.bodies.writeChunk(c, http.NewResponseController(w.ResponseWriter), *buf, values)
 }

@@ -3,7 +3,7 @@ package server
 import (
 	"net/http"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/web"
@@ -12,7 +12,7 @@ import (
 const uiPath = api.PathUI + "{file}"
 
 // uiFile answers GET /ui/ and the files below it.
-func uiFile(c echo.Context, files map[string]web.File) error {
+func uiFile(c *echo.Context, files map[string]web.File) error {
 	file, ok := files[c.Request().URL.Path[len(api.PathUI):]]
 	if !ok {
 		return api.ErrNoRoute
@@ -29,7 +29,7 @@ func uiFile(c echo.Context, files map[string]web.File) error {
 }
 
 // toUI answers GET /ui.
-func toUI(c echo.Context) error { return c.Redirect(http.StatusPermanentRedirect, api.PathUI) }
+func toUI(c *echo.Context) error { return c.Redirect(http.StatusPermanentRedirect, api.PathUI) }
 
 // rootToUI answers GET /. The redirect is temporary: a browser would keep a permanent one for the next program on this port.
-func rootToUI(c echo.Context) error { return c.Redirect(http.StatusFound, api.PathUI) }
+func rootToUI(c *echo.Context) error { return c.Redirect(http.StatusFound, api.PathUI) }

@@ -3,22 +3,23 @@ package server
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"regexp"
 	"strings"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 )
 
 // handleUnrouted answers requests without a matching route. echo passes them here as errors.
-func (s *Server) handleUnrouted(_ error, c echo.Context) {
+func (s *Server) handleUnrouted(c *echo.Context, _ error) {
 	advice := "keys are at " + keyPath + ", and transactions at " + api.PathTxn
 	if meant := s.meantPath(c.Request().URL.EscapedPath()); meant != "" {
 		advice = "use " + meant
 	}
 	err := fmt.Errorf("%w: %s; %s lists all routes", api.ErrNoRoute, advice, api.PathOpenAPI)
-	_ = s.wrap(s.metrics.unrouted, func(echo.Context) error { return err })(c)
+	_ = s.wrap(s.metrics.unrouted, func(*echo.Context) error { return err })(c)
 }
 
 // pathPrefix matches what people put before the name of a resource. Paths below /v3 are etcd's: /v3/kv/put names no key.
@@ -32,8 +33,8 @@ func (s *Server) meantPath(path string) string {
 	}
 	for _, prefix := range []string{"/v1/", "/v1/cluster/", "/v1/admin/", "/v1/auth/", "/"} {
 		for _, candidate := range []string{prefix + rest, prefix + strings.TrimSuffix(rest, "/")} {
-			c := s.echo.NewContext(nil, nil)
-			s.echo.Router().Find(http.MethodGet, candidate, c) // a route matches all methods: see notAllowed
+			c := s.echo.NewContext(&http.Request{Method: http.MethodGet, URL: &url.URL{Path: candidate}}, nil)
+			s.echo.Router().Route(c) // a route matches all methods: see notAllowed
 			if s.paths[c.Path()] != "" {
 				return candidate
 			}
@@ -56,7 +57,7 @@ func notAllowed(path string, methods []string) echo.HandlerFunc {
 	case api.PathTxn + "/{id}":
 		err = fmt.Errorf("%w; POST a transaction to %s", err, api.PathTxn)
 	}
-	return func(c echo.Context) error {
+	return func(c *echo.Context) error {
 		c.Response().Header()[api.HeaderAllow] = allow
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/conns"
@@ -34,14 +34,14 @@ type watchConn struct {
 const watchUnsent = 32 << 10
 
 // hijack takes a request's connection from net/http. The caller must close it, and then call conns.End.
-func (h *watchHandler) hijack(c echo.Context, w Watch) (*watchConn, error) {
+func (h *watchHandler) hijack(c *echo.Context, w Watch) (*watchConn, error) {
 	h.conns.Begin() // in addition to that of net/http, which ends with Hijack
-	conn, _, err := c.Response().Hijack()
+	conn, _, err := responseOf(c).Hijack()
 	if err != nil {
 		h.conns.End()
 		return nil, err
 	}
-	c.Response().Committed = true
+	responseOf(c).Committed = true
 	l := &watchConn{h: h, watch: w, conn: conn, socket: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}
 	open := conns.Of(c.Request().Context())
 	l.waits = open.WriteWouldBlock

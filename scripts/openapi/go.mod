@@ -1,8 +1,8 @@
 module github.com/ringkv/ringkv/scripts/openapi
 
-go 1.26.0
+go 1.27.0
 
-require github.com/getkin/kin-openapi v0.153.0
+require github.com/getkin/kin-openapi v0.154.0
 
 require (
 	github.com/go-openapi/jsonpointer v0.22.5 // indirect

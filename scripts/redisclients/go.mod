@@ -1,6 +1,6 @@
 module github.com/ringkv/ringkv/scripts/redisclients
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/alexedwards/scs/redisstore v0.0.0-20251002162104-209de6e426de
@@ -10,7 +10,7 @@ require (
 	github.com/go-redsync/redsync/v4 v4.18.1
 	github.com/gomodule/redigo v1.9.3
 	github.com/redis/go-redis/v9 v9.24.1
-	github.com/throttled/throttled/v2 v2.15.0
+	github.com/throttled/throttled/v2 v2.15.1
 )
 
 require (

@@ -13,8 +13,7 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/ringkv/ringkv/cluster/members/bootstrap"
 	"github.com/ringkv/ringkv/cluster/network/gossip"

@@ -8,8 +8,7 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/ringkv/ringkv/cluster/members/bootstrap"
 	"github.com/ringkv/ringkv/cluster/network/gossip"
@@ -147,7 +146,7 @@ func (f *Formation) propose(ctx context.Context, me bootstrap.Node) error {
 		if err := checkPeerAddresses(replies); err != nil {
 			return err
 		}
-		q, err = f.proposer.Next(q, replies, uuid.NewString())
+		q, err = f.proposer.Next(q, replies, uuid.New().String())
 	}
 	return err
 }

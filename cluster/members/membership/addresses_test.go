@@ -2,8 +2,7 @@ package membership
 
 import (
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/ringkv/ringkv/cluster/network/gossip"
 	"github.com/ringkv/ringkv/cluster/network/transport"
@@ -14,8 +13,8 @@ import (
 
 // Only another live member of this cluster with the right UUID, without a stream, has moved.
 func TestFindMoves(t *testing.T) {
-	cluster, other, two := uuid.NewString(), uuid.NewString(), uuid.NewString()
-	self := datadir.Identity{UUID: uuid.NewString(), ClusterID: cluster, Node: 1}
+	cluster, other, two := uuid.New().String(), uuid.New().String(), uuid.New().String()
+	self := datadir.Identity{UUID: uuid.New().String(), ClusterID: cluster, Node: 1}
 	state := &meta.State{ClusterID: cluster, Nodes: []meta.Node{{ID: 1, UUID: self.UUID, Peer: "one"}, {ID: 2, UUID: two, Peer: "old"}}}
 	for name, c := range map[string]struct {
 		change func(g *gossip.Member, p *transport.PeerStatus)

@@ -12,8 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/ringkv/ringkv/cluster/members/formation"
 	"github.com/ringkv/ringkv/cluster/members/local"

@@ -7,8 +7,7 @@ package membership
 
 import (
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/ringkv/ringkv/cluster/members/local"
 	"github.com/ringkv/ringkv/cluster/network/gossip"

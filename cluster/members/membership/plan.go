@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/replica"
@@ -71,7 +70,7 @@ func (m *Members) Plan(ctx context.Context, c Change) (Plan, error) {
 	}
 	change := meta.Change{Drain: c.Drain, Remove: c.Remove, Replicas: c.Replicas}
 	for _, a := range c.Add {
-		change.Add = append(change.Add, meta.JoinRequest{UUID: uuid.NewString(), Name: a.Name, Zone: a.Zone, Weight: max(a.Weight, 1)})
+		change.Add = append(change.Add, meta.JoinRequest{UUID: uuid.New().String(), Name: a.Name, Zone: a.Zone, Weight: max(a.Weight, 1)})
 	}
 	next, err := m.startingPoint(ctx, now, c.Replicas).Preview(change, m.liveness.Alive)
 	if err != nil {

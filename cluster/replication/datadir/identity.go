@@ -7,8 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/disk"
@@ -58,7 +57,7 @@ func Load(dir, name string) (Identity, error) {
 				dir, identityFile, filepath.Base(d))
 		}
 	}
-	id := Identity{UUID: uuid.NewString(), Name: name}
+	id := Identity{UUID: uuid.New().String(), Name: name}
 	return id, id.Save(dir)
 }
 

@@ -92,12 +92,15 @@ type IntegerValue struct{ pflag.Value }
 
 // Set implements pflag.Value.
 func (v IntegerValue) Set(text string) error {
-	if n, err := strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64); err == nil {
+	n, err := strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64)
+	if err == nil {
 		text = strconv.FormatInt(n, 10)
 	}
-	err := v.Value.Set(text)
-	if errors.Is(err, strconv.ErrSyntax) {
+	switch {
+	case v.Value.Set(text) == nil:
+		return nil
+	case errors.Is(err, strconv.ErrSyntax):
 		return errors.New("want a whole number without a unit")
 	}
-	return err
+	return errors.New("the number is out of range")
 }

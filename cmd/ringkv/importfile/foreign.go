@@ -61,7 +61,7 @@ func (r *Reader) foreignOf(element []byte) (*foreign, error) {
 		}
 		seen = append(seen, name)
 		if err := json.Unmarshal(m.value, field); err != nil {
-			return nil, fmt.Errorf("%q is not as Consul and etcd write it: %w", name, err)
+			return nil, fmt.Errorf("%q is not as Consul and etcd write it: %w", name, cmp.Or(errors.Unwrap(err), err))
 		}
 	}
 	if f.key == nil {
@@ -184,15 +184,15 @@ func (c *etcd) item(element []byte) (client.Item, error) {
 // readEtcd reads the output of `etcdctl get --prefix -w json`.
 func (r *Reader) readEtcd(text *bufio.Reader, yield func(Row) bool) error {
 	c, e := etcd{Reader: r}, newElements(text)
-	if _, err := e.Token(); err != nil { // the brace
+	if _, err := e.ReadToken(); err != nil { // the brace
 		return e.malformed(err)
 	}
-	for e.More() {
+	for e.more() {
 		if err := c.readMember(e, yield); err != nil {
 			return err
 		}
 	}
-	if _, err := e.Token(); err != nil {
+	if _, err := e.ReadToken(); err != nil {
 		return e.malformed(err)
 	}
 	if err := e.end(); err != nil {
@@ -215,21 +215,26 @@ func (r *Reader) readEtcd(text *bufio.Reader, yield func(Row) bool) error {
 }
 
 func (c *etcd) readMember(e *elements, yield func(Row) bool) error {
-	name, err := e.Token()
+	token, err := e.ReadToken()
 	if err != nil {
 		return e.malformed(err)
 	}
-	switch name {
+	switch name := token.String(); name {
 	case "kvs":
 		return e.list(func(line int, element []byte) bool {
 			item, err := c.item(element)
 			return yield(Row{line, item, err})
 		})
 	case "more":
-		return e.malformed(e.Decode(&c.more))
+		more, err := e.ReadValue()
+		if err == nil {
+			err = json.Unmarshal(more, &c.more)
+		}
+		return e.malformed(err)
 	case "header", "count":
 	default:
-		c.noteMember(fmt.Sprint(name))
+		c.noteMember(name)
 	}
-	return e.malformed(e.Decode(new(json.RawMessage)))
+	_, err = e.ReadValue()
+	return e.malformed(err)
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -11,15 +12,16 @@ import (
 
 // elements reads JSON value by value, and reports the line of each.
 type elements struct {
-	*json.Decoder
-	in    io.Reader
-	read  int64 // bytes
-	lines lineCount
+	*jsontext.Decoder
+	in       io.Reader
+	read     int64 // bytes
+	lineEnds int
 }
 
 func newElements(text *bufio.Reader) *elements {
 	e := &elements{in: text}
-	e.Decoder = json.NewDecoder(e)
+	// Whoever takes a value refuses these faults, so that they cost one row and not the rest of the file.
+	e.Decoder = jsontext.NewDecoder(e, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	return e
 }
 
@@ -30,24 +32,24 @@ func (e *elements) Read(p []byte) (int, error) {
 	}
 	n, err := e.in.Read(p)
 	e.read += int64(n)
-	_, _ = e.lines.Write(p[:n])
+	e.lineEnds += bytes.Count(p[:n], []byte{'\n'})
 	return n, err
 }
 
-// lineCount counts the line ends that are written to it.
-type lineCount int
+// line returns the line that the decoder has reached.
+func (e *elements) line() int { return e.lineAt(e.InputOffset()) }
 
-// Write implements io.Writer.
-func (c *lineCount) Write(p []byte) (int, error) {
-	*c += lineCount(bytes.Count(p, []byte{'\n'}))
-	return len(p), nil
+// lineAt returns the line of a byte that the decoder has not passed.
+func (e *elements) lineAt(offset int64) int {
+	ahead := e.UnreadBuffer()
+	ahead = ahead[min(max(offset-e.InputOffset(), 0), int64(len(ahead))):]
+	return 1 + e.lineEnds - bytes.Count(ahead, []byte{'\n'})
 }
 
-// line returns the line that the decoder has reached.
-func (e *elements) line() int {
-	var ahead lineCount
-	_, _ = io.Copy(&ahead, e.Buffered()) // from memory
-	return 1 + int(e.lines-ahead)
+// more reports whether the list, the object or the file goes on. If it fails to read, the next read returns the error.
+func (e *elements) more() bool {
+	kind := e.PeekKind()
+	return kind != jsontext.KindInvalid && kind != jsontext.KindEndArray && kind != jsontext.KindEndObject
 }
 
 // valueFunc takes a JSON value and the line where it begins. It returns false to stop.
@@ -55,12 +57,12 @@ type valueFunc func(line int, value []byte) bool
 
 // values calls each for all values up to the end of the list or of the file.
 func (e *elements) values(each valueFunc) error {
-	for e.More() {
-		var raw json.RawMessage
-		if err := e.Decode(&raw); err != nil {
+	for e.more() {
+		raw, err := e.ReadValue()
+		if err != nil {
 			return e.malformed(err)
 		}
-		if !each(e.line()-bytes.Count(raw, []byte{'\n'}), raw) {
+		if !each(e.line()-bytes.Count(raw, []byte{'\n'}), raw.Clone()) {
 			return errStopped
 		}
 	}
@@ -69,15 +71,15 @@ func (e *elements) values(each valueFunc) error {
 
 // list calls each for the elements of the array that begins next.
 func (e *elements) list(each valueFunc) error {
-	if t, err := e.Token(); err != nil {
+	if t, err := e.ReadToken(); err != nil {
 		return e.malformed(err)
-	} else if t != json.Delim('[') {
+	} else if t.Kind() != jsontext.KindBeginArray {
 		return &LineError{e.line(), errors.New("want a list")}
 	}
 	if err := e.values(each); err != nil {
 		return err
 	}
-	_, err := e.Token() // the bracket
+	_, err := e.ReadToken() // the bracket
 	return e.malformed(err)
 }
 
@@ -87,28 +89,31 @@ func (e *elements) malformed(err error) error {
 		return nil
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return &LineError{1 + int(e.lines), errors.New("the JSON is cut off: the file is incomplete")}
+		return &LineError{1 + e.lineEnds, errors.New("the JSON is cut off: the file is incomplete")}
 	}
-	if errors.As(err, new(*json.SyntaxError)) {
-		err = fmt.Errorf("%w: look for a comma after the last item, a comment, or text without quotes", err)
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		err = fmt.Errorf("%w: look for a comma after the last item, a comment, or text without quotes", syntax.Err)
+		return &LineError{e.lineAt(syntax.ByteOffset), err}
 	}
-	rest, _ := io.ReadAll(io.LimitReader(e.Buffered(), bufferBytes)) // from memory
-	space := rest[:len(rest)-len(bytes.TrimLeft(rest, jsonSpace))]
-	return atLine(e.line()+bytes.Count(space, []byte{'\n'}), err)
+	next := bytes.TrimLeft(e.UnreadBuffer(), ","+jsonSpace)
+	return atLine(e.lineAt(e.read-int64(len(next))), err)
 }
 
 const jsonSpace = " \t\r\n"
 
 // end checks that nothing follows.
 func (e *elements) end() error {
-	_, err := e.Token()
-	switch {
-	case errors.Is(err, io.EOF):
+	_, err := e.ReadToken()
+	if errors.Is(err, io.EOF) {
 		return nil
-	case err != nil && !errors.As(err, new(*json.SyntaxError)):
+	}
+	offset := e.InputOffset()
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		offset = syntax.ByteOffset
+	} else if err != nil {
 		return e.malformed(err)
 	}
-	return &LineError{e.line(), errors.New("something follows the end of the JSON: remove it, or import it by itself")}
+	return &LineError{e.lineAt(offset), errors.New("something follows the end of the JSON: remove it, or import it by itself")}
 }
 
 // member is a member of a JSON object.

@@ -33,6 +33,7 @@ func TestSettingsArriveAsTyped(t *testing.T) {
 		"tag":                   {text: "name: !env HOST", err: "the tag !env has no meaning here"},
 		"line break":            {text: "data-dir: |\n  /data\n", err: `"/data\n" has a line break`},
 		"thousand or one":       {text: "weight: 1.000", err: `"1.000" for "--weight" flag: want a whole number`},
+		"huge number":           {text: "weight: 99999999999999999999", err: "the number is out of range"},
 		"no switch":             {text: "insecure: maybe", err: "want true or false"},
 		"no space":              {text: "name:a", err: "with a space after the colon"},
 		"no-break space":        {text: "name: a\nzone:\u00a0b\n", err: "line 2 has a no-break space"},

@@ -125,7 +125,7 @@ var vendors = []vendor{
 	{"github.com/klauspost/compress", []string{"cluster/backup/backupfile", "storage/badgerdb"}},
 	{"github.com/minio/minio-go/v7", []string{"cmd/ringkv/archive/target"}},
 	{"filippo.io/age", []string{"cmd/ringkv/archive", "internal/test/archivetest"}},
-	{"github.com/labstack/echo/v4", []string{"api/server"}},
+	{"github.com/labstack/echo/v5", []string{"api/server"}},
 	{"github.com/yuin/gopher-lua", []string{"api/redis/script"}},
 	{"github.com/redis/go-redis/v9", []string{"api/redis", "cmd/ringkv/redissource", "internal/test/systemtest"}},
 	{"github.com/prometheus", []string{"api/server"}},
@@ -133,10 +133,6 @@ var vendors = []vendor{
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},
 	{"github.com/spf13", commandLine},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
-	{"github.com/google/uuid", []string{
-		"cluster", "cluster/network/gossip", "cluster/replication/datadir", "cluster/members/formation", "cluster/members/membership",
-		"cluster/members/migration",
-	}},
 	{"golang.org/x/sys", []string{
 		"internal/test/measure/sizetest", "storage/badgerdb", "api/server/conns", "storage/raftlog", "storage/disk", "cluster",
 		"cmd/ringkv/serve", "cmd/ringkv/watchdog",
@@ -155,5 +151,5 @@ var testVendors = []vendor{
 	{"github.com/creack/pty", nil},
 	{"github.com/evanphx/json-patch/v5", nil},
 	{"github.com/rogpeppe/go-internal", nil},
-	{"go.yaml.in/yaml/v3", []string{"cmd/ringkv/serve"}}, // which reads its settings; tests read the OpenAPI document
+	{"go.yaml.in/yaml/v4", []string{"cmd/ringkv/serve"}}, // which reads its settings; tests read the OpenAPI document
 }

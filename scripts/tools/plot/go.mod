@@ -1,6 +1,6 @@
 module github.com/ringkv/ringkv/scripts/tools/plot
 
-go 1.26.0
+go 1.27.0
 
 require gonum.org/v1/plot v0.17.0
 
