@@ -21,10 +21,10 @@ func TestAllConditionsOfAWriteMustHold(t *testing.T) {
 		const other = api.MaxVersion
 		conditions := func(current api.Version) (holding, failing []client.PutOption) {
 			return []client.PutOption{
-					client.IfExists(), client.IfMatch(current), client.IfMatch(other, current), client.IfNoneMatch(other), client.IfNoneMatch(),
-				}, []client.PutOption{
-					client.IfAbsent(), client.IfMatch(other), client.IfMatch(), client.IfNoneMatch(current),
-				}
+				client.IfExists(), client.IfMatch(current), client.IfMatch(other, current), client.IfNoneMatch(other), client.IfNoneMatch(),
+			}, []client.PutOption{
+				client.IfAbsent(), client.IfMatch(other), client.IfMatch(), client.IfNoneMatch(current),
+			}
 		}
 		holding, failing := conditions(1)
 		count := len(holding) + len(failing)

@@ -352,7 +352,7 @@ func (w *world) hasFulls(n int) {
 }
 
 func newIdentity(t *testing.T) string {
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateX25519Identity() //nolint:staticcheck // existing archives have such keys
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,7 +49,7 @@ func New(t testing.TB, dir, cluster string, encrypted bool) *Writer {
 	w.must(err)
 	fingerprint := ""
 	if encrypted {
-		id, err := age.GenerateX25519Identity()
+		id, err := age.GenerateHybridIdentity()
 		w.must(err)
 		w.recipient, w.KeyFile = id.Recipient(), filepath.Join(t.TempDir(), "key")
 		w.must(os.WriteFile(w.KeyFile, []byte(id.String()), 0o600))

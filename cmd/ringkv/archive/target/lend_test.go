@@ -20,7 +20,7 @@ func (e *earlyFailure) RoundTrip(req *http.Request) (*http.Response, error) {
 func TestTransportReadsNoBodyAfterItsRequest(t *testing.T) {
 	var transport earlyFailure
 	content := strings.NewReader("abc")
-	bodyLender{&transport}.RoundTrip(httptest.NewRequestWithContext(t.Context(), http.MethodPut, "/file", content)) //nolint:bodyclose // it fails
+	bodyLender{&transport}.RoundTrip(httptest.NewRequestWithContext(t.Context(), http.MethodPut, "/file", content))
 	io.Copy(io.Discard, transport.body)
 	if content.Len() != 2 {
 		t.Errorf("%d bytes are unread, want 2", content.Len())
