@@ -218,6 +218,10 @@ func TestMigrateWaitsForHiddenMembers(t *testing.T) {
 	o.startToday(2, migrateFlag, "n2 at "+o.Nodes[1].Peer+" accepts connections, but does not answer")
 	o.Nodes[1].Signal(syscall.SIGCONT)
 	o.stop(2)
+	o.Eventually("gossip has n2 again", func() bool { // it passes on no member that it takes for dead
+		cluster, err := o.c.Cluster(t.Context())
+		return err == nil && cluster.Nodes[1].Alive
+	})
 
 	tables := datadir.Engine(o.Nodes[2].Dir)
 	if err := errors.Join(os.RemoveAll(tables), os.Mkdir(tables, 0o700)); err != nil {
