@@ -24,15 +24,12 @@ import (
 // tlsPoolSize is the size of each pool. It exceeds the four attempts that go-redis makes by default.
 const tlsPoolSize = 10
 
-// TestPoolsWithTLSRetryAScript shows that a rolling restart fails no script if go-redis may retry once for each pooled connection. The
-// default of three retries is not enough, because each attempt can take another closed connection from the pool.
-func TestPoolsWithTLSRetryAScript(t *testing.T) {
+// TestPoolsWithTLSFailNoScript shows that a rolling restart fails no script of go-redis. An idle pool needs no retries for that.
+func TestPoolsWithTLSFailNoScript(t *testing.T) {
 	tier.Search(t)
 	p := startTLSPools(t)
-	remedy := redis.Options{MaxRetries: tlsPoolSize}
-	p.keepBusy(p.connect(remedy), countByScript)
-	idle := p.fill(p.connect(remedy), countByScript)
-	control := p.fill(p.connect(redis.Options{}), countByScript)
+	p.keepBusy(p.connect(redis.Options{}), countByScript)
+	idle := p.fill(p.connect(redis.Options{MaxRetries: -1}), countByScript)
 
 	for node := range p.Nodes {
 		p.restart(node)
@@ -40,9 +37,6 @@ func TestPoolsWithTLSRetryAScript(t *testing.T) {
 	}
 
 	p.checkNoFailure(idle, countByScript)
-	if _, err := countByScript(t.Context(), control, "control"); !isClosedConnection(err) {
-		t.Errorf("a script with the default retries got %v, want the error of a closed connection", err)
-	}
 }
 
 // TestPoolsWithTLSLeaveADrainedNode shows that a rolling restart fails no MULTI if each node is out of the balancer for ConnMaxLifetime
