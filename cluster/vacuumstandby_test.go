@@ -19,6 +19,7 @@ import (
 // standbyScript is a standby of one node, whose restore points the test writes. The first one has responseMark.
 type standbyScript struct {
 	vacuumScript
+	roster *roster
 	loaded standby.Point
 	steps  int
 }
@@ -39,7 +40,7 @@ func runStandbyScript(t *testing.T, ttl time.Duration, script func(c *standbyScr
 				r.awaitReady()
 				r.nodes = []*Node{r.running[1]}
 				r.must("hold", r.nodes[0].upgrades.Hold(t.Context(), true))
-				c := &standbyScript{vacuumScript: vacuumScript{r.testCluster}}
+				c := &standbyScript{vacuumScript: vacuumScript{r.testCluster}, roster: r}
 				c.loaded = c.becomeStandby(responseMark, ttl)
 				script(c)
 				if got := r.nodes[0].Level(); got != level {
@@ -77,6 +78,15 @@ func (c *standbyScript) repeat(ttl time.Duration) {
 	c.load(c.loaded.Time.Add(time.Second), 1, responseMark, ttl-time.Second)
 }
 
+// restart gives the vacuum a new driver.
+func (c *standbyScript) restart() {
+	c.t.Helper()
+	c.roster.stop(1)
+	c.roster.start(1)
+	c.roster.awaitReady()
+	c.nodes[0] = c.roster.running[1]
+}
+
 // awaitCompletion returns when the vacuum is completed.
 func (c *standbyScript) awaitCompletion(within time.Duration) {
 	c.t.Helper()
@@ -105,6 +115,20 @@ func TestVacuumOfAStandbyWaitsForALateRepetition(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Below level 18 the record does not tell the next driver of the late load.
+func TestVacuumOfAStandbyKnowsOfALateRepetitionAfterARestart(t *testing.T) {
+	const ttl = 4 * time.Minute
+	runStandbyScript(t, ttl, func(c *standbyScript) {
+		c.sleeps(c.start(withWait))
+		time.Sleep(ttl + 30*time.Second)
+		c.repeat(ttl)
+		time.Sleep(15 * time.Second) // the driver looks every 10 s
+		c.restart()
+		c.awaitCompletion(2 * ttl)
+		c.wantErased(responseMark)
+	})
 }
 
 // The file arrives after the wait, while the vacuum compacts.

@@ -26,7 +26,7 @@ func (s *stored) failure() vacuumstatus.Failure {
 	return vacuumstatus.Failure{Number: s.Number, Now: s.Now, Time: s.Ended, Cause: s.Cause}
 }
 
-// addUnnotedFailures completes a record that release 0.9.0 has stored, which has no list of failures.
+// addUnnotedFailures completes a record from below feature.VacuumFailures, which has no list of failures.
 func (r *record) addUnnotedFailures() {
 	for i := range r.Vacuums {
 		s := &r.Vacuums[i]

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -56,6 +57,18 @@ func decodeRecord(value []byte) (r record, _ error) {
 	}
 	r.addUnnotedFailures()
 	return r, nil
+}
+
+// encode leaves out the fields that a level does not have yet. That is safe: decodeRecord takes a failed vacuum for a failure, and a new
+// driver without Loads takes every load since the start for late.
+func (r record) encode(level feature.Level) ([]byte, error) {
+	if level < feature.VacuumFailures {
+		r = record{Vacuums: slices.Clone(r.Vacuums)}
+		for i := range r.Vacuums {
+			r.Vacuums[i].Loads = loads{}
+		}
+	}
+	return json.Marshal(r)
 }
 
 // running returns the running vacuum of a form, or nil.
@@ -153,7 +166,7 @@ func (v *Vacuums) change(ctx context.Context, edit func(*record) bool) error {
 		if err != nil || !edit(&r) {
 			return err
 		}
-		value, err := json.Marshal(r)
+		value, err := r.encode(v.cfg.Level())
 		if err != nil {
 			return fmt.Errorf("encode the vacuums: %w", err)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -151,6 +152,20 @@ func TestStoredRecord(t *testing.T) {
 	}
 	if encoded, err := json.Marshal(want); err != nil || string(encoded) != text {
 		t.Errorf("encoded %s, %v", encoded, err)
+	}
+}
+
+func TestNewFieldsOfTheRecordWaitForTheirLevel(t *testing.T) {
+	full := record{Vacuums: []stored{everyField()}, Failures: []vacuumstatus.Failure{{Number: 6, Refused: true}}}
+	full.Vacuums[0].Loads = loads{Repeated: true}
+	for level, want := range map[feature.Level]record{feature.Oldest: {Vacuums: []stored{everyField()}}, feature.VacuumFailures: full} {
+		value, err := full.encode(level)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := decodeRecord(value); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("at level %d the record is %s: %v", level, value, err)
+		}
 	}
 }
 
