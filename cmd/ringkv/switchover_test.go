@@ -13,6 +13,7 @@ import (
 )
 
 // newScriptedNode returns a node that has a fixed answer to some requests, such as "GET /path". An error becomes a problem document.
+// A function is called for each answer.
 func newScriptedNode(t *testing.T, answers map[string]any) *clienttest.Node {
 	cluster := clienttest.New(1)
 	t.Cleanup(cluster.Close)
@@ -21,6 +22,9 @@ func newScriptedNode(t *testing.T, answers map[string]any) *clienttest.Node {
 		answer, ok := answers[r.Method+" "+r.URL.Path]
 		if !ok {
 			return false
+		}
+		if compute, ok := answer.(func() any); ok {
+			answer = compute()
 		}
 		w.Header().Set(api.HeaderContentType, "application/json")
 		if err, failed := answer.(error); failed {
