@@ -216,6 +216,24 @@ func TestFiles(t *testing.T) {
 	}
 }
 
+// A fault that arises before the decoder of JSON is no fault of syntax, and has one line.
+func TestReadErrorInJSONKeepsItsText(t *testing.T) {
+	const encodingAdvice = "such as windows-1250 or shift_jis"
+	for name, test := range map[string]struct{ text, begin, end string }{
+		"in an element":    {"[\n{\"key\":\"gr\xfcn\"}]", `line 2: "gr\xfcn" is not UTF-8`, encodingAdvice},
+		"between elements": {"[{},\n\xfc]", `line 2: "\xfc" is not UTF-8`, encodingAdvice},
+		"output of jq":     {"{\n}\n{\n\"key\":\"gr\xfcn\"}", `line 4: "gr\xfcn" is not UTF-8`, encodingAdvice},
+		"long element":     {"[\n\"" + strings.Repeat("x", 20<<20), "line 2: an element is longer than 8 MiB", "at most 1 MiB"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, _, err := read(test.text, "")
+			if got := fmt.Sprint(err); !strings.HasPrefix(got, test.begin) || !strings.HasSuffix(got, test.end) {
+				t.Errorf("error %s, want %s ... %s", got, test.begin, test.end)
+			}
+		})
+	}
+}
+
 // TestTablesRoundTrip writes random tables as spreadsheets do, and reads them.
 func TestTablesRoundTrip(t *testing.T) {
 	cell := rapid.StringOfN(rapid.RuneFrom([]rune("aé世 \",;\t\r\n=0")), 0, 8, -1)

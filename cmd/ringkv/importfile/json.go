@@ -16,6 +16,7 @@ type elements struct {
 	in       io.Reader
 	read     int64 // bytes
 	lineEnds int
+	readErr  error // of the last Read; the decoder wraps it in its own words, and sometimes in a syntax error
 }
 
 func newElements(text *bufio.Reader) *elements {
@@ -28,9 +29,11 @@ func newElements(text *bufio.Reader) *elements {
 // Read reads for the decoder, which keeps a whole value in memory. So it fails as soon as a value is too long.
 func (e *elements) Read(p []byte) (int, error) {
 	if e.read-e.InputOffset() > maxLineBytes {
-		return 0, fmt.Errorf("an element is longer than %d MiB: %s", maxLineBytes>>20, valueLimit)
+		e.readErr = fmt.Errorf("an element is longer than %d MiB: %s", maxLineBytes>>20, valueLimit)
+		return 0, e.readErr
 	}
 	n, err := e.in.Read(p)
+	e.readErr = err
 	e.read += int64(n)
 	e.lineEnds += bytes.Count(p[:n], []byte{'\n'})
 	return n, err
@@ -91,7 +94,9 @@ func (e *elements) malformed(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return &LineError{1 + e.lineEnds, errors.New("the JSON is cut off: the file is incomplete")}
 	}
-	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+	if errors.Is(err, e.readErr) {
+		err = e.readErr
+	} else if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		err = fmt.Errorf("%w: look for a comma after the last item, a comment, or text without quotes", syntax.Err)
 		return &LineError{e.lineAt(syntax.ByteOffset), err}
 	}
