@@ -68,7 +68,7 @@ func parseSettings(text []byte) (map[string]yaml.Node, error) {
 		if err := dec.Decode(&document); errors.Is(err, io.EOF) {
 			return nodes, nil
 		} else if err != nil {
-			return nil, err
+			return nil, withBeginning(err)
 		}
 		switch root := document.Content[0]; {
 		case root.ShortTag() == "!!null":
@@ -82,6 +82,16 @@ func parseSettings(text []byte) (map[string]yaml.Node, error) {
 			}
 		}
 	}
+}
+
+// withBeginning adds to a syntax error the line where the unfinished part begins. The parser names only the line where it gives up: that
+// of the next setting after "zone:b", and the end of the file after an open quote.
+func withBeginning(err error) error {
+	syntax, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok || syntax.ContextMsg == "" || syntax.ContextMark.Line == syntax.Mark.Line {
+		return err
+	}
+	return fmt.Errorf("%w %s that begins in line %d", err, syntax.ContextMsg, syntax.ContextMark.Line)
 }
 
 // yamlAdvice names a likely cause of a syntax error that is hard to see, or returns "".

@@ -36,6 +36,8 @@ func TestSettingsArriveAsTyped(t *testing.T) {
 		"huge number":           {text: "weight: 99999999999999999999", err: "the number is out of range"},
 		"no switch":             {text: "insecure: maybe", err: "want true or false"},
 		"no space":              {text: "name:a", err: "with a space after the colon"},
+		"later line, no space":  {text: "name: a\nzone:b\n\n# disks\nweight: 1\n", err: "begins in line 2"},
+		"open quote":            {text: "name: a\nzone: \"b\nweight: 1\n", err: "begins in line 2"},
 		"no-break space":        {text: "name: a\nzone:\u00a0b\n", err: "line 2 has a no-break space"},
 		"tab":                   {text: "join:\n\t- a:1\n", err: "line 2 is indented with a tab"},
 		"code fence":            {text: "```yaml\nname: a\n```\n", err: "line 1 is a code fence"},
