@@ -3,7 +3,6 @@ package client
 import (
 	"bytes"
 	"cmp"
-	"encoding"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -52,7 +51,7 @@ func zeroField(v reflect.Value, encoded any) string {
 		if !found {
 			continue
 		}
-		if v.Kind() == reflect.Struct && m.value.IsZero() {
+		if m.isField && m.value.IsZero() {
 			return m.path
 		}
 		if inner := zeroField(m.value, object[name]); inner != "" {
@@ -64,8 +63,9 @@ func zeroField(v reflect.Value, encoded any) string {
 
 // goMember is a field of a struct, or an element of a map.
 type goMember struct {
-	path  string // as in .Status or ["status"]
-	value reflect.Value
+	path    string // as in .Status or ["status"]
+	value   reflect.Value
+	isField bool
 }
 
 // membersOf returns the members of a struct or a map by their names in JSON.
@@ -77,21 +77,24 @@ func membersOf(v reflect.Value) map[string]goMember {
 	if v.Kind() == reflect.Map {
 		for key, value := range v.Seq2() {
 			name := nameOfKey(key)
-			members[name] = goMember{"[" + strconv.Quote(name) + "]", value}
+			members[name] = goMember{"[" + strconv.Quote(name) + "]", value, false}
 		}
 	}
 	return members
 }
 
 // addFields adds the fields of a struct, with those of embedded structs. As in encoding/json, the least deeply embedded field gets a
-// name, and at one depth a field whose tag has that name.
+// name, and at one depth a field whose tag has that name. The elements of an embedded map get the names that are left.
 func addFields(members map[string]goMember, v reflect.Value) {
 	visited := make(map[reflect.Type]bool) // a struct may embed a pointer to its own type
+	var fallbacks []goMember
 	for structs := []goMember{{value: v}}; len(structs) > 0; {
 		var embedded []goMember
 		level := make(map[string]goMember)
 		for _, s := range structs {
-			if !visited[s.value.Type()] {
+			if s.value.Kind() == reflect.Map {
+				fallbacks = append(fallbacks, s)
+			} else if !visited[s.value.Type()] {
 				visited[s.value.Type()] = true
 				embedded = append(embedded, addOwnFields(level, s)...)
 			}
@@ -100,43 +103,52 @@ func addFields(members map[string]goMember, v reflect.Value) {
 		maps.Copy(members, level)
 		structs = embedded
 	}
+	for _, m := range fallbacks {
+		for name, element := range membersOf(m.value) {
+			if _, taken := members[name]; !taken {
+				element.path = m.path + element.path
+				members[name] = element
+			}
+		}
+	}
 }
 
-// addOwnFields adds the fields that the struct s declares, and returns the structs whose fields it promotes.
+// addOwnFields adds the fields that the struct s declares, and returns the structs and maps whose members it promotes.
 func addOwnFields(members map[string]goMember, s goMember) (embedded []goMember) {
 	for field, value := range s.value.Fields() {
 		tag, path := field.Tag.Get("json"), s.path+"."+field.Name
-		tagged, _, _ := strings.Cut(tag, ",")
+		tagged, options, _ := strings.Cut(tag, ",")
 		name := cmp.Or(tagged, field.Name)
 		_, taken := members[name]
-		embeds := field.Anonymous && reflect.Indirect(value).Kind() == reflect.Struct
+		kind, saysEmbed := reflect.Indirect(value).Kind(), field.IsExported() && slices.Contains(strings.Split(options, ","), "embed")
+		embeds := kind == reflect.Struct && (field.Anonymous || saysEmbed) || kind == reflect.Map && saysEmbed
 		switch {
 		case tag == "-", !field.IsExported() && !embeds:
 		case embeds && tagged == "":
-			embedded = append(embedded, goMember{path, reflect.Indirect(value)})
+			embedded = append(embedded, goMember{path, reflect.Indirect(value), true})
 		case tagged != "" || !taken:
-			members[name] = goMember{path, value}
+			members[name] = goMember{path, value, true}
 		}
 	}
 	return embedded
 }
 
-// nameOfKey returns the name that encoding/json gives the key of a map.
+// nameOfKey returns the name that encoding/json gives the key of a map. Its rules for other keys than strings differ between releases of
+// Go, so the encoder itself is asked.
 func nameOfKey(key reflect.Value) string {
 	if key.Kind() == reflect.String {
 		return key.String()
 	}
-	if key.CanInterface() && !(key.Kind() == reflect.Pointer && key.IsNil()) {
-		if marshaler, ok := reflect.TypeAssert[encoding.TextMarshaler](key); ok {
-			text, _ := marshaler.MarshalText() // the encoder has reported an error
-			return string(text)
-		}
+	if !key.CanInterface() {
+		return ""
 	}
-	switch {
-	case key.CanInt():
-		return strconv.FormatInt(key.Int(), 10)
-	case key.CanUint():
-		return strconv.FormatUint(key.Uint(), 10)
+	alone := reflect.MakeMap(reflect.MapOf(key.Type(), reflect.TypeFor[bool]()))
+	alone.SetMapIndex(key, reflect.ValueOf(true))
+	text, _ := json.Marshal(alone.Interface()) // after an error the key has no name
+	var object map[string]bool
+	_ = json.Unmarshal(text, &object)
+	for name := range object {
+		return name
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -78,6 +79,10 @@ type (
 
 func (o orderWithItsOwnJSON) MarshalJSON() ([]byte, error) { return json.Marshal(wholeOrder(o)) }
 
+type orderNumber int
+
+func (n orderNumber) AppendText(b []byte) ([]byte, error) { return fmt.Appendf(b, "#%d", int(n)), nil }
+
 func TestStructWithAZeroFieldIsNoPatch(t *testing.T) {
 	paid := wholeOrder{Status: "paid"}
 	cases := []struct {
@@ -93,6 +98,15 @@ func TestStructWithAZeroFieldIsNoPatch(t *testing.T) {
 		{`["a"]["b"].Cents`, map[string]any{"a": map[string]wholeOrder{"b": paid}}},
 		{`["7"].Cents`, map[int]*wholeOrder{7: &paid}},
 		{`["::1"].Cents`, map[netip.Addr]wholeOrder{netip.IPv6Loopback(): paid}},
+		{`["#7"].Cents`, map[orderNumber]wholeOrder{7: paid}},
+		{`["1.5"].Cents`, map[float64]wholeOrder{1.5: paid}},
+		{`["a"].Cents`, map[any]wholeOrder{"a": paid}},
+		{"Order.Cents", struct {
+			Order wholeOrder `json:",embed"`
+		}{paid}},
+		{`Orders["a"].Cents`, struct {
+			Orders map[string]wholeOrder `json:",embed"`
+		}{map[string]wholeOrder{"a": paid}}},
 		{"Lines", struct{ Lines []string }{}},
 		{"Note", struct{ Note *string }{}},
 		{"Paid", struct {
@@ -130,6 +144,9 @@ func TestStructThatSendsOnlyWhatIsSetIsAPatch(t *testing.T) {
 			{`{"Lines":[]}`, struct{ Lines []string }{[]string{}}},
 			{`{"lines":[{"status":"","cents":0}]}`, map[string]any{"lines": []wholeOrder{{}}}}, // an array is replaced as a whole
 			{`{"Status":"paid"}`, circle},
+			{`{"cents":0}`, struct {
+				Rest map[string]int `json:",embed"`
+			}{map[string]int{"cents": 0}}},
 			{`{"status":"paid","cents":5}`, struct {
 				wholeOrder
 				Amount int `json:"cents"` // it hides the embedded field
