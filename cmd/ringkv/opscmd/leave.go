@@ -109,7 +109,7 @@ func (a *app) runNodeCommand(ctx context.Context, c *client.Client, name string,
 	if noWait {
 		return a.Printf("%s is %s\n", name, node.State)
 	}
-	return a.awaitMoves(ctx, cluster.Nodes, name, cmd.message, func(c *client.Client) (progressOf, error) {
+	return a.awaitMoves(ctx, &cluster, name, cmd.message, func(c *client.Client) (progressOf, error) {
 		now, err := updateNode(ctx, c, &node)
 		now.state, now.done = string(node.State), cmd.done(node, now.left)
 		return now, err
@@ -118,8 +118,8 @@ func (a *app) runNodeCommand(ctx context.Context, c *client.Client, name string,
 
 // awaitMoves waits until a change of the subject is complete, and shows the progress that poll returns. Then it prints the subject and
 // the message.
-func (a *app) awaitMoves(ctx context.Context, nodes []api.Node, subject, message string, poll func(*client.Client) (progressOf, error)) error {
-	c, err := a.clientForAll(nodes)
+func (a *app) awaitMoves(ctx context.Context, cluster *api.Cluster, subject, message string, poll func(*client.Client) (progressOf, error)) error {
+	c, err := a.clientForAll(ctx, cluster)
 	if err != nil {
 		return err
 	}
@@ -153,15 +153,28 @@ func (a *app) awaitMoves(ctx context.Context, nodes []api.Node, subject, message
 	}
 }
 
-// clientForAll returns a client that uses the given nodes and, if those have left, the rest of the cluster.
-func (a *app) clientForAll(nodes []api.Node) (*client.Client, error) {
+// clientForAll returns a client that uses the given nodes and, if those have left, the rest of the cluster. It stays at that cluster:
+// another one in --node has nothing to wait for, so the command would report success.
+func (a *app) clientForAll(ctx context.Context, cluster *api.Cluster) (*client.Client, error) {
 	addrs := slices.Clone(a.Addrs())
-	for _, n := range nodes {
+	for _, n := range cluster.Nodes {
 		if n.Alive && !slices.Contains(addrs, n.HTTP) {
 			addrs = append(addrs, n.HTTP)
 		}
 	}
-	return a.NewClient(client.Config{Nodes: addrs, Direct: true, MaxAttempts: len(addrs) + cli.Attempts, OnOutage: a.WarnOfOutage(addrs)})
+	c, err := a.NewClient(client.Config{
+		Nodes: addrs, Direct: true, SameCluster: true, MaxAttempts: len(addrs) + cli.Attempts, OnOutage: a.WarnOfOutage(addrs),
+	})
+	if err != nil {
+		return nil, err
+	}
+	// The first response chooses the client's cluster. The caller waits out a failure.
+	if found, err := c.Cluster(ctx); err == nil && found.ClusterID != cluster.ClusterID {
+		_ = c.Close()
+		return nil, fmt.Errorf("stopped waiting, because cluster %q has responded in place of %q; the operation continues. Check --node",
+			found.ClusterID, cluster.ClusterID)
+	}
+	return c, nil
 }
 
 // progressOf is how far a change is.

@@ -60,7 +60,7 @@ func (a *app) regroup(ctx context.Context, c *client.Client, noWait bool) error 
 	if noWait {
 		return a.Printf("the cluster is %s\n", state)
 	}
-	return a.awaitAllMoves(ctx, cluster.Nodes, state, message)
+	return a.awaitAllMoves(ctx, &cluster, state, message)
 }
 
 // regroupText says what a regroup copies and gains.

@@ -102,12 +102,12 @@ func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, noWait b
 	if noWait {
 		return a.Printf("the cluster is %s\n", state)
 	}
-	return a.awaitAllMoves(ctx, before.Nodes, state, "has changed to "+number)
+	return a.awaitAllMoves(ctx, &before, state, "has changed to "+number)
 }
 
 // awaitAllMoves is awaitMoves for a change of the whole cluster.
-func (a *app) awaitAllMoves(ctx context.Context, nodes []api.Node, state, message string) error {
-	return a.awaitMoves(ctx, nodes, "the cluster", message, func(c *client.Client) (progressOf, error) {
+func (a *app) awaitAllMoves(ctx context.Context, cluster *api.Cluster, state, message string) error {
+	return a.awaitMoves(ctx, cluster, "the cluster", message, func(c *client.Client) (progressOf, error) {
 		now, err := replicasProgress(ctx, c)
 		now.state = state
 		return now, err

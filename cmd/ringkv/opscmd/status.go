@@ -44,6 +44,7 @@ interrupted.`,
 			case watch && check:
 				return cli.UsageError(cmd, errors.New("--watch does not end by itself: omit --check"))
 			}
+			a.Endless = watch
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if watch {
 					timeout, _ := cli.TimeoutOf(cmd) // WithClient has checked it

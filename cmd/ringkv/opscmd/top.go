@@ -46,8 +46,9 @@ token may read.`,
 			if limit < 1 {
 				return cli.UsageError(cmd, fmt.Errorf("--limit %d: want 1 or more", limit))
 			}
+			a.Endless = !once && !a.AsJSON && output.IsTerminal(a.Stdout)
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				if once || a.AsJSON || !output.IsTerminal(a.Stdout) {
+				if !a.Endless {
 					return a.printTop(ctx, c, limit)
 				}
 				timeout, _ := cli.TimeoutOf(cmd) // WithClient has checked it

@@ -110,7 +110,7 @@ func (a *app) vacuum(ctx context.Context, c *client.Client, r api.VacuumRequest,
 	if noWait {
 		return a.Printf("the vacuum that started at %s is running\n", timeText(started.Started))
 	}
-	all, err := a.clientForAll(cluster.Nodes)
+	all, err := a.clientForAll(ctx, &cluster)
 	if err != nil {
 		return err
 	}
