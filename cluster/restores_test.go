@@ -155,3 +155,27 @@ func TestBackupNamesPartitionWithoutLeader(t *testing.T) {
 		}
 	})
 }
+
+// The operator has deleted all keys, and restores the cluster's own backup.
+func TestRestoreRevivesNoTokenThatItsClusterHasRevoked(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		tokens := c.nodes[0].tokens
+		keptHash, leakedHash := [32]byte{1}, [32]byte{2}
+		_, err := tokens.Create(t.Context(), keptHash, meta.Token{Name: "kept", Read: []string{"a/"}}, 0)
+		c.must("create a token", err)
+		leaked, err := tokens.Create(t.Context(), leakedHash, meta.Token{Name: "leaked", Read: []string{"a/"}}, 0)
+		c.must("create a token", err)
+		file := c.backup("")
+		c.must("revoke", tokens.Revoke(t.Context(), leaked.ID))
+
+		_, err = c.restore(file)
+		c.must("restore", err)
+		if _, err := tokens.Find(t.Context(), leakedHash, time.Now()); err == nil {
+			t.Error("the revoked token is valid again")
+		}
+		_, err = tokens.Find(t.Context(), keptHash, time.Now())
+		c.must("find the other token", err)
+	})
+}

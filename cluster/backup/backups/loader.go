@@ -86,14 +86,18 @@ func (l *loader) begin(ctx context.Context, states []command.Result) error {
 // finish stores the access tokens of a backup that was loaded to its end, and lets clients in. The seal comes first, so that a restore
 // which can still be undone has brought no token.
 func (l *loader) finish(ctx context.Context, file *backupfile.Reader, opts RestoreOptions) error {
+	tokens := file.Manifest.Tokens
+	if file.Header.Cluster == l.cluster.id() {
+		tokens = nil // it still has those that are valid, and has revoked the others
+	}
 	floor, err := l.floor(file.Manifest.HighestVersion, file.Header.Created)
-	if err := cmp.Or(err, checkTokens(file.Manifest.Tokens, opts.RefuseTokens)); err != nil {
+	if err := cmp.Or(err, checkTokens(tokens, opts.RefuseTokens)); err != nil {
 		return err
 	}
 	if _, err := l.step(ctx, decider, command.Restore{Step: command.RestoreSeal, ID: l.id}); err != nil {
 		return err
 	}
-	if err := l.restoreTokens(ctx, file.Manifest.Tokens); err != nil {
+	if err := l.restoreTokens(ctx, tokens); err != nil {
 		return err
 	}
 	return l.eachAfterDecider(ctx, len(l.loaded), func(ctx context.Context, p ring.PartitionID) error {
