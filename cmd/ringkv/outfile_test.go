@@ -137,6 +137,21 @@ func TestBackupReplacesNoFileOfAnArchive(t *testing.T) {
 	}
 }
 
+// The directory may have the last copy of the data.
+func TestSalvageWritesNothingIntoADataDirectory(t *testing.T) {
+	dir := t.TempDir()
+	identity := filepath.Join(dir, "node.json")
+	if err := os.WriteFile(identity, []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var stderr strings.Builder
+	a := &app{App: &cli.App{Stdout: io.Discard, Stderr: &stderr}}
+	code := a.main([]string{"salvage", t.TempDir(), dir, "--output", identity, "--overwrite"})
+	if code != cli.ExitUsage || !strings.Contains(stderr.String(), "name a file outside "+dir) {
+		t.Errorf("exit code %d: %s", code, &stderr)
+	}
+}
+
 func wantFileType(t *testing.T, path string, want fs.FileMode) {
 	t.Helper()
 	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != want {

@@ -42,6 +42,11 @@ as much free space as the data.`,
 			if a.isToStdout(&file) && output.IsTerminal(a.Stdout) {
 				return cli.UsageError(cmd, errors.New("a backup is not for a terminal: name a file with --output"))
 			}
+			for _, dir := range dirs {
+				if !a.isToStdout(&file) && cli.IsInside(file.Name, dir) {
+					return cli.UsageError(cmd, fmt.Errorf("%s is inside a data directory: name a file outside %s", file.Name, dir))
+				}
+			}
 			return a.salvageTo(cmd.Context(), dirs, temp, &file)
 		},
 	}
