@@ -39,16 +39,15 @@ func vacuumFailed(f *Facts, failure *vacuumstatus.Failure) Problem {
 		Code: "vacuum_failed", State: Warning, Since: failure.Time,
 		Summary: fmt.Sprintf("A vacuum%s %s.", withNow(failure.Now), what),
 		Effect:  "Clients are not affected. Deleted data may still be in the files of the nodes.",
-		Steps: []Step{
-			{Text: "The cause was: " + failure.Cause + ". When that is resolved, run the vacuum again.", Action: command},
-			{Text: "If the data need not be erased, give the vacuum up.", Action: "vacuum --cancel"},
-		},
+		Steps:   []Step{{Text: "The cause was: " + failure.Cause + ". When that is resolved, run the vacuum again.", Action: command}},
 	}
-	isRunAgain := slices.ContainsFunc(f.Vacuums, func(v vacuumstatus.Vacuum) bool {
-		return v.State == vacuumstatus.Running && v.Covers(failure.Number, failure.Now)
-	})
-	if isRunAgain {
+	runs := func(v vacuumstatus.Vacuum) bool { return v.State == vacuumstatus.Running }
+	runsAgain := func(v vacuumstatus.Vacuum) bool { return runs(v) && v.Covers(failure.Number, failure.Now) }
+	switch {
+	case slices.ContainsFunc(f.Vacuums, runsAgain):
 		p.Steps = []Step{{Text: "Wait for the vacuum that is running now. The warning ends when it is complete."}}
+	case !slices.ContainsFunc(f.Vacuums, runs): // otherwise --cancel would end an erasure that has not failed
+		p.Steps = append(p.Steps, Step{Text: "If no deleted data needs to be erased, give all vacuums up.", Action: "vacuum --cancel"})
 	}
 	return p
 }

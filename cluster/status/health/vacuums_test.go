@@ -27,3 +27,16 @@ started 2026-03-07T08:00:00Z before the first restore point was loaded, running`
 		t.Errorf("the checks are %+v, want\n%s", checks, want)
 	}
 }
+
+func TestAdviceCancelsNoVacuumThatRuns(t *testing.T) {
+	for state, wantsCancel := range map[vacuumstatus.State]bool{vacuumstatus.Running: false, vacuumstatus.Completed: true} {
+		f := cluster(3)
+		f.Vacuums = []vacuumstatus.Vacuum{{Number: 1, State: state}}
+		f.VacuumFailures = []vacuumstatus.Failure{{Number: 2, Now: true, Refused: true}}
+		steps := health.Judge(f).Problems[0].Steps
+		cancels := slices.ContainsFunc(steps, func(s health.Step) bool { return s.Action == "vacuum --cancel" })
+		if steps[0].Action != "vacuum --now" || cancels != wantsCancel {
+			t.Errorf("beside a vacuum that is %v, the steps are %+v", state, steps)
+		}
+	}
+}
