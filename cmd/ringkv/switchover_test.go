@@ -49,6 +49,29 @@ func TestForcedResumeNeedsNoPartition0(t *testing.T) {
 	}
 }
 
+func TestRefusedResumeInvitesNoRetry(t *testing.T) {
+	node := newScriptedNode(t, map[string]any{
+		"GET " + api.PathStandby:       api.Standby{State: api.StandbyNone},
+		"DELETE " + api.PathSuspension: api.ErrConflict,
+	})
+	if code, out := runAt(node, "suspend --undo --yes"); code != cli.ExitError || !strings.Contains(out, "conflict") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+}
+
+func TestDryRunSaysThatTheSourceIsSuspended(t *testing.T) {
+	for suspension, warns := range map[string]bool{"": false, "1": true} {
+		source := newScriptedNode(t, map[string]any{
+			"GET " + api.PathCluster:    api.Cluster{ClusterID: "a"},
+			"GET " + api.PathSwitchover: api.Switchover{Suspension: suspension},
+		})
+		_, out := runAt(newScriptedNode(t, nil), "switchover "+t.TempDir()+" --dry-run --from "+source.Addr())
+		if strings.Contains(out, "the source is suspended") != warns {
+			t.Errorf("in the suspension %q: %s", suspension, out)
+		}
+	}
+}
+
 // The source refuses all steps but the first question.
 func TestFailedSwitchoverSaysWhoServesInJSONToo(t *testing.T) {
 	source := newScriptedNode(t, map[string]any{

@@ -56,6 +56,9 @@ func Switchover(ctx context.Context, cfg StandbyConfig, source SourceCluster, dr
 	if err != nil {
 		return Promoted{}, err
 	}
+	if dryRun && suspended {
+		s.Logger.Warn("the source is suspended, and a dry run does not resume it. If a switchover was interrupted, run it again without --dry-run")
+	}
 	if dryRun || !suspended { // the rehearsal waits for a restore point, which would prolong an outage
 		rehearsed, err := Promote(ctx, cfg, PromoteOptions{Source: s.sourceID, DryRun: true, BeforeSwitchover: true})
 		if dryRun || err != nil && !s.isOvertaken(ctx) {
@@ -171,8 +174,8 @@ func (s *switchover) cancel(ctx context.Context) string {
 		return chosen
 	}
 	if s.isSealed(ctx) {
-		return "The cluster in --node has been promoted, so this command does not resume the source. " + again + ". If that cluster is " +
-			"not the source's standby, correct --node"
+		return "The cluster in --node has been promoted, so this command does not resume the source. If a switchover has promoted it, " +
+			"run this command again. After a failover, leave the source suspended. If that cluster is not the source's standby, correct --node"
 	}
 	var state api.Switchover
 	err := s.askSource(ctx, func() (err error) {

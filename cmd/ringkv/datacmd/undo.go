@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
+	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
 var errYesWithoutUndo = errors.New("--yes is only for --undo: leave it out")
@@ -55,7 +56,11 @@ func (a *app) undoSuspension(ctx context.Context, c *client.Client, yes, force b
 			return err
 		}
 	}
-	return c.EndSuspension(ctx)
+	err := c.EndSuspension(ctx)
+	if errors.Is(err, api.ErrConflict) { // the record of a switchover is final, and cli.ExitConflict would invite a retry
+		return &cli.CodedError{Code: cli.ExitError, Err: err}
+	}
+	return err
 }
 
 // refuseStandby fails for a standby, whose resume would succeed and leave the source suspended. Only partition 0 can tell. If a node says
