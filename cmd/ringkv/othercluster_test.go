@@ -58,7 +58,10 @@ func TestWaitStaysAtItsFirstCluster(t *testing.T) {
 // A command that runs until it is stopped shows the new cluster at its address, as after a restart of "ringkv dev".
 func TestScreensFollowARebuiltCluster(t *testing.T) {
 	const news = "only-in-the-new-cluster"
-	answers := map[string]any{api.PathProblems: api.Health{Problems: []api.HealthProblem{{Summary: news}}}, api.PathHot: api.Hot{SilentNodes: []string{news}}}
+	answers := map[string]any{
+		api.PathProblems: api.Health{Problems: []api.HealthProblem{{Summary: news}}},
+		api.PathHot:      api.Hot{SilentNodes: []string{news}},
+	}
 	for line, path := range map[string]string{"status --watch": api.PathProblems, "top": api.PathHot} {
 		t.Run(line, func(t *testing.T) {
 			t.Parallel()

@@ -118,7 +118,9 @@ func (a *app) runNodeCommand(ctx context.Context, c *client.Client, name string,
 
 // awaitMoves waits until a change of the subject is complete, and shows the progress that poll returns. Then it prints the subject and
 // the message.
-func (a *app) awaitMoves(ctx context.Context, cluster *api.Cluster, subject, message string, poll func(*client.Client) (progressOf, error)) error {
+func (a *app) awaitMoves(
+	ctx context.Context, cluster *api.Cluster, subject, message string, poll func(*client.Client) (progressOf, error),
+) error {
 	c, err := a.clientForAll(ctx, cluster)
 	if err != nil {
 		return err
@@ -168,11 +170,13 @@ func (a *app) clientForAll(ctx context.Context, cluster *api.Cluster) (*client.C
 	if err != nil {
 		return nil, err
 	}
-	// The first response chooses the client's cluster. The caller waits out a failure.
-	if found, err := c.Cluster(ctx); err == nil && found.ClusterID != cluster.ClusterID {
+	found, err := c.Cluster(ctx) // the first response chooses the client's cluster
+	if err == nil && found.ClusterID != cluster.ClusterID {
+		err = fmt.Errorf("cluster %q has responded in place of %q, so check --node", found.ClusterID, cluster.ClusterID)
+	}
+	if err != nil {
 		_ = c.Close()
-		return nil, fmt.Errorf("stopped waiting, because cluster %q has responded in place of %q; the operation continues. Check --node",
-			found.ClusterID, cluster.ClusterID)
+		return nil, fmt.Errorf("stopped waiting; the operation continues: %w", err)
 	}
 	return c, nil
 }
