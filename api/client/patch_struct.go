@@ -120,8 +120,11 @@ func addOwnFields(members map[string]goMember, s goMember) (embedded []goMember)
 		tagged, options, _ := strings.Cut(tag, ",")
 		name := cmp.Or(tagged, field.Name)
 		_, taken := members[name]
-		kind, saysEmbed := reflect.Indirect(value).Kind(), field.IsExported() && slices.Contains(strings.Split(options, ","), "embed")
-		embeds := kind == reflect.Struct && (field.Anonymous || saysEmbed) || kind == reflect.Map && saysEmbed
+		kind := reflect.Indirect(value).Kind()
+		embeds := field.Anonymous && kind == reflect.Struct
+		if field.IsExported() && slices.Contains(strings.Split(options, ","), "embed") {
+			embeds = kind == reflect.Struct || kind == reflect.Map
+		}
 		switch {
 		case tag == "-", !field.IsExported() && !embeds:
 		case embeds && tagged == "":

@@ -26,7 +26,7 @@ info:
     access token. Without a valid one the response is 401 with code `unauthorized`; if the token lacks a permission, it is 403 with
     code `forbidden`, and `detail` names the permission. An address that sends more than 10 wrong tokens a second gets 429 in place of 401.
     With `--transition` the node also serves plain HTTP without a token, except for `/v1/auth/tokens` (401) and the restore of a
-    backup that has tokens (403).
+    backup that would bring tokens (403).
 
     Requests for keys, transactions, watches and locks may wait for admission. Shortly before their timeout they get 503 `overloaded`,
     or 429 `too_many_requests` if the `max_work` of their token holds them back. Nothing has happened in both cases.

@@ -83,12 +83,12 @@ func (l *loader) begin(ctx context.Context, states []command.Result) error {
 	return err
 }
 
-// finish stores the access tokens of a backup that was loaded to its end, and lets clients in. The seal comes first, so that a restore
-// which can still be undone has brought no token.
+// finish lets clients in after a backup was loaded to its end. It stores the access tokens if the backup is of another cluster. The seal
+// comes first, so that a restore which can still be undone has brought no token.
 func (l *loader) finish(ctx context.Context, file *backupfile.Reader, opts RestoreOptions) error {
 	tokens := file.Manifest.Tokens
 	if file.Header.Cluster == l.cluster.id() {
-		tokens = nil // it still has those that are valid, and has revoked the others
+		tokens = nil // this cluster still has the valid ones, and the others must stay revoked
 	}
 	floor, err := l.floor(file.Manifest.HighestVersion, file.Header.Created)
 	if err := cmp.Or(err, checkTokens(tokens, opts.RefuseTokens)); err != nil {

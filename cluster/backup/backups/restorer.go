@@ -61,7 +61,7 @@ func NewRestorer(cfg Config) *Restorer {
 
 // RestoreOptions are the options of a restore into an empty cluster.
 type RestoreOptions struct {
-	// RefuseTokens, if set, is the error for a backup that has access tokens. None of them is stored then.
+	// RefuseTokens, if set, is the error for a backup that would bring access tokens. None of them is stored then.
 	RefuseTokens error
 	// KeepTTL gives the keys the TTLs that they have in the backup, even if they have expired since.
 	KeepTTL bool

@@ -59,8 +59,8 @@ func decodeRecord(value []byte) (r record, _ error) {
 	return r, nil
 }
 
-// encode leaves out the fields that a level does not have yet. That is safe: decodeRecord takes a failed vacuum for a failure, and a new
-// driver without Loads takes every load since the start for late.
+// encode leaves out the fields that a level does not have yet. That is safe: decodeRecord counts a failed vacuum as a failure, and a new
+// driver without Loads treats every load since the start as late.
 func (r record) encode(level feature.Level) ([]byte, error) {
 	if level < feature.VacuumFailures {
 		r = record{Vacuums: slices.Clone(r.Vacuums)}

@@ -47,7 +47,7 @@ func vacuumFailed(f *Facts, failure *vacuumstatus.Failure) Problem {
 	case slices.ContainsFunc(f.Vacuums, runsAgain):
 		p.Steps = []Step{{Text: "Wait for the vacuum that is running now. The warning ends when it is complete."}}
 	case !slices.ContainsFunc(f.Vacuums, runs): // otherwise --cancel would end an erasure that has not failed
-		p.Steps = append(p.Steps, Step{Text: "If no deleted data needs to be erased, give all vacuums up.", Action: "vacuum --cancel"})
+		p.Steps = append(p.Steps, Step{Text: "If no deleted data needs to be erased, cancel all vacuums.", Action: "vacuum --cancel"})
 	}
 	return p
 }

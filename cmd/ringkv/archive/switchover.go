@@ -57,7 +57,7 @@ func Switchover(ctx context.Context, cfg StandbyConfig, source SourceCluster, dr
 		return Promoted{}, err
 	}
 	if dryRun && suspended {
-		s.Logger.Warn("the source is suspended, and a dry run does not resume it. If a switchover was interrupted, run it again without --dry-run")
+		s.Logger.Warn("the source is suspended: to finish an interrupted switchover, omit --dry-run")
 	}
 	if dryRun || !suspended { // the rehearsal waits for a restore point, which would prolong an outage
 		rehearsed, err := Promote(ctx, cfg, PromoteOptions{Source: s.sourceID, DryRun: true, BeforeSwitchover: true})
@@ -175,7 +175,8 @@ func (s *switchover) cancel(ctx context.Context) string {
 	}
 	if s.isSealed(ctx) {
 		return "The cluster in --node has been promoted, so this command does not resume the source. If a switchover has promoted it, " +
-			"run this command again. After a failover, leave the source suspended. If that cluster is not the source's standby, correct --node"
+			"run this command again. After a failover, leave the source suspended. " +
+			"If that cluster is not the source's standby, correct --node"
 	}
 	var state api.Switchover
 	err := s.askSource(ctx, func() (err error) {

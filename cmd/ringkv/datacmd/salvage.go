@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -42,10 +43,9 @@ as much free space as the data.`,
 			if a.isToStdout(&file) && output.IsTerminal(a.Stdout) {
 				return cli.UsageError(cmd, errors.New("a backup is not for a terminal: name a file with --output"))
 			}
-			for _, dir := range dirs {
-				if !a.isToStdout(&file) && cli.IsInside(file.Name, dir) {
-					return cli.UsageError(cmd, fmt.Errorf("%s is inside a data directory: name a file outside %s", file.Name, dir))
-				}
+			containsFile := func(dir string) bool { return cli.IsInside(file.Name, dir) }
+			if i := slices.IndexFunc(dirs, containsFile); i >= 0 && !a.isToStdout(&file) {
+				return cli.UsageError(cmd, fmt.Errorf("%s is inside a data directory: name a file outside %s", file.Name, dirs[i]))
 			}
 			return a.salvageTo(cmd.Context(), dirs, temp, &file)
 		},

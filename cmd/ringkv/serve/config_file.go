@@ -91,7 +91,7 @@ func withBeginning(err error) error {
 	if !ok || syntax.ContextMsg == "" || syntax.ContextMark.Line == syntax.Mark.Line {
 		return err
 	}
-	return fmt.Errorf("%w %s that begins in line %d", err, syntax.ContextMsg, syntax.ContextMark.Line)
+	return fmt.Errorf("%w, %s that begins in line %d", err, syntax.ContextMsg, syntax.ContextMark.Line)
 }
 
 // yamlAdvice names a likely cause of a syntax error that is hard to see, or returns "".

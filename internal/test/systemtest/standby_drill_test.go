@@ -191,7 +191,7 @@ func TestStandbyCommands(t *testing.T) {
 	expect(f, "", 0, "already promoted", "switchover", dir, from)
 	expect(other, "", 1, "Only one standby may take over", "switchover", dir, from)
 	expect(source, "", 2, "both clusters will take writes", "suspend", "--undo")
-	expect(source, "", 6, "has taken over in a switchover", "suspend", "--undo", "--yes")
+	expect(source, "", 1, "has taken over in a switchover", "suspend", "--undo", "--yes")
 	expect(source, "", 2, "only for --undo", "suspend", "--force")
 	expect(source, "", 1, "suspended", "get", "last", "--timeout", "1s")
 	expect(source, "", 0, "", "suspend", "--undo", "--force")
