@@ -225,6 +225,6 @@ func (l *load) sawRestored(f *fleet.Fleet, began, end time.Duration) {
 		if err != nil {
 			f.T.Fatalf("list the restored keys: %v", err)
 		}
-		l.SawRestored(values, began, end, l.trace.Now()-end)
+		l.SawRestored(values, began, end, l.trace.Now()-end+time.Second) // a header has whole seconds
 	}
 }

@@ -208,17 +208,18 @@ func (w *world) backUp(at *node, within time.Duration) error {
 	return err
 }
 
-// checkBackups requires that each backup is one read of all keys while it was taken. It restores the last one, and reads the files of
-// the others, which is cheaper.
+// checkBackups requires that each backup is one read of all keys while it was taken. It reads their files, and restores only the last
+// one. A restore skips the keys that have expired since, so only the file shows that the backup had them.
 func (w *world) checkBackups() {
-	for i, b := range w.backups {
-		if i == len(w.backups)-1 {
-			w.restore(b)
-		} else if values, err := workload.ValuesOf(b.file); err != nil {
+	for _, b := range w.backups {
+		if values, err := workload.ValuesOf(b.file); err != nil {
 			w.fail("read a backup that verifies: %v", err)
 		} else {
 			w.load.SawSnapshot(values, b.began, b.end)
 		}
+	}
+	if n := len(w.backups); n > 0 {
+		w.restore(w.backups[n-1])
 	}
 }
 
@@ -231,7 +232,6 @@ func (w *world) restore(b *backup) {
 		w.fail("the new cluster does not start: %v", err)
 		return
 	}
-	restored := w.now()
 	if err := w.restoreInto(n, b.file); err != nil {
 		w.fail("restore a backup that verifies: %v", err)
 		return
@@ -244,7 +244,7 @@ func (w *world) restore(b *backup) {
 		}
 		values[item.Key] = item.Value
 	}
-	w.load.SawRestored(values, b.began, b.end, w.now()-restored)
+	w.load.SawRestored(values, b.began, b.end, w.now()-b.end+time.Second) // a header has whole seconds
 	w.compareIndexesAt(n)
 	w.add("restored backups", 1)
 }
