@@ -113,6 +113,19 @@ func TestLateMessageOfLostLeaderDoesNotStopCampaign(t *testing.T) {
 	m.wantCampaigns(false, true, true)
 }
 
+// A stopping node has won an election, and its first message arrives after the loss of its connection.
+func TestLeaderThatIsLostBeforeItsFirstMessage(t *testing.T) {
+	for _, reconnects := range []bool{false, true} {
+		m := followerOf(t, other)
+		m.worker.NodeDisconnected(leader.Node())
+		if reconnects {
+			m.worker.NodeConnected(leader.Node())
+		}
+		m.worker.Deliver(0, message(raftpb.MsgHeartbeat, leader, 5))
+		m.wantCampaigns(false, !reconnects, !reconnects)
+	}
+}
+
 func TestLateMessageOfLostLeaderDoesNotBlockVote(t *testing.T) {
 	m := followerOf(t, other)
 	m.worker.NodeDisconnected(other.Node())
@@ -138,6 +151,36 @@ func TestLossOfOldLeaderKeepsNewLeader(t *testing.T) {
 	m.worker.Deliver(0, message(raftpb.MsgHeartbeat, other, 5))
 	m.worker.NodeDisconnected(leader.Node())
 	m.wantCampaigns(false, false, false)
+}
+
+// A stopping leader exits as soon as it has seen its transferee campaign, which may be long before the votes arrive.
+func TestLossOfOldLeaderLeavesTheTransfereeTimeToWin(t *testing.T) {
+	m := followerOf(t, leader)
+	ask := vote(other, 5)
+	ask.Context = []byte("CampaignTransfer")
+	m.worker.Deliver(0, ask)
+	m.settle()
+	m.worker.NodeDisconnected(leader.Node())
+	m.wantCampaigns(false, false, false, true)
+}
+
+// Two nodes stop together. The first has handed over to this one, and exits while this one hands over to a third.
+func TestLossOfOldLeaderDeposesNoTransferee(t *testing.T) {
+	m := followerOf(t, leader)
+	m.worker.Deliver(0, message(raftpb.MsgTimeoutNow, leader, 4))
+	m.settle()
+	m.worker.Deliver(0, message(raftpb.MsgVoteResp, leader, 5))
+	m.settle()
+	m.deliverToFollowers()
+	ask := vote(other, 6)
+	ask.Context = []byte("CampaignTransfer") // a leader yields only to its transferee
+	m.worker.Deliver(0, ask)
+	m.settle()
+	if status := m.worker.Status()[0]; status.Role != "follower" || status.Term != 6 {
+		t.Fatalf("after the transferee's request for a vote: %+v", status)
+	}
+	m.worker.NodeDisconnected(leader.Node())
+	m.wantCampaigns(false, false, false, false)
 }
 
 func TestSecondLossOfOldLeaderKeepsNewLeader(t *testing.T) {

@@ -77,6 +77,10 @@ type group struct {
 	stopTerm uint64
 	// formerLeader is the last leader other than this replica.
 	formerLeader replica.ID
+	// lastLeader is leader, or during an election the one before it, which may be this replica. Only its loss starts the campaigns of
+	// leaderLost. A replica that campaigned after handing over would depose its transferee.
+	lastLeader     replica.ID
+	lastLeaderTerm uint64
 }
 
 // installing reports whether the replica's state is being replaced, for raft or by Restore.

@@ -96,6 +96,9 @@ func (g *group) updateLeader(shared *leaderShared) {
 		g.lead.close(g.notLeader())
 	}
 	g.leader, g.term, g.lead, g.handOverAt = lead, term, nil, g.host.now+handOverEvery
+	if lead != 0 {
+		g.lastLeader, g.lastLeaderTerm = lead, term
+	}
 	g.delayed.commitUpdates = nil
 	if g.rep.Leading() {
 		g.lead = newLeader(g, shared)
