@@ -38,10 +38,7 @@ func TestGracefulStopFailsNoOtherKindOfRequest(t *testing.T) {
 func (w *world) stopBeside(requests []request, via *node, stopping ...*node) {
 	var sent atomic.Int64
 	sent.Store(w.now().Microseconds()) // above the numbers of earlier calls
-	// A leadership may go through each stopping node, and a transfer to one that has just exited takes an election timeout. So a read
-	// gets the client's default timeout once for each node.
-	readTimeout := time.Duration(len(stopping)) * 3 * time.Second
-	c := w.newClient(w.desk, client.Config{Nodes: []string{via.http()}, Direct: true, MaxAttempts: 1, ReadTimeout: readTimeout})
+	c := w.newClient(w.desk, client.Config{Nodes: []string{via.http()}, Direct: true, MaxAttempts: 1})
 	defer c.Close()
 	end := repeatRequests(w, 2*len(requests), func(_ context.Context, i int) {
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
