@@ -97,12 +97,12 @@ func (l *loop) run(ctx context.Context) (err error) {
 			}
 			select {
 			case <-ctx.Done():
-				return l.end(ctx)
 			case <-l.wake:
 			case <-ticker.C:
 			case <-delayed.C:
 			}
-		} else if ctx.Err() != nil {
+		}
+		if ctx.Err() != nil { // also if work is waiting: in another turn, a replica could campaign for a node that is gone
 			return l.end(ctx)
 		}
 		runtime.Gosched() // lets goroutines submit more for this turn: fewer and larger turns make a put a tenth cheaper

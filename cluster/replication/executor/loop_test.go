@@ -84,8 +84,9 @@ func TestMessagesAreBoundedByBytes(t *testing.T) {
 	}
 }
 
-// A TTL counts from the arrival of its request, however long the turn before took.
-func TestTTLCountsFromArrival(t *testing.T) {
+// soleLoop returns the loop of a cluster with one node, and its engine.
+func soleLoop(t *testing.T) (*loop, *memdb.Engine) {
+	t.Helper()
 	disk, err := raftlog.Open(memfs.New(), "log", raftlog.Options{ID: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -104,6 +105,32 @@ func TestTTLCountsFromArrival(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return l, engine
+}
+
+// In another turn, a replica could take a leadership that its node would never hand over.
+func TestNoTurnAfterTheStop(t *testing.T) {
+	for range 30 { // a select chooses at random between the stop and the waiting work
+		l, _ := soleLoop(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() { _ = l.run(ctx) }()
+		for busy := true; busy; {
+			err := l.ask(t.Context(), func(w *worker.Worker) { busy = w.Busy() })
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		l.do(func(*worker.Worker) {
+			cancel()
+			l.do(func(*worker.Worker) { t.Error("the worker took a turn after the stop") })
+		})
+		<-l.done
+	}
+}
+
+// A TTL counts from the arrival of its request, however long the turn before took.
+func TestTTLCountsFromArrival(t *testing.T) {
+	l, engine := soleLoop(t)
 	var now time.Duration // the loop's goroutine's
 	l.now = func() time.Duration { return now }
 	ctx, cancel := context.WithCancel(t.Context())
