@@ -27,9 +27,6 @@ type elections struct {
 
 	reach      Reachability
 	reachSince int // tick of the last change
-
-	// disconnectedAt has the tick at which the connection to a node broke, until it is re-established.
-	disconnectedAt map[ring.NodeID]int
 }
 
 // leaderLost schedules campaigns in a group whose leader's node has disconnected, or whose leader has sent nothing since this node
@@ -104,7 +101,6 @@ func (e *elections) awaitLeaders(groups []*group, log *raftlog.Log) {
 // After a power loss the connection breaks late, so a group may have reached its election timeout and split its votes by then. Its voters
 // campaign in turn too, which spares it a second timeout.
 func (w *Worker) NodeDisconnected(id ring.NodeID) {
-	w.elections.disconnectedAt[id] = w.ticks
 	for _, g := range w.replicas.sorted {
 		if g.lead != nil {
 			g.rep.NodeDisconnected(id)
@@ -115,15 +111,14 @@ func (w *Worker) NodeDisconnected(id ring.NodeID) {
 			continue
 		case g.leaderLost.node == id && lead == 0:
 			g.leaderLost.reconnected, g.leaderLost.from = false, min(g.leaderLost.from, w.ticks)
-		case lead == 0 && term > g.lastLeaderTerm && g.lastLeader.Node() == id:
-			// An election has begun, as after a transfer. tickLeaderLost sees the new term, and gives that election time to end.
-			g.leaderLost = leaderLost{
-				node: id, term: g.lastLeaderTerm, from: w.ticks, until: w.ticks + w.cfg.ElectionTicks, electionTicks: firstElectionTicks,
-			}
-			continue
 		case cmp.Or(lead, g.lastLeader).Node() == id:
 			g.leaderLost = leaderLost{
 				node: id, term: term, from: w.ticks, until: w.ticks + w.cfg.ElectionTicks, electionTicks: firstElectionTicks,
+			}
+			if lead == 0 && term > g.lastLeaderTerm {
+				// An election has begun, as after a transfer. tickLeaderLost sees a new term, and gives that election time to end.
+				g.leaderLost.term = g.lastLeaderTerm
+				continue
 			}
 		default:
 			continue
@@ -137,21 +132,10 @@ func (w *Worker) NodeDisconnected(id ring.NodeID) {
 // NodeConnected reports that the connection to a node was re-established. If the node still leads, its next heartbeat says so.
 // So the campaigns pause for one heartbeat interval.
 func (w *Worker) NodeConnected(id ring.NodeID) {
-	delete(w.elections.disconnectedAt, id)
 	for _, g := range w.replicas.sorted {
 		if g.leaderLost.node == id {
 			g.leaderLost.reconnected, g.leaderLost.from = true, w.ticks+w.cfg.HeartbeatTicks+1
 		}
-	}
-}
-
-// noticeLateLeader starts the campaigns if a leader's first message has arrived after the loss of its node, as when a node wins an election
-// just as it stops. Otherwise its followers would refuse their votes for an election timeout.
-func (e *elections) noticeLateLeader(g *group) {
-	node := g.rep.Leader().Node()
-	at, disconnected := e.disconnectedAt[node]
-	if until := at + e.electionTicks; disconnected && e.ticks < until && g.leaderLost.node != node {
-		g.leaderLost = leaderLost{node: node, term: g.rep.Term(), from: e.ticks, until: until, electionTicks: firstElectionTicks}
 	}
 }
 

@@ -113,19 +113,6 @@ func TestLateMessageOfLostLeaderDoesNotStopCampaign(t *testing.T) {
 	m.wantCampaigns(false, true, true)
 }
 
-// A stopping node has won an election, and its first message arrives after the loss of its connection.
-func TestLeaderThatIsLostBeforeItsFirstMessage(t *testing.T) {
-	for _, reconnects := range []bool{false, true} {
-		m := followerOf(t, other)
-		m.worker.NodeDisconnected(leader.Node())
-		if reconnects {
-			m.worker.NodeConnected(leader.Node())
-		}
-		m.worker.Deliver(0, message(raftpb.MsgHeartbeat, leader, 5))
-		m.wantCampaigns(false, !reconnects, !reconnects)
-	}
-}
-
 func TestLateMessageOfLostLeaderDoesNotBlockVote(t *testing.T) {
 	m := followerOf(t, other)
 	m.worker.NodeDisconnected(other.Node())

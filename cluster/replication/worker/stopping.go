@@ -38,8 +38,12 @@ func (w *Worker) PrepareStop(connected func(ring.NodeID) bool) (ready bool) {
 func (w *Worker) transferForStop(g *group, connected func(ring.NodeID) bool) {
 	var others []replica.ID
 	for _, v := range g.rep.Conf().GetVoters() {
-		if id := replica.ID(v); id != g.rep.ID() && connected(id.Node()) {
+		switch id := replica.ID(v); {
+		case id == g.rep.ID():
+		case connected(id.Node()):
 			others = append(others, id)
+		default:
+			g.rep.Unreachable(id) // its last answer may have arrived after the loss of its node, and no transfer must wait for it
 		}
 	}
 	if w.transferToIndexed(g, others) {
@@ -99,6 +103,7 @@ func (g *group) delaysStop(connected func(ring.NodeID) bool) bool {
 	if g.rep.HasPending(func(t replica.Tag) bool { return t != nil }) {
 		return true
 	}
-	mayLead := g.rep.Leading() || g.rep.Status().Role == "candidate"
+	role := g.rep.Status().Role // unlike Leading, it counts the votes that have arrived in this turn
+	mayLead := role == "leader" || role == "candidate"
 	return mayLead && len(replica.Without(voters, g.host.cfg.Node)) > 0 && g.rep.Term() < g.stopTerm+stopTerms
 }

@@ -24,7 +24,6 @@ func (w *Worker) Tick(now time.Duration) {
 		if g.install == nil && w.err == nil { // a log that has failed looks empty to raft
 			w.elections.tickReplica(g)
 			w.elections.oustSickLeader(g)
-			w.elections.noticeLateLeader(g)
 			w.elections.tickLeaderLost(g)
 			w.maintain(g)
 			if !g.rep.Resting() {

@@ -95,11 +95,6 @@ func (m *testNode) takeMessagesTo(id replica.ID) (taken []*raftpb.Message) {
 	return taken
 }
 
-func (m *testNode) prepareStop() {
-	m.worker.PrepareStop(func(ring.NodeID) bool { return true })
-	m.settle()
-}
-
 func TestStoppingLeaderWaitsForTheIndexedVoter(t *testing.T) {
 	for name, before := range map[string]func(m *testNode) (term uint64){
 		"the stop begins in the first ticks of the term": func(*testNode) uint64 { return 5 },

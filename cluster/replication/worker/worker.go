@@ -55,7 +55,7 @@ func Open(cfg Config, now time.Duration) (_ *Worker, err error) {
 	}}
 	w.replicas = replicaSet{host: &w.host, disk: &w.disk, onRemove: w.forget, groups: make(map[ring.PartitionID]*group)}
 	w.elections = elections{workerTime: &w.workerTime, placement: &w.placement, logger: cfg.Logger,
-		node: cfg.Node, electionTicks: cfg.ElectionTicks, heartbeatTicks: cfg.HeartbeatTicks, disconnectedAt: make(map[ring.NodeID]int)}
+		node: cfg.Node, electionTicks: cfg.ElectionTicks, heartbeatTicks: cfg.HeartbeatTicks}
 	w.background.engine, _ = cfg.Engine.(engine.BackgroundWriter)
 	w.janitor = janitor{workerTime: &w.workerTime, background: &w.background}
 	w.indexer = indexer{workerTime: &w.workerTime, disk: &w.disk}

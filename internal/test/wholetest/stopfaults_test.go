@@ -52,7 +52,7 @@ func TestStopOfARelayFailsNoRequest(t *testing.T) {
 	})
 }
 
-// A leadership may go to the other node that stops.
+// A leadership may go to the other node that stops, at any step of that node's stop.
 func TestStopOfTwoOfFiveReplicasFailsNoRequest(t *testing.T) {
 	tier.Search(t)
 	s := distantShape(5, 8, 100*time.Millisecond)
@@ -60,6 +60,10 @@ func TestStopOfTwoOfFiveReplicasFailsNoRequest(t *testing.T) {
 	playScript(t, s, func(w *world) {
 		for i := range 8 {
 			w.stopBeside(requestsBesideStops(), w.nodes[4], w.nodes[i%4], w.nodes[(i+1)%4])
+		}
+		for i := range 8 {
+			headStart := time.Duration(i+1) * 90 * time.Millisecond
+			w.stopApartBeside(requestsBesideStops(), w.nodes[4], headStart, w.nodes[i%4], w.nodes[(i+1)%4])
 		}
 	})
 }

@@ -36,6 +36,11 @@ func TestGracefulStopFailsNoOtherKindOfRequest(t *testing.T) {
 
 // stopBeside restarts nodes together, while clients that never retry send requests to another node.
 func (w *world) stopBeside(requests []request, via *node, stopping ...*node) {
+	w.stopApartBeside(requests, via, 0, stopping...)
+}
+
+// stopApartBeside is stopBeside, but the first node begins its stop by headStart before the others.
+func (w *world) stopApartBeside(requests []request, via *node, headStart time.Duration, stopping ...*node) {
 	var sent atomic.Int64
 	sent.Store(w.now().Microseconds()) // above the numbers of earlier calls
 	c := w.newClient(w.desk, client.Config{Nodes: []string{via.http()}, Direct: true, MaxAttempts: 1})
@@ -51,6 +56,8 @@ func (w *world) stopBeside(requests []request, via *node, stopping ...*node) {
 	})
 	w.pass(between(w.rng, 500*time.Millisecond, 2*time.Second))
 	w.event("stop %v", stopping)
+	stopping[0].process.stop()
+	time.Sleep(headStart)
 	w.stopNodes(stopping...)
 	w.pass(300 * time.Millisecond)
 	end()
