@@ -102,10 +102,12 @@ func (l *loop) run(ctx context.Context) (err error) {
 			case <-delayed.C:
 			}
 		}
-		if ctx.Err() != nil { // also if work is waiting: in another turn, a replica could campaign for a node that is gone
+		runtime.Gosched() // lets goroutines submit more for this turn: fewer and larger turns make a put a tenth cheaper
+
+		// The stop comes before waiting work. In another turn, a replica could campaign for a node that is gone.
+		if ctx.Err() != nil {
 			return l.end(ctx)
 		}
-		runtime.Gosched() // lets goroutines submit more for this turn: fewer and larger turns make a put a tenth cheaper
 		l.take(&work)
 		now := l.now() // after take: no request of this turn may have a later time stamp
 		l.worker.SetTime(now)

@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 	"errors"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -125,6 +126,29 @@ func TestNoTurnAfterTheStop(t *testing.T) {
 			l.do(func(*worker.Worker) { t.Error("the worker took a turn after the stop") })
 		})
 		<-l.done
+	}
+}
+
+// As in Node.Close, the goroutine that stops the loop waits for an answer of the worker. With one free core, it runs when the loop yields.
+func TestNoTurnAfterAStopWhileTheLoopYields(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	late := 0
+	for range 30 {
+		l, _ := soleLoop(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() { _ = l.run(ctx) }()
+		err := l.ask(t.Context(), func(*worker.Worker) {
+			l.do(func(*worker.Worker) {}) // work is waiting
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		cancel()
+		l.do(func(*worker.Worker) { late++ })
+		<-l.done
+	}
+	if late > 0 {
+		t.Errorf("the worker ran work that arrived after the stop in %d of 30 runs", late)
 	}
 }
 
