@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/raftlog"
@@ -95,6 +97,17 @@ func (e *elections) awaitLeaders(groups []*group, log *raftlog.Log) {
 	}
 }
 
+// noteTransferee presumes that the candidate of a leadership transfer wins. A stopping leader exits as soon as it has seen that candidate,
+// and campaigns because of its exit would only spoil the election.
+func (g *group) noteTransferee(m *raftpb.Message) {
+	switch {
+	case m.GetType() == raftpb.MsgTimeoutNow && m.GetTerm() >= g.rep.Term():
+		g.presumedLeader = g.rep.ID()
+	case m.GetType() == raftpb.MsgVote && m.GetTerm() > g.rep.Term() && len(m.GetContext()) > 0: // raft marks only these votes
+		g.presumedLeader = replica.ID(m.GetFrom())
+	}
+}
+
 // NodeDisconnected reports that the connection to a node broke. Groups that the node led elect another leader. Groups that this
 // node leads do not count on the node for a reconfiguration until it answers again.
 //
@@ -111,14 +124,9 @@ func (w *Worker) NodeDisconnected(id ring.NodeID) {
 			continue
 		case g.leaderLost.node == id && lead == 0:
 			g.leaderLost.reconnected, g.leaderLost.from = false, min(g.leaderLost.from, w.ticks)
-		case cmp.Or(lead, g.lastLeader).Node() == id:
+		case cmp.Or(lead, g.presumedLeader).Node() == id:
 			g.leaderLost = leaderLost{
 				node: id, term: term, from: w.ticks, until: w.ticks + w.cfg.ElectionTicks, electionTicks: firstElectionTicks,
-			}
-			if lead == 0 && term > g.lastLeaderTerm {
-				// An election has begun, as after a transfer. tickLeaderLost sees a new term, and gives that election time to end.
-				g.leaderLost.term = g.lastLeaderTerm
-				continue
 			}
 		default:
 			continue

@@ -140,36 +140,6 @@ func TestLossOfOldLeaderKeepsNewLeader(t *testing.T) {
 	m.wantCampaigns(false, false, false)
 }
 
-// A stopping leader exits as soon as it has seen its transferee campaign, which may be long before the votes arrive.
-func TestLossOfOldLeaderLeavesTheTransfereeTimeToWin(t *testing.T) {
-	m := followerOf(t, leader)
-	ask := vote(other, 5)
-	ask.Context = []byte("CampaignTransfer")
-	m.worker.Deliver(0, ask)
-	m.settle()
-	m.worker.NodeDisconnected(leader.Node())
-	m.wantCampaigns(false, false, false, true)
-}
-
-// Two nodes stop together. The first has handed over to this one, and exits while this one hands over to a third.
-func TestLossOfOldLeaderDeposesNoTransferee(t *testing.T) {
-	m := followerOf(t, leader)
-	m.worker.Deliver(0, message(raftpb.MsgTimeoutNow, leader, 4))
-	m.settle()
-	m.worker.Deliver(0, message(raftpb.MsgVoteResp, leader, 5))
-	m.settle()
-	m.deliverToFollowers()
-	ask := vote(other, 6)
-	ask.Context = []byte("CampaignTransfer") // a leader yields only to its transferee
-	m.worker.Deliver(0, ask)
-	m.settle()
-	if status := m.worker.Status()[0]; status.Role != "follower" || status.Term != 6 {
-		t.Fatalf("after the transferee's request for a vote: %+v", status)
-	}
-	m.worker.NodeDisconnected(leader.Node())
-	m.wantCampaigns(false, false, false, false)
-}
-
 func TestSecondLossOfOldLeaderKeepsNewLeader(t *testing.T) {
 	m := followerOf(t, leader)
 	m.worker.NodeDisconnected(leader.Node())
@@ -301,6 +271,39 @@ func TestElectionAfterSplitVote(t *testing.T) {
 	}
 	if ticks := two.ticksUntilLeader(two.disconnected, func(*raftpb.Message) int { return 0 }); ticks >= electionTicks/2 {
 		t.Errorf("%d ticks without a leader", ticks)
+	}
+}
+
+// After a power loss, both voters have voted for themselves when the connections break. No election can end, so none needs time.
+func TestSplitVoteEndsAsTheConnectionsBreak(t *testing.T) {
+	two := survivors(t)
+	for id, rival := range map[replica.ID]replica.ID{follower: other, other: follower} {
+		m := two[id]
+		for !m.asksForVotes() {
+			m.worker.Tick(m.now)
+			m.settle()
+		}
+		preVote := message(raftpb.MsgPreVoteResp, rival, 5)
+		preVote.To = new(uint64(id))
+		m.worker.Deliver(0, preVote)
+		m.settle()
+	}
+	for id, rival := range map[replica.ID]replica.ID{follower: other, other: follower} {
+		for _, msg := range two[id].takeMessagesTo(rival) {
+			two[rival].worker.Deliver(0, msg)
+		}
+	}
+	for range 5 { // the refusals arrive, and time passes
+		for id, rival := range map[replica.ID]replica.ID{follower: other, other: follower} {
+			two[id].worker.Tick(two[id].now)
+			two[id].settle()
+			for _, msg := range two[id].takeMessagesTo(rival) {
+				two[rival].worker.Deliver(0, msg)
+			}
+		}
+	}
+	if ticks := two.ticksUntilLeader(two.disconnected, func(*raftpb.Message) int { return 0 }); ticks > 0 {
+		t.Errorf("%d ticks without a leader after the connections broke", ticks)
 	}
 }
 

@@ -77,10 +77,9 @@ type group struct {
 	stopTerm uint64
 	// formerLeader is the last leader other than this replica.
 	formerLeader replica.ID
-	// lastLeader is leader, or during an election the one before it, which may be this replica. Only its loss starts the campaigns of
-	// leaderLost. A replica that campaigned after handing over would depose its transferee.
-	lastLeader     replica.ID
-	lastLeaderTerm uint64
+	// presumedLeader is the last leader, or the candidate of a later leadership transfer. It may be this replica. While the group has no
+	// leader, the loss of this member's node starts the campaigns.
+	presumedLeader replica.ID
 }
 
 // installing reports whether the replica's state is being replaced, for raft or by Restore.

@@ -97,7 +97,7 @@ func (g *group) updateLeader(shared *leaderShared) {
 	}
 	g.leader, g.term, g.lead, g.handOverAt = lead, term, nil, g.host.now+handOverEvery
 	if lead != 0 {
-		g.lastLeader, g.lastLeaderTerm = lead, term
+		g.presumedLeader = lead
 	}
 	g.delayed.commitUpdates = nil
 	if g.rep.Leading() {

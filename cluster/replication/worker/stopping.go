@@ -12,7 +12,7 @@ import (
 const stopTerms = 3
 
 // PrepareStop readies the node for a graceful stop. The caller repeats it until it reports that Close would harm no request. connected
-// says whether this node reaches another one.
+// says whether this node has a direct connection to another one.
 //
 // From the first call on, every write that is not proposed yet fails with replica.ErrDropped, so its client retries. Proposed writes are
 // still answered, even if the next leader commits them. Each call starts to transfer the leaderships that this node has at that time.

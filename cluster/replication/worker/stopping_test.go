@@ -35,10 +35,7 @@ func TestStopWaitsForALeadershipThatIsWonInTheSameTurn(t *testing.T) {
 // Two nodes stop together. The first has handed over to this one, and its answer arrives after its exit, before that of the third voter.
 func TestStoppingLeaderDoesNotWaitForANodeThatHasExited(t *testing.T) {
 	m := followerOf(t, leader)
-	m.worker.Deliver(0, message(raftpb.MsgTimeoutNow, leader, 4))
-	m.settle()
-	m.worker.Deliver(0, message(raftpb.MsgVoteResp, leader, 5))
-	m.settle()
+	m.takeOver()
 	m.worker.NodeDisconnected(leader.Node())
 	late := m.takeMessagesTo(other)
 	m.deliverToFollowers()

@@ -153,6 +153,7 @@ func (w *Worker) receiver(p ring.PartitionID, m *raftpb.Message) *group {
 // step passes a message to a replica. The next Turn returns its error, which is final.
 func (w *Worker) step(g *group, m *raftpb.Message) {
 	g.noteCompaction(m)
+	g.noteTransferee(m)
 	if err := g.rep.Step(m); err != nil && w.err == nil {
 		w.err = err
 	}

@@ -55,7 +55,7 @@ func (w *world) stopApartBeside(requests []request, via *node, headStart time.Du
 		time.Sleep(time.Duration(20+i) * time.Millisecond)
 	})
 	w.pass(between(w.rng, 500*time.Millisecond, 2*time.Second))
-	w.event("stop %v", stopping)
+	w.event("stop %v, the first with a head start of %v", stopping, headStart)
 	stopping[0].process.stop()
 	time.Sleep(headStart)
 	w.stopNodes(stopping...)
