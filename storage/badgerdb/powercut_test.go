@@ -92,6 +92,9 @@ func (f *oldFixture) tear(name string, durable map[string][]byte) error {
 	if err != nil {
 		return err
 	}
+	if info.Size() == 0 {
+		return nil // Badger empties a log before it removes it. A power loss does not undo that sector by sector.
+	}
 	b := torn(f.rng, old, content(f.t, path))
 	return errors.Join(os.WriteFile(path, b, 0o600), os.Truncate(path, max(info.Size(), int64(len(b)))))
 }
