@@ -24,12 +24,17 @@ import (
 // tlsPoolSize is the size of each pool. It exceeds the four attempts that go-redis makes by default.
 const tlsPoolSize = 10
 
-// TestPoolsWithTLSFailNoScript shows that a rolling restart fails no script of go-redis. An idle pool needs no retries for that.
-func TestPoolsWithTLSFailNoScript(t *testing.T) {
+// TestPoolsWithTLSRetryAScript shows that a rolling restart fails no script if go-redis may retry once for each pooled connection. The
+// default of three retries is not enough, because each attempt can take another closed connection from the pool.
+//
+// With RESP3, go-redis checks a connection that has been idle for 5 s. These pools use RESP2, so that no result depends on that time.
+func TestPoolsWithTLSRetryAScript(t *testing.T) {
 	tier.Search(t)
 	p := startTLSPools(t)
-	p.keepBusy(p.connect(redis.Options{}), countByScript)
-	idle := p.fill(p.connect(redis.Options{MaxRetries: -1}), countByScript)
+	remedy := redis.Options{Protocol: 2, MaxRetries: tlsPoolSize}
+	p.keepBusy(p.connect(remedy), countByScript)
+	idle := p.fill(p.connect(remedy), countByScript)
+	control := p.fill(p.connect(redis.Options{Protocol: 2}), countByScript)
 
 	for node := range p.Nodes {
 		p.restart(node)
@@ -37,6 +42,9 @@ func TestPoolsWithTLSFailNoScript(t *testing.T) {
 	}
 
 	p.checkNoFailure(idle, countByScript)
+	if _, err := countByScript(t.Context(), control, "control"); !isClosedConnection(err) {
+		t.Errorf("a script with the default retries got %v, want the error of a closed connection", err)
+	}
 }
 
 // TestPoolsWithTLSLeaveADrainedNode shows that a rolling restart fails no MULTI if each node is out of the balancer for ConnMaxLifetime
