@@ -254,9 +254,9 @@ func TestElectionIfLossIsNoticedAtDifferentTimes(t *testing.T) {
 	}
 }
 
-// After a power loss the connections break late, so the election timeout may come first. Both voters have then voted for themselves.
-// The broken connections must end that tie, or the group waits for another election timeout.
-func TestElectionAfterSplitVote(t *testing.T) {
+// splitVote returns two survivors that have each voted for itself.
+func splitVote(t *testing.T) survivorPair {
+	t.Helper()
 	two := survivors(t)
 	for id, rival := range map[replica.ID]replica.ID{follower: other, other: follower} {
 		m := two[id]
@@ -269,6 +269,13 @@ func TestElectionAfterSplitVote(t *testing.T) {
 		m.worker.Deliver(0, preVote)
 		m.settle()
 	}
+	return two
+}
+
+// After a power loss the connections break late, so the election timeout may come first. Both voters have then voted for themselves.
+// The broken connections must end that tie, or the group waits for another election timeout.
+func TestElectionAfterSplitVote(t *testing.T) {
+	two := splitVote(t)
 	if ticks := two.ticksUntilLeader(two.disconnected, func(*raftpb.Message) int { return 0 }); ticks >= electionTicks/2 {
 		t.Errorf("%d ticks without a leader", ticks)
 	}
@@ -276,18 +283,7 @@ func TestElectionAfterSplitVote(t *testing.T) {
 
 // After a power loss, both voters have voted for themselves when the connections break. No election can end, so none needs time.
 func TestSplitVoteEndsAsTheConnectionsBreak(t *testing.T) {
-	two := survivors(t)
-	for id, rival := range map[replica.ID]replica.ID{follower: other, other: follower} {
-		m := two[id]
-		for !m.asksForVotes() {
-			m.worker.Tick(m.now)
-			m.settle()
-		}
-		preVote := message(raftpb.MsgPreVoteResp, rival, 5)
-		preVote.To = new(uint64(id))
-		m.worker.Deliver(0, preVote)
-		m.settle()
-	}
+	two := splitVote(t)
 	for id, rival := range map[replica.ID]replica.ID{follower: other, other: follower} {
 		for _, msg := range two[id].takeMessagesTo(rival) {
 			two[rival].worker.Deliver(0, msg)
