@@ -61,6 +61,10 @@ const (
 	CodeOtherHistory Code = "other_history"
 	CodeWouldRepeat  Code = "would_repeat"
 
+	CodeProtected         Code = "protected"
+	CodeNotAJournal       Code = "not_a_journal"
+	CodeRestoreIncomplete Code = "restore_incomplete"
+
 	CodeIndexNotFound Code = "index_not_found"
 	CodeIndexExists   Code = "index_exists"
 	CodeIndexBuilding Code = "index_building"
@@ -115,6 +119,9 @@ var codeTable = [...]codeInfo{
 	{CodeSuspended, http.StatusServiceUnavailable, "Cluster suspended", true, Aborted, ErrSuspended},
 	{CodeNotEmpty, http.StatusConflict, "Cluster not empty", false, Aborted, ErrNotEmpty},
 	{CodeWouldRepeat, http.StatusConflict, "Effects would be repeated", false, Aborted, ErrWouldRepeat},
+	{CodeRestoreIncomplete, http.StatusConflict, "Keys were left out", false, Committed, ErrRestoreIncomplete},
+	{CodeProtected, http.StatusConflict, "Key is protected", false, Aborted, ErrProtected},
+	{CodeNotAJournal, http.StatusConflict, "Key is no journal", false, Aborted, ErrNotAJournal},
 	{CodeOtherHistory, http.StatusConflict, "Another history", false, Aborted, ErrOtherHistory},
 	{CodeIndexNotFound, http.StatusNotFound, "Index not found", false, Aborted, ErrIndexNotFound},
 	{CodeIndexExists, http.StatusConflict, "Index exists", false, Aborted, ErrIndexExists},

@@ -79,6 +79,13 @@ var (
 	ErrNotEmpty = errors.New("the cluster is not empty")
 	// ErrWouldRepeat is returned for a restore into a live cluster that would make a consumer group repeat effects. Nothing was written.
 	ErrWouldRepeat = errors.New("a consumer group would repeat effects")
+	// ErrRestoreIncomplete is returned if a restore into a live cluster has left out keys of journals or consumer groups. It has written all
+	// other keys.
+	ErrRestoreIncomplete = errors.New("the restore is incomplete")
+	// ErrProtected is returned for an ordinary write of a journal's counter, or of a consumer group's position or definition.
+	ErrProtected = errors.New("the key is protected")
+	// ErrNotAJournal is returned for an append to a key that exists, and is not the counter of a journal.
+	ErrNotAJournal = errors.New("the key is no journal")
 	// ErrOtherHistory is returned for the changes since a position that is not in the cluster's past: it is of another cluster, or the
 	// cluster was restored or put back to old copies of its disks.
 	ErrOtherHistory = errors.New("the position belongs to another history")

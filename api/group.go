@@ -1,10 +1,25 @@
 package api
 
-// PathGroups has the monitored consumer groups. PUT and DELETE name one by QueryPositions.
+// PathGroups has the consumer groups. GET lists them. PUT and DELETE concern the report of one, which QueryPositions names.
 const PathGroups = "/v1/consumer-groups"
 
 // QueryPositions is the folder of a consumer group's positions, which identifies the group.
 const QueryPositions = "positions"
+
+// GroupList is the answer to GET PathGroups. It has all groups whose folders overlap the prefixes of the token, ordered by Positions.
+type GroupList struct {
+	Groups []ConsumerGroup `json:"groups"`
+}
+
+// ConsumerGroup is the definition of a consumer group, with full names.
+type ConsumerGroup struct {
+	Positions string   `json:"positions"`
+	Journals  string   `json:"journals"`
+	Effects   []string `json:"effects,omitzero"` // nil if they are unknown, and empty if the handler writes nothing
+	ID        string   `json:"id,omitempty"`     // "" for a group of 0.9.0 that no newer worker has adopted
+	State     string   `json:"state"`            // starting, active, rolling_back or deleting
+	Version   Version  `json:"version"`          // of the key with the definition
+}
 
 // GroupReport is what one worker says of its whole consumer group.
 type GroupReport struct {

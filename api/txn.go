@@ -16,6 +16,9 @@ type Txn struct {
 	Else     []TxnOp        // run in order if a condition does not hold; nil means no else branch, which differs from an empty one
 	Protocol TxnProtocol    // "" means ProtocolAuto
 	Timeout  time.Duration  // for all attempts: 1 ms to 60 s, rounded up to milliseconds; 0 means 5 s
+
+	// Managed lets all operations create, change and delete protected keys. It is for tools that keep the rules of consumer groups.
+	Managed bool
 }
 
 // TxnProtocol is the commit protocol of a transaction.
@@ -43,6 +46,9 @@ func (t *Txn) AppendJSON(dst []byte) []byte {
 	if t.Else != nil {
 		dst = appendArray(append(dst, `,"else":`...), t.Else, (*TxnOp).AppendJSON)
 	}
+	if t.Managed {
+		dst = append(dst, `,"managed":true`...)
+	}
 	if t.Protocol != "" {
 		dst = appendString(append(dst, `,"protocol":`...), string(t.Protocol))
 	}
@@ -52,7 +58,7 @@ func (t *Txn) AppendJSON(dst []byte) []byte {
 // MarshalJSON implements json.Marshaler.
 func (t Txn) MarshalJSON() ([]byte, error) { return t.AppendJSON(nil), nil }
 
-var txnMembers = [...]string{"if", "then", "else", "protocol", "timeout"}
+var txnMembers = [...]string{"if", "then", "else", "protocol", "timeout", "managed"}
 
 // DecodeTxn decodes the body of POST /v1/txn strictly. It rejects unknown and repeated members, members that do not
 // apply, wrong types, invalid UTF-8, lone surrogates, and text after the end. Values may have up to maxValueBytes; 0
@@ -83,6 +89,8 @@ func decodeTxn(body []byte, maxValueBytes int64, whole bool) (*Txn, error) {
 			t.Then, err = appendItems(&d, make([]TxnOp, 0, usualOps), d.op)
 		case "else":
 			t.Else, err = appendItems(&d, make([]TxnOp, 0, usualOps), d.op)
+		case "managed":
+			t.Managed, err = d.Bool()
 		case "protocol":
 			t.Protocol, err = d.protocol()
 		case "timeout":

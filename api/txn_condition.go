@@ -13,14 +13,15 @@ type TxnTest uint8
 
 // The tests.
 const (
-	TestVersion TxnTest = iota + 1 // the key has TxnCondition.Version
-	TestExists                     // the key exists; with TxnCondition.Field, that member does, even if it is null
-	TestAbsent                     // the key does not exist; with TxnCondition.Field, that member does not
-	TestValue                      // the key has exactly TxnCondition.Value
-	TestToken                      // the lock named TxnCondition.Key is held with TxnCondition.Token
-	TestCount                      // the number of keys in TxnCondition.Range is within its Min and Max
-	TestBounds                     // the value, or its TxnCondition.Field, is an integer from Min to Max; what is absent counts as 0
-	TestJSON                       // TxnCondition.Field equals TxnCondition.Value
+	TestVersion     TxnTest = iota + 1 // the key has TxnCondition.Version
+	TestExists                         // the key exists; with TxnCondition.Field, that member does, even if it is null
+	TestAbsent                         // the key does not exist; with TxnCondition.Field, that member does not
+	TestValue                          // the key has exactly TxnCondition.Value
+	TestToken                          // the lock named TxnCondition.Key is held with TxnCondition.Token
+	TestCount                          // the number of keys in TxnCondition.Range is within its Min and Max
+	TestBounds                         // the value, or its TxnCondition.Field, is an integer from Min to Max; what is absent counts as 0
+	TestJSON                           // TxnCondition.Field equals TxnCondition.Value
+	TestContentType                    // the key exists, and TxnCondition.Value is exactly its stored media type
 )
 
 // TxnCondition is a condition of a transaction. In JSON it has key or key_b64 (lock or lock_b64 for TestToken, a range
@@ -29,7 +30,7 @@ type TxnCondition struct {
 	Test    TxnTest
 	Key     []byte       // the lock's name for TestToken, the prefix for TestCount
 	Version Version      // TestVersion: 0 means that the key does not exist
-	Value   []byte       // TestValue; TestJSON: the JSON of a string, a 64-bit integer, a boolean or null
+	Value   []byte       // TestValue, TestContentType; TestJSON: the JSON of a string, a 64-bit integer, a boolean or null
 	Token   FencingToken // TestToken
 	Range   *TxnRange    // TestCount
 
@@ -58,6 +59,8 @@ func (c *TxnCondition) AppendJSON(dst []byte) []byte {
 		dst = append(dst, `,"exists":false`...)
 	case TestValue:
 		dst = appendText(append(dst, ','), "value", c.Value)
+	case TestContentType:
+		dst = appendString(append(dst, `,"content_type":`...), c.Value)
 	case TestToken:
 		dst = strconv.AppendUint(append(dst, `,"token":`...), uint64(c.Token), 10)
 	case TestBounds:
@@ -73,7 +76,7 @@ func (c TxnCondition) MarshalJSON() ([]byte, error) { return c.AppendJSON(nil), 
 
 var conditionMembers = [...]string{
 	"key", "key_b64", "lock", "lock_b64", "version", "exists", "value", "value_b64", "token",
-	"prefix", "prefix_b64", "start", "start_b64", "end", "end_b64", "count", "field", "json", "min", "max",
+	"prefix", "prefix_b64", "start", "start_b64", "end", "end_b64", "count", "field", "json", "min", "max", "content_type",
 }
 
 func (d *decoder) condition() (c TxnCondition, err error) {
@@ -93,6 +96,10 @@ func (d *decoder) condition() (c TxnCondition, err error) {
 		case "value", "value_b64":
 			c.Test = TestValue
 			c.Value, err = d.value()
+		case "content_type":
+			var mediaType string
+			mediaType, err = d.contentType()
+			c.Test, c.Value = TestContentType, []byte(mediaType)
 		case "token":
 			c.Test = TestToken
 			c.Token, err = integer[FencingToken](d, 1, int64(MaxVersion))
@@ -138,7 +145,7 @@ func (d *decoder) checkCondition(c *TxnCondition, seen strictjson.Members) error
 	if err := d.exactlyOne(seen, "key", "key_b64", "lock", "lock_b64"); err != nil {
 		return err
 	}
-	keyTests := []string{"version", "exists", "value", "value_b64"}
+	keyTests := []string{"version", "exists", "value", "value_b64", "content_type"}
 	contentTest := seen.First(func(name string) bool { return name == "field" || name == "json" || name == "min" || name == "max" })
 	switch onLock := seen.Has("lock", "lock_b64"); {
 	case !onLock && seen.Has("token"):
@@ -148,7 +155,7 @@ func (d *decoder) checkCondition(c *TxnCondition, seen strictjson.Members) error
 	case contentTest != "":
 		return d.checkContentTest(c, seen)
 	case !onLock && !seen.Has(keyTests...):
-		return d.ErrorAt("must have one of version, exists, value, value_b64, min and max")
+		return d.ErrorAt("must have one of version, exists, value, value_b64, content_type, min and max")
 	case !onLock:
 		return d.exactlyOne(seen, keyTests...)
 	case seen.Has(keyTests...):

@@ -38,7 +38,7 @@ type opSyntax struct {
 
 var opSyntaxes = [...]opSyntax{
 	{kind: OpGet},
-	{kind: OpPut, members: []string{"value", "value_b64", "json", "ttl", "keepttl", "content_type", "content_type_b64"}},
+	{kind: OpPut, members: []string{"value", "value_b64", "json", "ttl", "keepttl", "content_type", "content_type_b64", "managed"}},
 	{kind: OpDelete, rangeMembers: []string{"limit"}},
 	{kind: OpAdd, members: []string{"by", "min", "max", "ttl", "field"}, required: "by"},
 	{kind: OpTouch, members: []string{"ttl"}},
@@ -50,7 +50,7 @@ var opSyntaxes = [...]opSyntax{
 // opMembers are the members of all kinds.
 var opMembers = [...]string{
 	"op", "key", "key_b64", "value", "value_b64", "ttl", "keepttl", "by", "min", "max", "content_type", "content_type_b64", "json",
-	"prefix", "prefix_b64", "start", "start_b64", "end", "end_b64", "limit", "keys_only", "field", "include", "stamp",
+	"prefix", "prefix_b64", "start", "start_b64", "end", "end_b64", "limit", "keys_only", "field", "include", "stamp", "managed",
 }
 
 // TxnOp is an operation of a branch. It sees the effects of the operations before it. Encoding ignores fields that do
@@ -61,6 +61,7 @@ type TxnOp struct {
 	Value   []byte        // put, append; patch: the patch
 	TTL     time.Duration // put, append, touch; add: of a key that was absent: 1 ms to 87600 h, rounded up to milliseconds; 0 means no expiry
 	KeepTTL bool          // put: keep the key's current TTL; TTL must be 0
+	Managed bool          // put: as Txn.Managed, but for this operation alone
 	By      int64         // add
 	Min     *int64        // add: lower bound of the sum; nil for none
 	Max     *int64        // add: upper bound of the sum; nil for none
@@ -103,6 +104,9 @@ func (o *TxnOp) appendPut(dst []byte) []byte {
 	if o.KeepTTL {
 		dst = append(dst, `,"keepttl":true`...)
 	}
+	if o.Managed && o.Kind == OpPut {
+		dst = append(dst, `,"managed":true`...)
+	}
 	if o.ContentType != "" {
 		dst = appendText(append(dst, ','), "content_type", []byte(o.ContentType))
 	}
@@ -133,6 +137,8 @@ func (d *decoder) opMember(name string, op *TxnOp) (err error) {
 		op.TTL, err = d.ttl()
 	case "keepttl":
 		op.KeepTTL, err = d.Bool()
+	case "managed":
+		op.Managed, err = d.Bool()
 	case "by":
 		op.By, err = d.Int(math.MinInt64, math.MaxInt64)
 	case "min":

@@ -44,29 +44,12 @@ func (c *Client) checkStoredFolder(ctx context.Context, g *Group) (stored bool, 
 	return true, &api.InvalidError{
 		Where: fmt.Sprintf("the group %q", g.Positions),
 		Detail: fmt.Sprintf("consumes the journals in %q, not those in %q: correct the folder, or give it positions of its own. "+
-			"If the stored folder is wrong, or the journals have moved, stop the workers and delete the key %q", strings.TrimPrefix(followPath(c.space.full(g.Positions), path), string(c.space)),
+			"If the stored folder is wrong, or the journals have moved, stop the workers and delete the key %q", strings.TrimPrefix(keyformat.FollowPath(c.space.full(g.Positions), path), string(c.space)),
 			g.Journals, g.Positions+keyformat.GroupJournals),
 	}
 }
 
-// pathOf returns the path from a group's positions to its journals, such as "../../ledger/" from "points/at/" to "ledger/". It takes their
-// full names, so clients with different prefixes agree.
+// pathOf returns the path from a group's positions to its journals.
 func (c *Client) pathOf(g *Group) string {
-	from, to := c.space.full(g.Positions), c.space.full(g.Journals)
-	shared := 0
-	for i := 0; i < min(len(from), len(to)) && from[i] == to[i]; i++ {
-		if from[i] == '/' {
-			shared = i + 1
-		}
-	}
-	return strings.Repeat("../", strings.Count(from[shared:], "/")) + to[shared:]
-}
-
-// followPath is the inverse of pathOf.
-func followPath(from, path string) string {
-	for strings.HasPrefix(path, "../") && from != "" {
-		path = path[len("../"):]
-		from = from[:strings.LastIndex(from[:len(from)-1], "/")+1]
-	}
-	return from + path
+	return keyformat.RelativePath(c.space.full(g.Positions), c.space.full(g.Journals))
 }

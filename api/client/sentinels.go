@@ -26,6 +26,13 @@ var (
 	ErrNotEmpty = api.ErrNotEmpty
 	// ErrWouldRepeat is returned by ImportBackup when a consumer group would repeat effects. Nothing was written.
 	ErrWouldRepeat = api.ErrWouldRepeat
+	// ErrRestoreIncomplete is returned by ImportBackup and Import when they have left out keys of journals or consumer groups. They have
+	// written all other keys.
+	ErrRestoreIncomplete = api.ErrRestoreIncomplete
+	// ErrProtected is returned for an ordinary write of a journal's counter, or of a consumer group's position or definition.
+	ErrProtected = api.ErrProtected
+	// ErrNotAJournal is returned for an append to a key that exists, and is not the counter of a journal.
+	ErrNotAJournal = api.ErrNotAJournal
 	// ErrOtherHistory is returned by Changes for a position of another cluster, or from before a restore.
 	ErrOtherHistory = api.ErrOtherHistory
 	// ErrNameTaken is returned by a plan that adds a node with the name of a member that is alive.

@@ -47,7 +47,7 @@ func TxnFromJSON(body []byte, opts ...TxnOption) *Txn {
 // extendsJSON reports whether t has a body from TxnFromJSON, and something that the body lacks.
 func (t *Txn) extendsJSON() bool {
 	r := &t.req
-	return t.raw != nil && (r.If != nil || r.Then != nil || r.Else != nil || r.Protocol != "" || r.Timeout != 0)
+	return t.raw != nil && (r.If != nil || r.Then != nil || r.Else != nil || r.Protocol != "" || r.Timeout != 0 || r.Managed)
 }
 
 // decoded returns t with the body from TxnFromJSON, if it has one, merged into req. It does not change t.
@@ -71,6 +71,7 @@ func (t *Txn) decoded() *Txn {
 	}
 	req.Protocol = cmp.Or(t.req.Protocol, req.Protocol)
 	req.Timeout = cmp.Or(t.req.Timeout, req.Timeout)
+	req.Managed = req.Managed || t.req.Managed
 	merged := *t
 	merged.req, merged.raw = *req, nil
 	return &merged
@@ -94,6 +95,11 @@ func (t *Txn) IfAbsent(key string) *Txn {
 // IfValue requires that key has exactly this value.
 func (t *Txn) IfValue(key string, value []byte) *Txn {
 	return t.when(api.TxnCondition{Test: api.TestValue, Key: []byte(key), Value: value})
+}
+
+// IfContentType requires that key exists, and has exactly this media type. That of a journal's counter contains the journal's id.
+func (t *Txn) IfContentType(key, mediaType string) *Txn {
+	return t.when(api.TxnCondition{Test: api.TestContentType, Key: []byte(key), Value: []byte(mediaType)})
 }
 
 // IfLock requires that the lock called name is held with this fencing token.
@@ -246,6 +252,10 @@ type TxnOption interface{ forTxn(t *Txn) }
 type txnOption func(t *Txn)
 
 func (o txnOption) forTxn(t *Txn) { o(t) }
+
+// Managed lets the transaction create, change and delete protected keys: counters of journals, and the keys of consumer groups. It is for
+// tools that keep the rules of consumer groups. Programs do not need it.
+func Managed() TxnOption { return txnOption(func(t *Txn) { t.req.Managed = true }) }
 
 // Protocol sets the commit protocol for transactions over several partitions. The default is api.ProtocolAuto.
 func Protocol(p api.TxnProtocol) TxnOption { return txnOption(func(t *Txn) { t.req.Protocol = p }) }

@@ -1,12 +1,78 @@
 package keyformat
 
-import "fmt"
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+)
 
 // This file has what the SDK, the command line and restores must all know about the keys of a consumer group.
 // api/client/DESIGN.md describes those keys.
 
-// GroupJournals is the key below a group's positions that has the path from there to its journals. The group's first worker stores it.
-const GroupJournals = "group/journals"
+// The protected keys below a group's positions, beside the positions themselves.
+const (
+	GroupJournals = "group/journals" // the Definition
+	GroupEnded    = "group/ended"    // how many entries the group's deleted journals had, in decimal; absent means 0
+)
+
+// GroupState says what is being done to a group. Workers wait, and retention refuses, unless it is Active.
+type GroupState string
+
+// The states.
+const (
+	Starting    GroupState = "starting"
+	Active      GroupState = "active"
+	RollingBack GroupState = "rolling_back"
+	Deleting    GroupState = "deleting"
+)
+
+// Definition describes a consumer group. Its paths are those of RelativePath, so they stay valid if a restore moves a whole folder.
+type Definition struct {
+	ID       string     `json:"id"` // random; "" until a group of 0.9.0 is adopted
+	Journals string     `json:"journals"`
+	Effects  []string   `json:"effects,omitzero"` // nil if they are unknown, and empty if the handler writes nothing
+	State    GroupState `json:"state"`
+	From     string     `json:"from,omitempty"` // while Starting: "first", "oldest" or "now"
+}
+
+// ParseDefinition parses the key GroupJournals. Workers of 0.9.0 have stored only the path to the journals, in an ordinary key.
+func ParseDefinition(contentType string, value []byte) (d Definition, _ error) {
+	if contentType != TypeGroup {
+		return Definition{Journals: string(value), State: Active}, nil
+	}
+	err := json.Unmarshal(value, &d)
+	return d, err
+}
+
+// RelativePath returns the path from a group's positions to a prefix, such as "../../ledger/" from "points/at/" to "ledger/". It takes
+// full names, so clients with different prefixes agree.
+func RelativePath(positions, prefix string) string {
+	shared := 0
+	for i := 0; i < min(len(positions), len(prefix)) && positions[i] == prefix[i]; i++ {
+		if positions[i] == '/' {
+			shared = i + 1
+		}
+	}
+	return strings.Repeat("../", strings.Count(positions[shared:], "/")) + prefix[shared:]
+}
+
+// FollowPath is the inverse of RelativePath.
+func FollowPath(positions, path string) string {
+	for strings.HasPrefix(path, "../") && positions != "" {
+		path = path[len("../"):]
+		positions = positions[:strings.LastIndex(positions[:len(positions)-1], "/")+1]
+	}
+	return positions + path
+}
+
+// FollowPaths is FollowPath for the Effects of a Definition. It returns nil only for nil.
+func FollowPaths(positions string, paths []string) []string {
+	prefixes := paths[:0:0]
+	for _, path := range paths {
+		prefixes = append(prefixes, FollowPath(positions, path))
+	}
+	return prefixes
+}
 
 // FollowDisasterSteps is the remedy for deleted positions. A restore alone would move them back, but not the effects.
 const FollowDisasterSteps = `follow docs/roll-back-a-group.md`

@@ -1,0 +1,56 @@
+package keyformat
+
+import (
+	"strconv"
+	"strings"
+)
+
+// The content types of protected keys. Only appends and managed transactions create or change such a key.
+const (
+	TypePosition = "application/vnd.ringkv.position"
+	TypeGroup    = "application/vnd.ringkv.group" // of GroupJournals and GroupEnded
+
+	counterType = "application/vnd.ringkv.journal;id="
+)
+
+// JournalID tells a journal from earlier and later ones with the same key. The first append draws it.
+type JournalID string
+
+const (
+	// AdoptedID is the ID of every journal that began below feature level 18.
+	AdoptedID JournalID = "0"
+	// ChangedID is the ID of no journal. A position with it stops its journal as changed.
+	ChangedID JournalID = "changed"
+)
+
+// CounterType returns the content type of the journal's counter.
+func (id JournalID) CounterType() string { return counterType + string(id) }
+
+// JournalOf returns the ID in the content type of a counter. Any other content type gives AdoptedID and false.
+func JournalOf(contentType string) (_ JournalID, marked bool) {
+	if id, ok := strings.CutPrefix(contentType, counterType); ok {
+		return JournalID(id), true
+	}
+	return AdoptedID, false
+}
+
+// IsProtected reports whether a key with this content type is protected. Replicas call it while they apply log entries.
+func IsProtected(contentType string) bool {
+	return strings.HasPrefix(contentType, counterType) || contentType == TypePosition || contentType == TypeGroup
+}
+
+// Position is how far a consumer group has handled a journal. Its text form is NUMBER@ID, such as 42@0.
+type Position struct {
+	Number  int64 // of the last entry that the group has passed; 0 lies before entry 1
+	Journal JournalID
+}
+
+// String returns the text form.
+func (p Position) String() string { return strconv.FormatInt(p.Number, 10) + "@" + string(p.Journal) }
+
+// ParsePosition parses the text form. It refuses the positions that workers of 0.9.0 have stored, such as 42.311.
+func ParsePosition(text string) (_ Position, ok bool) {
+	digits, id, _ := strings.Cut(text, "@")
+	number, err := strconv.ParseUint(digits, 10, 63)
+	return Position{Number: int64(number), Journal: JournalID(id)}, err == nil && id != ""
+}
