@@ -65,6 +65,7 @@ var emptyFlags = map[string]struct {
 	"index":        {},
 	"index create": {args: "x --prefix=a/ --field=/n", refused: "prefix all-keys field json" + clientFlags + credentialFlags},
 	"index drop":   {args: "x", refused: clientFlags + credentialFlags},
+	"group":        {},
 	"journal":      {},
 	"journal trim": {
 		args:    "j/{1} --keep=1 --positions=p/",
@@ -74,8 +75,6 @@ var emptyFlags = map[string]struct {
 		args:    "j/{1} --positions=p/",
 		refused: "prefix older-than stamp positions no-consumers dry-run yes json node" + credentialFlags,
 	},
-	"journal forget":  {args: "--positions=p/", refused: "positions" + clientFlags + credentialFlags},
-	"journal resume":  {args: "j/ --positions=p/", refused: "positions name skip after yes node" + credentialFlags},
 	"suspend":         {refused: "undo yes force node" + credentialFlags},
 	"archive":         {},
 	"archive run":     {args: "target", refused: "interval full-every keep max-lag name key-file node" + credentialFlags},

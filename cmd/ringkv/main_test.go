@@ -123,7 +123,6 @@ func TestScripts(t *testing.T) {
 			"poison":  scriptPoison,
 			"consume": scriptConsume,
 			"appends": scriptAppends,
-			"reports": scriptReports,
 		},
 	})
 }

@@ -95,7 +95,7 @@ func UsageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// foreignCommands has ringkv's counterparts of commands of redis-cli, etcdctl and consul.
+// foreignCommands has ringkv's counterparts of commands of redis-cli, etcdctl and consul, and of those that it had earlier.
 var foreignCommands = map[string]string{
 	"set": "put", "setnx": "put --if-absent", "setex": "put --ttl", "mset": "txn --put KEY=VALUE", "cas": "put --if-match",
 	"mget": "get", "exists": "get", "ttl": "get --json", "keys": "list", "scan": "list", "dbsize": "count",
@@ -103,12 +103,14 @@ var foreignCommands = map[string]string{
 	"expire": "touch --ttl", "lease": "put --ttl", "unlink": "delete", "multi": "txn", "subscribe": "watch", "elect": "lock",
 	"ping": "healthcheck", "info": "status", "member": "status", "members": "status", "endpoint": "status", "snapshot": "backup",
 	"kv": "get or put or list, without kv", "patch": "txn --patch KEY=JSON",
+	"journal resume": "ringkv group skip", "journal forget": "ringkv group delete",
 }
 
 // withSuggestions adds its counterpart, or commands with similar names, to the error for an unknown command.
 func withSuggestions(cmd *cobra.Command, unknown string, err error) error {
 	meant := cmd.SuggestionsFor(unknown)
-	if ours, ok := foreignCommands[strings.ToLower(unknown)]; ok && !cmd.HasParent() {
+	_, typed, _ := strings.Cut(cmd.CommandPath()+" "+strings.ToLower(unknown), " ")
+	if ours, ok := foreignCommands[typed]; ok {
 		meant = []string{ours}
 	}
 	if len(meant) == 0 {

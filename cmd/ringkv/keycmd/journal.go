@@ -14,7 +14,7 @@ import (
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
-// journalsAtOnce is the number of journals that trim, delete and resume work on at a time.
+// journalsAtOnce is the number of journals that trim, delete and skip work on at a time.
 const journalsAtOnce = 16
 
 const positionsUsage = "the folder of the group's positions, such as points/at/"
@@ -22,19 +22,19 @@ const positionsUsage = "the folder of the group's positions, such as points/at/"
 func (a *app) journalCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "journal",
-		Short: "List, trim, delete and resume journals and their consumer groups",
-		Long: `List, trim and delete journals, and resume those at which a consumer group has
-stopped.
+		Short: "List, trim and delete journals",
+		Long: `List, trim and delete journals. "ringkv group" manages their consumer groups.
 
 PREFIX is a folder of journals, such as ledger/ for ledger/{7} and ledger/{8}.
 --positions names a consumer group by the folder of its positions, as in the
 call of Consume in Go or Python. "ringkv tail" prints the entries of a journal.`,
 		Example: cli.Examples("ringkv journal list ledger/ --positions points/at/",
-			"ringkv journal trim --prefix ledger/ --keep 1000 --positions points/at/", "ringkv journal resume ledger/ --positions points/at/"),
+			"ringkv journal trim --prefix ledger/ --keep 1000 --positions points/at/"),
 		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalDeleteCommand(), a.journalResumeCommand(), a.journalForgetCommand())
+	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalDeleteCommand())
+	cmd.Flags().SetInterspersed(false) // so the error names an unknown command, and not its flags
 	return cmd
 }
 

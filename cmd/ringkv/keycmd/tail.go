@@ -167,7 +167,7 @@ func (a *app) printEntry(key string, e client.Entry) error {
 
 // explainJournal adds the remedy to the errors of a journal that does not continue at the position.
 func explainJournal(err error) error {
-	const forGroups = "\nFor the position of a consumer group, use \"ringkv journal resume\""
+	const forGroups = "\nFor the position of a consumer group, use \"ringkv group skip\""
 	if trimmed, ok := errors.AsType[*client.TrimmedError](err); ok {
 		return conditionFailed{fmt.Errorf("%w\nTo accept the loss, continue with --after %d.0"+forGroups, err, trimmed.First-1)}
 	}
