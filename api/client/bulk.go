@@ -52,7 +52,6 @@ type bulkItem struct {
 	op      api.TxnOp        // only the key, if the item is a condition alone
 	version api.Version      // that the key had when an imported item was read
 	when    api.TxnCondition // none if Test is 0
-	leads   bool             // no later operation is sent until it has ended, even in another partition
 }
 
 // lane has the next batch of a partition.
@@ -138,12 +137,6 @@ func (b *bulk) add(it bulkItem) {
 	}
 	l.batch, l.bytes, b.waiting = append(l.batch, it), l.bytes+size, b.waiting+size
 	switch {
-	case it.leads:
-		b.flush(p)
-		select {
-		case <-l.sent:
-		case <-b.failed.Done():
-		}
 	case len(l.batch) >= bulkBatchOps:
 		b.flush(p)
 	case b.waiting > bulkWaitingBytes:

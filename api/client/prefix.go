@@ -3,8 +3,8 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
-	"strings"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/keyformat"
@@ -26,22 +26,62 @@ func (c *Client) Count(ctx context.Context, prefix string) (_ int, err error) {
 
 // DeletePrefix deletes all keys with a prefix, and returns how many it has deleted. It is not atomic: after an error, some keys are
 // deleted and others not. A key that somebody writes meanwhile may stay. The prefix must not be empty, so that a variable without a value
-// does not delete everything. Errors: *Error.
+// does not delete everything.
+//
+// Errors: *Error; ErrProtected, before anything is deleted, if the prefix has a journal's counter or a key of a consumer group. Use
+// DeleteJournal or DeleteGroup first.
 func (c *Client) DeletePrefix(ctx context.Context, prefix string) (_ int, err error) {
 	ctx, o := c.observe(ctx, "delete prefix", prefix)
 	defer o.end(&err)
 	if prefix == "" {
 		return 0, &Error{Op: "delete prefix", Outcome: api.Aborted, Err: &api.InvalidError{Where: "prefix", Detail: "is empty"}}
 	}
-	items := c.List(ctx, ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit})
-	return c.DeleteItems(ctx, items, nil)
+	return c.DeleteItems(ctx, c.ListDeletable(ctx, prefix), nil)
+}
+
+// heldKeyBytes bounds the memory for the keys that ListDeletable has checked. It lists the rest twice.
+const heldKeyBytes = 32 << 20
+
+// ListDeletable lists the keys with a prefix, for DeleteItems. If one of them is protected, it yields only an error.
+//
+// Errors: *Error; ErrProtected.
+func (c *Client) ListDeletable(ctx context.Context, prefix string) iter.Seq2[Item, error] {
+	return func(yield func(Item, error) bool) {
+		rest := ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit}
+		var held []Item
+		room := heldKeyBytes
+		for item, err := range c.List(ctx, rest) {
+			if keyformat.IsProtected(item.ContentType) {
+				err = &Error{Op: "delete prefix", Key: prefix, Outcome: api.Aborted, Err: fmt.Errorf("%w: %q", ErrProtected, item.Key)}
+			}
+			switch {
+			case err != nil:
+				yield(Item{}, err)
+				return
+			case room > 0:
+				held = append(held, item)
+				room -= len(item.Key) + bulkItemBytes
+			case rest.Start == "":
+				rest.Start = item.Key
+			}
+		}
+		for _, item := range held {
+			if !yield(item, nil) {
+				return
+			}
+		}
+		if rest.Start != "" {
+			c.List(ctx, rest)(yield)
+		}
+	}
 }
 
 // DeleteItems deletes the keys of a listing, many at a time, and returns how many it has deleted. A key that was written after it was
 // listed stays. It is not atomic: after an error, some keys are deleted and others not. progress, if not nil, is called after every batch
 // with the number so far, by one goroutine at a time.
 //
-// Errors: those that items yields; *Error with the first of the keys that were sent together.
+// Errors: those that items yields; *Error with the first of the keys that were sent together; ErrProtected when it reaches a
+// protected key, which ListDeletable finds beforehand.
 func (c *Client) DeleteItems(ctx context.Context, items iter.Seq2[Item, error], progress func(deleted int)) (_ int, err error) {
 	ctx, o := c.observe(ctx, "delete items", "")
 	defer o.end(&err)
@@ -58,16 +98,13 @@ func (c *Client) DeleteItems(ctx context.Context, items iter.Seq2[Item, error], 
 }
 
 // deleteItem returns the operation that deletes an item unless it was written since.
-//
-// The key group/journals of a consumer group leads, because the delete of a worker's key, which sorts after it, makes the other workers
-// scan. They must then know that missing positions are not those of new journals.
 func deleteItem(item *Item) (bulkItem, error) {
 	if item.Folded {
 		return bulkItem{}, errFolded
 	}
 	op := deleteOp(item.Key)
 	unchanged := api.TxnCondition{Test: api.TestVersion, Key: op.Key, Version: item.Version}
-	return bulkItem{op: op, when: unchanged, leads: strings.HasSuffix("/"+item.Key, "/"+keyformat.GroupJournals)}, nil
+	return bulkItem{op: op, when: unchanged}, nil
 }
 
 // delete deletes those keys of a batch that still have their versions. Because of these conditions the request may be repeated after an

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 const (
@@ -21,18 +19,19 @@ const (
 	dateEnd = 36 * time.Hour
 )
 
-// TrimOptions says which entries Trim deletes. It needs exactly one of Before, Keep and OlderThan, and one of Positions and NoConsumers.
+// TrimOptions says which entries Trim deletes. It needs exactly one of Before, Keep and OlderThan.
 type TrimOptions struct {
 	Before    int64     // the entries below this number
 	Keep      int64     // all but this many last entries
 	OlderThan time.Time // the entries before the first one whose stamp is at or after this time
 	Stamp     string    // the member with an entry's time, for OlderThan
 
-	// Positions has the Group.Positions of the journal's consumers. Trim keeps every entry from a group's position on, and all entries if
-	// the group has no position in the journal.
+	// Positions names groups, by their Group.Positions, that must exist and consume the journal. Trim respects all other groups too.
 	Positions []string
-	// NoConsumers confirms that no group needs the entries.
+	// NoConsumers requires that no group consumes the journal.
 	NoConsumers bool
+	// Batch saves requests if it contains the journal. It may be nil.
+	Batch *JournalBatch
 
 	DryRun   bool                // only count the entries
 	Progress func(deleted int64) // if not nil, it is called after each step with the number so far
@@ -42,22 +41,25 @@ type TrimOptions struct {
 type TrimResult struct {
 	Deleted int64  // the number of entries; with DryRun, those that would be deleted
 	Before  int64  // the entries from this number on were kept
-	HeldBy  string // the element of Positions that has lowered Before; "" if none has
+	HeldBy  string // the Group.Positions of the group that has lowered Before; "" if none has
 
 	// FutureStamp is the stamp of entry Before if that lies in the future; otherwise it is zero. Such an entry keeps all later ones too,
 	// until a Trim with Before deletes it.
 	FutureStamp time.Time
 }
 
-// Trim deletes old entries of the journal whose counter is key. It always keeps the last entry, and the entry at each group's position: by
-// these, consumers notice a restore. It deletes in steps, the oldest first. After an error, call it again.
+// Trim deletes old entries of the journal whose counter is key. It finds the consumer groups of the journal, and keeps every entry from a
+// group's position on, and all entries if a group has no position there. It always keeps the last entry, by which Follow and restores
+// tell two histories of a journal apart. It deletes in steps, the oldest first. After an error, call it again.
 //
 // An entry without a readable stamp is never old. Trim deletes the old ones before it, and then returns ErrInvalid.
 //
-// The token needs read and write for the journal, and read for the positions.
+// The token needs read and write for the journal, and read for the positions of its groups. A client with a prefix refuses a journal with
+// a group beyond that prefix.
 //
-// Errors: *Error; ErrNotFound if the counter is absent; ErrJournalChanged if the journal no longer has a group's position; ErrInvalid,
-// for example if a group consumes another folder.
+// Errors: *Error; ErrNotFound if the counter is absent; ErrJournalChanged if the journal no longer has a group's position;
+// ErrConditionFailed while a group is being created, rolled back or deleted; ErrForbidden; ErrUpgradePending; ErrInvalid, for example if
+// Positions or NoConsumers is wrong.
 func (c *Client) Trim(ctx context.Context, key string, opts TrimOptions) (_ TrimResult, err error) {
 	t := trim{journalReader: journalReader{c: c, op: "trim", key: key}, opts: opts}
 	ctx, o := c.observe(ctx, t.op, key)
@@ -74,43 +76,26 @@ type trim struct {
 	opts   TrimOptions
 	result TrimResult
 
-	last       int64 // the counter
-	unreadable error // about the stamp of entry result.Before
+	counter    Item                // zero if it is absent
+	last       int64               // its number
+	groups     []api.ConsumerGroup // that consume the journal; they were listed after the counter was read
+	steps      int                 // that have committed
+	unreadable error               // about the stamp of entry result.Before
 
-	// A step commits only while the journal is the one that the plan has seen: its counter is not below last, and these keys have their
-	// versions, which are 0 for absent ones. Positions need no condition, because workers only advance them.
-	anchors []anchor
+	newStep func() *Txn // returns a transaction with the conditions on which the plan holds
 }
 
-// anchor is a key as it was read.
-type anchor struct {
-	key     string
-	version api.Version
-}
-
-// run plans again after a step whose condition has failed: another trim may have deleted the entry at an earlier position.
 func (t *trim) run(ctx context.Context) error {
-	if err := t.checkBounds(); err != nil {
+	if err := cmp.Or(t.checkBounds(), t.checkOptions()); err != nil {
 		return err
 	}
-	if err := t.checkGroups(ctx); err != nil {
-		return err
-	}
-	var refusal error // of the previous plan
-	for {
-		last, anchors := t.last, t.anchors
+	t.newStep = t.ifSameJournal
+	return t.withFreshPlans(ctx, func() error {
 		if err := t.plan(ctx); err != nil {
 			return err
 		}
-		if refusal != nil && t.last == last && slices.Equal(t.anchors, anchors) { // the same plan would fail again
-			return refusal
-		}
-		err := t.deletePlanned(ctx)
-		if !errors.Is(err, ErrConditionFailed) {
-			return cmp.Or(err, t.unreadable)
-		}
-		refusal = err
-	}
+		return cmp.Or(t.deletePlanned(ctx), t.unreadable)
+	})
 }
 
 func (t *trim) checkBounds() error {
@@ -127,52 +112,31 @@ func (t *trim) checkBounds() error {
 	return nil
 }
 
-// checkGroups checks the other options, and that the groups consume the journal's folder.
-func (t *trim) checkGroups(ctx context.Context) error {
+// checkOptions checks the key, and the options that DeleteJournal has too.
+func (t *trim) checkOptions() error {
 	o := &t.opts
 	switch {
 	case o.OlderThan.IsZero() != (o.Stamp == ""):
 		return &api.InvalidError{Where: "OlderThan and Stamp", Detail: "need each other: Stamp names the member that has the time of an entry"}
-	case o.NoConsumers == (len(o.Positions) > 0):
-		return &api.InvalidError{Where: "the options", Detail: "need either the Positions of all groups that consume the journal, or NoConsumers"}
-	}
-	for _, positions := range o.Positions {
-		if err := cmp.Or(checkFolder("the prefix of the positions", positions), t.check()); err != nil {
-			return err
-		}
-		g, _ := t.inGroup(positions)
-		if _, err := t.c.checkStoredFolder(ctx, g); err != nil {
-			return err
-		}
+	case o.NoConsumers && len(o.Positions) > 0:
+		return &api.InvalidError{Where: "Positions and NoConsumers", Detail: "exclude each other"}
 	}
 	return t.check()
 }
 
-// inGroup returns the group with these positions, and the journal's name in it.
-func (t *trim) inGroup(positions string) (_ *Group, name string) {
-	cut := strings.LastIndex(t.key, "/") + 1
-	return &Group{Journals: t.key[:cut], Positions: positions}, t.key[cut:]
-}
-
 // plan finds the first entry to keep.
 func (t *trim) plan(ctx context.Context) error {
-	counter, err := t.c.Get(ctx, t.key)
-	if err != nil {
-		return err
+	if t.counter.Version == 0 {
+		return ErrNotFound
 	}
-	t.last, err = counterOf(counter)
-	if err != nil {
-		return err
-	}
-	t.anchors = nil
 	needed, neededBy := max(t.last, 1), "" // the first entry that a group needs
-	for _, group := range t.opts.Positions {
-		status, err := t.readGroup(ctx, group)
+	for _, g := range t.groups {
+		status, err := t.readPosition(ctx, g.Positions)
 		if err != nil {
 			return err
 		}
 		if first := max(status.handled(), 1); first < needed {
-			needed, neededBy = first, group
+			needed, neededBy = first, g.Positions
 		}
 	}
 	wanted, err := t.wanted(ctx, needed)
@@ -183,30 +147,14 @@ func (t *trim) plan(ctx context.Context) error {
 	return err
 }
 
-// readGroup returns the journal's status in a group. It checks the entry at the position, and makes it an anchor.
-func (t *trim) readGroup(ctx context.Context, group string) (JournalStatus, error) {
-	g, name := t.inGroup(group)
-	status, err := t.c.readStatus(ctx, g, name)
-	switch problem := status.Problem; {
-	case err != nil:
-		return status, err
-	case problem != nil && problem.Err != nil:
-		return status, fmt.Errorf("group %s: %w", shorten(group), problem.Err)
-	case problem != nil && problem.Kind == ProblemChanged:
-		return status, fmt.Errorf("group %s: %w: %s", shorten(group), ErrJournalChanged, problem.Reason)
-	case status.handled() == 0:
-		return status, nil
+// ifSameJournal returns a step of a trim. An unmarked counter has no id to test. It needs its version, and an append that changes that
+// also marks it.
+func (t *trim) ifSameJournal() *Txn {
+	step := t.ifSameGroups(NewTxn(ExactlyOnce()))
+	if _, marked := keyformat.JournalOf(t.counter.ContentType); !marked {
+		return step.IfVersion(t.key, t.counter.Version)
 	}
-	key := EntryKey(t.key, status.Position.Number)
-	entry, err := t.c.Get(ctx, key)
-	if err != nil && !errors.Is(err, ErrNotFound) {
-		return status, err
-	}
-	if err == nil && status.Position.Version != 0 && entry.Version != status.Position.Version {
-		return status, fmt.Errorf("group %s: %w", shorten(group), &JournalChangedError{Position: *status.Position, version: entry.Version})
-	}
-	t.anchors = append(t.anchors, anchor{key, entry.Version})
-	return status, nil
+	return step.IfContentType(t.key, t.counter.ContentType).IfNumber(t.key, AtLeast(t.last))
 }
 
 // wanted returns the number of the first entry that the options keep. Stamps beyond the entry needed make no difference.
@@ -222,8 +170,8 @@ func (t *trim) wanted(ctx context.Context, needed int64) (int64, error) {
 }
 
 // firstRecent returns the number of the first entry up to end that is not known to be old; 0 if there is none. It reads all entries before
-// it, because whoever may append can write an old time into new entries. The last one that it reads becomes an anchor.
-func (t *trim) firstRecent(ctx context.Context, end int64) (recent int64, _ error) {
+// it, because whoever may append can write an old time into new entries.
+func (t *trim) firstRecent(ctx context.Context, end int64) (int64, error) {
 	t.unreadable, t.result.FutureStamp = nil, time.Time{}
 	entries := t.entriesBelow(end)
 	entries.End, entries.PageSize = entries.End+"\x00", trimStep
@@ -233,14 +181,10 @@ func (t *trim) firstRecent(ctx context.Context, end int64) (recent int64, _ erro
 		}
 		e := Entry{Position: JournalPosition{Number: entryNumber(t.key, item.Key)}, Value: item.Value}
 		if e.Position.Number > 0 && !t.isOld(e) {
-			recent = e.Position.Number
-		}
-		if recent > 0 || e.Position.Number == end {
-			t.anchors = append(t.anchors, anchor{item.Key, item.Version})
-			break
+			return e.Position.Number, nil
 		}
 	}
-	return recent, nil
+	return 0, nil
 }
 
 // isOld reports whether e is older than OlderThan. It records an unreadable or future stamp.
@@ -290,23 +234,32 @@ func (t *trim) deletePlanned(ctx context.Context) error {
 	return t.deleteStep(ctx, step)
 }
 
-// deleteStep deletes entries, and other keys with them, in one transaction.
-func (t *trim) deleteStep(ctx context.Context, entries []string, others ...string) error {
-	if len(entries)+len(others) == 0 {
+// deleteStep deletes entries in one transaction.
+func (t *trim) deleteStep(ctx context.Context, entries []string) error {
+	if len(entries) == 0 {
 		return nil
 	}
+	return t.commit(ctx, t.newStep(), entries)
+}
+
+// commit runs a step, which also deletes these entries.
+func (t *trim) commit(ctx context.Context, step *Txn, entries []string) error {
+	for _, key := range entries {
+		step.Delete(key)
+	}
 	if !t.opts.DryRun {
-		step := NewTxn(ExactlyOnce()).IfNumber(t.key, AtLeast(t.last))
-		for _, a := range t.anchors {
-			step.IfVersion(a.key, a.version)
+		if err := t.checkForNewGroups(ctx); err != nil {
+			return err
 		}
-		for _, key := range slices.Concat(entries, others) {
-			step.Delete(key)
+		_, err := t.c.Transact(ctx, step)
+		if errors.Is(err, ErrConditionFailed) {
+			return errStalePlan
 		}
-		if _, err := t.c.Transact(ctx, step); err != nil {
+		if err != nil {
 			return err
 		}
 	}
+	t.steps++
 	t.result.Deleted += int64(len(entries))
 	if t.opts.Progress != nil {
 		t.opts.Progress(t.result.Deleted)
