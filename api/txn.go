@@ -3,9 +3,11 @@ package api
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/ringkv/ringkv/api/internal/strictjson"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // Txn is the body of POST /v1/txn: an atomic transaction on any keys. DecodeTxn describes how strictly its JSON is
@@ -101,7 +103,20 @@ func decodeTxn(body []byte, maxValueBytes int64, whole bool) (*Txn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := cmp.Or(checkManaged(t.Then, SectionThen, t.Managed), checkManaged(t.Else, SectionElse, t.Managed)); err != nil {
+		return nil, err
+	}
 	return t, nil
+}
+
+// checkManaged refuses a managed put that gives a protected key a TTL. With all, every operation of the branch is managed.
+func checkManaged(ops []TxnOp, in TxnSection, all bool) error {
+	for i := range ops {
+		if op := &ops[i]; (all || op.Managed) && op.Kind == OpPut && op.TTL != 0 && keyformat.IsProtected(op.ContentType) {
+			return &InvalidError{Where: fmt.Sprintf("/%s/%d/ttl", in, i), Detail: "does not apply to a protected key, which never expires"}
+		}
+	}
+	return nil
 }
 
 // UnmarshalJSON implements json.Unmarshaler, as strictly as DecodeTxn.

@@ -244,9 +244,8 @@ func (f *TxnFailure) String() string {
 		return fmt.Sprintf("%s: key %s lacks the object or array element that the field needs, or an earlier operation has deleted the key",
 			position, shorten(f.Key))
 	case f.Code == FailedExists:
-		return fmt.Sprintf("%s: the next entry of journal %s exists, so its counter is behind. Appends may have used numbers again, "+
-			"and consumers skip entries below their positions: stop the writers, and let consumers handle those entries. Only then "+
-			"set the counter to the number of the highest entry, or save and delete the entries above the counter", position, shorten(f.Key))
+		return fmt.Sprintf("%s: the next entry of journal %s exists, so its counter is behind or absent. A put or an earlier journal with "+
+			"this key has left that entry: save and delete the entries above the counter, or append to another journal", position, shorten(f.Key))
 	case f.Code == FailedNotJSON:
 		return fmt.Sprintf("%s: the value of key %s, or of a key that it includes, is not JSON that the operation can use: %s",
 			position, shorten(f.Key), usableJSON)

@@ -54,21 +54,22 @@ func (p *Partition) reading(r engine.Reader) source {
 // items gives the same result. That is why a YES record stores the Prepare and not the results. It narrows the ranges of the
 // Prepare to what it has read, which keeps the result.
 type evaluation struct {
-	read         source
-	prepare      *command.Prepare
-	version      command.Version // of the keys that it writes
-	vote         command.Vote
-	then         pendingWrites // effects of each branch
-	otherwise    pendingWrites
-	conditions   []command.ConditionResult // memory of vote.If
-	sums         []byte                    // results of additions, concatenated
-	size         uint64                    // length of the keys and values in the vote, plus touched
-	touched      uint64                    // length of the values that touches and the JSON editor have read; they are not in the vote
-	listed       uint64                    // the part of size that lists have found
-	lastRead     *rangeRead                // nil before the first range
-	deferralCost int                       // upper bound of what ending the deferral of its keys adds to a batch
-	tooLarge     bool                      // the vote exceeds the limit and is incomplete
-	arrayMember  uint32                    // FailedOp.Member of the last operation that has failed with OpReplacesArray
+	read          source
+	prepare       *command.Prepare
+	version       command.Version // of the keys that it writes
+	protectedFrom command.Version // as in layout.Meta; only a vote needs it
+	vote          command.Vote
+	then          pendingWrites // effects of each branch
+	otherwise     pendingWrites
+	conditions    []command.ConditionResult // memory of vote.If
+	sums          []byte                    // results of additions, concatenated
+	size          uint64                    // length of the keys and values in the vote, plus touched
+	touched       uint64                    // length of the values that touches and the JSON editor have read; they are not in the vote
+	listed        uint64                    // the part of size that lists have found
+	lastRead      *rangeRead                // nil before the first range
+	deferralCost  int                       // upper bound of what ending the deferral of its keys adds to a batch
+	tooLarge      bool                      // the vote exceeds the limit and is incomplete
+	arrayMember   uint32                    // FailedOp.Member of the last operation that has failed with OpReplacesArray
 }
 
 // evalConditions evaluates all conditions, also after a false one (R6).
@@ -235,7 +236,13 @@ func (e *evaluation) evalOp(ws *pendingWrites, op *command.TxnOp, res *command.O
 		return 0, 0, err
 	}
 	e.deferralCost += deferralCost(w.key, &w.old)
+	if f = e.refusedOp(op, w.protection()); f != 0 {
+		return f, w.old.Version, nil
+	}
 	f, err = e.execute(w, op, res)
+	if op.Managed && w.written && w.protection() != 0 {
+		w.keepForEver()
+	}
 	return f, w.old.Version, err
 }
 

@@ -9,6 +9,7 @@ import (
 // appendEntry executes an append as an addition to the counter and a put of the entry. It narrows the operation's range to these two keys
 // (J in txn/PROTOCOL.md). version is that of the counter before the branch.
 func (e *evaluation) appendEntry(ws *pendingWrites, op *command.TxnOp, res *command.OpResult) (command.OpFailure, command.Version, error) {
+	voted := op.Edit.Number
 	e.lockWithoutEntry(op)
 	value, failure, err := e.entryValue(ws, op) // first, so that it includes what the earlier operations have left
 	if err != nil {
@@ -19,13 +20,22 @@ func (e *evaluation) appendEntry(ws *pendingWrites, op *command.TxnOp, res *comm
 	if err != nil {
 		return 0, 0, err
 	}
-	version := counter.old.Version
+	version, existed := counter.old.Version, counter.exists
 	*res = command.OpResult{Index: op.Index, Kind: op.Kind, Key: op.Key, Exists: true, Version: e.version}
+	if failure == 0 && e.prepare.Protects {
+		failure, err = e.checkJournal(ws, op, counter, voted)
+	}
+	if failure == command.OpNoJournal {
+		op.Edit.Number = command.NoJournal
+	}
 	if failure == 0 {
 		failure = e.add(counter, &count, res)
 	}
-	if failure != 0 {
-		return failure, version, nil
+	if failure != 0 || err != nil {
+		return failure, version, err
+	}
+	if e.prepare.Protects {
+		counter.mark(op.Edit.Journal, existed)
 	}
 	op.Edit.Number, _ = parseNumber(res.Value)
 	key := command.EntryKey(op.Key, op.Edit.Number)
@@ -45,7 +55,7 @@ func (e *evaluation) appendEntry(ws *pendingWrites, op *command.TxnOp, res *comm
 // lockWithoutEntry narrows the locks of an append to its counter and the keys that it includes, and accounts for them.
 func (e *evaluation) lockWithoutEntry(op *command.TxnOp) {
 	op.Range = nil
-	op.Edit.Number = -1
+	op.Edit.Number = command.NoNumber
 	op.VisitLocks(func(_ command.LockSpace, key []byte, _ bool) { e.deferralCost += layout.WriteCost(len(key)) })
 }
 

@@ -52,12 +52,19 @@ func (e *evaluation) evalOnKey(c *command.TxnCondition) (command.ConditionResult
 		seen.Holds = !rec.Exists() || !slices.Contains(c.OneOf, rec.Version)
 	case command.TestValue:
 		seen.Holds, err = hasValue(read, c, &rec)
+	case command.TestContentType:
+		seen.Holds = rec.Exists() && hasContentType(&rec, c.Value)
 	case command.TestBounds, command.TestFieldEquals, command.TestFieldExists, command.TestFieldAbsent:
 		seen.Holds, err = e.holdsForContents(c, &rec)
 	default:
 		err = unknownTest(c)
 	}
 	return seen, err
+}
+
+// hasContentType treats a key without a content type as clients see it.
+func hasContentType(rec *layout.Item, want []byte) bool {
+	return string(rec.ContentType) == string(want) || len(rec.ContentType) == 0 && string(want) == "application/octet-stream"
 }
 
 func hasValue(read source, c *command.TxnCondition, rec *layout.Item) (bool, error) {

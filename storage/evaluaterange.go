@@ -94,6 +94,9 @@ func (e *evaluation) executeRange(ws *pendingWrites, op *command.TxnOp, res *com
 		return command.OpTooMany, nil
 	}
 	for i := range found {
+		if failure := e.refusedOp(op, found[i].head.Protection); failure != 0 {
+			return failure, nil
+		}
 		ws.deleteFound(&found[i])
 	}
 	res.Deleted = uint32(len(found))

@@ -82,6 +82,9 @@ func (h *stateHasher) meta(m *layout.Meta) {
 	if m.Switchover != (layout.Switchover{}) {
 		h.buf = m.Switchover.Append(h.buf)
 	}
+	if m.ProtectedFrom != 0 {
+		h.buf = binary.AppendUvarint(h.buf, uint64(m.ProtectedFrom))
+	}
 	h.add(m.ExpiryThreshold.Key, h.buf)
 }
 

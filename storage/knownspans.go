@@ -57,19 +57,20 @@ type knownSpan struct {
 
 // knownKey is an item without its value and content type.
 type knownKey struct {
-	key       string
-	version   command.Version
-	expiresAt command.Millis
-	length    uint64
-	chunked   bool
+	key        string
+	version    command.Version
+	expiresAt  command.Millis
+	length     uint64
+	chunked    bool
+	protection command.OpFailure
 }
 
 func newKnownKey(key []byte, rec *layout.Item) knownKey {
-	return knownKey{string(key), rec.Version, rec.ExpiresAt, rec.Length, rec.Chunked}
+	return knownKey{string(key), rec.Version, rec.ExpiresAt, rec.Length, rec.Chunked, cmp.Or(rec.Protection, command.ProtectionOf(rec.ContentType))}
 }
 
 func (k *knownKey) head() layout.Item {
-	return layout.Item{Version: k.version, ExpiresAt: k.expiresAt, Length: k.length, Chunked: k.chunked}
+	return layout.Item{Version: k.version, ExpiresAt: k.expiresAt, Length: k.length, Chunked: k.chunked, Protection: k.protection}
 }
 
 // search returns the position of the first key at or after key, and whether that is key.

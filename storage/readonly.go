@@ -45,7 +45,7 @@ func (s readSource) item(key []byte) (layout.Item, error) {
 		return layout.Item{}, ErrNotRead
 	}
 	it := &s.set.Items[i]
-	return layout.Item{Version: it.Version, Length: uint64(len(it.Value)), Inline: it.Value}, nil
+	return layout.Item{Version: it.Version, ContentType: it.ContentType, Length: uint64(len(it.Value)), Inline: it.Value}, nil
 }
 
 func (s readSource) head(key []byte) (layout.Item, error) { return s.item(key) }

@@ -38,7 +38,7 @@ func (a *txnApplier) prepare(level feature.Level) (*command.TxnReply, error) {
 	if err != nil || no != nil {
 		return a.voteNo(no, err)
 	}
-	d.read = a.p.reading(a.b)
+	d.read, d.protectedFrom = a.p.reading(a.b), a.p.meta.ProtectedFrom
 	if d.prepare.Writes() {
 		d.version = a.p.meta.Revision + 1
 	}
@@ -73,7 +73,7 @@ func (a *txnApplier) single(level feature.Level) (*command.TxnReply, error) {
 	if err != nil || no != nil {
 		return a.voteNo(no, err)
 	}
-	ev.read, ev.version = a.p.reading(a.b), a.p.meta.Revision+1
+	ev.read, ev.version, ev.protectedFrom = a.p.reading(a.b), a.p.meta.Revision+1, a.p.meta.ProtectedFrom
 	d, err := ev.evalSingle()
 	if err != nil {
 		return nil, err

@@ -23,6 +23,15 @@ type Outcome struct {
 	Truncated    bool               // replayed without Results, because they were too large to store; see AppendOutcome
 }
 
+// Protected returns a *command.ProtectedError if the rules of protected keys have refused the transaction, and otherwise nil.
+func (o *Outcome) Protected() error {
+	if len(o.Failed) == 0 || o.Failed[0].Op < command.OpOnCounter {
+		return nil
+	}
+	f := &o.Failed[0]
+	return &command.ProtectedError{Key: f.Key, Range: f.Range, Failure: f.Op}
+}
+
 // Failure is a false condition, or an operation that could not be executed.
 type Failure struct {
 	In      Section

@@ -123,7 +123,7 @@ func decodeOpResult(d *command.Decoder) command.OpResult {
 }
 
 func decodeFailure(d *command.Decoder) Failure {
-	in, op := d.Enum(byte(InElse)), d.Enum(byte(command.OpReplacesArray))
+	in, op := d.Enum(byte(InElse)), d.Enum(byte(command.OpNoJournal))
 	if in == 0 {
 		d.Fail(errZero)
 	}

@@ -19,6 +19,7 @@ type Request struct {
 	Protocol       command.Protocol        // Auto, TwoPhase or ThreePhase; zero means Auto
 	Timeout        time.Duration           // until the votes of the last attempt; zero means 5 s
 	IdempotencyKey *command.IdempotencyKey // the idempotency key, or nil
+	Managed        bool                    // all operations are command.TxnOp.Managed
 	Reserved       bool                    // leaders delay other writers of its keys for it, so it must not wait for them at the coordinator
 }
 
@@ -42,6 +43,7 @@ func onlyGets(ops []command.TxnOp) bool {
 // Level returns the lowest feature level whose builds can execute r.
 func (r *Request) Level() feature.Level {
 	p := r.items()
+	p.Protects = r.Managed
 	return p.Level()
 }
 
@@ -90,13 +92,13 @@ func NewPlan(rg *ring.Ring, r *Request) (*Plan, error) {
 	for i := range r.Then {
 		part := plan.item(where[i], r.Then[i].Key, r.Then[i].Value)
 		part.addArguments(r.Then[i].Range, len(r.Then[i].ContentType)+r.Then[i].Edit.Bytes())
-		part.Prepare.Then = append(part.Prepare.Then, numbered(r.Then, i))
+		part.Prepare.Then = append(part.Prepare.Then, r.numbered(r.Then, i))
 	}
 	where = where[len(r.Then):]
 	for i := range r.Else {
 		part := plan.item(where[i], r.Else[i].Key, r.Else[i].Value)
 		part.addArguments(r.Else[i].Range, len(r.Else[i].ContentType)+r.Else[i].Edit.Bytes())
-		part.Prepare.Else = append(part.Prepare.Else, numbered(r.Else, i))
+		part.Prepare.Else = append(part.Prepare.Else, r.numbered(r.Else, i))
 	}
 	if r.IdempotencyKey != nil {
 		plan.part(where[len(r.Else)], len(r.IdempotencyKey.Hash)+len(r.IdempotencyKey.BodyHash)).Prepare.IdempotencyKey = r.IdempotencyKey
@@ -135,9 +137,9 @@ func emptyPlan(rg *ring.Ring, r *Request, where []ring.PartitionID) *Plan {
 	return plan
 }
 
-func numbered(ops []command.TxnOp, i int) command.TxnOp {
+func (r *Request) numbered(ops []command.TxnOp, i int) command.TxnOp {
 	op := ops[i]
-	op.Index = uint32(i)
+	op.Index, op.Managed = uint32(i), op.Managed || r.Managed
 	return op
 }
 

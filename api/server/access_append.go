@@ -31,9 +31,11 @@ var entrySuffix = regexp.MustCompile(`/[0-9]{19}$`)
 //
 // The permission "append" must not change or remove an entry. An append could do that in two ways, which therefore need "write". A TTL
 // deletes its entry later. And an append to an entry whose value is a number takes that for a counter, and adds 1 to it.
+// Only the partition knows whether any other number is a counter, so the operation tells it whether the sender lacks "write".
 func mayExtendJournal(sender *api.Token, op *command.TxnOp) error {
 	key := string(op.Key)
 	lacksAppend, lacksWrite := may(sender, "append", key), may(sender, "write", key)
+	op.Edit.AppendOnly = lacksWrite != nil
 	switch {
 	case lacksAppend != nil && lacksWrite != nil && len(sender.Append) > 0: // name the permission that this token is meant to use
 		return lacksAppend

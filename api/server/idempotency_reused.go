@@ -30,6 +30,8 @@ func earlierStatus(out *txn.Outcome, refused *txn.Request) int {
 	switch {
 	case mayStoreToken(out):
 		return tokenOrRefusal(out, refused)
+	case out.Protected() != nil:
+		return http.StatusConflict
 	case out.Decision == command.DecideNothing:
 		return http.StatusPreconditionFailed
 	case len(out.Results) != 2 || out.Results[0].Kind != command.OpStat: // only writeOnce stores a stat

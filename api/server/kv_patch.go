@@ -33,7 +33,7 @@ func (h *txnHandler) patch(c *echo.Context) error {
 	out, err := h.run(ctx, traffic.Of(c.Request().Context()), req, false)
 	markReplayed(c, out != nil && out.Replayed)
 	switch {
-	case out != nil && out.Decision == command.DecideNothing:
+	case out != nil && out.Decision == command.DecideNothing && out.Protected() == nil:
 		return patchError(&out.Failed[0], req, h.cfg.MaxValueBytes)
 	case err != nil:
 		return err

@@ -93,7 +93,7 @@ func TestAppendsThatFail(t *testing.T) {
 		}
 
 		put(t, s, "/v1/kv/"+entryKey(1), "old")
-		wantFailure(t, s, api.FailedExists, "set the counter to the number of the highest entry", entry)
+		wantFailure(t, s, api.FailedExists, "save and delete the entries above the counter", entry)
 		wantValue(t, s, "j/{7}", "")
 		commit(t, s, then(counter("1"), entry))
 		wantValue(t, s, entryKey(1), "old")

@@ -35,7 +35,7 @@ var (
 	tests = map[api.TxnTest]command.Test{
 		api.TestVersion: command.TestVersion, api.TestExists: command.TestExists, api.TestAbsent: command.TestAbsent,
 		api.TestValue: command.TestValue, api.TestToken: command.TestFencingToken, api.TestCount: command.TestCount,
-		api.TestBounds: command.TestBounds,
+		api.TestBounds: command.TestBounds, api.TestContentType: command.TestContentType,
 	}
 	fieldTests = map[api.TxnTest]command.Test{
 		api.TestExists: command.TestFieldExists, api.TestAbsent: command.TestFieldAbsent, api.TestJSON: command.TestFieldEquals,
@@ -70,7 +70,7 @@ func operationOf(kind command.OpKind) operation {
 func txnRequest(t *api.Txn) *txn.Request {
 	return &txn.Request{
 		If: convert(t.If, coreCondition), Then: convert(t.Then, coreOp), Else: convert(t.Else, coreOp), HasElse: t.Else != nil,
-		Protocol: cmp.Or(coreProtocols[t.Protocol], command.Auto), Timeout: t.Timeout,
+		Protocol: cmp.Or(coreProtocols[t.Protocol], command.Auto), Timeout: t.Timeout, Managed: t.Managed,
 	}
 }
 
@@ -92,6 +92,7 @@ func coreOp(o *api.TxnOp) command.TxnOp {
 	}
 	kind := operations[slices.IndexFunc(operations[:], row)].kind
 	op := command.TxnOp{Kind: kind, Key: o.Key, Value: o.Value, TTL: wholeTTL(o.TTL), KeepTTL: o.KeepTTL, By: o.By, Min: o.Min, Max: o.Max}
+	op.Managed = o.Managed
 	switch kind {
 	case command.OpAppend:
 		op.Range, op.Edit = command.JournalRange(o.Key), coreEdit(o)
@@ -173,6 +174,9 @@ func txnResult(out *txn.Outcome) *api.TxnResult {
 // failedError converts the outcome of a transaction without effect to an error. For a read-only transaction, the
 // error has no id, because its status is not stored.
 func failedError(out *txn.Outcome, req *txn.Request) error {
+	if err := out.Protected(); err != nil {
+		return &txn.Error{ID: out.ID, Err: err}
+	}
 	failed := convert(out.Failed, func(f *txn.Failure) api.TxnFailure { return txnFailure(f, req) })
 	err := withBounds(&api.TxnFailedError{Failed: failed}, req)
 	if req.ReadOnly() {

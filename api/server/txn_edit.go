@@ -1,6 +1,7 @@
 package server
 
 import (
+	"math/rand/v2"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -28,14 +29,17 @@ func coreEdit(o *api.TxnOp) *command.Edit {
 	return edit
 }
 
-// completeEdits adds to r what only this node knows: its limit for values, the time for stamps, and whether the cluster's level can
-// guard patches. Replicas must read neither their settings nor their clocks. All stamps of a transaction are equal.
+// completeEdits adds to r what only this node knows: its limit for values, the time for stamps, IDs for new journals, and whether the
+// cluster's level can guard patches. Replicas must use neither their settings, nor clocks, nor chance. All stamps of a transaction are equal.
 func completeEdits(r *txn.Request, maxValueBytes int64, now time.Time, level feature.Level) {
 	for _, ops := range [...][]command.TxnOp{r.Then, r.Else} {
 		for i := range ops {
 			if edit := ops[i].Edit; edit != nil {
 				edit.MaxBytes = uint32(maxValueBytes)
 				setStamp(edit.Members, now)
+			}
+			if ops[i].Kind == command.OpAppend && level >= feature.ProtectedKeys {
+				ops[i].Edit.Journal = max(rand.Uint64(), 1)
 			}
 			// Other patches have the same result with both kinds. They keep the old one, which needs no leader to have seen the level rise.
 			if ops[i].Kind == command.OpPatch && level >= feature.CheckedArguments && jsondoc.HasNumericObject(ops[i].Value) {

@@ -44,7 +44,7 @@ func opText(f *api.TxnFailure, op *command.TxnOp) string {
 	}
 	switch {
 	case f.Code == api.FailedBound && op.Kind == command.OpAppend:
-		return fmt.Sprintf("the counter of journal %.64q is negative: set it to the number of the highest entry", f.Key)
+		return fmt.Sprintf("the counter of journal %.64q is negative: give the journal a key of its own", f.Key)
 	case f.Code == api.FailedBound:
 		return fmt.Sprintf("adding %d to %s would give a sum %s", op.By, subjectText(f.Key, field), beyondText(op.Min, op.Max))
 	case f.Code == api.FailedOverflow && op.Kind == command.OpAppend:
@@ -94,6 +94,8 @@ func contentText(f *api.TxnFailure, c *command.TxnCondition) string {
 		fault = "does not exist, or the value " + notJSON
 	case command.TestFieldAbsent:
 		fault = "exists, or the value " + notJSON
+	case command.TestContentType:
+		fault = fmt.Sprintf("has another content type than %.100q", c.Value)
 	case command.TestVersion, command.TestVersionIn, command.TestVersionNotIn, command.TestExists, command.TestAbsent, command.TestValue,
 		command.TestFencingToken:
 		return ""

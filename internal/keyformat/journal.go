@@ -35,8 +35,20 @@ func JournalOf(contentType string) (_ JournalID, marked bool) {
 }
 
 // IsProtected reports whether a key with this content type is protected. Replicas call it while they apply log entries.
-func IsProtected(contentType string) bool {
-	return strings.HasPrefix(contentType, counterType) || contentType == TypePosition || contentType == TypeGroup
+func IsProtected[T string | []byte](contentType T) bool {
+	return IsCounter(contentType) || string(contentType) == TypePosition || string(contentType) == TypeGroup
+}
+
+// IsCounter reports whether a key with this content type is the counter of a journal.
+func IsCounter[T string | []byte](contentType T) bool {
+	return len(contentType) >= len(counterType) && string(contentType[:len(counterType)]) == counterType
+}
+
+// MayBeProtected reports whether a content type can be a protected one, if only its length and its first bytes are known.
+func MayBeProtected(start []byte, length int) bool {
+	const shared = "application/vnd.ringkv."
+	n := min(len(start), len(shared))
+	return length >= len(TypeGroup) && string(start[:n]) == shared[:n] // no protected type is shorter
 }
 
 // Position is how far a consumer group has handled a journal. Its text form is NUMBER@ID, such as 42@0.

@@ -17,9 +17,24 @@ type Edit struct {
 	Field    []byte       // add to a field: a JSON pointer
 	Members  []EditMember // append: they follow the members of Value, which is an object then
 
-	// Number is 0 in a request. The vote on an append sets it to the number of the entry, or to -1 if it has taken none, and drops the
+	// Number is 0 in a request. The vote on an append sets it to the number of the entry, or to NoNumber or NoJournal, and drops the
 	// Range. So a YES record names the keys that it locks (J in txn/PROTOCOL.md).
 	Number int64
+
+	// Journal is the random ID that an append gives a new journal; since level 18. It is 0 if the sender is still below that level.
+	Journal uint64
+	// AppendOnly says that the sender of an append may not write its key in any other way. It is encoded only beside a Journal.
+	AppendOnly bool
+}
+
+// The values of Edit.Number for an append that has taken no number.
+const (
+	NoNumber  = -1
+	NoJournal = -2 // it has failed with OpNoJournal; since level 18
+)
+
+func (op *TxnOp) hasJournalID() bool {
+	return op.Kind == OpAppend && op.Edit != nil && op.Edit.Journal != 0
 }
 
 // EditMember is a member that an append adds to its entry.

@@ -18,6 +18,12 @@ const (
 	opFlags       = 7
 )
 
+// The flags in the byte with the kind of an operation, since level 18.
+const (
+	kindManaged   = 1 << 7
+	kindJournalID = 1 << 6 // an append ends with Edit.Journal and Edit.AppendOnly
+)
+
 // appendTxnCondition appends the arguments that the kind has in testTraits. Every decoder refuses the result for an unknown kind.
 func appendTxnCondition(dst []byte, c *TxnCondition) []byte {
 	dst = binary.AppendUvarint(dst, uint64(c.Index))
@@ -95,7 +101,8 @@ func (d *Decoder) txnOps(memory []TxnOp) []TxnOp {
 
 func appendTxnOp(dst []byte, op *TxnOp) []byte {
 	dst = binary.AppendUvarint(dst, uint64(op.Index))
-	dst = codec.AppendBytes(append(dst, byte(op.Kind)), op.Key)
+	kind := byte(op.Kind) | codec.BoolByte(op.Managed)*kindManaged | codec.BoolByte(op.hasJournalID())*kindJournalID
+	dst = codec.AppendBytes(append(dst, kind), op.Key)
 	switch op.Kind {
 	case OpPut:
 		return appendPutOp(dst, op)
@@ -106,7 +113,7 @@ func appendTxnOp(dst []byte, op *TxnOp) []byte {
 	case OpList, OpDeleteRange:
 		return appendRangeOp(dst, op)
 	case OpAppend:
-		return appendEdit(appendPutOp(dst, op), op.Edit)
+		return appendJournalID(appendEdit(appendPutOp(dst, op), op.Edit), op.Edit)
 	case OpPatch, OpGuardedPatch:
 		return appendEdit(codec.AppendBytes(dst, op.Value), op.Edit)
 	case OpAddField:
@@ -117,7 +124,8 @@ func appendTxnOp(dst []byte, op *TxnOp) []byte {
 
 func (d *Decoder) txnOp(op *TxnOp) {
 	op.Index = d.Uint32()
-	op.Kind = OpKind(d.Byte())
+	kind := d.Byte()
+	op.Kind, op.Managed = OpKind(kind&^(kindManaged|kindJournalID)), kind&kindManaged != 0
 	op.Key = d.Bytes()
 	switch op.Kind {
 	case OpPut:
@@ -141,6 +149,25 @@ func (d *Decoder) txnOp(op *TxnOp) {
 		op.Edit = d.edit()
 	case OpGet, OpInspect, OpDelete, OpStat:
 	default:
+		d.Fail(codec.ErrEnum)
+	}
+	if kind&kindJournalID != 0 {
+		d.journalID(op)
+	}
+}
+
+func appendJournalID(dst []byte, e *Edit) []byte {
+	if e.Journal == 0 {
+		return dst
+	}
+	return append(binary.BigEndian.AppendUint64(dst, e.Journal), codec.BoolByte(e.AppendOnly))
+}
+
+func (d *Decoder) journalID(op *TxnOp) {
+	if op.Kind == OpAppend {
+		op.Edit.Journal, op.Edit.AppendOnly = d.Uint64(), d.Bool()
+	}
+	if !op.hasJournalID() {
 		d.Fail(codec.ErrEnum)
 	}
 }

@@ -55,6 +55,9 @@ func (p *Prepare) Level() feature.Level {
 	if p.Space != SpaceNew {
 		level = max(level, feature.FullDiskWrites)
 	}
+	if p.Protects {
+		level = max(level, feature.ProtectedKeys)
+	}
 	for i := range p.If {
 		level = max(level, p.If[i].Test.Traits().Level)
 	}
@@ -75,6 +78,9 @@ func OpsLevel(ops []TxnOp) feature.Level {
 		}
 		if op.Punctual {
 			level = max(level, feature.PunctualTTLs)
+		}
+		if op.Managed || op.hasJournalID() {
+			level = max(level, feature.ProtectedKeys)
 		}
 	}
 	return level

@@ -50,6 +50,8 @@ func (s Status) String() string {
 		return "suspended"
 	case StatusTimeline:
 		return "timeline"
+	case StatusProtected:
+		return "protected"
 	}
 	return "unknown"
 }
@@ -104,7 +106,7 @@ func DecodeResult(b []byte) (Result, error) {
 		d.Fail(codec.ErrFormat)
 	}
 	r := Result{Status: Status(d.Byte()), Version: Version(d.Uvarint()), Count: d.Uint32()}
-	if r.Status > StatusTimeline {
+	if r.Status > StatusProtected {
 		d.Fail(errors.New("unknown status"))
 	}
 	if r.Status.hasReply() {
@@ -219,4 +221,5 @@ const (
 	StatusEpoch           Status = 15 // suspend: Version is the partition's epoch now; Count is RestoreLoading during a restore
 	StatusSuspended       Status = 16 // the cluster is suspended; nothing changed
 	StatusTimeline        Status = 17 // timeline: Version is the entry's term, and Count the ID that this term has
+	StatusProtected       Status = 18 // put, delete: nothing changed; Version is the OpFailure of a ProtectedError
 )

@@ -42,6 +42,7 @@ var testTraits = [...]TestTraits{
 	TestFieldEquals:  {args: argKey | argField | argValue, Level: feature.Ledgers},
 	TestFieldExists:  {args: argKey | argField, Level: feature.Ledgers},
 	TestFieldAbsent:  {args: argKey | argField, Level: feature.Ledgers},
+	TestContentType:  {args: argKey | argValue, Level: feature.ProtectedKeys, Unlogged: true},
 }
 
 // Traits returns the properties of t. Those of an unknown kind are zero.

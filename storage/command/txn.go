@@ -106,7 +106,7 @@ type TxnCondition struct {
 	Test  Test
 	Key   []byte    // name of the lease for TestFencingToken; prefix for TestCount
 	Want  Version   // TestVersion: 0 means absent; TestFencingToken: the token
-	Value []byte    // TestValue; TestFieldEquals: a JSON scalar
+	Value []byte    // TestValue, TestContentType; TestFieldEquals: a JSON scalar
 	OneOf []Version // TestVersionIn, TestVersionNotIn
 	Range *Range    // TestCount
 
@@ -133,6 +133,8 @@ const (
 	TestFieldEquals Test = 10 // the field equals Value
 	TestFieldExists Test = 11
 	TestFieldAbsent Test = 12 // the key is absent, or its value is JSON without the field
+
+	TestContentType Test = 13 // the key exists, and has the content type Value; since level 18
 )
 
 // OpKind is the type of an operation. The numbers are on disk: append only.
@@ -169,6 +171,7 @@ type TxnOp struct {
 	TTL         Millis // put, touch: 0 means no expiry; add: of a key that was absent, since level 2
 	KeepTTL     bool   // put
 	Punctual    bool   // put, touch: TTL counts from the vote, and ends without slack; since level 12
+	Managed     bool   // it may create, change or delete a protected key; since level 18
 	ContentType []byte // put, since level 2
 	By          int64  // add
 	Min         *int64 // add: inclusive; nil means no bound
@@ -202,6 +205,9 @@ type Prepare struct {
 
 	// Space is what the whole transaction needs. It decides which disks take the entry, not what the entry does. Since level 8.
 	Space Space
+
+	// Protects says that the rules of protected keys apply. The leader sets it: see Protect. Since level 18.
+	Protects bool
 
 	// The rank of the transaction in lock queues (txn/PROTOCOL.md, section 6). It is only compared with other ranks.
 	StartTS      Millis
@@ -287,6 +293,12 @@ const (
 	OpTooLarge OpFailure = 8 // the computed value is longer than Edit.MaxBytes, or nested too deeply
 
 	OpReplacesArray OpFailure = 9 // OpGuardedPatch would replace an array by an object with only numeric names; since level 18
+
+	// The refusals of a ProtectedError, since level 18.
+	OpOnCounter     OpFailure = 10 // the key is a journal's counter
+	OpOnGroupKey    OpFailure = 11 // the key is a position of a consumer group, or a part of its definition
+	OpProtectedType OpFailure = 12 // the operation would make a key protected
+	OpNoJournal     OpFailure = 13 // append: the key exists, and is no counter
 )
 
 // FailedOp is the operation that makes a branch impossible.

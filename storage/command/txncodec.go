@@ -35,7 +35,7 @@ const (
 	prepareListBytes // since level 7
 	prepareRenews    // since level 8
 	prepareDeletes   // since level 8
-	prepareFlags     = prepareOrdered | prepareElse | prepareIdempotencyKey | prepareOthers | prepareListBytes | prepareRenews | prepareDeletes
+	prepareProtects  // since level 18; the byte has no further bit
 )
 
 // IsTxn reports whether commands of kind k have a Txn.
@@ -137,6 +137,7 @@ func AppendPrepare(dst []byte, p *Prepare) []byte {
 	flags |= codec.BoolByte(p.IdempotencyKey != nil) * prepareIdempotencyKey
 	flags |= codec.BoolByte(p.Others != 0) * prepareOthers
 	flags |= codec.BoolByte(p.ListBytes != 0) * prepareListBytes
+	flags |= codec.BoolByte(p.Protects) * prepareProtects
 	flags |= p.Space.prepareFlags()
 	dst = append(dst, byte(p.RejectReason), flags, byte(p.Protocol))
 	if p.Others != 0 {
@@ -165,8 +166,8 @@ func AppendPrepare(dst []byte, p *Prepare) []byte {
 // prepareHead reads the fields before the participants.
 func (d *Decoder) prepareHead(p *Prepare) (flags byte) {
 	p.RejectReason = Reason(d.Enum(byte(ReasonDiskFull)))
-	flags = d.Flags(prepareFlags)
-	p.Ordered, p.HasElse = flags&prepareOrdered != 0, flags&prepareElse != 0
+	flags = d.Byte()
+	p.Ordered, p.HasElse, p.Protects = flags&prepareOrdered != 0, flags&prepareElse != 0, flags&prepareProtects != 0
 	p.Protocol = Protocol(d.Enum(byte(ThreePhase)))
 	if p.Space = spaceIn(flags); p.Space.prepareFlags() != flags&(prepareRenews|prepareDeletes) {
 		d.Fail(errors.New("a transaction cannot both renew keys and only delete"))

@@ -69,7 +69,7 @@ func appendBranch(dst []byte, b *BranchVote) []byte {
 func (d *Decoder) branch(b *BranchVote) {
 	if d.Bool() {
 		b.Failed = &FailedOp{
-			Index: d.Uint32(), Failure: OpFailure(d.Enum(byte(OpReplacesArray))), Version: Version(d.Uvarint()), Key: d.Bytes(),
+			Index: d.Uint32(), Failure: OpFailure(d.Enum(byte(OpNoJournal))), Version: Version(d.Uvarint()), Key: d.Bytes(),
 		}
 		if b.Failed.Failure == OpReplacesArray {
 			b.Failed.Member = d.Uint32()

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -29,6 +30,9 @@ type Item struct {
 	Length      uint64 // length of the value
 	Inline      []byte // the value, unless it is chunked
 	Stale       uint32 // of an absent key: how many records its expired predecessor still occupies
+
+	// Protection is command.ProtectionOf the content type. An item that lacks its content type has it too.
+	Protection command.OpFailure
 }
 
 // Exists reports whether the key is present.
@@ -66,6 +70,7 @@ func DecodeItem(b []byte) (Item, error) {
 	}
 	if flags&itemContentType != 0 {
 		r.ContentType = d.Bytes()
+		r.Protection = command.ProtectionOf(r.ContentType)
 	}
 	if r.Chunked {
 		r.Length = d.Uvarint()
@@ -80,7 +85,7 @@ func DecodeItem(b []byte) (Item, error) {
 }
 
 // DecodeItemHead decodes an item without its content type and value, from the first engine.HeadBytes of its record or more. ok is
-// false if the whole record is needed.
+// false if the whole record is needed: for the length of a chunked value, or because the key may be protected.
 func DecodeItemHead(head []byte, omitted int) (r Item, ok bool) {
 	d := codec.NewDecoder(head)
 	flags := d.Flags(itemFlags)
@@ -91,6 +96,9 @@ func DecodeItemHead(head []byte, omitted int) (r Item, ok bool) {
 	contentType := uint64(0)
 	if flags&itemContentType != 0 {
 		contentType = d.Uvarint()
+	}
+	if keyformat.MayBeProtected(d.Rest, int(contentType)) {
+		return Item{}, false
 	}
 	rest := uint64(len(d.Rest) + omitted)
 	d.Rest = nil

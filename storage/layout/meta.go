@@ -12,7 +12,8 @@ import (
 )
 
 // Format 1 has no Longest, format 2 no expiry threshold, format 3 no Restore, format 4 no standby and no suspension, and format 5 no
-// timelines and no switchover. A partition gets the lowest format from 3 on that holds its state, so that older builds understand it.
+// timelines, no switchover and no ProtectedFrom. A partition gets the lowest format from 3 on that holds its state, so that older builds
+// understand it.
 const (
 	metaFormat           = 6
 	metaWithoutTimelines = 5
@@ -46,13 +47,14 @@ func AppendMeta(dst []byte, m *Meta) []byte {
 	if format > metaWithoutTimelines {
 		dst = AppendTimelines(dst, m.Timelines)
 		dst = m.Switchover.Append(dst)
+		dst = binary.AppendUvarint(dst, uint64(m.ProtectedFrom))
 	}
 	return codec.AppendBytes(codec.AppendBytes(dst, m.ExpiryThreshold.Key), m.Conf)
 }
 
 func (m *Meta) format() byte {
 	switch {
-	case len(m.Timelines) > 0, m.Switchover != Switchover{}:
+	case len(m.Timelines) > 0, m.Switchover != Switchover{}, m.ProtectedFrom != 0:
 		return metaFormat
 	case m.Restore.Standby, m.Suspension != 0:
 		return metaWithoutTimelines
@@ -95,6 +97,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 		if format > metaWithoutTimelines {
 			m.Timelines = DecodeTimelines(&d.Decoder)
 			m.Switchover = Switchover{Cancelable: d.Enum(1) == 1, Successor: string(d.Bytes())}
+			m.ProtectedFrom = command.Version(d.Uvarint())
 		}
 		if key := d.Bytes(); len(key) > 0 {
 			m.ExpiryThreshold.Key = slices.Clone(key)
@@ -174,6 +177,9 @@ type Meta struct {
 	// Timelines are those of the last terms that a backup has seen, the oldest first. Copies of a Meta share the slice, so it is replaced
 	// and never changed.
 	Timelines []Timeline
+
+	// ProtectedFrom is 0 until the first entry of feature.ProtectedKeys. A key with a lower version was last written below that level.
+	ProtectedFrom command.Version
 }
 
 // Switchover is what partition 0 knows of a switchover in its present suspension; since feature.Switchovers.

@@ -102,7 +102,7 @@ func AsError(err error, write bool) *Error {
 		e.Code = NoAuth
 	case p.Status == http.StatusForbidden:
 		e.Code = NoPerm
-	case p.Status == http.StatusBadRequest, errors.Is(err, api.ErrTooLarge):
+	case p.Status == http.StatusBadRequest, errors.Is(err, api.ErrTooLarge), errors.Is(err, api.ErrProtected):
 		e.Code = Refused
 	}
 	return e

@@ -290,6 +290,8 @@ func (r *Restorer) levelOf(step command.RestoreStep) feature.Level {
 	switch {
 	case step == command.StandbyLoad && r.cfg.Level() >= feature.KeptResponses:
 		return feature.KeptResponses
+	case step == command.RestoreLoad && r.cfg.Level() >= feature.ProtectedKeys:
+		return feature.ProtectedKeys
 	case step.OfStandby():
 		return feature.Standbys
 	case step == command.RestoreSeal, step == command.RestoreUndo:

@@ -2,6 +2,8 @@ package worker
 
 import (
 	"github.com/ringkv/ringkv/cluster/replication/replica"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -22,6 +24,7 @@ func (l *leader) admitNow(op *Op) {
 		op.finish(replica.ErrDropped) // the client retries, and the level may rise meanwhile
 		return
 	}
+	l.protect(op.Data) // before it is verified, since it may then read more
 	h, err := command.Inspect(op.Data, nil)
 	plain := isPlain(h.Kind)
 	if l.g.part.Restoring() && startsWork(h.Kind) && l.g.rep.Serving() { // a new leader may have yet to apply the end
@@ -89,11 +92,19 @@ func (l *leader) propose(op *Op) {
 	op.proposedAt = l.now
 	command.SetClock(op.Data, l.g.clockNow())
 	command.UseLevel(op.Data)
+	l.protect(op.Data) // the level may have risen while it waited
 	if err := l.g.rep.Propose(op.Data, op); err != nil {
 		l.g.finish(op, err)
 		return
 	}
 	l.g.schedule()
+}
+
+// protect makes a write respect protected keys, if the feature level allows it. The metadata partition has none.
+func (l *leader) protect(data []byte) {
+	if l.g.id != ring.MetaPartition && l.g.level() >= feature.ProtectedKeys {
+		command.Protect(data)
+	}
 }
 
 // proposeMaintenance proposes a command whose result no client awaits. It reports whether the replica took it.

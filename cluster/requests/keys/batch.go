@@ -278,10 +278,10 @@ func (b *batch) written(i int, at ring.NodeID, res command.Result, err error) {
 	switch {
 	case err != nil:
 		b.failed(i, at, err)
-	case res.Status == command.StatusConditionFailed && !b.forwarded:
-		b.end(i, &ConditionError{Version: res.Version})
-	default:
+	case b.forwarded:
 		b.end(i, nil)
+	default:
+		b.end(i, refusalOf(op.Key, &res))
 	}
 }
 

@@ -131,10 +131,21 @@ func (s *Store) Write(ctx context.Context, w Write) (command.Result, ring.Partit
 		return command.Result{}, 0, err
 	}
 	res, err := s.writeTo(ctx, p, w)
-	if err == nil && res.Status == command.StatusConditionFailed {
-		err = &ConditionError{Version: res.Version}
+	if err == nil {
+		err = refusalOf(w.Key, &res)
 	}
 	return res, p, err
+}
+
+// refusalOf returns the error for a write that the state machine has refused, or nil.
+func refusalOf(key []byte, res *command.Result) error {
+	switch res.Status {
+	case command.StatusConditionFailed:
+		return &ConditionError{Version: res.Version}
+	case command.StatusProtected:
+		return &command.ProtectedError{Key: key, Failure: command.OpFailure(res.Version)}
+	}
+	return nil
 }
 
 // WriteMeta writes a key of the metadata group. A condition that does not hold is no error, but the status of the result.

@@ -1,0 +1,62 @@
+package command
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/keyformat"
+)
+
+// Protect changes an encoded write in place, so that it respects protected keys. It ignores other commands. From feature.ProtectedKeys on,
+// a leader calls it for all that it proposes. So no sender can forget it, and the entry says which rule applies.
+func Protect(cmd []byte) {
+	switch kind := KindOf(cmd); {
+	case kind == KindPut, kind == KindDelete:
+	case (kind == KindPrepare || kind == KindSingle) && len(cmd) > rejectReasonOffset+1:
+		cmd[rejectReasonOffset+1] |= prepareProtects // a YES record stores the Prepare, but not the level
+	default:
+		return
+	}
+	cmd[0] = max(cmd[0], firstCommandFormat+byte(feature.ProtectedKeys))
+}
+
+// ProtectionOf returns how an ordinary write of a key with this content type fails, 0 if the key is not protected.
+func ProtectionOf(contentType []byte) OpFailure {
+	switch {
+	case !keyformat.IsProtected(contentType):
+		return 0
+	case keyformat.IsCounter(contentType):
+		return OpOnCounter
+	}
+	return OpOnGroupKey
+}
+
+// AppendCounterType appends the content type of the counter of a journal with this Edit.Journal.
+func AppendCounterType(dst []byte, journal uint64) []byte {
+	return strconv.AppendUint(append(dst, keyformat.JournalID("").CounterType()...), journal, 16)
+}
+
+// ProtectedError is returned for a write that the rules of protected keys refuse. Nothing was changed.
+type ProtectedError struct {
+	Key     []byte // the prefix if Range is set
+	Range   bool
+	Failure OpFailure // from OpOnCounter to OpNoJournal
+}
+
+// Error names the key and the remedy.
+func (e *ProtectedError) Error() string {
+	subject := fmt.Sprintf("%.200q is", e.Key)
+	if e.Range {
+		subject = fmt.Sprintf("the range with prefix %.200q contains", e.Key)
+	}
+	switch e.Failure {
+	case OpOnCounter:
+		return subject + ` a journal's counter: use append, or "ringkv journal delete"`
+	case OpOnGroupKey:
+		return subject + ` a key of a consumer group: use "ringkv group skip", "ringkv group rollback" or "ringkv group delete"`
+	case OpNoJournal:
+		return subject + ` no journal: if it should be, run "ringkv journal adopt"`
+	}
+	return fmt.Sprintf("the content type for %.200q is reserved for the keys of journals and consumer groups: choose another one", e.Key)
+}
