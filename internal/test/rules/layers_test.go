@@ -40,7 +40,7 @@ var floors = []floor{
 	}},
 	{"cmd/ringkv", []string{
 		"clientrestore", "archive/target", "archive", "wholenode", "demo", "output", "cgroup", "process", "watchdog", "localcluster", "bench",
-		"importfile", "redissource", "cli", "serve", "keycmd", "datacmd", "opscmd", "trycmd", ".",
+		"rollback", "importfile", "redissource", "cli", "serve", "keycmd", "datacmd", "opscmd", "trycmd", ".",
 	}},
 }
 

@@ -1,0 +1,110 @@
+package rollback
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/keyformat"
+)
+
+// outermost sorts prefixes, and leaves out those that another one contains.
+func outermost(prefixes []string) (kept []string) {
+	for _, prefix := range slices.Sorted(slices.Values(prefixes)) {
+		if len(kept) == 0 || !strings.HasPrefix(prefix, kept[len(kept)-1]) {
+			kept = append(kept, prefix)
+		}
+	}
+	return kept
+}
+
+func (p *Plan) overlapsEffects(prefix string) bool {
+	return slices.ContainsFunc(p.Effects, func(e string) bool { return strings.HasPrefix(e, prefix) || strings.HasPrefix(prefix, e) })
+}
+
+func (p *Plan) isEffect(key string) bool {
+	hasKey := func(prefix string) bool { return strings.HasPrefix(key, prefix) }
+	return !hasKey(p.Positions) && slices.ContainsFunc(p.Effects, hasKey)
+}
+
+// checkEffects refuses effects that are unknown, that the source lacks, or that cannot go back without harm to a journal or another group.
+func (p *Plan) checkEffects(ctx context.Context, groups []api.ConsumerGroup) error {
+	if p.definition.Effects == nil && len(p.Effects) == 0 {
+		return refuse("the effects of the group %q are unknown: name each prefix that its handler writes with --effects", p.Positions)
+	}
+	if p.overlapsEffects(p.Journals) {
+		return refuse("cannot roll back: the effects contain a journal: they overlap %q", p.Journals)
+	}
+	for _, g := range groups {
+		switch {
+		case g.Positions == p.Positions:
+		case slices.ContainsFunc(g.Effects, p.overlapsEffects):
+			return refuse("cannot roll back: the effects overlap those of %q", g.Positions)
+		case p.overlapsEffects(g.Journals) || p.overlapsEffects(g.Positions):
+			return refuse("cannot roll back: the effects contain a journal or a position of %q", g.Positions)
+		}
+	}
+	for _, prefix := range p.Effects {
+		if err := p.Source.check(prefix); err != nil {
+			return err
+		}
+	}
+	return p.listEffects(ctx, func(it client.Item) error {
+		p.EffectKeys++
+		return checkEffect(it)
+	})
+}
+
+func checkEffect(it client.Item) error {
+	if keyformat.IsProtected(it.ContentType) {
+		return refuse("cannot roll back: the effects contain a journal, or a key of a group: %q", it.Key)
+	}
+	return nil
+}
+
+func (p *Plan) listKeys(ctx context.Context, prefix string) iter.Seq2[client.Item, error] {
+	return p.c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit})
+}
+
+// listEffects visits the effects in the cluster, without their values.
+func (p *Plan) listEffects(ctx context.Context, visit func(client.Item) error) error {
+	for _, prefix := range p.Effects {
+		err := each(p.listKeys(ctx, prefix), func(it client.Item) error {
+			if !p.isEffect(it.Key) {
+				return nil
+			}
+			return visit(it)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeEffects writes the source's effects, and deletes all others. Its transactions are ordinary ones, so nodes refuse them if a journal
+// has begun among the effects since the plan.
+func (p *Plan) writeEffects(ctx context.Context) error {
+	return p.write(ctx, nil, func(w *writer) error {
+		written := make(map[digest]struct{}, p.SourceEffectKeys)
+		err := p.Source.each(func(it client.Item) error {
+			if !p.isEffect(it.Key) {
+				return nil
+			}
+			written[digestOf([]byte(it.Key))] = struct{}{}
+			return w.put(it)
+		})
+		if err != nil {
+			return err
+		}
+		return p.listEffects(ctx, func(it client.Item) error {
+			if _, ok := written[digestOf([]byte(it.Key))]; ok {
+				return nil
+			}
+			return w.delete(it.Key)
+		})
+	})
+}
