@@ -11,7 +11,7 @@ import (
 )
 
 // Item is a key in a listing. In JSON it has key or key_b64, value or value_b64 (omitted if Value is nil), version,
-// ttl_ms if the key expires, and in streams content_type or content_type_b64 if one is stored.
+// ttl_ms if the key expires, and content_type or content_type_b64: in streams if one is stored, in pages if the key is protected.
 type Item struct {
 	Key     []byte
 	Value   []byte // nil if only keys were requested
@@ -19,7 +19,7 @@ type Item struct {
 	TTL     time.Duration // remaining, 0 if the key does not expire; in JSON at least 1 ms
 	Size    *int          // length of the value if only keys were requested; nil if it is not known
 
-	// ContentType is the stored media type. "" stands for TypeOctetStream, and for an unknown one: pages do not have it.
+	// ContentType is the stored media type. "" stands for TypeOctetStream, and for an unknown one: pages have it only for protected keys.
 	ContentType string
 }
 

@@ -57,7 +57,9 @@ func (n *Node) buildParts() (err error) {
 		Admit: n.disk.Admit, AdmitWrite: n.disk.AdmitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
 	}
 	n.store = keys.NewStore(data)
-	n.lister = listing.New(listing.Config{Config: data, Changes: n.changes, Views: n.memory.Views, Context: n.ctx, Go: n.tasks.Go}, n.store)
+	n.lister = listing.New(listing.Config{
+		Config: data, Changes: n.changes, Level: n.peers.ClusterLevel, Views: n.memory.Views, Context: n.ctx, Go: n.tasks.Go,
+	}, n.store)
 	n.txns = keys.NewTxns(data, n.answerTxn)
 	n.ports = keys.NewPorts(data)
 	n.reserved = keys.NewReservations(data)

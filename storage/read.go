@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
@@ -47,6 +48,8 @@ type ScanOptions struct {
 	OmitLarge bool
 	// Folders has the scan return only the first key that it finds in each folder, without its value, and seek past the others.
 	Folders Folders
+	// Definitions has the scan return only the keys of keyformat.IsDefinitionKey. The others count for MaxBytes. It excludes Reverse and Folders.
+	Definitions bool
 	// Unsure are sorted keys that must not stand for their folder, since they may be deleted already. The scan leaves them out if they
 	// are in a folder.
 	Unsure [][]byte
@@ -145,6 +148,10 @@ func (s *scan) visit(k, value []byte) (bool, error) {
 	if s.full() {
 		s.stopAt(key)
 		return false, nil
+	}
+	if s.o.Definitions && !keyformat.IsDefinitionKey(key) {
+		s.size += len(key) + len(value)
+		return true, nil
 	}
 	rec, err := layout.DecodeItem(value)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -133,7 +134,7 @@ func (s *indexScan) visitEntry(k, value []byte) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if !s.selected(id) {
+	if !s.selected(id) || s.o.Definitions && !keyformat.IsDefinitionKey(key) {
 		return s.skip(key), nil
 	}
 	s.itemKey = layout.AppendItemKey(s.itemKey[:0], id, key)

@@ -15,7 +15,9 @@ func (c *Client) Groups(ctx context.Context) (_ []api.ConsumerGroup, err error) 
 	const op = "groups"
 	ctx, o := c.observe(ctx, op, "")
 	defer o.end(&err)
-	list, err := fetch[api.GroupList](ctx, c, getCall(op, api.PathGroups))
+	cl := getCall(op, api.PathGroups)
+	cl.minTimeout = api.MaxTTL // a node that has not built its index reads all keys; pings notice one that hangs
+	list, err := fetch[api.GroupList](ctx, c, cl)
 	if errors.Is(err, ErrMethod) { // a node of 0.9.0 only takes reports
 		return nil, &Error{Op: op, Err: ErrUpgradePending}
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // ListOptions selects the items that List returns. The zero value selects all keys.
@@ -135,6 +136,9 @@ func (o *ListOptions) listed(page *api.ListPage, space keySpace) ([]Item, error)
 // item converts an item of the HTTP API. The result shares its value.
 func (o *ListOptions) item(key string, it *api.Item) Item {
 	item := Item{Key: key, Value: it.Value, Version: it.Version, TTL: it.TTL}
+	if keyformat.IsProtected(it.ContentType) { // a stream has all types, but a caller must not depend on the length of its listing
+		item.ContentType = it.ContentType
+	}
 	switch {
 	case !o.Sizes:
 	case !o.KeysOnly:

@@ -34,7 +34,7 @@ func decodePage(body []byte) (itemPage, error) {
 
 var (
 	pageMembers     = [...]string{"items", "next_cursor", "prefix"}
-	pageItemMembers = [...]string{"key", "value", "version", "ttl_ms", "size"}
+	pageItemMembers = [...]string{"key", "value", "version", "ttl_ms", "size", "content_type"}
 )
 
 var errNoKey = errors.New("an item has no key")
@@ -81,6 +81,10 @@ func scanItem(s *strictjson.Scanner, it *api.Item) error {
 		case "size":
 			n, err = s.Int(0, math.MaxInt32)
 			it.Size = new(int(n))
+		case "content_type":
+			var text []byte
+			text, err = scanText(s)
+			it.ContentType = string(text)
 		}
 		return err
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
@@ -229,9 +230,12 @@ func appendPageItems(dst []byte, items []keys.Item, keysOnly bool) []byte {
 	return append(dst, ']')
 }
 
-// wireItem returns an item for the response, without its media type. A nil value means that values were not requested.
+// wireItem returns an item for the response, with its media type only if that protects it. A nil value means that values were not requested.
 func wireItem(item *keys.Item, keysOnly bool) api.Item {
 	wire := api.Item{Key: item.Key, Value: item.Value, Version: api.Version(item.Version), TTL: item.TTL}
+	if keyformat.IsProtected(item.ContentType) {
+		wire.ContentType = item.ContentType
+	}
 	switch {
 	case keysOnly:
 		wire.Value = nil

@@ -53,6 +53,15 @@ func (a *access) beginLong(c *echo.Context) (context.Context, *longRequest) {
 	return ctx, l
 }
 
+// answerLong responds with the result of work whose time grows with the partitions or the keys.
+func (a *access) answerLong(c *echo.Context, work func(ctx context.Context) (any, error)) error {
+	ctx, long := a.beginLong(c)
+	_ = long.conn.SetWriteDeadline(time.Time{})
+	result, err := work(ctx)
+	long.allowWrite(backupStall)
+	return reply(c, result, long.end(err))
+}
+
 // interrupt also ends a read or a write that waits for the client.
 func (l *longRequest) interrupt(cause error) {
 	l.mu.Lock()

@@ -1446,12 +1446,37 @@ paths:
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /v1/consumer-groups:
-    parameters:
-      - name: positions
-        in: query
-        required: true
-        description: The folder of the group's positions, of any bytes. It ends with `/`. The token needs `write` for it.
-        schema: {type: string, minLength: 1, maxLength: 1024}
+    get:
+      operationId: listGroups
+      tags: [cluster]
+      summary: List the consumer groups
+      description: |
+        The list has each group whose positions, journals or effects overlap a prefix of the token, even if it has no workers. The
+        permissions `admin` and `monitor` show all groups. The list is complete, or the request fails: with 503 if a partition does not
+        answer, and with 409 `not_json` if a definition cannot be parsed. It needs feature level 18.
+
+        Its cost depends on the number of groups. But a node that is still building its index reads all its keys, so the request has no
+        time limit.
+      responses:
+        "200":
+          description: The groups, ordered by their positions.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [groups]
+                properties:
+                  groups:
+                    type: array
+                    items: {$ref: "#/components/schemas/ConsumerGroup"}
+              example:
+                groups:
+                  - {positions: points/at/, journals: ledger/, effects: [points/sum/], id: 5f0c2a9e7b1d4c63, state: active, version: 12}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "409": {$ref: "#/components/responses/UpgradePending"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
     put:
       operationId: reportGroup
       tags: [cluster]
@@ -1460,6 +1485,8 @@ paths:
         One worker reports for its group, every few seconds. The lag grows by the wall clock until the next report. Health warns
         `group_behind` beyond `max_lag_ms`, and `group_stopped` while `stopped` is above 0. A cluster monitors up to 256 groups, and
         answers 413 to another one. A suspended cluster and a standby answer 503. Unknown members are ignored.
+      parameters:
+        - $ref: "#/components/parameters/GroupPositions"
       requestBody:
         required: true
         content:
@@ -1495,6 +1522,8 @@ paths:
       tags: [cluster]
       summary: End the warnings and the metrics of a consumer group
       description: No key is deleted. A worker that still runs reports the group again.
+      parameters:
+        - $ref: "#/components/parameters/GroupPositions"
       responses:
         "204": {description: The cluster has forgotten the group.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
@@ -2974,6 +3003,12 @@ components:
       scheme: basic
       description: The access token as the password, with any user name. Browsers use this.
   parameters:
+    GroupPositions:
+      name: positions
+      in: query
+      required: true
+      description: The folder of the group's positions, of any bytes. It ends with `/`. The token needs `write` for it.
+      schema: {type: string, minLength: 1, maxLength: 1024}
     Token:
       name: token
       in: query
@@ -3709,9 +3744,24 @@ components:
         content_type:
           type: string
           description: >-
-            Stored media type, in streams only; absent if it is application/octet-stream. A Content-Encoding is its last parameter,
+            Stored media type; absent if it is application/octet-stream. A stream has it for all keys. A page has it only for protected keys:
+            counters of journals, and positions and definitions of consumer groups. A Content-Encoding is its last parameter,
             ringkv-content-encoding. A put with this content_type restores both.
         content_type_b64: {type: string, contentEncoding: base64, description: In place of a content_type that is not UTF-8.}
+    ConsumerGroup:
+      description: The definition of a consumer group, with full names. A name that is not valid UTF-8 is in the `_b64` member.
+      type: object
+      required: [state, version]
+      properties:
+        positions: {type: string, description: The folder of the group's own keys. It identifies the group.}
+        positions_b64: {type: string, contentEncoding: base64}
+        journals: {type: string, description: The folder of its journals.}
+        journals_b64: {type: string, contentEncoding: base64}
+        effects: {type: array, items: {type: string}, description: The prefixes that its handler writes. Absent if they are unknown.}
+        effects_b64: {type: array, items: {type: string}, description: Those that are not valid UTF-8.}
+        id: {type: string, description: Absent for a group of 0.9.0 that no newer worker has adopted.}
+        state: {type: string, description: "`starting`, `active`, `rolling_back` or `deleting`. Workers wait unless it is `active`."}
+        version: {$ref: "#/components/schemas/Version"}
     ListPage:
       type: object
       required: [items]

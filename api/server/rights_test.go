@@ -129,7 +129,7 @@ func rightsOfOtherOperations() (rows []rightsRow) {
 	for may, operations := range map[string][]string{
 		anyToken: {
 			"GET /healthz", "GET /readyz", "GET /openapi.yaml", "GET /v1/cluster", "GET /v1/ring", "GET /v1/ring/locate", "GET /v1/auth/self",
-			"GET /v1/txn/{id}", "DELETE /v1/reservations/{id}", "GET /v1/indexes", "GET /ui/{file}", "GET /ui", "GET /",
+			"GET /v1/txn/{id}", "DELETE /v1/reservations/{id}", "GET /v1/indexes", "GET " + api.PathGroups, "GET /ui/{file}", "GET /ui", "GET /",
 		},
 		monitors: {
 			"GET " + api.PathMoves, "GET " + api.PathProblems, "GET " + api.PathStats, "GET " + api.PathHot, "POST " + api.PathPlan, "GET /metrics",

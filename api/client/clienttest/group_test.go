@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -27,5 +28,21 @@ func TestGroupsReportAndAreForgotten(t *testing.T) {
 	}
 	if err := c.ForgetGroup(t.Context(), "at/"); !errors.Is(err, client.ErrNotFound) {
 		t.Errorf("forget again: %v", err)
+	}
+}
+
+func TestGroupsAreListed(t *testing.T) {
+	_, c := start(t)
+	ctx := t.Context()
+	if _, err := c.Put(ctx, "points/at/group/journals", []byte("../../ledger/")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Put(ctx, "docs/group/journals", []byte("a page about journals")); err != nil {
+		t.Fatal(err)
+	}
+	groups, err := c.Groups(ctx)
+	want := []api.ConsumerGroup{{Positions: "points/at/", Journals: "ledger/", State: "active", Version: 1}}
+	if err != nil || !reflect.DeepEqual(groups, want) {
+		t.Errorf("got %+v, %v, want %+v", groups, err, want)
 	}
 }

@@ -79,7 +79,9 @@ const (
 	NumberVacuumTask     Number = 52 // unused partition, a task of package vacuum → its state, both JSON
 	NumberVacuumProgress Number = 53 // nothing → how far the leader of the metadata group is with a vacuum, as JSON
 
-	maxNumber = NumberVacuumProgress
+	NumberDefinitions Number = 54 // as NumberScan, but only for the keys that may define consumer groups; since level 18
+
+	maxNumber = NumberDefinitions
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

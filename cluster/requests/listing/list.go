@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/pinned"
 	"github.com/ringkv/ringkv/cluster/requests/rangecut"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
@@ -41,6 +42,9 @@ type List struct {
 	// last item.
 	Delimiter   string
 	PrefixBytes int
+
+	// Definitions selects the keys that may define consumer groups: see Groups. It excludes Reverse, Snapshot and a Delimiter.
+	Definitions bool
 
 	order Order // see ListBy; nil for the order of the keys
 }
@@ -73,6 +77,7 @@ func New(cfg Config, store *keys.Store) *Lister {
 		Memory: cmp.Or(r.cfg.Views, budget.New(budget.MinBytes).Views),
 	})
 	r.cfg.Router.Handle(router.NumberScan, r.handleScan)
+	r.cfg.Router.Handle(router.NumberDefinitions, r.handleDefinitions)
 	r.snapshotStep = router.Register(r.cfg.Router, router.NumberSnapshot,
 		encodeSnapshotRequest, decodeSnapshotRequest, encodeSnapshotResponse, decodeSnapshotResponse, r.snapshotLocal)
 	r.cfg.Router.HandleAsync(router.NumberSnapshotNotice, r.handleNotice)
@@ -90,9 +95,12 @@ func (r *Lister) List(ctx context.Context, l List) (page Page, err error) {
 	if ring.HasTag(l.Prefix) { // all keys of the range have that tag (L1)
 		partitions = []ring.PartitionID{r.cfg.Router.Ring().Partition(l.Prefix)}
 	}
-	if l.Snapshot {
+	switch {
+	case l.Snapshot:
 		page, err = r.snapshot(ctx, partitions, l)
-	} else {
+	case l.Definitions && r.cfg.Level() < feature.ProtectedKeys:
+		page, err = r.filterDefinitions(ctx, l)
+	default:
 		page, err = r.ListIn(ctx, partitions, l)
 	}
 	page.detach(budget.Of(ctx).Bytes())
@@ -184,7 +192,7 @@ func (r *Lister) scanLeaders(
 		to, ps := shares[i].Node, shares[i].Partitions
 		var t testimony
 		req := scanRequest{List: l.share(len(ps), total), partitions: ps, omit: len(shares) > 1, witnessed: witnessed}
-		if l.order != nil || len(ps) > 1 {
+		if l.order != nil || l.Definitions || len(ps) > 1 {
 			req.entries = entries
 		}
 		got, left, err := r.scanNode(ctx, to, req, &t)
@@ -296,5 +304,8 @@ func (r *Lister) sendScan(ctx context.Context, to ring.NodeID, req *scanRequest)
 		return r.sendOrdered(ctx, to, req)
 	}
 	req.sizes = req.KeysOnly
+	if req.Definitions { // the request has no room for another flag
+		return r.cfg.Router.Send(ctx, to, router.NumberDefinitions, req.append(nil))
+	}
 	return r.cfg.Router.Send(ctx, to, router.NumberScan, req.append(nil))
 }

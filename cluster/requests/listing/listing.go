@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 )
 
@@ -17,7 +18,8 @@ import (
 type Config struct {
 	keys.Config
 	Changes rangeread.ChangeLog
-	Views   *budget.Pool // counts what the views of snapshot streams keep alive; default: a small node's
+	Level   func() feature.Level // of the cluster
+	Views   *budget.Pool         // counts what the views of snapshot streams keep alive; default: a small node's
 
 	Context context.Context //nolint:containedctx // ends when the node stops
 	Go      func(func())    // runs a goroutine that the node waits for before it closes the engine

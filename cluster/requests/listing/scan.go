@@ -57,6 +57,9 @@ func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (resp scanRespo
 	if err != nil {
 		return scanResponse{}, err
 	}
+	if req.Definitions {
+		locked = lockedDefinitions(locked)
+	}
 	refused := resp
 	err = req.withMemory(ctx, func() error { // the confirmation holds for any later view
 		v := r.cfg.Engine.View()
@@ -91,7 +94,7 @@ func (r *Lister) awaitRanges(ctx context.Context, locked []executor.LockedPartit
 func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.LockedPartition, req scanRequest, resp *scanResponse) error {
 	req.partitions = resp.led(req.partitions)
 	parts, err := make([]Page, 1), storage.ErrNoIndex
-	if req.entries > 0 && len(req.partitions) > 1 {
+	if req.entries > 0 && (len(req.partitions) > 1 || req.Definitions && len(req.partitions) > 0) {
 		parts[0], err = r.scanIndex(ctx, v, locked, &req)
 	}
 	if _, lost := leaderOf(err); lost || errors.Is(err, storage.ErrNoIndex) {
@@ -250,7 +253,7 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 func (r *Lister) scanOptions(l *List, locked [][]byte, admit func(int) error) storage.ScanOptions {
 	return storage.ScanOptions{
 		Start: l.Start, End: l.End, Limit: l.Limit, MaxBytes: l.MaxBytes, KeysOnly: l.KeysOnly, OmitLarge: true, Reverse: l.Reverse,
-		Folders: l.folders(), Unsure: locked, Admit: admit, OnExpired: r.cfg.Executor.HurryPurges,
+		Folders: l.folders(), Definitions: l.Definitions, Unsure: locked, Admit: admit, OnExpired: r.cfg.Executor.HurryPurges,
 	}
 }
 
@@ -387,10 +390,20 @@ func (r *scanResponse) skipAll(refused []executor.Refusal) error {
 
 // handleScan answers another node's scan.
 func (r *Lister) handleScan(ctx context.Context, _ ring.NodeID, _ ring.PartitionID, body []byte) ([]byte, error) {
+	return r.answerScan(ctx, body, false)
+}
+
+// handleDefinitions answers another node's scan with List.Definitions.
+func (r *Lister) handleDefinitions(ctx context.Context, _ ring.NodeID, _ ring.PartitionID, body []byte) ([]byte, error) {
+	return r.answerScan(ctx, body, true)
+}
+
+func (r *Lister) answerScan(ctx context.Context, body []byte, definitions bool) ([]byte, error) {
 	req, err := decodeScanRequest(body)
 	if err != nil {
 		return nil, err
 	}
+	req.Definitions = definitions
 	resp, err := r.scanLocal(ctx, req)
 	if err != nil {
 		return nil, err

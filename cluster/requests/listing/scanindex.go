@@ -30,7 +30,7 @@ func (l *List) entries() int {
 	switch {
 	case l.Continued: // a get for each item costs more than a scan (L4)
 		return 0
-	case l.Delimiter != "":
+	case l.Delimiter != "" || l.Definitions:
 		return maxEntries
 	case l.order != nil && ring.HasTag(l.Prefix): // One partition has all entries, so Limit ends its scan. No second round follows.
 		return maxEntries
