@@ -1,5 +1,5 @@
 // Package datacmd owns the commands that move data into and out of a cluster: backup, restore, archive, export and import. It also owns
-// salvage and check, which read the data directories of stopped nodes.
+// "group rollback", and salvage and check, which read the data directories of stopped nodes.
 //
 // It starts no node.
 package datacmd
@@ -13,10 +13,12 @@ import (
 // app is the receiver of this package's commands.
 type app struct{ *cli.App }
 
-// AddCommands adds this package's commands to the root command.
+// AddCommands adds this package's commands to the root command, which must have the command "group" already.
 func AddCommands(root *cobra.Command, shared *cli.App) {
 	a := &app{shared}
 	cli.AddTo(root, cli.GroupCluster, a.backupCommand(), a.archiveCommand(), a.standbyCommand(), a.switchoverCommand(),
 		a.suspendCommand(), a.restoreCommand(), a.salvageCommand(), a.checkCommand())
 	cli.AddTo(root, cli.GroupKeys, a.exportCommand(), a.importCommand())
+	group, _, _ := root.Find([]string{"group"})
+	group.AddCommand(a.groupRollbackCommand())
 }
