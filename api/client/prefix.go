@@ -52,7 +52,8 @@ func (c *Client) ListDeletable(ctx context.Context, prefix string) iter.Seq2[Ite
 		room := heldKeyBytes
 		for item, err := range c.List(ctx, rest) {
 			if keyformat.IsProtected(item.ContentType) {
-				err = &Error{Op: "delete prefix", Key: prefix, Outcome: api.Aborted, Err: fmt.Errorf("%w: %q", ErrProtected, item.Key)}
+				refusal := fmt.Errorf("%w: %s", ErrProtected, keyformat.WhyUndeletable(item.Key, item.ContentType))
+				err = &Error{Op: "delete prefix", Key: prefix, Outcome: api.Aborted, Err: refusal}
 			}
 			switch {
 			case err != nil:

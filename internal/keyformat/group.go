@@ -44,6 +44,14 @@ func ParseDefinition(contentType string, value []byte) (d Definition, _ error) {
 	return d, err
 }
 
+// WhyUndeletable says why a delete by prefix refuses a protected key, and what to do instead.
+func WhyUndeletable(key, contentType string) string {
+	if _, marked := JournalOf(contentType); marked {
+		return fmt.Sprintf(`%q is a journal's counter: use "ringkv journal delete", or "ringkv delete --prefix" with --journals`, key)
+	}
+	return fmt.Sprintf(`%q belongs to a consumer group: use "ringkv group delete"`, key)
+}
+
 // RelativePath returns the path from a group's positions to a prefix, such as "../../ledger/" from "points/at/" to "ledger/". It takes
 // full names, so clients with different prefixes agree.
 func RelativePath(positions, prefix string) string {

@@ -10,13 +10,16 @@ import (
 // keptMoves is the number of entries that the history of a parcel keeps. So the data of a long run stays small enough to be checked.
 const keptMoves = 100
 
+// historyFolder has the journals of a run.
+const historyFolder = "history/"
+
 // arrival is an entry in the history of a parcel. The node adds the time.
 type arrival struct {
 	Hub string `json:"hub"`
 }
 
 // history returns the key of the journal that has an entry for each move of the i-th parcel.
-func (d *delivery) history(i int) string { return fmt.Sprintf("%shistory/{%03d}", d.prefix, i) }
+func (d *delivery) history(i int) string { return fmt.Sprintf("%s{%03d}", d.prefix+historyFolder, i) }
 
 // record adds the n-th move of the i-th parcel to its history.
 func (d *delivery) record(tx *client.Tx, i int, n int64, hub string) {

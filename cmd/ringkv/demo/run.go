@@ -2,6 +2,7 @@ package demo
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,7 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -153,8 +157,30 @@ func (r *run) report(worked time.Duration) *Report {
 func (r *run) cleanUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 	defer cancel()
-	if _, err := r.client.DeletePrefix(ctx, r.prefix); err != nil {
+	err := r.deleteJournals(ctx)
+	if err == nil {
+		_, err = r.client.DeletePrefix(ctx, r.prefix)
+	}
+	if err != nil {
 		return fmt.Errorf("some keys with the prefix %s may remain: %w", r.prefix, err)
 	}
 	return nil
+}
+
+// deleteJournals deletes the journals whose counters the nodes protect from DeletePrefix.
+func (r *run) deleteJournals(ctx context.Context) error {
+	var calls errgroup.Group
+	calls.SetLimit(16)
+	for item, err := range r.client.List(ctx, client.ListOptions{Prefix: r.prefix + historyFolder, Delimiter: "/", KeysOnly: true}) {
+		if err != nil {
+			return errors.Join(err, calls.Wait())
+		}
+		if keyformat.IsProtected(item.ContentType) {
+			calls.Go(func() error {
+				_, err := r.client.DeleteJournal(ctx, item.Key, client.DeleteJournalOptions{})
+				return err
+			})
+		}
+	}
+	return calls.Wait()
 }

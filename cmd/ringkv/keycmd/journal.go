@@ -22,18 +22,19 @@ const positionsUsage = "the folder of the group's positions, such as points/at/"
 func (a *app) journalCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "journal",
-		Short: "List, trim and delete journals",
-		Long: `List, trim and delete journals. "ringkv group" manages their consumer groups.
+		Short: "List, trim, delete and adopt journals",
+		Long: `List, trim, delete and adopt journals. "ringkv group" manages their consumer
+groups.
 
 PREFIX is a folder of journals, such as ledger/ for ledger/{7} and ledger/{8}.
 --positions names a consumer group by the folder of its positions, as in the
 call of Consume in Go or Python. "ringkv tail" prints the entries of a journal.`,
 		Example: cli.Examples("ringkv journal list ledger/ --positions points/at/",
-			"ringkv journal trim --prefix ledger/ --keep 1000 --positions points/at/"),
+			"ringkv journal trim --prefix ledger/ --keep 1000"),
 		Args: cli.UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalDeleteCommand())
+	cmd.AddCommand(a.journalListCommand(), a.journalTrimCommand(), a.journalDeleteCommand(), a.journalAdoptCommand())
 	cmd.Flags().SetInterspersed(false) // so the error names an unknown command, and not its flags
 	return cmd
 }

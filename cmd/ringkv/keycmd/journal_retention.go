@@ -19,14 +19,25 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 )
 
+const (
+	// journalsOfABatch is the number of journals that share one list of the groups.
+	journalsOfABatch = 1000
+	// batchLife is how long journals are begun with one list. It lacks the groups that are created meanwhile.
+	batchLife = 2 * time.Second
+)
+
+// journalWork trims or deletes one journal. batch may be nil.
+type journalWork func(ctx context.Context, key string, batch *client.JournalBatch) error
+
+// journalSource calls visit with the keys of journals, until that returns an error.
+type journalSource func(ctx context.Context, visit func(key string) error) error
+
 // retention is what journal trim and journal delete share: their flags, the walk over a folder, and their counts.
 type retention struct {
 	*app
 	c      *client.Client
 	prefix string
 	opts   client.TrimOptions
-
-	withDeleted bool // the walk also visits the journals of which only positions are left
 
 	mu       sync.Mutex // guards the fields below, those of the embedding run, and standard error
 	progress *cli.Progress
@@ -42,42 +53,50 @@ func (t *retention) addFlags(cmd *cobra.Command, prefixUsage, ageUsage string) {
 	flags.Var(singleFlag(&t.prefix, "PREFIX"), "prefix", prefixUsage)
 	flags.Var(timeFlag(&t.opts.OlderThan, parseOlderThan), "older-than", ageUsage+", such as 90d or 2030-01-31T00:00:00Z")
 	flags.StringVar(&t.opts.Stamp, "stamp", "", "with --older-than: the `NAME` of the member that has the time of an entry")
-	flags.StringArrayVar(&t.opts.Positions, "positions", nil, "the `FOLDER` of a group's positions, such as points/at/; repeat it for each group")
-	flags.BoolVar(&t.opts.NoConsumers, "no-consumers", false, "confirm that no consumer needs the entries")
+	flags.StringArrayVar(&t.opts.Positions, "positions", nil, "refuse unless the group with its positions in this `FOLDER` consumes the journals")
+	flags.BoolVar(&t.opts.NoConsumers, "no-consumers", false, "refuse if a consumer group consumes the journals")
 	flags.BoolVar(&t.opts.DryRun, "dry-run", false, "only count")
 	flags.BoolVar(&t.AsJSON, "json", false, "print the result as JSON")
 }
 
 func (t *retention) checkArguments(cmd *cobra.Command, args []string) error {
-	switch targets := len(args) + countGiven(cmd, "prefix"); {
-	case targets > 1 && len(t.opts.Positions) > 0:
+	switch {
+	case len(args)+countGiven(cmd, "prefix") > 1 && len(t.opts.Positions) > 0:
 		return errors.New("want either one KEY or --prefix PREFIX. For several groups, repeat the flag --positions")
-	case targets != 1:
-		return errors.New("want either one KEY or --prefix PREFIX")
-	case len(args) == 1 && strings.HasSuffix(args[0], "/"):
-		return fmt.Errorf("%q is a folder: give a journal's key without the last \"/\", or the folder of journals with --prefix", args[0])
-	case strings.HasSuffix(t.prefix, "}"):
-		return fmt.Errorf("%q looks like the key of one journal: leave out --prefix", t.prefix)
-	case t.opts.NoConsumers == (len(t.opts.Positions) > 0):
-		return errors.New("want either --positions for each consumer group of the journals, or --no-consumers")
+	case t.opts.NoConsumers && len(t.opts.Positions) > 0:
+		return errors.New("--positions and --no-consumers exclude each other")
 	}
-	return checkStamp(cmd, "older-than")
+	return cmp.Or(checkKeyOrFolder(cmd, args, t.prefix), checkStamp(cmd, "older-than"))
 }
 
-// run calls each for the journal in args, or concurrently for all below the prefix. It then prints the totals, or adds the count to the error.
-func (t *retention) run(ctx context.Context, c *client.Client, args []string, each func(context.Context, string) error, printTotals func() error) error {
-	t.c = c
+// checkKeyOrFolder requires either the key of a journal, or a folder of journals in --prefix.
+func checkKeyOrFolder(cmd *cobra.Command, args []string, prefix string) error {
+	switch {
+	case len(args)+countGiven(cmd, "prefix") != 1:
+		return errors.New("want either one KEY or --prefix PREFIX")
+	case len(args) == 0 && prefix == "":
+		return errors.New("--prefix is empty: give the folder of the journals, such as ledger/")
+	case len(args) == 1 && strings.HasSuffix(args[0], "/"):
+		return fmt.Errorf("%q is a folder: give a journal's key without the last \"/\", or the folder of journals with --prefix", args[0])
+	case strings.HasSuffix(prefix, "}"):
+		return fmt.Errorf("%q looks like the key of one journal: leave out --prefix", prefix)
+	}
+	return nil
+}
+
+// run does the work for the journal in args, or else for those of source. It then prints the totals, or adds the count to the error.
+func (t *retention) run(ctx context.Context, args []string, source journalSource, work journalWork, printTotals func() error) error {
 	t.progress = t.NewKeyProgress(t.verb())
 	t.heldBy = map[string]int{}
 	var err error
-	if t.prefix != "" {
-		err = t.walk(ctx, each)
-	} else if err = t.checkGroupsOf(ctx, args[0]); err == nil {
-		err = each(ctx, args[0])
+	if len(args) == 0 {
+		err = t.walk(ctx, source, work)
+	} else {
+		err = work(ctx, args[0], nil)
 	}
 	t.progress.End()
 	if errors.Is(err, client.ErrJournalChanged) {
-		err = conditionFailed{fmt.Errorf("%w\n%s", err, resumeFirst)}
+		err = conditionFailed{fmt.Errorf("%w\n%s", err, skipFirst)}
 	}
 	if err != nil && t.entries > 0 && !t.opts.DryRun {
 		return fmt.Errorf("deleted %s, then: %w", countedEntries(t.entries), err)
@@ -90,110 +109,65 @@ func (t *retention) run(ctx context.Context, c *client.Client, args []string, ea
 	}
 	skipped := "skipped " + cli.Counted(t.skipped, "journal") + ", as the warnings say"
 	if t.changed {
-		return conditionFailed{fmt.Errorf("%s\n%s", skipped, resumeFirst)}
+		return conditionFailed{fmt.Errorf("%s\n%s", skipped, skipFirst)}
 	}
 	return &cli.CodedError{Code: cli.ExitUsage, Err: errors.New(skipped)}
 }
 
-const resumeFirst = `Give the group a new position with "ringkv journal resume", and run the command again`
+const skipFirst = `Give the group a new position with "ringkv group skip", and run the command again`
 
-// checkGroupsOf is checkGroup for one journal and all groups.
-func (t *retention) checkGroupsOf(ctx context.Context, key string) error {
-	cut := strings.LastIndex(key, "/") + 1
-	if cut == 0 { // Consume needs a folder, so the positions are a program's own
-		return nil
-	}
-	for _, positions := range t.opts.Positions {
-		j, err := t.c.JournalStatus(ctx, client.Group{Journals: key[:cut], Positions: positions}, key[cut:])
-		if err != nil && !errors.Is(err, client.ErrNotFound) {
-			return err
-		}
-		if err == nil && j.Position == nil {
-			t.warnOfUnknownGroup(positions, key)
-		}
-	}
-	return nil
-}
-
-func (t *retention) walk(ctx context.Context, each func(context.Context, string) error) error {
-	for _, positions := range t.opts.Positions {
-		if err := t.checkGroup(ctx, client.Group{Journals: t.prefix, Positions: positions}); err != nil {
-			return err
-		}
-	}
+// walk does the work for several journals at a time.
+func (t *retention) walk(ctx context.Context, source journalSource, work journalWork) error {
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(journalsAtOnce)
-	visit := func(name string) {
-		calls.Go(func() error { return t.skipAfter(each(ctx, t.prefix+name)) })
+	var pending []string
+	// begin reads one batch, and begins as many of its journals as it can while that is fresh.
+	begin := func() error {
+		batch, err := t.c.ReadJournalBatch(ctx, pending)
+		for read := time.Now(); err == nil && len(pending) > 0 && time.Since(read) < batchLife; {
+			key := pending[0]
+			pending = pending[1:]
+			calls.Go(func() error { return t.skipAfter(work(ctx, key, batch)) })
+		}
+		return err
 	}
-	var listErr error
-	if t.withDeleted {
-		listErr = t.visitDeleted(ctx, visit)
+	err := source(ctx, func(key string) error {
+		pending = append(pending, key)
+		if len(pending) < journalsOfABatch {
+			return nil
+		}
+		return begin()
+	})
+	for more := true; err == nil && more; more = len(pending) > 0 { // even an empty batch shows a pending upgrade
+		err = begin()
 	}
-	if listErr == nil {
-		listErr = t.visitJournals(ctx, visit)
-	}
-	return cmp.Or(calls.Wait(), listErr)
+	return cmp.Or(calls.Wait(), err)
 }
 
-func (t *retention) visitJournals(ctx context.Context, visit func(name string)) error {
-	for j, err := range t.c.Journals(ctx, client.Group{Journals: t.prefix}) {
-		switch {
-		case err != nil:
-			return err
-		case j.Problem != nil:
-			t.warn(fmt.Sprintf("%q is no journal: %s", t.prefix+j.Name, j.Problem.Reason))
-		default:
-			visit(j.Name)
-		}
-	}
-	return nil
-}
-
-// visitDeleted visits the journals that have a position but no counter. It visits none unless all groups have stored their folder,
-// because with a misspelled prefix every position looks like that.
-func (t *retention) visitDeleted(ctx context.Context, visit func(name string)) error {
-	deleted := map[string]bool{}
-	unsure := "" // a group that has not stored its folder
-	for _, positions := range t.opts.Positions {
-		stored, err := hasStoredFolder(ctx, t.c, positions)
-		if err != nil {
-			return err
-		}
-		if !stored {
-			unsure = positions
-		}
-		for j, err := range t.c.Journals(ctx, client.Group{Journals: t.prefix, Positions: positions}) {
+// inFolder is the journalSource of --prefix.
+func (t *retention) inFolder(ctx context.Context, visit func(key string) error) error {
+	for _, positions := range t.opts.Positions { // if PREFIX has a typo, there is no journal whose work could refuse the group
+		for _, err := range t.c.Journals(ctx, client.Group{Journals: t.prefix, Positions: positions}) {
 			if err != nil {
 				return err
 			}
-			if j.Position != nil && j.Last == 0 && !hasProblem(j, client.ProblemInvalid) {
-				deleted[j.Name] = true
-			}
+			break
 		}
 	}
-	if unsure != "" && len(deleted) > 0 {
-		t.warn(fmt.Sprintf("kept the positions of %s, because the group %q has not stored its folder: check PREFIX and --positions for a typo. "+
-			"A worker of the group stores it", cli.Counted(len(deleted), "missing journal"), unsure))
-		return nil
-	}
-	for name := range deleted {
-		visit(name)
-	}
-	return nil
+	return visitJournals(ctx, t.c, t.prefix, t.warn, visit)
 }
 
-// checkGroup refuses folders that cannot form a group, and warns of a group without any position.
-func (t *retention) checkGroup(ctx context.Context, g client.Group) error {
-	found := false
-	for j, err := range t.c.Journals(ctx, g) {
-		if err != nil || j.Position != nil {
+// visitJournals visits the keys directly below a folder that can be journals, and warns of the others.
+func visitJournals(ctx context.Context, c *client.Client, folder string, warn func(string), visit func(key string) error) error {
+	for j, err := range c.Journals(ctx, client.Group{Journals: folder}) {
+		if err == nil && j.Problem != nil {
+			warn(fmt.Sprintf("%q is no journal: %s", folder+j.Name, j.Problem.Reason))
+		} else if err == nil {
+			err = visit(folder + j.Name)
+		}
+		if err != nil {
 			return err
 		}
-		found = true
-	}
-	if found {
-		t.warnOfUnknownGroup(g.Positions, g.Journals)
 	}
 	return nil
 }

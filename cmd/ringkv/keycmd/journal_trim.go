@@ -14,19 +14,20 @@ import (
 const journalTrimLong = `Delete the old entries of the journal KEY, or of all journals directly below
 PREFIX. One of --before, --keep and --older-than says which entries are old.
 
-Name each consumer group of the journals with --positions, or confirm with
---no-consumers that there is none. The command keeps every entry from a group's
-position on, and all entries of a journal in which a group has no position. It
-always keeps the counter and the last entry.
+The command finds the consumer groups of the journals. It keeps every entry from
+a group's position on, and all entries of a journal in which a group has no
+position. It always keeps the counter and the last entry. The token must be able
+to read the positions of each group. While a group is being created, rolled back
+or deleted, the command refuses, and exits with 4.
 
 An entry without a readable stamp is never old, and keeps the later ones too. So
 does one whose stamp lies in the future. The command names such an entry.
 
 It deletes in steps, the oldest entries first. After an error, run it again.
 
-It skips and names a journal that no longer has a group's position, as after a
-restore, and then exits with 4. If it skips journals only for another reason,
-such as an entry without the stamp, it exits with 2.`
+It skips and names a journal that a group has stopped as changed, and then exits
+with 4. If it skips journals only for another reason, such as an entry without
+the stamp, it exits with 2.`
 
 func (a *app) journalTrimCommand() *cobra.Command {
 	t := &trimRun{retention: retention{app: a}}
@@ -34,8 +35,8 @@ func (a *app) journalTrimCommand() *cobra.Command {
 		Use:   "trim KEY | --prefix PREFIX",
 		Short: "Delete old entries that no consumer group needs",
 		Long:  journalTrimLong,
-		Example: cli.Examples("ringkv journal trim 'log/{shop}' --before 2100 --no-consumers",
-			"ringkv journal trim --prefix ledger/ --older-than 90d --stamp at \\", "    --positions points/at/ --positions mail/at/ --dry-run"),
+		Example: cli.Examples("ringkv journal trim 'log/{shop}' --before 2100",
+			"ringkv journal trim --prefix ledger/ --older-than 90d --stamp at --dry-run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := t.checkArguments(cmd, args); err != nil {
 				return cli.UsageError(cmd, err)
@@ -43,7 +44,10 @@ func (a *app) journalTrimCommand() *cobra.Command {
 			if countGiven(cmd, "before", "keep", "older-than") != 1 {
 				return cli.UsageError(cmd, errors.New("want exactly one of --before, --keep and --older-than"))
 			}
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return t.run(ctx, c, args, t.trim, t.print) })
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+				t.c = c
+				return t.run(ctx, args, t.inFolder, t.trim, t.print)
+			})
 		},
 	})
 	t.addFlags(cmd, "trim all journals in this folder", "delete the entries before this time")
@@ -59,9 +63,9 @@ type trimRun struct {
 }
 
 // trim trims one journal, and adds it to the totals.
-func (t *trimRun) trim(ctx context.Context, key string) error {
+func (t *trimRun) trim(ctx context.Context, key string, batch *client.JournalBatch) error {
 	opts := t.opts
-	opts.Progress = t.newCounter()
+	opts.Batch, opts.Progress = batch, t.newCounter()
 	result, err := t.c.Trim(ctx, key, opts)
 	if err != nil {
 		return err
